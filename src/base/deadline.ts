@@ -53,7 +53,7 @@ export class Deadline {
   }
 
   /** Returns the remaining time in milliseconds. The result is always at least 1. */
-  leftMs(): number {
+  remainingMs(): number {
     return Math.max(1, this.#endMs - this.#time.clock.monotonicMs())
   }
 
@@ -66,7 +66,7 @@ export class Deadline {
    * Registers `giveUp` to be called with the error when the deadline expires, or calls it
    * immediately if it already has. Replaces any previously registered callback.
    */
-  onPassed(giveUp: (reason: unknown) => void): void {
+  onExpired(giveUp: (reason: unknown) => void): void {
     if (this.#reason !== undefined) giveUp(this.#reason.error)
     else this.#waiting = giveUp
   }
@@ -75,20 +75,20 @@ export class Deadline {
    * Waits for `promise`, but rejects if the deadline expires first. Only one call may wait at a
    * time.
    *
-   * @param onPassed called on expiry, to cancel the work where possible
+   * @param onExpired called on expiry, to cancel the work where possible
    */
-  race<T>(promise: Promise<T>, onPassed?: (reason: unknown) => void): Promise<T> {
+  race<T>(promise: Promise<T>, onExpired?: (reason: unknown) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       promise.then(resolve, reject)
-      this.onPassed((reason) => {
+      this.onExpired((reason) => {
         reject(reason)
-        onPassed?.(reason)
+        onExpired?.(reason)
       })
     })
   }
 
   /** Expires the deadline immediately. */
-  exceed(): void {
+  expire(): void {
     this.#pass(this.#errorOf(this.lastError))
   }
 
@@ -100,7 +100,7 @@ export class Deadline {
   }
 
   #arm(ms: number): void {
-    const fire = () => (ms > TIMER_MS_MAX ? this.#arm(ms - TIMER_MS_MAX) : this.exceed())
+    const fire = () => (ms > TIMER_MS_MAX ? this.#arm(ms - TIMER_MS_MAX) : this.expire())
     this.#cancelTimer = this.#time.timers.after(Math.min(ms, TIMER_MS_MAX), fire)
   }
 
@@ -116,7 +116,7 @@ export class Deadline {
  * milliseconds.
  * @param what the prefix of the error message
  */
-export function noAnswer(what: string, ms: number): DpsError {
+export function timeoutError(what: string, ms: number): DpsError {
   return new DpsError('DEADLINE_EXCEEDED', `${what}: no response within ${ms} ms`)
 }
 
@@ -131,7 +131,7 @@ export async function withDeadline<T>(
   { signal }: AbortOptions = {},
 ): Promise<T> {
   const controller = childController()
-  const deadline = new Deadline(ms, () => noAnswer(what, ms), { signal })
+  const deadline = new Deadline(ms, () => timeoutError(what, ms), { signal })
   if (signal?.aborted) controller.abort(signal.reason)
   try {
     return await deadline.race(work(controller.signal), (reason) => controller.abort(reason))

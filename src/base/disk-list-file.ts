@@ -3,7 +3,7 @@
  * commands can read the list without loading the node's code.
  */
 import { isAbsolute, join, resolve } from 'node:path'
-import { FORMAT, type FormatStamp, otherFormat, parseStamp } from './format.js'
+import { FORMAT, type FormatStamp, parseStamp, unsupportedFormatError } from './format.js'
 import { type MirroredContent, MirroredFile } from './mirrored-file.js'
 
 export interface ListedDisk {
@@ -45,7 +45,8 @@ export async function readDiskList(
   const hint = () =>
     `set it aside with: ${file.setAsideCommand()}; then add each disk again (its files are kept): dps-node disk add DIR`
   if (isCorrupt) throw file.corruptError(hint())
-  if (value !== undefined && value.format !== FORMAT) throw otherFormat(file.path, value, hint())
+  if (value !== undefined && value.format !== FORMAT)
+    throw unsupportedFormatError(file.path, value, hint())
   return { disks: value?.disks, repair }
 }
 

@@ -8,7 +8,7 @@ import { HOUR_MS, type MonotonicClock } from './clock.js'
  * Interval between wake-ups of an idle disk. Hard drives are rated for about 50,000 spin-ups, and
  * four a day stays far below that.
  */
-export const DISK_REST_MS = 6 * HOUR_MS
+export const DISK_IDLE_INTERVAL_MS = 6 * HOUR_MS
 
 /**
  * Returns the milliseconds until the monotonic clock reaches the next multiple of `everyMs`. Timers
@@ -31,7 +31,7 @@ export function hasPassedMultipleOf(
 /**
  * Decides when to save a record that changes constantly but is not worth waking a disk for. A save
  * is due at regular intervals while the node is writing anyway, and otherwise every
- * {@link DISK_REST_MS}.
+ * {@link DISK_IDLE_INTERVAL_MS}.
  */
 export class SaveSchedule {
   readonly #clock: MonotonicClock
@@ -58,7 +58,7 @@ export class SaveSchedule {
     const isWriting = changes !== this.#changes
     this.#changes = changes
     if (isWriting && this.#clock.monotonicMs() - this.#savedMs >= this.#everyMs) return true
-    return hasPassedMultipleOf(DISK_REST_MS, this.#clock, this.#savedMs)
+    return hasPassedMultipleOf(DISK_IDLE_INTERVAL_MS, this.#clock, this.#savedMs)
   }
 
   /** Records that a save has just happened, which restarts the interval. */

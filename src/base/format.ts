@@ -103,7 +103,7 @@ interface WayOut {
  * @param wayOut how to recover data in an older format. A string is used as the hint unchanged, for
  *   remedies that need no older build
  */
-export function otherFormat(
+export function unsupportedFormatError(
   subject: string,
   found: FormatStamp,
   wayOut: WayOut | string,
@@ -130,9 +130,9 @@ function hintFor(format: number, wayOut: WayOut | string): string {
 
 /**
  * Returns an error if `level` is higher than this build's {@link FEATURE_LEVEL}, and undefined
- * otherwise. The error has the same code and reason as {@link otherFormat}.
+ * otherwise. The error has the same code and reason as {@link unsupportedFormatError}.
  */
-export function newerData(subject: string, level = 1): DpsError | undefined {
+export function newerDataError(subject: string, level = 1): DpsError | undefined {
   if (level <= FEATURE_LEVEL) return undefined
   return new DpsError(
     'FAILED_PRECONDITION',
@@ -143,10 +143,10 @@ export function newerData(subject: string, level = 1): DpsError | undefined {
 
 /**
  * Checks that this build supports the feature level of stored data.
- * @throws the error from {@link newerData} if `level` is too high
+ * @throws the error from {@link newerDataError} if `level` is too high
  */
 export function refuseNewerData(subject: string, level: number | undefined): void {
-  const error = newerData(subject, level)
+  const error = newerDataError(subject, level)
   if (error !== undefined) throw error
 }
 
@@ -165,7 +165,7 @@ export function versionFileOf(dataDir: string): MirroredFile<FormatStamp> {
  * @param stamp the parsed file, or undefined if it is missing or corrupt, in which case the check
  *   passes
  * @returns the feature level of the directory
- * @throws the error from {@link otherFormat}
+ * @throws the error from {@link unsupportedFormatError}
  */
 export function checkVersionFile(
   stamp: FormatStamp | undefined,
@@ -180,5 +180,5 @@ export function checkVersionFile(
         goal: 'copy its files to a new data directory. Download them',
         args: `get / -o OUT ${flag}`,
       }
-  throw otherFormat(dataDir, stamp, wayOut)
+  throw unsupportedFormatError(dataDir, stamp, wayOut)
 }

@@ -2,7 +2,7 @@ import type { AbortOptions } from './abort.js'
 import { HOUR_MS, type MonotonicClock, TIMER_MS_MAX, type Timers } from './clock.js'
 import { untilMultipleOf } from './disk-rest.js'
 import { DpsError, toDpsError } from './errors.js'
-import { withoutSecrets } from './secrets.js'
+import { redactSecrets } from './secrets.js'
 import type { WorkerRegistry, WorkerState, WorkerStatus } from './worker-registry.js'
 
 /**
@@ -29,7 +29,7 @@ export interface PacedWorkerInit {
   /**
    * Maximum duty cycle: the fraction of time that the worker may spend running steps, so that user
    * requests stay fast. At 0.25, the worker pauses for three seconds after a one-second step. See
-   * {@link restAfter}.
+   * {@link dutyCyclePauseMs}.
    * @default 1
    */
   share?: number
@@ -73,7 +73,7 @@ const IDLE_STEP_MS = 15_000
  * the fraction `share` of the time. The pause is capped at an hour, because work also appears slow
  * if the machine was suspended or a disk hung.
  */
-export function restAfter(tookMs: number, share: number): number {
+export function dutyCyclePauseMs(tookMs: number, share: number): number {
   return Math.min(HOUR_MS, tookMs * (1 / share - 1))
 }
 
@@ -200,7 +200,7 @@ export class PacedWorker {
     if (this.#dueMs !== undefined) status.nextInMs = Math.max(0, this.#dueMs - nowMs)
     if (this.#lastError !== undefined) {
       const { error, atMs } = this.#lastError
-      const message = withoutSecrets(error.message)
+      const message = redactSecrets(error.message)
       status.lastError = { code: error.code, message, ageMs: nowMs - atMs }
     }
     return status
@@ -227,7 +227,7 @@ export class PacedWorker {
       this.#totals.steps++
       this.#totals.busyMs += tookMs
       if (delayMs === 0) this.#again = true
-      const restMs = restAfter(tookMs, share)
+      const restMs = dutyCyclePauseMs(tookMs, share)
       // Yield to the event loop even when there is more work, because the next step may depend on
       // pending events to make progress.
       if (restMs > 0 || delayMs === 0) await this.#rest(restMs, signal)

@@ -33,7 +33,7 @@ export class Retries {
    * Records a failure and waits until the next attempt should start.
    * @throws `error` if the outage has lasted too long, or the signal's reason on abort
    */
-  async after(error: unknown): Promise<void> {
+  async waitBeforeRetry(error: unknown): Promise<void> {
     const { forMs, onOutage, ...options } = this.#init
     options.signal?.throwIfAborted()
     if (this.#outage === undefined) {

@@ -10,6 +10,6 @@ export const HIDDEN = '(hidden)'
 const SECRET = /(dps_[0-9a-f]+_)[\w-]+|(dps(?:join|device)1)\w+|(:\/\/)[^\s/@"]+(?=@)/g
 
 /** Redacts secrets from text that may quote a request or a setting, such as an error message. */
-export function withoutSecrets(text: string): string {
+export function redactSecrets(text: string): string {
   return text.replace(SECRET, `$1$2$3${HIDDEN}`)
 }

@@ -21,7 +21,7 @@ export class WriteWatch {
    * Runs one of the caller's own modifications, so that it is not mistaken for an outside change.
    * `change` starts immediately. Calls must not overlap.
    */
-  async own(change: () => Promise<void>): Promise<void> {
+  async runOwnWrite(change: () => Promise<void>): Promise<void> {
     this.#compare()
     await change()
     this.#last = fstatSync(this.#fd)
@@ -38,7 +38,7 @@ export class WriteWatch {
    * `path`.
    * @throws ENOENT if the file was deleted
    */
-  isDisturbed(path: string | Buffer): boolean {
+  isChangedOrReplaced(path: string | Buffer): boolean {
     return this.isChanged() || lstatSync(path).ino !== this.#last.ino
   }
 

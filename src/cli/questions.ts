@@ -69,7 +69,7 @@ export async function answerTo(
  * Checks whether the command is interactive, which means that stdin is a terminal and `--json` is
  * off.
  */
-export function isAsked(context: CommandContext): boolean {
+export function isInteractive(context: CommandContext): boolean {
   return context.io.stdin.isTTY === true && !context.json
 }
 
@@ -80,13 +80,13 @@ export async function isAccepted(
   context: CommandContext,
   question: string,
 ): Promise<boolean | undefined> {
-  if (!isAsked(context)) return undefined
+  if (!isInteractive(context)) return undefined
   return /^(y(es)?)?$/i.test(await answerTo(context, `${question} [Y/n] `))
 }
 
 /** Asks a yes/no question that defaults to no. Returns false if the command isn't interactive. */
 export async function isConfirmed(context: CommandContext, question: string): Promise<boolean> {
-  if (!isAsked(context)) return false
+  if (!isInteractive(context)) return false
   return /^y(es)?$/i.test(await answerTo(context, `${question} [y/N] `))
 }
 

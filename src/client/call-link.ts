@@ -10,8 +10,8 @@ import {
   callHead,
   KIND,
 } from '../contract/index.js'
-import { connectionClosed } from './answer-stream.js'
 import { errorFromConnect } from './codec.js'
+import { connectionClosed } from './response-stream.js'
 
 export interface PendingCall {
   /** The full method name, for example `dps.api.v1.NodeService/Status`. */
@@ -27,7 +27,7 @@ export interface PendingCall {
    * Called with the encoded response. `bytes` is valid only until this returns. Unless the call is
    * cancelled, exactly one of this and `onFailure` is called, once.
    */
-  onAnswer(bytes: Uint8Array): void
+  onResponse(bytes: Uint8Array): void
   onFailure(thrown: unknown): void
   /**
    * Called instead of `onAnswer` or `onFailure` if the other end turned out to be a plain HTTP
@@ -190,7 +190,7 @@ export class CallLink {
   }
 
   #onFrame(kind: number, id: number, body: Buffer): void {
-    if (kind === KIND.answer) this.#remove(id)?.onAnswer(body)
+    if (kind === KIND.answer) this.#remove(id)?.onResponse(body)
     else if (kind === KIND.failure && id !== 0) this.#remove(id)?.onFailure(errorOf(body))
     else if (kind === KIND.failure) this.#reason = errorOf(body)
     else if (kind === KIND.goodbye) this.closeWhenIdle()

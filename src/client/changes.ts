@@ -8,7 +8,7 @@ import type {
   FollowChangesResponse,
   NamespaceServiceClient,
 } from '../contract/index.js'
-import { brokenOff } from './answer-stream.js'
+import { truncatedResponseError } from './response-stream.js'
 
 /** Options for `ApiClient.changes`. */
 export interface ChangesOptions {
@@ -64,7 +64,7 @@ export async function openChanges(
   if (since === undefined) {
     // The first page only reports the starting position.
     const first = await pages.next()
-    if (first.done) throw brokenOff()
+    if (first.done) throw truncatedResponseError()
     since = textOf(first.value)
   }
   const changes = changesOf({ [Symbol.asyncIterator]: () => pages }, since)

@@ -49,17 +49,17 @@ import {
   STALE_SINCE_HEADER,
   type UploadPart,
 } from '../contract/index.js'
-import {
-  answersOf,
-  brokenOff,
-  clientClosed,
-  connectionClosed,
-  connectRequest,
-} from './answer-stream.js'
 import { awaitable } from './awaitable.js'
 import { type ChangesOptions, type DriveChange, type DriveChanges, openChanges } from './changes.js'
 import { decode, errorFromConnect } from './codec.js'
 import { isClusterPath, pathUrl, queryOf } from './paths.js'
+import {
+  clientClosed,
+  connectionClosed,
+  connectRequest,
+  responsesOf,
+  truncatedResponseError,
+} from './response-stream.js'
 import { openSource, type UploadSource } from './sources.js'
 import {
   outcomeOf,
@@ -481,7 +481,10 @@ export class ApiClient {
       const { body, ...request } = connectRequest(method, message, { timeoutMs, headers })
       const response = await this.#send({ ...request, signal }, body)
       if (response.statusCode !== 200) throw await failureOf(response)
-      yield* answersOf(method, new StreamPieces(response, { closedError: brokenOff }))
+      yield* responsesOf(
+        method,
+        new StreamPieces(response, { closedError: truncatedResponseError }),
+      )
     } catch (thrown) {
       throw given?.aborted ? given.reason : this.#explain(thrown)
     } finally {
@@ -805,7 +808,7 @@ export class ApiClient {
     } catch (thrown) {
       throw failure === undefined ? thrown : failure.error
     }
-    if (answer === undefined) throw brokenOff()
+    if (answer === undefined) throw truncatedResponseError()
     return answer
   }
 
@@ -822,7 +825,7 @@ export class ApiClient {
       const response = await upload.response()
       if (response.statusCode !== 200) throw await failureOf(response)
       for await (const line of linesOf(response)) {
-        upload.heard()
+        upload.resetIdleTimeout()
         if (line === '') continue
         const value: unknown = JSON.parse(line)
         if (isFailure(value)) throw errorFromJson(value.error)
@@ -981,7 +984,7 @@ async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
     rest = lines.pop()!
     yield* lines
   }
-  if (rest !== '') throw brokenOff()
+  if (rest !== '') throw truncatedResponseError()
 }
 
 async function* noBytes(): AsyncGenerator<Uint8Array> {}

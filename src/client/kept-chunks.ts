@@ -1,7 +1,7 @@
 import { type AbortOptions, childController } from '../base/index.js'
-import { UPLOAD_SILENCE_MS } from '../contract/index.js'
+import { UPLOAD_IDLE_TIMEOUT_MS } from '../contract/index.js'
 import type { ApiClient } from './client.js'
-import { silentNode } from './upload-request.js'
+import { idleTimeoutError } from './upload-request.js'
 
 const DIGEST_BYTES = 32
 
@@ -20,7 +20,7 @@ export async function keptChunks(
   const kept = { token: '', indexes: new Map<string, number>() }
   let index = 0
   const controller = childController(options.signal)
-  const silence = setTimeout(() => controller.abort(silentNode()), UPLOAD_SILENCE_MS)
+  const silence = setTimeout(() => controller.abort(idleTimeoutError()), UPLOAD_IDLE_TIMEOUT_MS)
   try {
     for await (const page of client.sync.listDraft(draft, { signal: controller.signal })) {
       silence.refresh()

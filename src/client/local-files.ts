@@ -7,7 +7,7 @@ import { basename, resolve } from 'node:path'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { DpsError, toDpsError } from '../base/index.js'
-import { readSteadily, saveFile, statOf } from '../localfs/index.js'
+import { readConsistently, saveFile, statOf } from '../localfs/index.js'
 
 /**
  * Opens a local file or folder as an upload source, following symlinks.
@@ -30,7 +30,7 @@ export async function openLocal(given: string | URL) {
     // Windows has no permission bits.
     const mode = process.platform !== 'win32' && { mode: Number(stats.mode) & 0o777 }
     return {
-      bytes: readSteadily(path),
+      bytes: readConsistently(path),
       sizeBytes: Number(stats.size),
       name,
       attributes: { ...mode, mtimeNs: stats.mtimeNs },

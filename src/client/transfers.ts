@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import { type AbortOptions, DpsError, plural } from '../base/index.js'
 import type { PublishEvent, PutEvent } from '../contract/index.js'
-import { brokenOff } from './answer-stream.js'
+import { truncatedResponseError } from './response-stream.js'
 
 /** The progress of an upload or download. */
 export interface TransferProgress {
@@ -70,7 +70,7 @@ export async function outcomeOf<Event extends PublishEvent | PutEvent>(
       onProgress?.({ doneBytes, totalBytes: sizeBytes ?? (totalBytes || undefined) })
     }
   }
-  if (summary === undefined) throw brokenOff()
+  if (summary === undefined) throw truncatedResponseError()
   if (summary.failed > 0) {
     const what = `everything was stored except ${plural(summary.failed, 'entry', 'entries')}: ${problem}`
     throw new DpsError('FAILED_PRECONDITION', what)

@@ -76,7 +76,7 @@ export class UnaryClient {
         ...this.#idsOf(headers),
         timeoutMs: timeoutMs === undefined ? 0 : Math.max(1, Math.ceil(timeoutMs)),
         message: body,
-        onAnswer: (bytes) => {
+        onResponse: (bytes) => {
           settle()
           try {
             resolve(decode(method.output, bytes))

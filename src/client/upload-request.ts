@@ -1,8 +1,8 @@
 /** A single HTTP upload, which sends the request body while the response is being received. */
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { DpsError } from '../base/index.js'
-import { HEARTBEAT_PART, UPLOAD_HEARTBEAT_MS, UPLOAD_SILENCE_MS } from '../contract/index.js'
-import { connectionClosed } from './answer-stream.js'
+import { HEARTBEAT_PART, UPLOAD_HEARTBEAT_MS, UPLOAD_IDLE_TIMEOUT_MS } from '../contract/index.js'
+import { connectionClosed } from './response-stream.js'
 
 // Allowing this much unsent data keeps a write in flight while the next piece is read from the
 // source.
@@ -67,13 +67,13 @@ export class UploadRequest {
   }
 
   /** Resets the idle timeout. Call this whenever data arrives from the node. */
-  heard(): void {
+  resetIdleTimeout(): void {
     this.#silentBeats = 0
   }
 
   #beat(): void {
-    if (++this.#silentBeats * UPLOAD_HEARTBEAT_MS > UPLOAD_SILENCE_MS) {
-      this.#sourceError ??= silentNode()
+    if (++this.#silentBeats * UPLOAD_HEARTBEAT_MS > UPLOAD_IDLE_TIMEOUT_MS) {
+      this.#sourceError ??= idleTimeoutError()
       this.#message.destroy()
     } else if (this.#waitsForSource && !this.#over) this.#message.write(HEARTBEAT_PART)
   }
@@ -119,7 +119,7 @@ export class UploadRequest {
     this.#message.write(piece, () => {
       // A completed write counts as activity, because a proxy may buffer the whole body before
       // forwarding anything.
-      this.heard()
+      this.resetIdleTimeout()
       this.#unsentBytes -= byteLength
       if (this.#unsentBytes < UNSENT_BYTES_MAX) this.#wake?.()
     })
@@ -134,7 +134,7 @@ export class UploadRequest {
 }
 
 /** Creates the error for an upload whose node has not responded within the idle timeout. */
-export function silentNode(): DpsError {
-  const message = `the node has not responded for ${UPLOAD_SILENCE_MS / 1000} seconds`
+export function idleTimeoutError(): DpsError {
+  const message = `the node has not responded for ${UPLOAD_IDLE_TIMEOUT_MS / 1000} seconds`
   return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE' })
 }

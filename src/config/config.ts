@@ -26,7 +26,7 @@ import { dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { DpsError, HIDDEN, isCorruptionError, shellWord } from '../base/index.js'
 import { hostNameAsName } from '../node/index.js'
-import { nearestOf } from './shapes.js'
+import { closestMatch } from './shapes.js'
 import {
   BY_KEY,
   SECTIONS,
@@ -331,7 +331,7 @@ export function parseEnvironment(
     if (value === undefined || !name.startsWith('DPS_') || NO_SETTINGS.includes(name)) continue
     const row = known.get(name)
     if (row === undefined) {
-      const nearest = nearestOf(name, [...known.keys()])
+      const nearest = closestMatch(name, [...known.keys()])
       const ours = SECTIONS.some((section) => name.startsWith(`DPS_${section.toUpperCase()}_`))
       if (nearest === undefined && !ours) continue
       const hint = nearest === undefined ? KEYS_HINT : `did you mean ${nearest}?`
@@ -397,7 +397,7 @@ function badValue(
 }
 
 function unknownKey(key: string, where: string): DpsError {
-  const nearest = nearestOf(key, key.includes('.') ? [...BY_KEY.keys()] : SECTIONS)
+  const nearest = closestMatch(key, key.includes('.') ? [...BY_KEY.keys()] : SECTIONS)
   const place = where === 'setting' ? '' : ` in ${where}`
   return new DpsError('INVALID_ARGUMENT', `unknown setting ${JSON.stringify(key)}${place}`, {
     hint: nearest === undefined ? KEYS_HINT : `did you mean ${nearest}?`,

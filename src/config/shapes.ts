@@ -414,7 +414,7 @@ function tomlString(value: unknown): string {
  * Returns the candidate with the smallest edit distance from `word`, ignoring case. Returns
  * undefined if no candidate is within a third of the word's length (one edit is always allowed).
  */
-export function nearestOf(word: string, candidates: readonly string[]): string | undefined {
+export function closestMatch(word: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined
   let bestEdits = Math.max(1, Math.floor(word.length / 3)) + 1
   for (const candidate of candidates) {

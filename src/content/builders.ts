@@ -26,7 +26,7 @@ import {
   type ManifestBlock,
 } from './manifest.js'
 import { checkFileRoot } from './shape.js'
-import { childBytes, directoryEntryBytes, hasRoom } from './sizes.js'
+import { childBytes, directoryEntryBytes, fitsInNode } from './sizes.js'
 
 /** A callback that stores a finished manifest. The builder awaits it before continuing. */
 export type EmitManifest = (block: ManifestBlock) => Promise<void> | void
@@ -210,7 +210,7 @@ export class DirectoryTreeBuilder {
     this.#sizeBytes += entry.sizeBytes
     this.#entries++
     const bytes = directoryEntryBytes(entry)
-    if (hasRoom(this.#leaf.items.length, this.#leaf.bytes, bytes)) {
+    if (fitsInNode(this.#leaf.items.length, this.#leaf.bytes, bytes)) {
       return this.#push(this.#leaf, entry, bytes, 1)
     }
     return this.#flushLeaf().then(() => this.#push(this.#leaf, entry, bytes, 1))
@@ -246,7 +246,7 @@ export class DirectoryTreeBuilder {
     if (this.#indexes[index] === undefined) this.#indexes.push(new DirectoryLevel())
     const bytes = childBytes(child)
     const { items, bytes: held } = this.#indexes[index]!
-    if (!hasRoom(items.length, held, bytes)) await this.#flushIndex(index)
+    if (!fitsInNode(items.length, held, bytes)) await this.#flushIndex(index)
     this.#push(this.#indexes[index]!, child, bytes, child.entries)
   }
 

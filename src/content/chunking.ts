@@ -117,7 +117,7 @@ export function chunkSizeAt(chunking: FixedChunking, offset: number): number {
  * Returns the end offset of the chunk that contains `offset`, assuming that the file is long
  * enough.
  */
-export function borderAfter(chunking: FixedChunking, offset: number): number {
+export function boundaryAfter(chunking: FixedChunking, offset: number): number {
   const { fromOffset, sizeBytes } = stepAt(chunking, offset)
   return offset + sizeBytes - ((offset - fromOffset) % sizeBytes)
 }

@@ -7,7 +7,7 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import type { EmitManifest } from './builders.js'
-import { AUTO_CHUNKING, borderAfter, chunkSizeAt, MAX_CONTENT_BYTES } from './chunking.js'
+import { AUTO_CHUNKING, boundaryAfter, chunkSizeAt, MAX_CONTENT_BYTES } from './chunking.js'
 import { cidOf, type Digest, formatCid } from './cid.js'
 import { ComposedTreeBuilder, openFile, openSubtree, type Subtree } from './composed-tree.js'
 import type { LoadManifest } from './manifest.js'
@@ -175,7 +175,7 @@ class Composer {
   async addZeros(length: number): Promise<void> {
     this.#checkSize(length)
     const end = this.#startsAt + this.#sizeBytes
-    const first = Math.min(length, borderAfter(AUTO_CHUNKING, end) - end)
+    const first = Math.min(length, boundaryAfter(AUTO_CHUNKING, end) - end)
     await this.addBytes(new Uint8Array(first))
     let left = length - first
     if (left === 0) return
@@ -305,7 +305,7 @@ class Composer {
   /** Number of bytes from the end of the tree to the next boundary of the default chunking. */
   get #toBorder(): number {
     const end = this.#startsAt + this.#tree.sizeBytes
-    return borderAfter(AUTO_CHUNKING, end) - end
+    return boundaryAfter(AUTO_CHUNKING, end) - end
   }
 
   /** Number of bytes that have not been added to the tree yet. */

@@ -1,6 +1,6 @@
 /** Creates the cutter that implements a chunking, and splits streams into chunks with it. */
 import {
-  borderAfter,
+  boundaryAfter,
   type Chunking,
   type Cutter,
   checkChunking,
@@ -63,7 +63,7 @@ class FixedCutter implements Cutter {
   }
 
   cut(buffer: Uint8Array, final: boolean): number {
-    const size = borderAfter(this.#chunking, this.#offset) - this.#offset
+    const size = boundaryAfter(this.#chunking, this.#offset) - this.#offset
     if (buffer.length < size && !final) return 0
     const length = Math.min(size, buffer.length)
     this.#offset += length

@@ -228,12 +228,14 @@ export interface SegmentSource<S> {
  */
 export type FileSpan<S> = { sizeBytes: number } & (
   | {
-      segment: S /** Set if the file has these bytes more often than the sources. */
+      segment: S
+      /** True if the file contains this data more often than the sources do. */
       isExtra?: boolean
     }
   | {
       digest: Digest
-      offset: number /** A segment that has it and is not kept. */
+      offset: number
+      /** A segment that contains the chunk but is not being kept, if any. */
       from: S | undefined
     }
   | { repeats: number }

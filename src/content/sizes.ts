@@ -19,7 +19,7 @@ export const DIRECTORY_ITEMS_BYTES_MAX = MANIFEST_BYTES_MAX - 1024
  * Checks whether an item of `itemBytes` still fits into a directory node that already has `items`
  * items totaling `bytes`.
  */
-export function hasRoom(items: number, bytes: number, itemBytes: number): boolean {
+export function fitsInNode(items: number, bytes: number, itemBytes: number): boolean {
   return items < MANIFEST_CHILDREN_MAX && bytes + itemBytes <= DIRECTORY_ITEMS_BYTES_MAX
 }
 

@@ -17,7 +17,7 @@ import type {
   Manifest,
 } from './manifest.js'
 import { compareNames, quoted } from './names.js'
-import { childBytes, directoryEntryBytes, hasRoom, itemsBytes } from './sizes.js'
+import { childBytes, directoryEntryBytes, fitsInNode, itemsBytes } from './sizes.js'
 
 export interface FileInfo {
   kind: 'file'
@@ -222,7 +222,7 @@ export class SiblingOrder {
         ? directoryEntryBytes(node.entries[0]!)
         : childBytes(node.children[0]!)
     if (before !== undefined) {
-      const isFull = !hasRoom(before.items, before.bytes, firstBytes)
+      const isFull = !fitsInNode(before.items, before.bytes, firstBytes)
       if (!isFull || compareNames(before.lastName, firstNameOf(node)) >= 0) {
         throw mismatch(`directory manifest before ${quoted(firstNameOf(node))}`)
       }

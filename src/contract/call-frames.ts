@@ -156,7 +156,7 @@ export class CallFrameReader {
   }
 
   /** Whether the reader is in the middle of a frame. */
-  get isWithin(): boolean {
+  get isMidFrame(): boolean {
     return this.#held !== undefined || this.#skipBytes > 0
   }
 

@@ -54,7 +54,7 @@ export function fromConnectError(thrown: unknown): DpsError {
 }
 
 /** Encodes the response to a plain HTTP upload, or one line of a streamed response, as JSON. */
-export function answerToJson<D extends DescMessage>(desc: D, answer: Init<Plain<D>>): JsonValue {
+export function responseToJson<D extends DescMessage>(desc: D, answer: Init<Plain<D>>): JsonValue {
   const message = toWire(desc.name, answer as object) as MessageShape<D>
   return toJson(desc, message, { alwaysEmitImplicit: true })
 }

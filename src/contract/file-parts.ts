@@ -27,7 +27,7 @@ export const UPLOAD_HEARTBEAT_MS = 15_000
  * Idle timeout of an upload with a draft. Either side aborts the upload if it receives nothing for
  * this long.
  */
-export const UPLOAD_SILENCE_MS = 60_000
+export const UPLOAD_IDLE_TIMEOUT_MS = 60_000
 
 const HEAD_BYTES = 17
 const BYTES = 1

@@ -21,7 +21,7 @@ export {
   encodeParts,
   HEARTBEAT_PART,
   UPLOAD_HEARTBEAT_MS,
-  UPLOAD_SILENCE_MS,
+  UPLOAD_IDLE_TIMEOUT_MS,
   type UploadPart,
 } from './file-parts.js'
 export {

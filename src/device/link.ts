@@ -246,7 +246,7 @@ export class DeviceLink {
     const isBetter = found !== undefined && rankOf(found, nodes) < rankOf(session, nodes)
     if (isBetter && this.#session === session && !isBusy() && !signal.aborted) {
       // Close and switch synchronously, so that no call starts a search in between.
-      void session.close(session.lost(`was replaced by ${found.name}`))
+      void session.close(session.unreachableError(`was replaced by ${found.name}`))
       this.#use(found)
     } else await found?.close()
     if (this.#session?.notice.hasQuorum !== false) return BETTER_EVERY_MS

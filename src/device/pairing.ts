@@ -131,7 +131,7 @@ async function request(
   const { notice } = await withDeadline(REQUEST_TIMEOUT_MS, session.name, answer, options).catch(
     (cause) => {
       options.signal?.throwIfAborted()
-      throw session.lost('did not respond', cause)
+      throw session.unreachableError('did not respond', cause)
     },
   )
   if (notice.verdict === 'accepted' || notice.verdict === 'unknown') return notice

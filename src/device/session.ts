@@ -70,7 +70,7 @@ export class NodeSession {
     this.#watch = setInterval(() => {
       silentLooks = line.receivedBytes === receivedBytes ? silentLooks + 1 : 0
       receivedBytes = line.receivedBytes
-      if (silentLooks >= SILENT_LOOKS) void this.close(this.lost('stopped responding'))
+      if (silentLooks >= SILENT_LOOKS) void this.close(this.unreachableError('stopped responding'))
     }, LOOK_MS)
     void this.#follow(messages)
   }
@@ -95,12 +95,12 @@ export class NodeSession {
     try {
       return await this.line.openStream(DEVICE_API_PROTOCOL)
     } catch (cause) {
-      throw this.lost('is not accepting connections', cause)
+      throw this.unreachableError('is not accepting connections', cause)
     }
   }
 
   /** Closes the session, and also its relay if it owns it. This is idempotent and never rejects. */
-  async close(reason = this.lost('is no longer used')): Promise<void> {
+  async close(reason = this.unreachableError('is no longer used')): Promise<void> {
     if (this.#closing === undefined) {
       clearInterval(this.#watch)
       // Close the connection asynchronously, so that calls in flight fail with `reason` first.
@@ -116,7 +116,7 @@ export class NodeSession {
    * Creates an UNAVAILABLE error (NODE_UNREACHABLE) with the message "the node NAME", followed by
    * `what`.
    */
-  lost(what: string, cause?: unknown): DpsError {
+  unreachableError(what: string, cause?: unknown): DpsError {
     return new DpsError('UNAVAILABLE', `the node ${this.name} ${what}`, {
       reason: 'NODE_UNREACHABLE',
       cause,
@@ -129,12 +129,12 @@ export class NodeSession {
         const notice = decodeNotice(await messages.read())
         if (notice.verdict === 'unknown') return await this.close(removedError())
         if (notice.verdict !== 'accepted')
-          return await this.close(this.lost('rejected this device'))
+          return await this.close(this.unreachableError('rejected this device'))
         this.notice = notice.nodes.length > 0 ? notice : { ...notice, nodes: this.notice.nodes }
         this.onNotice?.()
       }
     } catch (cause) {
-      await this.close(this.lost('closed the connection', cause))
+      await this.close(this.unreachableError('closed the connection', cause))
     }
   }
 }

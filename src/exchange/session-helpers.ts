@@ -17,7 +17,7 @@ import type { Attempt, Job } from './session-job.js'
  * How long a helper has to connect, and how long a fetch may stall before the session avoids a
  * helper.
  */
-const PATIENCE_MS = 3_000
+const HELPER_TIMEOUT_MS = 3_000
 const FIRST_STRIKE_MS = 5_000
 /**
  * How long to avoid a helper that has failed or is unreachable, for example because of a firewall.
@@ -100,15 +100,17 @@ export class SessionHelpers {
    * provider again.
    */
   review({ requests, isProviderBusy, progressMs }: FetchState, nowMs: number): HelperRequest[] {
-    const late = requests.filter(({ attempt }) => nowMs - attempt.sample.sentMs >= PATIENCE_MS)
+    const late = requests.filter(
+      ({ attempt }) => nowMs - attempt.sample.sentMs >= HELPER_TIMEOUT_MS,
+    )
     for (const { attempt } of late)
       if (!this.#isConnected(attempt.peer.peerId)) this.noteFailure(attempt.peer.peerId, nowMs)
     const [oldest] = late
-    if (oldest && !isProviderBusy && nowMs - this.#struckAtMs >= PATIENCE_MS) {
+    if (oldest && !isProviderBusy && nowMs - this.#struckAtMs >= HELPER_TIMEOUT_MS) {
       const { peer, sample } = oldest.attempt
       const bytesPerMs = (this.receivedBytes - sample.deliveredBefore) / (nowMs - sample.sentMs)
       const isSlow = SLOWER_FACTOR * bytesPerMs < (this.#providerBytesPerMs ?? 0)
-      if (isSlow || nowMs - progressMs >= PATIENCE_MS) this.#strike(peer.peerId, nowMs)
+      if (isSlow || nowMs - progressMs >= HELPER_TIMEOUT_MS) this.#strike(peer.peerId, nowMs)
       else if (this.#providerBytesPerMs === undefined && !this.#hasProbed) {
         // The helpers can't be compared with the provider until it has sent one chunk.
         this.#hasProbed = true

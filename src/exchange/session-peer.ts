@@ -92,7 +92,7 @@ export class SessionPeer {
    * Checks whether another request of `bytes` fits in the peer's window. A request always fits if
    * no other is in flight.
    */
-  hasRoom(bytes: number): boolean {
+  fitsWindow(bytes: number): boolean {
     if (this.inFlight === 0) return true
     const windowBytes = this.#full ? WINDOW_REFILL * this.windowBytes : this.windowBytes
     this.#full = this.inFlightBytes + bytes > windowBytes

@@ -113,7 +113,7 @@ export class SessionProviders {
    * Adds the given connected peers to the session and returns them, skipping untrusted peers. The
    * limit on the number of providers does not apply.
    */
-  named(peerIds: readonly string[]): SessionPeer[] {
+  addConnected(peerIds: readonly string[]): SessionPeer[] {
     return peerIds.flatMap((peerId) => {
       this.known.add(peerId)
       if (!this.#components.reputation.trusted(peerId)) return []

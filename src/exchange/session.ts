@@ -252,7 +252,7 @@ export class FetchSession {
         cid: ref.cid,
         sizeBytes: ref.sizeBytes,
         sizeMaxBytes,
-        holders: this.#providers.named(ref.holders ?? []),
+        holders: this.#providers.addConnected(ref.holders ?? []),
         countedBytes: ref.sizeBytes ?? Math.min(this.#guessedBytes, sizeMaxBytes),
         into,
         offer: ref.offer,
@@ -342,7 +342,7 @@ export class FetchSession {
         best = peer
         bestMs = expected
       }
-      if (!peer.hasRoom(job.countedBytes)) continue
+      if (!peer.fitsWindow(job.countedBytes)) continue
       if (expected < freeMs || (expected === freeMs && peer.inFlight < free!.inFlight)) {
         free = peer
         freeMs = expected

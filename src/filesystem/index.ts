@@ -6,7 +6,7 @@
  *
  * Non-goals: deciding how to react to the loss.
  */
-export { type DiskLayout, hasLostPart } from './layout.js'
+export { type DiskLayout, mayHaveLostDisk } from './layout.js'
 export { allMountPoints } from './mount-points.js'
-export { branchPathsOf, mayHaveParts, readLayout, readLayoutSync } from './read-layout.js'
+export { branchPathsOf, maySpanDisks, readLayout, readLayoutSync } from './read-layout.js'
 export { xattr } from './xattr.js'

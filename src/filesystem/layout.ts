@@ -28,7 +28,11 @@ const DISK_SHARE_MIN = 0.01
 const FLUCTUATING_SHARE_MIN = 0.2
 
 /** Checks whether a disk that is present in `before` may be missing in `after`. */
-export function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {
+export function mayHaveLostDisk(
+  before: DiskLayout,
+  after: DiskLayout,
+  fluctuates = false,
+): boolean {
   const share = fluctuates ? FLUCTUATING_SHARE_MIN : DISK_SHARE_MIN
   // When a disk is remounted, its size replaces that of the file system under its mount point,
   // which may be larger.

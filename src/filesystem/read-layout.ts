@@ -126,6 +126,6 @@ function withMounts(paths: readonly string[]): string[] {
  * Checks whether a file system can stay mounted while some of its files are missing. Always false
  * except on Linux, where the type is known.
  */
-export function mayHaveParts({ type }: DiskLayout): boolean {
+export function maySpanDisks({ type }: DiskLayout): boolean {
   return COMPOSITE_TYPES.includes(type)
 }

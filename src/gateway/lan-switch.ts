@@ -1,6 +1,6 @@
 /** Opens and closes the API port to the local network while the node is running (decision 149). */
 import { type AbortOptions, DpsError, SerialQueue, toDpsError } from '../base/index.js'
-import { isForOthers } from './http/addresses.js'
+import { isReachableRemotely } from './http/addresses.js'
 import { isOnLink } from './http/interfaces.js'
 import type { ApiListener } from './http/listener.js'
 import type { Certificates } from './tls/certificates.js'
@@ -42,7 +42,7 @@ export class LanSwitch {
   constructor(components: LanSwitchComponents, init: LanSwitchInit) {
     this.#components = components
     this.#init = init
-    this.#isAlwaysOpen = isForOthers(init.host)
+    this.#isAlwaysOpen = isReachableRemotely(init.host)
     this.#isOn = init.isOn && !this.#isAlwaysOpen
   }
 

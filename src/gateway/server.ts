@@ -45,7 +45,7 @@ import { CallRecorder } from './api/call-recorder.js'
 import { CallRunner, type ExplainFull } from './api/call-runner.js'
 import type { ApiMethod } from './api/methods.js'
 import { apiMethods, type Services } from './api/services.js'
-import { isForOthers, unmapped } from './http/addresses.js'
+import { isReachableRemotely, unmapped } from './http/addresses.js'
 import { ApiListener, type ApiListenerHandlers, urlOf } from './http/listener.js'
 import { Senders, type SendersInit } from './http/senders.js'
 import { LanSwitch } from './lan-switch.js'
@@ -373,14 +373,14 @@ export class ApiServer implements Part {
       staleReads,
     )
     const endAllOf = (ended: Pick<ReadonlySet<Principal>, 'has'>) => {
-      this.#runner.endCallsOf(ended)
-      connections.closeThoseOf(ended, (principal) => this.#runner.isOutlived(principal))
+      this.#runner.cancelCallsOf(ended)
+      connections.closeForPrincipals(ended, (principal) => this.#runner.isOutlived(principal))
     }
     components.logins?.onEnded(() => principals.endLogins())
     sessions.onChange(() => principals.check())
     principals.onEnded(endAllOf)
     const isRemovedKey = ({ credential }: Principal) =>
-      credential?.kind === 's3Key' && people.hasEnded(credential)
+      credential?.kind === 's3Key' && people.isRevoked(credential)
     people.onChange(() => endAllOf({ has: isRemovedKey }))
     this.#connectionInit = {
       headersTimeoutMs: init.headersTimeoutMs ?? 10_000,
@@ -410,21 +410,21 @@ export class ApiServer implements Part {
     if (table !== undefined && init.webDir !== undefined) {
       const decoders = decoderFilesIn(join(init.webDir, '..'), init.decodersDir)
       // The first disk holds the data directory, and therefore this table.
-      const hasRoom = async () => (await disks.list())[0]?.state !== 'full'
+      const hasFreeSpace = async () => (await disks.list())[0]?.state !== 'full'
       const diskBytes = async () =>
         (await disks.list())[0]?.capacityBytes || Number.POSITIVE_INFINITY
-      const pictures = { table, decoders, hasRoom, diskBytes, isPurged }
+      const pictures = { table, decoders, hasFreeSpace, diskBytes, isPurged }
       const captureTimes = new CaptureTimes(pictures)
       this.#captureTimes = captureTimes
       this.#thumbnails = new Thumbnails(pictures)
       if (init.indexesPhotosOf !== undefined) {
-        const indexing = { namespace, captureTimes, table, hasRoom, log: this.#log }
+        const indexing = { namespace, captureTimes, table, hasFreeSpace, log: this.#log }
         this.#indexer = new CaptureTimeIndexer({ ...indexing, peerId: init.indexesPhotosOf })
       }
     }
     const { authorities } = components
     const hosts = [this.#host, init.s3Address?.host ?? 'localhost']
-    this.#isS3ForOthers = isForOthers(hosts[1]!)
+    this.#isS3ForOthers = isReachableRemotely(hosts[1]!)
     if (authorities !== undefined) {
       this.#certificates = new Certificates(
         { authorities, table: components.tlsTable, clock, timers: systemTimers, log: this.#log },

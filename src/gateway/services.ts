@@ -58,9 +58,9 @@ import type {
   History,
   PastSpace,
   PublicPaths,
+  RollbackDetector,
   S3Keys,
   ScopeOptions,
-  SetBackDetector,
   SpaceUse,
   SyncQuestions,
 } from '../metadata/index.js'
@@ -159,7 +159,7 @@ export type FileEditing = Pick<
   | 'open'
   | 'handle'
   | 'writable'
-  | 'checkRoom'
+  | 'checkQuota'
   | 'sync'
   | 'close'
   | 'lock'
@@ -172,7 +172,7 @@ export type FileEditing = Pick<
   | 'keepOpen'
 >
 
-export type PeopleControl = Pick<
+export type UserControl = Pick<
   AccessDirectory,
   | 'user'
   | 'token'
@@ -183,7 +183,7 @@ export type PeopleControl = Pick<
   | 'auditRecords'
   | 'change'
   | 'onChange'
-  | 'hasEnded'
+  | 'isRevoked'
 >
 
 export interface DeviceControl {
@@ -192,7 +192,7 @@ export interface DeviceControl {
   nodes(): KnownNode[]
   contacts: DeviceContacts['list']
   reported: DeviceContacts['reported']
-  heard: DeviceContacts['heard']
+  heard: DeviceContacts['recordContact']
   /** Returns the id under which this node's own sync pairs are reported. */
   ownId(): string
   /** The dps-node version that this node is running. */
@@ -201,14 +201,14 @@ export interface DeviceControl {
 
 export type QuestionControl = Pick<SyncQuestions, 'open' | 'answers' | 'change'>
 
-export type SetBackControl = Pick<SetBackDetector, 'latest' | 'record' | 'noteLostPosition'>
+export type RollbackControl = Pick<RollbackDetector, 'latest' | 'record' | 'noteLostPosition'>
 
 export type ClusterControl = Pick<
   Cluster,
   | 'status'
   | 'invite'
   | 'invitations'
-  | 'endInvitation'
+  | 'revokeInvitation'
   | 'join'
   | 'leave'
   | 'onlyCopies'

@@ -5,7 +5,7 @@
 import { isText, readableName } from '../content/index.js'
 import { FileLimit } from './file-limit.js'
 import { type FoundEntry, type LostEntry, readTarget } from './list-folder.js'
-import { leftOut } from './paths.js'
+import { skippedNotice } from './paths.js'
 import type { Notice } from './types.js'
 
 /** Maximum number of entries from one folder that are in progress at the same time. */
@@ -36,7 +36,7 @@ export interface FolderWalkerInit {
   /**
    * Converts an error that affects only one entry into a notice, and rethrows any other error.
    *
-   * @default {@link leftOut}
+   * @default {@link skippedNotice}
    */
   noticeOf?(path: string, error: unknown): Notice
   /**
@@ -149,7 +149,7 @@ export class FolderWalker {
   }
 
   #leaveOut(path: string, error: unknown): undefined {
-    const { signal, notify, noticeOf = leftOut } = this.#init
+    const { signal, notify, noticeOf = skippedNotice } = this.#init
     signal.throwIfAborted()
     const notice = noticeOf(path, error)
     if (notice.code !== 'CHANGED') this.failed++

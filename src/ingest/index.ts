@@ -10,11 +10,11 @@
 export { ConcurrencyLimit } from './concurrency-limit.js'
 export { FolderWalker } from './folder-walker.js'
 export {
+  afterBoth,
   blocksOf,
   type ChunkSink,
   Ingest,
   type Ingested,
-  inTurn,
   SLAB_BYTES,
   type SmallTree,
   smallTree,
@@ -22,7 +22,7 @@ export {
 export { KnownFiles, type LocalFile } from './known-files.js'
 export * from './list-folder.js'
 export { type LocalEntry, LocalFiles } from './local-files.js'
-export { checkSource, chunkingOf, leftOut } from './paths.js'
+export { checkSource, chunkingOf, skippedNotice } from './paths.js'
 export { ProgressReporter } from './progress.js'
 export { PublishFilter } from './publish-filter.js'
 export { StreamReader } from './reader.js'

@@ -182,7 +182,7 @@ export class Ingest {
         }
         const bytes = slab.buffer.subarray(0, run.bytes)
         const hashed = options.sha256 ? Promise.resolve() : whole.update(bytes)
-        const chunks = inTurn(hashedBefore, this.#hash(slab.buffer, run))
+        const chunks = afterBoth(hashedBefore, this.#hash(slab.buffer, run))
         const work = chunks.then(async (all) => {
           await this.#put(all, result, storing)
           return all.map(({ digest }) => digest)
@@ -190,7 +190,7 @@ export class Ingest {
         hashedBefore = chunks
         // An error aborts the reader and the other runs, and is rethrown at the end.
         work.catch((error) => controller.abort(error))
-        inOrder = inTurn(inOrder, work)
+        inOrder = afterBoth(inOrder, work)
           .then(async (digests) => {
             for (const [i, digest] of digests.entries()) await builder.add(digest, run.sizes[i]!)
           })
@@ -227,7 +227,7 @@ export class Ingest {
     const blocks: NewChunk[] =
       run.sizes.length === 1
         ? [{ digest: await hashing, kind: 'chunk', bytes }]
-        : await inTurn(hashing, this.#hash(buffer, run))
+        : await afterBoth(hashing, this.#hash(buffer, run))
     const digests = blocks.map(({ digest }) => digest)
     const builder = new FileTreeBuilder(this.#init.chunking, (block) => {
       blocks.push({ ...block, kind: 'manifest' })
@@ -261,9 +261,9 @@ export class Ingest {
         })
         isLast = run.last || run.bytes === 0
         const read = Promise.resolve(whole?.update(buffer.subarray(0, run.bytes)))
-        hashed = inTurn(hashed, this.#hash(buffer, run))
+        hashed = afterBoth(hashed, this.#hash(buffer, run))
         const added = hashed.then((chunks) => sink.add(chunks))
-        stored = inTurn(stored, inTurn(read, added).finally(release))
+        stored = afterBoth(stored, afterBoth(read, added).finally(release))
         stored.catch((error) => controller.abort(error))
         backlog.add(stored)
       }
@@ -298,7 +298,7 @@ export class Ingest {
     }
     const { lease } = this.#init
     const storing = this.#components.store.put(chunks, { ...options, ...(lease && { lease }) })
-    const stored = await inTurn(sink?.add(chunks) ?? Promise.resolve(), storing)
+    const stored = await afterBoth(sink?.add(chunks) ?? Promise.resolve(), storing)
     for (const [i, { stored: isNew }] of stored.entries()) {
       if (isNew) result.newBytes += chunks[i]!.bytes.length
     }
@@ -346,7 +346,7 @@ export function blocksOf(trees: readonly Pick<SmallTree, 'blocks'>[]): NewChunk[
  * returns the result of `work`. Awaiting the last task of such a chain therefore guarantees that
  * all of its tasks have finished.
  */
-export async function inTurn<T>(before: Promise<unknown>, work: Promise<T>): Promise<T> {
+export async function afterBoth<T>(before: Promise<unknown>, work: Promise<T>): Promise<T> {
   await Promise.allSettled([before, work])
   await before
   return work

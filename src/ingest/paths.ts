@@ -60,7 +60,7 @@ export async function checkSource(
  *
  * @throws any other error, because it affects the whole operation
  */
-export function leftOut(path: string, error: unknown): Notice {
+export function skippedNotice(path: string, error: unknown): Notice {
   const { code } = toDpsError(error)
   const readable = readableName(path)
   const cause = error instanceof DpsError ? error.cause : error

@@ -2,7 +2,7 @@
 import type { Level } from 'level'
 import { DiskFullError, DpsError } from '../base/index.js'
 import { durableLevel } from './durable-level.js'
-import { passGuards } from './guards.js'
+import { runGuards } from './guards.js'
 import { boundInfoLog } from './info-log.js'
 import { remedyFor, requirementMissingInUse } from './requirements.js'
 import { corruptDatabase, type LevelFiles, type ScanOptions, scanLevel } from './scan.js'
@@ -150,7 +150,7 @@ export async function openLevel<DB extends Openable>(
   path: string,
   { beforeOpen, ...options }: OpenLevelOptions = {},
 ): Promise<DB> {
-  await passGuards(path)
+  await runGuards(path)
   try {
     const files = await scanLevel(path, options)
     const [fault] = files.faults

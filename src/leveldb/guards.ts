@@ -26,6 +26,6 @@ export function guardDatabases(folder: string, check: () => Promise<void>): () =
  *
  * @throws the error of the first guard that rejects the database
  */
-export async function passGuards(path: string): Promise<void> {
+export async function runGuards(path: string): Promise<void> {
   for (const { folder, check } of guards) if (isWithin(path, folder)) await check()
 }

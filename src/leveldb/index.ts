@@ -39,7 +39,7 @@ export {
 } from './salvage.js'
 export { corruptDatabase, missingLevelFiles, scanLevel } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
-export { isWholeTable } from './table.js'
+export { isIntactTable } from './table.js'
 export {
   type KeySpan,
   notedLogEnd,

@@ -91,11 +91,11 @@ export function numberOf(name: string): number {
 export async function readManifest(path: string): Promise<LevelManifest> {
   const version: Version = { tables: new Map(), log: 0, nextFile: 0, lastSequence: 0 }
   const without = (fault: string, name = '') => ({ ...version, name, bytes: 0, fault })
-  const current = await readIfThere(join(path, 'CURRENT'))
+  const current = await readIfExists(join(path, 'CURRENT'))
   if (current === undefined) return without('its file CURRENT is missing')
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString())?.[1]
   if (name === undefined) return without('its file CURRENT does not point to a MANIFEST')
-  const file = await readIfThere(join(path, name))
+  const file = await readIfExists(join(path, name))
   if (file === undefined) return without(`its file ${name} is missing`, name)
   const log = readLevelLog(file)
   let fault = log.corruptAt === undefined ? undefined : `${name} at byte ${log.corruptAt}`
@@ -109,7 +109,7 @@ export async function readManifest(path: string): Promise<LevelManifest> {
 }
 
 /** Reads a file, or returns undefined if it doesn't exist. */
-export function readIfThere(path: string, read = readWholeFile): Promise<Buffer | undefined> {
+export function readIfExists(path: string, read = readWholeFile): Promise<Buffer | undefined> {
   return read(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
     return undefined

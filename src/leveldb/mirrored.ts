@@ -12,7 +12,7 @@ import {
   type Encodings,
   type Files,
   type Format,
-  type MakeRoom,
+  type FreeUpSpace,
   type Range,
   Reopening,
   type ReopeningInit,
@@ -47,7 +47,7 @@ export interface MirrorInit {
   /**
    * Frees disk space before the database is reopened after a failed write. See `reopeningLevel`.
    */
-  makeRoom?: MakeRoom | undefined
+  freeUpSpace?: FreeUpSpace | undefined
 }
 
 /**
@@ -67,7 +67,7 @@ class Mirrored extends Reopening<Format, Format> {
   readonly #mirrored: { name: string; text: string; bytes: Buffer }[]
 
   constructor(path: string, options: ReopeningInit, init: MirrorInit) {
-    super(path, options, init.makeRoom)
+    super(path, options, init.freeUpSpace)
     this.#init = init
     this.#mirrored = init.sublevels.map((name) => {
       return { name, text: `!${name}!`, bytes: Buffer.from(`!${name}!`) }

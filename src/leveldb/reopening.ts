@@ -15,7 +15,7 @@ import type { Level } from 'level'
 import { type DpsError, fileSystemSpace } from '../base/index.js'
 import { levelError } from './database.js'
 import { durableLevel } from './durable-level.js'
-import { passGuards } from './guards.js'
+import { runGuards } from './guards.js'
 import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
 
@@ -57,20 +57,20 @@ export type ReopeningLevel<K, V> = Level<K, V> & {
 }
 
 /** Tries to free up space until the disk has at least `neededBytes` available. */
-export type MakeRoom = (neededBytes: number) => Promise<unknown>
+export type FreeUpSpace = (neededBytes: number) => Promise<unknown>
 
 /**
  * Creates an unopened {@link ReopeningLevel}, as a replacement for `new Level(path)`.
  *
- * @param makeRoom called to free up space before the database is reopened after a failure
+ * @param freeUpSpace called to free up space before the database is reopened after a failure
  */
 export function reopeningLevel<K, V>(
   path: string,
   options: ReopeningInit,
-  makeRoom?: MakeRoom,
+  freeUpSpace?: FreeUpSpace,
 ): ReopeningLevel<K, V> {
   // `Reopening` has the same methods and options as `Level`, but is a different class.
-  return new Reopening<K, V>(path, options, makeRoom) as unknown as ReopeningLevel<K, V>
+  return new Reopening<K, V>(path, options, freeUpSpace) as unknown as ReopeningLevel<K, V>
 }
 
 /**
@@ -79,19 +79,19 @@ export function reopeningLevel<K, V>(
  */
 export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   readonly #path: string
-  readonly #makeRoom: MakeRoom | undefined
+  readonly #freeUpSpace: FreeUpSpace | undefined
   readonly #newFiles: () => Files
   #files: Files
   #failure: DpsError | undefined
   #reopening: Promise<void> | undefined
   #triedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(path: string, init: ReopeningInit, makeRoom: MakeRoom | undefined) {
+  constructor(path: string, init: ReopeningInit, freeUpSpace: FreeUpSpace | undefined) {
     const { writeBufferSize = 4 * 2 ** 20, ...encodings } = init
     super({ encodings: { utf8: true, view: true }, has: true }, encodings)
     this.#newFiles = () => durableLevel(path, { writeBufferSize })
     this.#path = path
-    this.#makeRoom = makeRoom
+    this.#freeUpSpace = freeUpSpace
     this.#files = this.#newFiles()
   }
 
@@ -207,8 +207,8 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
 
   async #reopen(): Promise<void> {
     try {
-      await passGuards(this.#path)
-      await this.#makeRoom?.(1.5 * FREE_BYTES_MIN)
+      await runGuards(this.#path)
+      await this.#freeUpSpace?.(1.5 * FREE_BYTES_MIN)
       const { freeBytes } = await fileSystemSpace(this.#path)
       if (freeBytes < FREE_BYTES_MIN) return
       // Throws if MANIFEST is corrupt. The logs are not checked, because the failed write may have

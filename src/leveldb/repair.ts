@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { renamePath, syncFolder } from '../base/index.js'
 import { decodeBatch, encodeBatch, internalKeyOf, type LevelEntry } from './entries.js'
 import { fileReader } from './file-reader.js'
-import { passGuards } from './guards.js'
+import { runGuards } from './guards.js'
 import { completeRecords, encodeLevelLog, readLevelLog } from './log-format.js'
 import {
   encodeManifest,
@@ -26,7 +26,7 @@ import {
   TABLE_NAME,
 } from './manifest.js'
 import { type LevelFiles, LOST_FOLDER, lostFiles, scanLevel } from './scan.js'
-import { blocksOfTable, isWholeTable, type TableBlock } from './table.js'
+import { blocksOfTable, isIntactTable, type TableBlock } from './table.js'
 
 const LAST_LEVEL = 6
 /**
@@ -113,7 +113,7 @@ export async function deleteLostFiles(path: string): Promise<void> {
  *   moved to `lost/`
  */
 export async function repairLevel(path: string, options: RepairOptions): Promise<ChangedRange[]> {
-  await passGuards(path)
+  await runGuards(path)
   return new Repair(path, await scanLevel(path), options).run()
 }
 
@@ -181,7 +181,7 @@ class Repair {
     this.#noteSequences(entries)
     const hasReturned = listed === undefined && this.#wasRepaired
     const [head, tail] = [entries[0], entries.at(-1)]
-    if (head !== undefined && tail !== undefined && isWholeTable(file)) {
+    if (head !== undefined && tail !== undefined && isIntactTable(file)) {
       const [first, last] = [Buffer.from(head.key), Buffer.from(tail.key)]
       const [smallest, largest] = [internalKeyOf(head), internalKeyOf(tail)]
       this.#tables.push({ number, level: 0, bytes: file.length, first, last, smallest, largest })

@@ -9,7 +9,7 @@ import { batches, renamePath, syncFolder } from '../base/index.js'
 import { levelDb, levelError, openLevel } from './database.js'
 import { decodeBatch, type LevelEntry } from './entries.js'
 import { fileReader, readWholeFile } from './file-reader.js'
-import { passGuards } from './guards.js'
+import { runGuards } from './guards.js'
 import { completeRecords, readLevelLog } from './log-format.js'
 import { LOG_NAME, numberOf, TABLE_NAME } from './manifest.js'
 import { endsBefore, type LevelFiles, type LogOffset, scanLevel } from './scan.js'
@@ -66,7 +66,7 @@ export async function salvageLevel(
   to: string,
   options: SalvageOptions = {},
 ): Promise<Losses> {
-  await passGuards(from)
+  await runGuards(from)
   const losses: Losses = { ranges: [], logs: [] }
   await rm(to, { recursive: true, force: true })
   try {

@@ -25,11 +25,11 @@ import {
   type LevelManifest,
   LOG_NAME,
   numberOf,
-  readIfThere,
+  readIfExists,
   readManifest,
   TABLE_NAME,
 } from './manifest.js'
-import { isWholeTable } from './table.js'
+import { isIntactTable } from './table.js'
 
 /** Name of the subfolder to which a repair moves corrupt files. */
 export const LOST_FOLDER = 'lost'
@@ -104,7 +104,7 @@ async function scan(
   faults.push(...missing.map((name) => `its file ${name} is missing`))
   const read = fileReader()
   for (const name of logs.filter((each) => numberOf(each) >= manifest.log)) {
-    const file = await readIfThere(join(path, name), read)
+    const file = await readIfExists(join(path, name), read)
     if (file === undefined) continue
     const log = readLevelLog(file)
     if (log.corruptAt !== undefined) faults.push(`${name} at byte ${log.corruptAt}`)
@@ -112,8 +112,8 @@ async function scan(
   }
   for (const name of readsTables ? tables : []) {
     if (!manifest.tables.has(numberOf(name))) continue
-    const file = await readIfThere(join(path, name), read)
-    if (file !== undefined && !isWholeTable(file)) faults.push(name)
+    const file = await readIfExists(join(path, name), read)
+    if (file !== undefined && !isIntactTable(file)) faults.push(name)
   }
   return { manifest, names, missing, faults }
 }

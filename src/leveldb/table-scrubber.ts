@@ -28,7 +28,7 @@ import {
   type AbortOptions,
   type Clock,
   DAY_MS,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   DpsError,
   HOUR_MS,
   PacedWorker,
@@ -41,7 +41,7 @@ import { type LevelDb, type LevelDbInit, levelDb, type Openable, openLevel } fro
 import { fileReader, type ReadFile, readWholeFileSync } from './file-reader.js'
 import { fileNameOf, type LiveTable, LOG_NAME, liveTables, numberOf } from './manifest.js'
 import { corruptDatabase, type LogOffset } from './scan.js'
-import { isWholeTable } from './table.js'
+import { isIntactTable } from './table.js'
 
 /** A half-open key range, from `gte` (inclusive) to `lt` (exclusive). */
 export interface KeySpan {
@@ -232,7 +232,7 @@ export class TableScrubber {
     this.#worker = new PacedWorker(components, () => this.#step(), {
       ...init,
       share: SHARE,
-      retryMinMs: DISK_REST_MS,
+      retryMinMs: DISK_IDLE_INTERVAL_MS,
     })
   }
 
@@ -323,7 +323,7 @@ export class TableScrubber {
     if (hasMore) return 0
     const failures = [...this.#scrubs].flatMap((scrub) => scrub.takeFailure() ?? [])
     if (failures.length > 0) throw failures[0]
-    return untilMultipleOf(DISK_REST_MS, this.#clock)
+    return untilMultipleOf(DISK_IDLE_INTERVAL_MS, this.#clock)
   }
 }
 
@@ -526,7 +526,8 @@ class Scrub implements Scrubbed {
       this.#known = await liveTables(this.#path)
       if (this.#init.checksMerges) await this.#linkAll(this.#known)
       for (const [number, atMs] of this.#verifiedMs) {
-        if (this.#clock.monotonicMs() - atMs > DISK_REST_MS) this.#verifiedMs.delete(number)
+        if (this.#clock.monotonicMs() - atMs > DISK_IDLE_INTERVAL_MS)
+          this.#verifiedMs.delete(number)
       }
       const before = JSON.stringify(this.#progress)
       const hasMore = await this.#continuePass((dueMs) => dueMs <= this.#clock.now())
@@ -652,7 +653,7 @@ class Scrub implements Scrubbed {
   async #judge(table: Table, file: Buffer | undefined): Promise<void> {
     const { name, number, isMerged } = table
     if (this.#corrupt.has(number)) return
-    if (file === undefined || isWholeTable(file)) {
+    if (file === undefined || isIntactTable(file)) {
       this.#verifiedMs.set(number, this.#clock.monotonicMs())
       const wasUnchecked = this.#unchecked.delete(number)
       if (isMerged || (wasUnchecked && !this.#init.checksMerges))

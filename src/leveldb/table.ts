@@ -41,7 +41,7 @@ export interface TableBlock {
 }
 
 /** Checks whether the footer and all blocks of a table are intact. */
-export function isWholeTable(file: Buffer): boolean {
+export function isIntactTable(file: Buffer): boolean {
   const footer = readFooter(file)
   if (footer === undefined) return false
   return [footer.filters, footer.index].every((handle) => {

@@ -8,5 +8,5 @@
  */
 export * from './local-writer.js'
 export { openFiles } from './procfs.js'
-export { readSteadily } from './read-steadily.js'
+export { readConsistently } from './read-steadily.js'
 export * from './symlinks.js'

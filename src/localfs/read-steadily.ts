@@ -12,7 +12,7 @@ const PIECE_BYTES = 1024 * 1024
  *
  * @throws FAILED_PRECONDITION after the last piece, if the pieces may come from different versions
  */
-export async function* readSteadily(path: string): AsyncGenerator<Uint8Array> {
+export async function* readConsistently(path: string): AsyncGenerator<Uint8Array> {
   const file = await open(localPath(path), 'r')
   try {
     const before = await stampOf(file)

@@ -79,7 +79,7 @@ import { MemberProcess, type RunningMember } from './member-process.js'
 import { rejoin } from './restore.js'
 
 export interface ProtectedDisksComponents {
-  cluster: Pick<Cluster, 'brief' | 'invite' | 'endInvitation' | 'join' | 'remove' | 'metadata'>
+  cluster: Pick<Cluster, 'brief' | 'invite' | 'revokeInvitation' | 'join' | 'remove' | 'metadata'>
   members: Pick<ClusterMembers, 'records' | 'onChange'>
   reports: Pick<NodeReports, 'of'>
   /** The disks that the host itself stores chunks on. */
@@ -728,7 +728,7 @@ export class ProtectedDisks {
     try {
       await member.client.cluster.join({ token }, { ...options, timeoutMs: JOIN_MS })
     } catch (cause) {
-      await cluster.endInvitation(id, options)
+      await cluster.revokeInvitation(id, options)
       const { code, message } = toDpsError(cause)
       if (code !== 'FAILED_PRECONDITION' && code !== 'PERMISSION_DENIED') throw cause
       const error = new DpsError(

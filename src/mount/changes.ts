@@ -5,7 +5,7 @@ import { delay } from '../base/index.js'
 import type { EntryChange, FeedPosition } from '../contract/index.js'
 import { type Inode, isPlacedSince } from './inodes.js'
 import type { NodeLink } from './node-link.js'
-import type { KernelNotice } from './protocol/answers.js'
+import type { KernelNotice } from './protocol/replies.js'
 import type { Tree } from './tree.js'
 
 const RETRY_MS = 250

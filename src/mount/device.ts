@@ -1,7 +1,7 @@
 /** Reads requests from a mounted `/dev/fuse` and writes replies to it. */
 import { writeSync, writevSync } from 'node:fs'
-import { encodeHead, encodeNotice } from './protocol/answers.js'
 import { ERRNO, type ErrnoName } from './protocol/numbers.js'
+import { encodeHeader, encodeNotice } from './protocol/replies.js'
 import { decodeRequest, type FuseRequest } from './protocol/request.js'
 import { readRequests } from './request-reader.js'
 
@@ -81,15 +81,15 @@ export class FuseDevice {
   }
 
   /** Replies to a request with success. `parts` are concatenated to form the body. */
-  answer(request: Pick<FuseRequest, 'id' | 'isResent'>, ...parts: readonly Uint8Array[]): void {
+  reply(request: Pick<FuseRequest, 'id' | 'isResent'>, ...parts: readonly Uint8Array[]): void {
     let bodyBytes = 0
     for (const part of parts) bodyBytes += part.byteLength
-    this.#send([encodeHead(request, 0, bodyBytes), ...parts])
+    this.#send([encodeHeader(request, 0, bodyBytes), ...parts])
   }
 
   /** Replies to a request with an errno. */
   fail(request: Pick<FuseRequest, 'id' | 'isResent'>, error: ErrnoName): void {
-    this.#send([encodeHead(request, -ERRNO[error], 0)])
+    this.#send([encodeHeader(request, -ERRNO[error], 0)])
   }
 
   /**

@@ -54,7 +54,7 @@ interface SentRange {
 }
 
 /** File attributes to apply with the next commit. `mtimeNs` is in nanoseconds since the epoch. */
-export interface GivenAttributes {
+export interface PendingAttributes {
   mode?: number
   uid?: number
   gid?: number
@@ -69,7 +69,7 @@ export interface UnsentFile {
    */
   open(): Promise<OpenedFile>
   /** Creates the file with the given content, and resolves once it is committed. */
-  save(data: Buffer, attributes: GivenAttributes): Promise<FileState>
+  save(data: Buffer, attributes: PendingAttributes): Promise<FileState>
 }
 
 export interface EditedContentEvents {
@@ -134,7 +134,7 @@ export class EditedContent {
   #isEmpty: boolean
   readonly #hasQuota: boolean
   /** Attributes to send to the node with the next commit. */
-  #attributes: GivenAttributes = {}
+  #attributes: PendingAttributes = {}
   /** The FUSE handles that have made changes and have not been closed or synced since. */
   readonly writing = new Set<number>()
   /** Whether the file has uncommitted changes. */
@@ -261,7 +261,7 @@ export class EditedContent {
    * Ensures that the file exists on the node. Call this before using the file's path in another
    * call.
    */
-  async introduce(): Promise<void> {
+  async ensureCreated(): Promise<void> {
     if (this.#unsent === undefined) return
     if (this.closing === undefined) await this.#introduce()
     else await this.closing.catch(() => {})
@@ -486,7 +486,7 @@ export class EditedContent {
   }
 
   /** Records attributes to send to the node with the next commit. */
-  setAttributes(given: GivenAttributes): void {
+  setAttributes(given: PendingAttributes): void {
     this.isChanged = true
     this.#attributes = { ...this.#attributes, ...given }
   }
@@ -495,7 +495,7 @@ export class EditedContent {
    * Passes the pending attributes to `work`. If the call fails, they stay pending for the next one.
    */
   async #callWithAttributes(
-    work: (edit: EditClient, given: GivenAttributes, options: CallAttempt) => Promise<FileState>,
+    work: (edit: EditClient, given: PendingAttributes, options: CallAttempt) => Promise<FileState>,
   ): Promise<void> {
     const given = this.#attributes
     this.#attributes = {}

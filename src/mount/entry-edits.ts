@@ -4,8 +4,8 @@
  */
 import { nowNs, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import type { GivenAttributes } from './edited-content.js'
-import { Refusal } from './errors.js'
+import type { PendingAttributes } from './edited-content.js'
+import { ErrnoError } from './errors.js'
 import { hasNewFiles, type Inode, isUnlinked, touch } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
@@ -54,7 +54,7 @@ export class EntryEdits {
    * cluster doesn't support.
    */
   async mknod(parent: Inode, entry: NewEntry): Promise<Inode> {
-    if ((entry.mode & FILE_TYPE.mask) !== FILE_TYPE.file) throw new Refusal('EPERM')
+    if ((entry.mode & FILE_TYPE.mask) !== FILE_TYPE.file) throw new ErrnoError('EPERM')
     const { files } = this.#components
     const [inode, { handle }] = await files.create(parent, {
       ...entry,
@@ -109,8 +109,8 @@ export class EntryEdits {
     const { tree, files } = this.#components
     const path = tree.childPath(parent, name)
     const inode = tree.inodes.child(parent, name)
-    if (inode !== undefined && hasNewFiles(inode)) throw new Refusal('ENOTEMPTY')
-    files.newFiles.left(parent)
+    if (inode !== undefined && hasNewFiles(inode)) throw new ErrnoError('ENOTEMPTY')
+    files.newFiles.stopBatching(parent)
     await files.beforeRemoval(inode)
     await betweenSaves([inode], async () => {
       await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath({ path }, options))
@@ -131,7 +131,7 @@ export class EntryEdits {
     [toParent, to]: readonly [Inode, string],
     flags: number,
   ): Promise<void> {
-    if ((flags & ~NO_REPLACE) !== 0) throw new Refusal('EINVAL')
+    if ((flags & ~NO_REPLACE) !== 0) throw new ErrnoError('EINVAL')
     const { tree, files } = this.#components
     const noReplace = (flags & NO_REPLACE) !== 0
     const request = {
@@ -141,9 +141,9 @@ export class EntryEdits {
     }
     const moved = tree.inodes.child(fromParent, from)
     const replaced = tree.inodes.child(toParent, to)
-    if (replaced !== undefined && hasNewFiles(replaced)) throw new Refusal('ENOTEMPTY')
-    files.newFiles.left(fromParent)
-    await Promise.all([moved?.edited?.introduce(), files.beforeRemoval(replaced)])
+    if (replaced !== undefined && hasNewFiles(replaced)) throw new ErrnoError('ENOTEMPTY')
+    files.newFiles.stopBatching(fromParent)
+    await Promise.all([moved?.edited?.ensureCreated(), files.beforeRemoval(replaced)])
     // Before the node replaces a file that is in use, it commits the new file, so it needs the
     // content.
     const edited = replaced && moved?.edited
@@ -231,7 +231,7 @@ export class EntryEdits {
     await committing
   }
 
-  async #commit(inode: Inode, given: GivenAttributes): Promise<void> {
+  async #commit(inode: Inode, given: PendingAttributes): Promise<void> {
     if (isUnlinked(inode)) {
       inode.facts = { ...inode.facts, ...given, ctimeNs: timeOf('now') }
       return
@@ -287,7 +287,7 @@ function acceptIf(isRepeated: boolean, code: string) {
     if (error.reason === 'IS_BUCKET') throw thrown
     // The kernel has already checked the entry types, so the only remaining cause is a non-empty
     // folder.
-    if (error.code === 'FAILED_PRECONDITION') throw new Refusal('ENOTEMPTY')
+    if (error.code === 'FAILED_PRECONDITION') throw new ErrnoError('ENOTEMPTY')
     if (!isRepeated || error.code !== code) throw thrown
     return undefined
   }

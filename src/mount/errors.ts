@@ -21,7 +21,7 @@ const ERRNO_OF: Record<ErrorCode, ErrnoName> = {
 }
 
 /** Thrown to fail a FUSE operation with a specific errno. */
-export class Refusal {
+export class ErrnoError {
   readonly error: ErrnoName
 
   constructor(error: ErrnoName) {
@@ -31,7 +31,7 @@ export class Refusal {
 
 /** Returns the errno that a program should see for a thrown value. */
 export function errnoOf(thrown: unknown): ErrnoName {
-  if (thrown instanceof Refusal) return thrown.error
+  if (thrown instanceof ErrnoError) return thrown.error
   const { code, reason } = toDpsError(thrown)
   return code === 'FAILED_PRECONDITION' && reason === 'IS_BUCKET' ? 'EPERM' : ERRNO_OF[code]
 }

@@ -1,9 +1,9 @@
 /** Extended attributes. Only the `user.` namespace is supported. */
 import { nowNs } from '../base/index.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import { type Inode, isRemoved, isUnlinked } from './inodes.js'
 import type { NodeLink } from './node-link.js'
-import { encodeSize } from './protocol/answers.js'
+import { encodeSize } from './protocol/replies.js'
 import type { Tree } from './tree.js'
 
 const PREFIX = 'user.'
@@ -41,11 +41,11 @@ export class ExtendedAttributes {
    */
   async get(inode: Inode, name: string, size: number): Promise<Buffer> {
     // EOPNOTSUPP stops programs from asking for attributes in this namespace again.
-    if (!name.startsWith(PREFIX)) throw new Refusal('EOPNOTSUPP')
+    if (!name.startsWith(PREFIX)) throw new ErrnoError('EOPNOTSUPP')
     const value = name.startsWith(OWN_PREFIX)
       ? await this.#ownValue(inode, name)
       : (await this.#tree.current(inode)).facts.userAttributes?.get(name)
-    if (value === undefined) throw new Refusal('ENODATA')
+    if (value === undefined) throw new ErrnoError('ENODATA')
     return fitted(Buffer.from(value), size)
   }
 
@@ -66,17 +66,18 @@ export class ExtendedAttributes {
    * @param value the new value, or undefined to remove the attribute
    */
   async set(inode: Inode, name: string, value: Buffer | undefined, flags = 0): Promise<void> {
-    if (!name.startsWith(PREFIX)) throw new Refusal('EOPNOTSUPP')
-    if (name.startsWith(OWN_PREFIX)) throw new Refusal('EPERM')
+    if (!name.startsWith(PREFIX)) throw new ErrnoError('EOPNOTSUPP')
+    if (name.startsWith(OWN_PREFIX)) throw new ErrnoError('EPERM')
     const { facts } = await this.#tree.current(inode)
     const isKnown = facts.userAttributes?.has(name) ?? false
-    if (isKnown && (flags & CREATE) !== 0) throw new Refusal('EEXIST')
-    if (!isKnown && (value === undefined || (flags & REPLACE) !== 0)) throw new Refusal('ENODATA')
+    if (isKnown && (flags & CREATE) !== 0) throw new ErrnoError('EEXIST')
+    if (!isKnown && (value === undefined || (flags & REPLACE) !== 0))
+      throw new ErrnoError('ENODATA')
     if (!isUnlinked(inode)) {
       // The journal doesn't store extended attributes, so wait until a closed file is committed.
       if (inode.edited?.closing !== undefined) await inode.edited.closed()
       inode.edited?.forgetContent()
-      await inode.edited?.introduce()
+      await inode.edited?.ensureCreated()
       const path = this.#tree.pathOf(inode)
       const change = value === undefined ? { remove: true } : { value }
       await this.#link.call(({ edit }, options) =>
@@ -110,6 +111,6 @@ export class ExtendedAttributes {
 
 function fitted(value: Buffer, size: number): Buffer {
   if (size === 0) return encodeSize(value.byteLength)
-  if (value.byteLength > size) throw new Refusal('ERANGE')
+  if (value.byteLength > size) throw new ErrnoError('ERANGE')
   return value
 }

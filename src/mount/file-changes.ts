@@ -1,5 +1,5 @@
 /** Operations on byte ranges: `fallocate` and `copy_file_range`. */
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import { isRemoved } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
 import type { FileReference } from './open-handles.js'
@@ -31,7 +31,7 @@ export class FileChanges {
       await this.#files.change(open, (edit, options, handle) =>
         edit.zeroRange({ handle, offset, length, keepSize }, options),
       )
-    } else if (kind !== 0) throw new Refusal('EOPNOTSUPP')
+    } else if (kind !== 0) throw new ErrnoError('EOPNOTSUPP')
     // Space can't be reserved, because modifying a chunk always creates a new one.
     else if (!keepSize) {
       const sizeBytes = offset + length
@@ -52,7 +52,7 @@ export class FileChanges {
     const source = this.#files.inodeOf(open)
     // The source was removed or replaced. EXDEV makes the kernel fall back to reading and writing
     // the bytes.
-    if (isRemoved(source)) throw new Refusal('EXDEV')
+    if (isRemoved(source)) throw new ErrnoError('EXDEV')
     // The byte count in the reply is a 32-bit field.
     const length = Math.min(wanted, source.facts.sizeBytes - fromOffset, 0x4000_0000)
     if (length <= 0) return 0

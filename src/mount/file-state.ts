@@ -1,10 +1,10 @@
 /** Converts the node's state of a file that is open for writing into inode metadata. */
 
 import type { FileState } from '../contract/index.js'
-import type { EntryFacts, Inode } from './inodes.js'
+import type { EntryMetadata, Inode } from './inodes.js'
 
 /** Builds the metadata for a new inode from the node's state of an open file. */
-export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): EntryFacts {
+export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): EntryMetadata {
   const attributes = { mode, uid, gid, mtimeNs, ctimeNs: mtimeNs }
   const { sizeBytes, version, cid } = state
   return { kind: 'file', ...attributes, sizeBytes, version, cid, target: '' }

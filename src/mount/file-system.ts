@@ -1,6 +1,6 @@
 /** Dispatches FUSE requests from the kernel to the components that handle them. */
 import type { EntryEdits } from './entry-edits.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import type { ExtendedAttributes } from './extended-attributes.js'
 import type { FileChanges } from './file-changes.js'
 import { FolderListing, folderLoader } from './folder-listing.js'
@@ -9,14 +9,14 @@ import { type Inode, isRemoved, ownedIn } from './inodes.js'
 import type { MountLocks } from './locks.js'
 import type { MountedFiles } from './mounted-files.js'
 import { firstHandle } from './open-handles.js'
+import { OPEN_FLAG } from './protocol/numbers.js'
 import {
   encodeAttributes,
   encodeLock,
   encodeOffset,
   encodeOpened,
   encodeWritten,
-} from './protocol/answers.js'
-import { OPEN_FLAG } from './protocol/numbers.js'
+} from './protocol/replies.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import type { SpaceReport } from './space-report.js'
 import { HISTORY_NAME, type Tree } from './tree.js'
@@ -37,13 +37,13 @@ export interface FileSystemComponents {
 }
 
 /** The buffers that form the body of a reply, or undefined if the kernel expects no reply. */
-export type AnswerParts = readonly Uint8Array[] | undefined
+export type ReplyParts = readonly Uint8Array[] | undefined
 
 /**
  * An asynchronous reply. `early` is set if the request has already taken effect, and is sent
  * instead of EINTR if the program is interrupted.
  */
-export type LateAnswer = Promise<AnswerParts> & { early?: AnswerParts }
+export type AsyncReply = Promise<ReplyParts> & { early?: ReplyParts }
 
 type CreateRequest = FuseRequest & Extract<Operation, { operation: 'create' }>
 type FlushRequest = FuseRequest & Extract<Operation, { operation: 'flush' }>
@@ -52,7 +52,7 @@ type SetattrRequest = FuseRequest & Extract<Operation, { operation: 'setattr' }>
 type WriteRequest = FuseRequest & Extract<Operation, { operation: 'write' }>
 type ListRequest = FuseRequest & Extract<Operation, { offset: number; size: number }>
 
-const DONE: AnswerParts = []
+const DONE: ReplyParts = []
 const done = () => DONE
 /**
  * The `whence` value for seeking to the next hole. The kernel forwards only this value and
@@ -74,7 +74,7 @@ export class FileSystem {
    * Handles one request and returns the body of its reply. Errors, whether thrown or rejected, are
    * meant to be translated with `errnoOf`.
    */
-  answer(request: FuseRequest): AnswerParts | LateAnswer {
+  answer(request: FuseRequest): ReplyParts | AsyncReply {
     const { tree, files, entries, changes, locks, attributes, space } = this.#components
     switch (request.operation) {
       case 'lookup':
@@ -167,49 +167,49 @@ export class FileSystem {
         return changes.copyRange(request).then((length) => [encodeWritten(length)])
       case 'link':
         // Hard links are not supported, because each name is a separate entry in the cluster.
-        throw new Refusal('EPERM')
+        throw new ErrnoError('EPERM')
       case 'fsyncdir':
         return files.syncFolder(tree.inode(request.node)).then(done)
       case 'destroy':
         return DONE
       case 'misnamed':
-        throw new Refusal('EILSEQ')
+        throw new ErrnoError('EILSEQ')
       default:
-        throw new Refusal('ENOSYS')
+        throw new ErrnoError('ENOSYS')
     }
   }
 
-  async #lookUp(parent: Inode, name: string): Promise<AnswerParts> {
+  async #lookUp(parent: Inode, name: string): Promise<ReplyParts> {
     const { tree, history } = this.#components
     if (history !== undefined && name === HISTORY_NAME && parent === tree.inodes.root) {
-      return [tree.give(history.folder)]
+      return [tree.encodeLookup(history.folder)]
     }
-    if (parent === history?.folder) return [tree.give(await history.lookUp(name))]
-    return [tree.give(await tree.lookUp(parent, name))]
+    if (parent === history?.folder) return [tree.encodeLookup(await history.lookUp(name))]
+    return [tree.encodeLookup(await tree.lookUp(parent, name))]
   }
 
-  async #created(creating: Promise<Inode>): Promise<AnswerParts> {
-    return [this.#components.tree.give(await creating)]
+  async #created(creating: Promise<Inode>): Promise<ReplyParts> {
+    return [this.#components.tree.encodeLookup(await creating)]
   }
 
-  async #create(request: CreateRequest): Promise<AnswerParts> {
+  async #create(request: CreateRequest): Promise<ReplyParts> {
     const { tree, files } = this.#components
     const exclusive = (request.flags & OPEN_FLAG.exclusive) !== 0
     const parent = tree.inode(request.node)
     const file = { ...ownedIn(parent, request), mode: request.mode & 0o7777, exclusive }
     const [inode, { handle, flags }] = await files.create(parent, file)
     inode.writerPid = request.pid
-    return [tree.give(inode), encodeOpened(handle, flags)]
+    return [tree.encodeLookup(inode), encodeOpened(handle, flags)]
   }
 
-  async #flush(request: FlushRequest): Promise<AnswerParts> {
+  async #flush(request: FlushRequest): Promise<ReplyParts> {
     const { tree, files, locks } = this.#components
     await files.flush(request, request.pid)
     await locks.closed(tree.inode(request.node), request.owner)
     return DONE
   }
 
-  async #release(node: number, handle: number): Promise<AnswerParts> {
+  async #release(node: number, handle: number): Promise<ReplyParts> {
     const { tree, files, locks } = this.#components
     try {
       await locks.released(tree.inode(node), handle)
@@ -219,7 +219,7 @@ export class FileSystem {
     return DONE
   }
 
-  async #open({ node, flags, dropsPrivileges }: OpenRequest): Promise<AnswerParts> {
+  async #open({ node, flags, dropsPrivileges }: OpenRequest): Promise<ReplyParts> {
     const { tree, files, entries } = this.#components
     const inode = tree.inode(node)
     const opened = await files.open(inode, flags)
@@ -227,7 +227,7 @@ export class FileSystem {
     return [encodeOpened(opened.handle, opened.flags)]
   }
 
-  #write(request: WriteRequest): AnswerParts | LateAnswer {
+  #write(request: WriteRequest): ReplyParts | AsyncReply {
     const { tree, files } = this.#components
     // The kernel has already put the bytes into its page cache, and Linux 7.3 leaves them there if
     // the write fails.
@@ -248,7 +248,7 @@ export class FileSystem {
     }
   }
 
-  #accept(request: WriteRequest): AnswerParts | Promise<AnswerParts> {
+  #accept(request: WriteRequest): ReplyParts | Promise<ReplyParts> {
     const { tree, files, entries } = this.#components
     const { node, offset, data, isResent, dropsPrivileges } = request
     if (request.pid > 0) tree.inode(node).writerPid = request.pid
@@ -262,21 +262,21 @@ export class FileSystem {
     return Promise.all([accepted, dropped]).then(() => answer)
   }
 
-  async #setAttributes(inode: Inode, request: SetattrRequest): Promise<AnswerParts> {
+  async #setAttributes(inode: Inode, request: SetattrRequest): Promise<ReplyParts> {
     const { tree, entries } = this.#components
     if (request.change.size !== undefined) inode.writerPid = request.pid
     await entries.setAttributes(inode, request.change, request.handle)
     return [encodeAttributes(tree.attributesOf(inode), tree.ttlMs(inode))]
   }
 
-  async #attributes(inode: Inode): Promise<AnswerParts> {
+  async #attributes(inode: Inode): Promise<ReplyParts> {
     const { tree, history } = this.#components
     const isVirtual = inode === history?.folder
     const current = isVirtual ? inode : await tree.current(inode)
     return [encodeAttributes(tree.attributesOf(current), tree.ttlMs(current))]
   }
 
-  async #target(link: Inode): Promise<AnswerParts> {
+  async #target(link: Inode): Promise<ReplyParts> {
     const { facts } = await this.#components.tree.current(link)
     return [Buffer.from(facts.target)]
   }
@@ -288,7 +288,7 @@ export class FileSystem {
     this.#listings.set(handle, new FolderListing({ tree, folder, load, onlyNames: isHistory }))
   }
 
-  #list(request: ListRequest): Promise<AnswerParts> {
+  #list(request: ListRequest): Promise<ReplyParts> {
     const { handle, node } = request
     // A program that rewinds gets a fresh listing. After a crash, the new server starts a fresh
     // listing too.

@@ -1,7 +1,7 @@
 /** Lists an open folder page by page, so that even very large folders need little memory. */
-import { type EntryFacts, type Inode, ROOT_INO } from './inodes.js'
-import { encodeDirent } from './protocol/answers.js'
+import { type EntryMetadata, type Inode, ROOT_INO } from './inodes.js'
 import { FILE_TYPE } from './protocol/numbers.js'
+import { encodeDirent } from './protocol/replies.js'
 import { factsOf, modeOf, type Tree } from './tree.js'
 
 const PAGE_ENTRIES = 2000
@@ -13,7 +13,7 @@ const INODES_MAX = 200_000
 
 export interface ListedEntry {
   name: string
-  facts: EntryFacts
+  facts: EntryMetadata
 }
 
 export interface FolderListingInit {

@@ -4,7 +4,7 @@
  */
 
 import type { Block } from '../contract/index.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import type { ListedEntry } from './folder-listing.js'
 import type { Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'
@@ -41,15 +41,15 @@ export class HistoryFolder {
    */
   async lookUp(name: string): Promise<Inode> {
     const time = timeOf(name)
-    if (time === undefined) throw new Refusal('ENOENT')
+    if (time === undefined) throw new ErrnoError('ENOENT')
     const known = this.#tree.inodes.child(this.folder, name)
     if (known !== undefined) return known
     return await this.#link.call(async (client, options) => {
       const { block } = await client.history.showBlock({ block: time }, options)
-      if (block === undefined) throw new Refusal('ENOENT')
+      if (block === undefined) throw new ErrnoError('ENOENT')
       const at = { path: this.#path, at: block.height, stale: true }
       const { entry } = await client.namespace.statPath(at, options)
-      if (entry === undefined) throw new Refusal('ENOENT')
+      if (entry === undefined) throw new ErrnoError('ENOENT')
       return this.#tree.inodes.put(this.folder, name, factsOf(entry), block.height)
     })
   }

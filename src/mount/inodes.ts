@@ -24,7 +24,7 @@ import type { JournalInode, MountJournal } from './journal.js'
 import { FILE_TYPE, ROOT_NODE, SET_GROUP } from './protocol/numbers.js'
 
 /** An entry's metadata, as reported by the cluster. */
-export interface EntryFacts {
+export interface EntryMetadata {
   kind: 'file' | 'directory' | 'symlink'
   /**
    * The entry's ID in the cluster. For a file that this mount created, it is unknown until the
@@ -60,7 +60,7 @@ export interface Inode {
    */
   parent: Inode | undefined
   name: string
-  facts: EntryFacts
+  facts: EntryMetadata
   /** The version of the most recent rename that this mount has seen. */
   movedVersion?: number
   /** ID of the thread that last modified the content. */
@@ -112,7 +112,7 @@ export interface Inode {
  */
 export const FRESH_MS = 10_000
 
-function setFacts(inode: Inode, facts: EntryFacts): void {
+function setFacts(inode: Inode, facts: EntryMetadata): void {
   // Keep the local ctime. The node commits a change slightly after it was made here, and programs
   // such as git compare ctimes.
   const { kind, ctimeNs, version } = inode.facts
@@ -208,7 +208,7 @@ export class Inodes {
    * Creates the table with its root inode.
    * @param journal supplies the inodes to restore if the previous server crashed
    */
-  constructor(root: EntryFacts, height: number, journal: MountJournal) {
+  constructor(root: EntryMetadata, height: number, journal: MountJournal) {
     this.#journal = journal
     const known = journal.inodes()
     this.root = this.#create(undefined, '', root, height)
@@ -272,7 +272,7 @@ export class Inodes {
    * Updates or creates the inode for an entry, and returns it. Metadata older than the cached
    * version is ignored. If the entry's type has changed, it gets a new inode.
    */
-  put(parent: Inode, name: string, facts: EntryFacts, height = parent.height): Inode {
+  put(parent: Inode, name: string, facts: EntryMetadata, height = parent.height): Inode {
     const known = parent.children?.get(name)
     const isSame = known?.facts.kind === facts.kind && known.height === height
     if (known !== undefined && isSame && this.update(known, facts)) return known
@@ -290,7 +290,7 @@ export class Inodes {
    * happens to an open file whose content another machine has replaced, because its handles keep
    * the old content.
    */
-  update(inode: Inode, facts: EntryFacts): boolean {
+  update(inode: Inode, facts: EntryMetadata): boolean {
     const { id = facts.id, kind, version, cid, sizeBytes } = inode.facts
     if (facts.version < version || inode.edited !== undefined) return true
     if ((facts.id !== id || facts.kind !== kind) && inode.parent?.height === inode.height) {
@@ -384,7 +384,7 @@ export class Inodes {
     }
   }
 
-  #create(parent: Inode | undefined, name: string, facts: EntryFacts, height: number): Inode {
+  #create(parent: Inode | undefined, name: string, facts: EntryMetadata, height: number): Inode {
     const inode: Inode = {
       node: this.#nextNode++,
       ino: this.#inoOf(parent, name, facts, height),
@@ -417,7 +417,7 @@ export class Inodes {
   #inoOf(
     parent: Inode | undefined,
     name: string,
-    { kind, id }: EntryFacts,
+    { kind, id }: EntryMetadata,
     height: number,
   ): number {
     if (parent === undefined) {

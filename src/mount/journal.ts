@@ -37,9 +37,9 @@ import {
   DpsError,
   FORMAT,
   OWN_STAMP,
-  otherFormat,
   parseStamp,
   renamePathSync,
+  unsupportedFormatError,
 } from '../base/index.js'
 import { ROOT_NODE } from './protocol/numbers.js'
 
@@ -522,7 +522,7 @@ function checkFormat(path: string, firstLine: string): void {
   const stamp = firstLine.startsWith('{"client":') ? { format: 1 } : parseStamp(firstLine)
   if (stamp === undefined || stamp.format === FORMAT) return
   const goal = 'move it back to its data directory, and store its files by mounting the folder'
-  throw otherFormat(path, stamp, { goal, args: 'mount FOLDER --data-dir DIR' })
+  throw unsupportedFormatError(path, stamp, { goal, args: 'mount FOLDER --data-dir DIR' })
 }
 
 function textOf(line: Line): string {

@@ -5,7 +5,7 @@
  * inherited from its parent.
  */
 import { delay, toDpsError } from '../base/index.js'
-import type { AnswerParts, FileSystem } from './file-system.js'
+import type { FileSystem, ReplyParts } from './file-system.js'
 import type { MountJournal } from './journal.js'
 import type { FuseRequest } from './protocol/request.js'
 
@@ -53,7 +53,7 @@ export class LazyMount<T extends { system: Pick<FileSystem, 'answer'> }> {
    * Handles a request. During startup, requests that need the node wait for the current attempt,
    * and fail if it fails.
    */
-  answer(request: FuseRequest): AnswerParts | Promise<AnswerParts> {
+  answer(request: FuseRequest): ReplyParts | Promise<ReplyParts> {
     if (this.started !== undefined) return this.started.system.answer(request)
     const { operation } = request
     // Inodes restored from a previous server are kept until the folder is unmounted.

@@ -1,6 +1,6 @@
 /** File locks and byte-range locks. The cluster stores them, so they apply across all machines. */
 import { childController, toDpsError } from '../base/index.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import type { Inode } from './inodes.js'
 import type { JournalLock, MountJournal } from './journal.js'
 import type { MountedFiles } from './mounted-files.js'
@@ -77,8 +77,8 @@ export class MountLocks {
         // won't read without a lock.
         if (answer === 'skipped') return
         if (answer === undefined) continue
-        if (answer.state === 'refused') throw new Refusal('EAGAIN')
-        if (answer.state === 'deadlock') throw new Refusal('EDEADLK')
+        if (answer.state === 'refused') throw new ErrnoError('EAGAIN')
+        if (answer.state === 'deadlock') throw new ErrnoError('EDEADLK')
         if (answer.file !== undefined) edited.take(answer.file)
         break
       }
@@ -120,7 +120,7 @@ export class MountLocks {
     if (edited.hasFailed) {
       // The next owner must not see partial changes. Discarding them releases all locks on the
       // file.
-      files.giveUp(inode, edited)
+      files.discardChanges(inode, edited)
       for (const each of this.#held.get(inode.node)?.keys() ?? []) this.#forget(inode.node, each)
     } else {
       const lock = { handle: edited.handle, ...rangeOf(request) }
@@ -178,7 +178,7 @@ export class MountLocks {
    */
   interrupt(id: number): boolean {
     const waiting = this.#waiting.get(id)
-    waiting?.abort(new Refusal('EINTR'))
+    waiting?.abort(new ErrnoError('EINTR'))
     return waiting !== undefined
   }
 

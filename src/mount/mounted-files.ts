@@ -27,7 +27,7 @@ import { DpsError, delay, nowNs, toDpsError } from '../base/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
 import type { ContentReader } from './content-reader.js'
 import { type EditClient, EditedContent, type UnsentFile } from './edited-content.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import { newFacts, takeState } from './file-state.js'
 import { type Inode, isRemoved, touch } from './inodes.js'
 import type { JournalContent, JournalWriting, MountJournal } from './journal.js'
@@ -246,7 +246,7 @@ export class MountedFiles {
    * Discards a file's changes after a failed write, even though programs still have it open, so
    * that other programs don't have to wait for them to close it.
    */
-  giveUp(inode: Inode, edited: EditedContent): void {
+  discardChanges(inode: Inode, edited: EditedContent): void {
     if (edited.closing !== undefined) return
     if (edited.isKept) this.#components.stranded.add(inode.node)
     const end = () => {
@@ -267,14 +267,15 @@ export class MountedFiles {
    *   looks the name up again.
    */
   async open(inode: Inode, flags: number): Promise<OpenedHandle> {
-    if (inode.edited?.hasFailed) this.giveUp(inode, inode.edited)
+    if (inode.edited?.hasFailed) this.discardChanges(inode, inode.edited)
     await this.#forgotten
     const { sizeBytes } = inode.facts
     const isEdited = inode.edited !== undefined && inode.edited.closing === undefined
     if (!writesWith(flags)) {
       const isPresent = inode.height === 0 && inode.parent !== undefined
       if (isPresent && inode.edited === undefined) await this.#tree.refresh(inode)
-      if (inode.isReplaced || (isPresent && inode.parent === undefined)) throw new Refusal('ESTALE')
+      if (inode.isReplaced || (isPresent && inode.parent === undefined))
+        throw new ErrnoError('ESTALE')
       if (!isEdited) await this.#forgetOlder(inode, sizeBytes)
       return this.#opened(inode, this.#handles.add(inode, flags))
     }
@@ -286,7 +287,7 @@ export class MountedFiles {
       const edited = await this.edit(inode, { truncatesWith: truncates ? handle : undefined })
       isDirect = mayBeShared(flags) && !(await this.#claimMapping(inode, edited))
       // A commit that was in progress has failed in the meantime.
-      if (this.#handles.isDamaged({ node: inode.node, handle })) throw new Refusal('ESTALE')
+      if (this.#handles.isDamaged({ node: inode.node, handle })) throw new ErrnoError('ESTALE')
     } catch (error) {
       this.release(handle)
       throw error
@@ -413,7 +414,7 @@ export class MountedFiles {
     if (isShared && isOther && inode.edited === undefined) {
       this.#closeHandle(opened.handle)
       await this.#tree.refresh(inode)
-      throw new Refusal('ESTALE')
+      throw new ErrnoError('ESTALE')
     }
     const edited = this.#attach(inode, opened)
     if (truncate) {
@@ -439,7 +440,7 @@ export class MountedFiles {
    * they need in order to lock the removed file.
    */
   async beforeRemoval(inode: Inode | undefined): Promise<void> {
-    await inode?.edited?.introduce()
+    await inode?.edited?.ensureCreated()
     if (inode === undefined || inode.opened === 0) return
     if (inode.edited !== undefined && inode.edited.closing === undefined) {
       inode.edited.staysOpen = true
@@ -624,7 +625,7 @@ export class MountedFiles {
     if (!isLast || inode.parent === undefined) return
     if (isRemoved(inode)) {
       // Another machine removed the folder, because it could not see this new file in it.
-      if (inode.facts.version === 0) throw new Refusal('ESTALE')
+      if (inode.facts.version === 0) throw new ErrnoError('ESTALE')
       return
     }
     const mayWait = edited.isChanged && inode.writers <= 1 && this.#savingAgain === 0
@@ -669,7 +670,7 @@ export class MountedFiles {
     if (inode.facts.version < 0) await this.#tree.refresh(inode)
     const { sizeBytes } = inode.facts
     const found = offset < sizeBytes ? await seekIn(this.#components, inode, { offset, hole }) : -1
-    if (found < 0 || (found >= sizeBytes && !hole)) throw new Refusal('ENXIO')
+    if (found < 0 || (found >= sizeBytes && !hole)) throw new ErrnoError('ENXIO')
     return Math.min(found, sizeBytes)
   }
 
@@ -759,7 +760,7 @@ export class MountedFiles {
     const { signal } = this.#link
     while (!signal.aborted) {
       await delay(KEEP_OPEN_MS, { signal }).catch(() => {})
-      if (!signal.aborted) await this.tend().catch(() => {})
+      if (!signal.aborted) await this.sendKeepalive().catch(() => {})
     }
   }
 
@@ -768,7 +769,7 @@ export class MountedFiles {
    * never closes its log, and every state of a log is consistent. Other files are only committed on
    * close or sync, because other machines must not see partial changes.
    */
-  async tend(): Promise<void> {
+  async sendKeepalive(): Promise<void> {
     const edited = [...this.#handles.edited()].flatMap((inode) => inode.edited ?? [])
     if (edited.length === 0) return
     const { client } = this.#journal

@@ -5,7 +5,7 @@
  */
 import { delay, nowNs, toDpsError } from '../base/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
-import type { GivenAttributes, UnsentFile } from './edited-content.js'
+import type { PendingAttributes, UnsentFile } from './edited-content.js'
 import { FRESH_MS, type Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import type { Tree } from './tree.js'
@@ -30,7 +30,7 @@ type NewFile = Pick<OpenedFile, 'handle' | 'created' | 'file'> & { unsent: Unsen
 interface ClosedFile {
   path(): string
   data: Buffer
-  attributes: GivenAttributes
+  attributes: PendingAttributes
   done(file: FileState): void
   failed(error: unknown): void
 }
@@ -74,7 +74,7 @@ export class NewFiles {
    * Stops batching in `folder` after an entry was removed or renamed, because many programs write a
    * file under a temporary name first.
    */
-  left(folder: Inode): void {
+  stopBatching(folder: Inode): void {
     this.#filling.delete(folder)
   }
 
@@ -85,7 +85,7 @@ export class NewFiles {
   async begin(
     folder: Inode,
     name: string,
-    { mode, uid, gid }: Required<Omit<GivenAttributes, 'mtimeNs'>>,
+    { mode, uid, gid }: Required<Omit<PendingAttributes, 'mtimeNs'>>,
   ): Promise<NewFile | undefined> {
     if (!this.#isFilling(folder)) return undefined
     while (this.#waiting.length >= FILES_MAX && this.#calls.size > 0) {
@@ -123,7 +123,7 @@ export class NewFiles {
     return files >= FILLING && isRecent && this.#tree.isFollowed && !this.#tree.isStrict
   }
 
-  #save(path: () => string, data: Buffer, attributes: GivenAttributes): Promise<FileState> {
+  #save(path: () => string, data: Buffer, attributes: PendingAttributes): Promise<FileState> {
     return new Promise((done, failed) => {
       this.#waiting.push({ path, data, attributes, done, failed })
       this.#send()

@@ -1,7 +1,7 @@
 /** The mount's connection to the node. Calls are retried while the node restarts. */
 import { type AbortOptions, childController, DpsError, delay, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 
 /**
  * Time, in milliseconds, that a call waits for the node to come back. After that, the call fails
@@ -88,7 +88,7 @@ export class NodeLink {
           try {
             return await work(client, { signal, timeoutMs: CALL_MS, isRepeated })
           } catch (thrown) {
-            if (thrown instanceof Refusal) throw thrown
+            if (thrown instanceof ErrnoError) throw thrown
             const error = toDpsError(thrown)
             if (!isNodeAway(error) || signal.aborted) throw error
             isRepeated = true

@@ -1,6 +1,6 @@
 /** Sends cache invalidation notices to the kernel. */
 import { Worker } from 'node:worker_threads'
-import { encodeNotice, type KernelNotice } from './protocol/answers.js'
+import { encodeNotice, type KernelNotice } from './protocol/replies.js'
 
 /**
  * Source code of the worker thread that writes the notices. It needs its own thread because a write

@@ -3,7 +3,7 @@
  * server.
  */
 import type { ReadPosition } from './content-reader.js'
-import { Refusal } from './errors.js'
+import { ErrnoError } from './errors.js'
 import type { Inode } from './inodes.js'
 import type { MountJournal } from './journal.js'
 import { OPEN_FLAG } from './protocol/numbers.js'
@@ -99,9 +99,9 @@ export class OpenHandles {
    */
   get(open: FileReference): MountedFile {
     const { handle } = open
-    if (this.isDamaged(open)) throw new Refusal('EIO')
+    if (this.isDamaged(open)) throw new ErrnoError('EIO')
     const file = this.#files.get(handle)
-    if (file === undefined) throw new Refusal('ESTALE')
+    if (file === undefined) throw new ErrnoError('ESTALE')
     return file
   }
 

@@ -16,8 +16,8 @@ import { MountLocks } from './locks.js'
 import { MountedFiles } from './mounted-files.js'
 import { NODE_TIMEOUT_MS, NodeLink, type NodeLinkInit } from './node-link.js'
 import { Notifier } from './notifier.js'
-import { encodeInit } from './protocol/answers.js'
 import { FEATURES, MINOR } from './protocol/numbers.js'
+import { encodeInit } from './protocol/replies.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import { StrandedFiles } from './save-again.js'
 import { SpaceReport } from './space-report.js'
@@ -156,7 +156,7 @@ class OpenRequests {
     onFailure: (error: unknown) => void,
   ): void {
     if (request.operation === 'init') {
-      device.answer(request, agreeOn(request))
+      device.reply(request, agreeOn(request))
       return
     }
     if (request.operation === 'interrupt') {
@@ -172,17 +172,17 @@ class OpenRequests {
     try {
       const parts = system.answer(request)
       if (!(parts instanceof Promise)) {
-        if (parts !== undefined) device.answer({ id, isResent }, ...parts)
+        if (parts !== undefined) device.reply({ id, isResent }, ...parts)
         return
       }
       // If the request is interrupted, its late reply is dropped.
       const { early } = parts
       this.#open.set(id, () =>
-        early ? device.answer({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR'),
+        early ? device.reply({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR'),
       )
       parts
         .then(
-          (late) => this.#open.delete(id) && device.answer({ id, isResent }, ...(late ?? [])),
+          (late) => this.#open.delete(id) && device.reply({ id, isResent }, ...(late ?? [])),
           (thrown) => this.#open.delete(id) && fail(thrown),
         )
         .catch(onFailure)

@@ -1,7 +1,7 @@
 /** Reports the total and free space that programs see. */
 import { shownFreeBytes } from '../base/index.js'
 import type { NodeLink } from './node-link.js'
-import { encodeSpace, type FileSystemSpace } from './protocol/answers.js'
+import { encodeSpace, type FileSystemSpace } from './protocol/replies.js'
 import { NAME_BYTES_MAX } from './tree.js'
 
 /**

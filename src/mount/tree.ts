@@ -1,12 +1,12 @@
 /** Maps the kernel's inodes to entries in the cluster's namespace. */
 import { DpsError } from '../base/index.js'
 import type { PathEntry } from '../contract/index.js'
-import { Refusal } from './errors.js'
-import { type EntryFacts, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
+import { ErrnoError } from './errors.js'
+import { type EntryMetadata, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
 import type { NodeLink } from './node-link.js'
-import { type EntryAnswer, encodeEntry, type InodeAttributes } from './protocol/answers.js'
 import { FILE_TYPE } from './protocol/numbers.js'
+import { type EntryReply, encodeEntry, type InodeAttributes } from './protocol/replies.js'
 
 /** Time, in milliseconds, for which the kernel may cache historical entries, which never change. */
 const PAST_TTL_MS = 3_600_000
@@ -70,7 +70,7 @@ export class Tree {
    */
   inode(node: number): Inode {
     const inode = this.inodes.get(node)
-    if (inode === undefined) throw new Refusal('ESTALE')
+    if (inode === undefined) throw new ErrnoError('ESTALE')
     return inode
   }
 
@@ -80,7 +80,7 @@ export class Tree {
    */
   pathOf(inode: Inode): string {
     const names = this.inodes.namesOf(inode)
-    if (names === undefined) throw new Refusal(inode.isReplaced ? 'ESTALE' : 'ENOENT')
+    if (names === undefined) throw new ErrnoError(inode.isReplaced ? 'ESTALE' : 'ENOENT')
     return joined(this.#init.path, names)
   }
 
@@ -113,7 +113,7 @@ export class Tree {
     const known = this.inodes.child(parent, name)
     if (known?.edited !== undefined) return known
     const isKnownMissing = known === undefined && parent.isComplete && this.isFollowed
-    if (isKnownMissing && !this.isStrict) throw new Refusal('ENOENT')
+    if (isKnownMissing && !this.isStrict) throw new ErrnoError('ENOENT')
     return await this.load(parent, name)
   }
 
@@ -140,7 +140,7 @@ export class Tree {
   async refresh(inode: Inode): Promise<Inode> {
     const entry = await this.#stat(this.pathOf(inode), inode.height)
     if (!this.inodes.update(inode, factsOf(entry)) && inode.opened === 0)
-      throw new Refusal('ESTALE')
+      throw new ErrnoError('ESTALE')
     return inode
   }
 
@@ -152,7 +152,7 @@ export class Tree {
   }
 
   /** Builds the lookup result for an inode, without incrementing its lookup count. */
-  entryAnswer(inode: Inode): EntryAnswer {
+  entryAnswer(inode: Inode): EntryReply {
     return { node: inode.node, attributes: this.attributesOf(inode), ttlMs: this.ttlMs(inode) }
   }
 
@@ -160,7 +160,7 @@ export class Tree {
    * Encodes the reply to a lookup and increments the inode's lookup count, which the kernel later
    * decrements with `forget`.
    */
-  give(inode: Inode): Buffer {
+  encodeLookup(inode: Inode): Buffer {
     inode.lookups++
     return encodeEntry(this.entryAnswer(inode))
   }
@@ -184,7 +184,7 @@ export class Tree {
 
 function checkName(name: string): void {
   const isLong = name.length * 3 > NAME_BYTES_MAX && Buffer.byteLength(name) > NAME_BYTES_MAX
-  if (isLong) throw new Refusal('ENAMETOOLONG')
+  if (isLong) throw new ErrnoError('ENAMETOOLONG')
 }
 
 function joined(path: string, names: readonly string[]): string {
@@ -193,10 +193,10 @@ function joined(path: string, names: readonly string[]): string {
 }
 
 /** Converts a namespace entry from the node into inode metadata. */
-export function factsOf(entry: PathEntry): EntryFacts {
+export function factsOf(entry: PathEntry): EntryMetadata {
   const { id, mode, uid, gid, sizeBytes, mtimeNs, ctimeNs, version, cid, target } = entry
   const known = entry.kind === 'directory' || entry.kind === 'symlink' ? entry.kind : 'file'
-  const facts: EntryFacts = {
+  const facts: EntryMetadata = {
     kind: known,
     id,
     mode,
@@ -221,7 +221,7 @@ const TYPE_OF = {
 }
 
 /** Returns an entry's full mode: its file type bits combined with its permission bits. */
-export function modeOf({ kind, mode }: Pick<EntryFacts, 'kind' | 'mode'>): number {
+export function modeOf({ kind, mode }: Pick<EntryMetadata, 'kind' | 'mode'>): number {
   return TYPE_OF[kind] | (mode & 0o7777)
 }
 

@@ -27,7 +27,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import {
   type AbortOptions,
   type Clock,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   DpsError,
   type Part,
   systemClock,
@@ -56,9 +56,9 @@ import {
   type ConnectedPeer,
   describePeer,
   matchPeer,
-  measurePeers,
   type PeerFacts,
   referralAddrs,
+  registerPeerMetrics,
 } from './host/peers.js'
 import { loadTransports } from './host/quic.js'
 import { type DialAddress, dial, pingOn } from './host/reach.js'
@@ -80,7 +80,7 @@ const ADDRESS_AGE_MS = 72 * 3_600_000
 /**
  * Number of times that the addresses of connected peers are renewed within one address lifetime.
  */
-const RENEWALS_PER_AGE = ADDRESS_AGE_MS / DISK_REST_MS
+const RENEWALS_PER_AGE = ADDRESS_AGE_MS / DISK_IDLE_INTERVAL_MS
 
 /**
  * Manages this node's peer-to-peer networking: it listens for connections, dials and redials peers,
@@ -227,7 +227,7 @@ export class Host implements Part, StreamOpener {
         gater: this.#admission.gater,
         lanAddrsOf: (peerId) => this.#neighbours?.addrsOf(peerId) ?? [],
       })
-      this.#store?.setPeers(this.peerId, (peerId) => this.#addresses.isReachable(peerId))
+      this.#store?.setPeers(this.peerId, (peerId) => this.#addresses.hasAddress(peerId))
       this.#monitor.start(this.#node)
       this.#listenToNode(this.#node)
       await this.#streams.serve(this.#node)
@@ -245,7 +245,7 @@ export class Host implements Part, StreamOpener {
       const { name } = error instanceof Error ? error : { name: '' }
       throw name === 'UnsupportedListenAddressesError' ? listenError(error, listen) : error
     }
-    measurePeers(this.#parts.metrics, {
+    registerPeerMetrics(this.#parts.metrics, {
       connected: () => this.#facts.size,
       known: () => this.#known.all().length,
     })
@@ -275,7 +275,7 @@ export class Host implements Part, StreamOpener {
     try {
       await Promise.all([this.#neighbours?.stop(), this.#reachability?.stop(), this.#node?.stop()])
     } finally {
-      await this.#background.ended()
+      await this.#background.settled()
       await this.#store?.close()
       this.#store = undefined
     }

@@ -194,7 +194,7 @@ export function durabilityPlane(
       cache,
       lastCopies,
       changes,
-      makeRoom: () => storage.makeRoom(TIGHT_BYTES),
+      freeUpSpace: () => storage.freeUpSpace(TIGHT_BYTES),
       check: (options) => uncleanStart.check(options),
       isNearlyFull: () => {
         const own = reports.of(peerId)
@@ -273,7 +273,7 @@ export function durabilityPlane(
         }
         await references.recountKeptRoots(options)
         await cache.check(options)
-        await space.meter.forgetPast()
+        await space.meter.resetVersionEstimate()
         await collector.exclusive(() => references.unreferenced.recount(options))
       },
     },

@@ -117,7 +117,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       contacts: (ids: string[], call?: CallOptions) => contacts.list(ids, call),
       reported: (id: string, pairs: PairStatus[], version?: string) =>
         contacts.reported(id, pairs, version),
-      heard: (id: string) => contacts.heard(id),
+      heard: (id: string) => contacts.recordContact(id),
       ownVersion: settings.version,
       ownId: () => nodeAsDevice(peerId),
     },
@@ -162,7 +162,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     },
     addedSpace: async (call?: CallOptions) => {
       await metadataParts.reports.refresh(call)
-      return policies.bytesBecauseOf(peerId, call)
+      return policies.capacityAddedBy(peerId, call)
     },
     disks: {
       list: (call?: CallOptions) => protectedDisks.list(call),

@@ -37,8 +37,8 @@ import {
   QuorumContact,
   type QuorumLoss,
   Replica,
+  RollbackDetector,
   S3Keys,
-  SetBackDetector,
   SyncQuestions,
   sealSchedule,
   sessionSweeper,
@@ -145,7 +145,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       timeDoubt: () => clock.doubt(),
       quorumLoss,
       hasProtectedDisks: (): boolean => machine.protectedDisks?.isActive === true,
-      makeRoom: storage.makeRoom,
+      freeUpSpace: storage.freeUpSpace,
       makeReplica: ({ clusterId, nodeId: id, boot, diverged = false }, path) =>
         new Replica(
           {
@@ -225,7 +225,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
     { isPassive: settings.offline },
   )
-  const setBacks = new SetBackDetector(
+  const setBacks = new RollbackDetector(
     { metadata, clock, timers, log },
     { path: dir.paths.raft, lazy: settings.offline },
   )

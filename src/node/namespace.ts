@@ -69,7 +69,7 @@ import type { FilesNetwork } from '../read/index.js'
 import { HistoryArchive } from '../recovery/index.js'
 import { ClusterPins, type FilesService } from '../sharing/index.js'
 import type { ChunkStore, MetaDb, References } from '../store/index.js'
-import { type ClusterNode, isEnded, Writes } from '../write/index.js'
+import { type ClusterNode, isTransactionClosed, Writes } from '../write/index.js'
 import { tableOf } from './environment.js'
 
 export interface NamespacePartsInit {
@@ -328,7 +328,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       const { clusterId } = metadata.status()
       // Evaluated before waiting, because the view keeps advancing, and whatever a transaction
       // commits during the wait may not be placed yet.
-      const ended = leases.filter((lease) => isEnded(view, clusterId, lease))
+      const ended = leases.filter((lease) => isTransactionClosed(view, clusterId, lease))
       await placementSync.caughtUp(options)
       return ended
     },

@@ -40,8 +40,8 @@ import {
 import {
   DataDir,
   diskBytesOf,
-  makeRoom,
   openOrRepairMeta,
+  releaseBallast,
   type SavedRows,
   wasInCluster,
 } from '../store/index.js'
@@ -244,7 +244,7 @@ async function startParts(
       log,
       saved: SAVED_BY_REPAIR,
       isAsked: settings.repair,
-      makeRoom: (bytes) => makeRoom(dir.paths.disk, bytes),
+      freeUpSpace: (bytes) => releaseBallast(dir.paths.disk, bytes),
     })
     undo.push(() => meta.close())
     const userDelays = new UserDelays(systemTime)

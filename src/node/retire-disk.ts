@@ -15,7 +15,7 @@ import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 const MARGIN = 1.1
 
 export interface RetireDiskParts {
-  disks: Pick<Disks, 'lackingBytes' | 'retire'>
+  disks: Pick<Disks, 'spaceShortfallBytes' | 'retire'>
   balancer: Pick<Balancer, 'moveBytesFrom'>
   collector: Pick<Collector, 'collect'>
   protectedDisks: Pick<ProtectedDisks, 'has' | 'retire'>
@@ -52,7 +52,7 @@ async function* retireOwnDisk(
   name: string,
   options: AbortOptions,
 ): AsyncGenerator<RetireProgress> {
-  const lackingBytes = await disks.lackingBytes(name, options)
+  const lackingBytes = await disks.spaceShortfallBytes(name, options)
   let relievedBytes = 0
   if (lackingBytes > 0) {
     for await (const movedBytes of balancer.moveBytesFrom(peerId, lackingBytes * MARGIN, options)) {

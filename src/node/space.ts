@@ -15,7 +15,7 @@ import {
   WaitingPuts,
 } from '../healing/index.js'
 import {
-  isFolderAway,
+  isFolderOffline,
   overflowVaultOf,
   PAGES_DIRECTORY,
   type SpaceUse,
@@ -23,7 +23,7 @@ import {
 } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
 import { canRelieve } from '../vault/index.js'
-import { isEnded } from '../write/index.js'
+import { isTransactionClosed } from '../write/index.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
@@ -57,7 +57,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     return { ...(await folderBytes(dir.paths, paths)), chunks: await disks.volumeBytes() }
   }
   const hasEnded = (view: View, { purpose, subject }: Lease) =>
-    purpose === PEER_TRANSACTION_PURPOSE && isEnded(view, metadata.status().clusterId, subject)
+    purpose === PEER_TRANSACTION_PURPOSE &&
+    isTransactionClosed(view, metadata.status().clusterId, subject)
   const meter = new SpaceMeter(
     {
       metadata,
@@ -81,7 +82,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     if (vault === undefined || vault.settings.isReadOnly) return undefined
     const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
     const canMove = await canRelieve(view, vault, peerId)
-    const away = isFolderAway(view, vault)
+    const away = isFolderOffline(view, vault)
       ? "the machine with the vault's folder is offline"
       : undefined
     return { name: vault.name, failure: away ?? failure?.message, canMove }
@@ -91,8 +92,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     ...systemTime,
     log,
     changes,
-    collect: () => collector.makeRoom(),
-    canStore: () => store.takesNew,
+    collect: () => collector.freeSpaceNow(),
+    canStore: () => store.acceptsNewChunks,
     overflow: async () => {
       const found = await outlook()
       // The report tells the vault's writer that this disk is full.

@@ -5,7 +5,7 @@
 import type { Part } from '../base/index.js'
 import { HashPool } from '../content/index.js'
 import { KnownFiles } from '../ingest/index.js'
-import { Disks, makeRoom, References } from '../store/index.js'
+import { Disks, References, releaseBallast } from '../store/index.js'
 import type { Environment } from './environment.js'
 
 export type Storage = ReturnType<typeof storageOf>
@@ -41,7 +41,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
   }
   const parts: Part[] = [references, hashing, ...(settings.offline ? [] : [watching])]
   return {
-    makeRoom: (neededBytes: number) => makeRoom(dir.paths.disk, neededBytes),
+    freeUpSpace: (neededBytes: number) => releaseBallast(dir.paths.disk, neededBytes),
     /**
      * Returns the folders that contain this node's data: the data directory and all disks that are
      * mounted.

@@ -76,7 +76,7 @@ interface VaultWritingInit extends VaultReadingInit {
   records(): readonly NodeRecord[]
   writes: Writes
   copies: Pick<CopiesService, 'health'>
-  policies: Pick<Policies, 'show' | 'roomFor'>
+  policies: Pick<Policies, 'show' | 'capacityFor'>
   overview: Pick<ExtentOverview, 'index'>
 }
 
@@ -103,7 +103,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     usableBytes: async (options) => {
       const policy = await policies.show(DEFAULT_POLICY, options)
       const placed = overview.index?.groups()
-      return placed === undefined ? policy.usableBytes : policies.roomFor(policy, placed)
+      return placed === undefined ? policy.usableBytes : policies.capacityFor(policy, placed)
     },
   })
   const pressure = () => {

@@ -5,9 +5,9 @@ import { pino } from 'pino'
 import {
   DpsError,
   type PacedWorkerComponents,
+  redactSecrets,
   toDpsError,
   type WorkerRegistry,
-  withoutSecrets,
 } from '../base/index.js'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
@@ -136,7 +136,7 @@ export async function createLog(init: LogInit = {}): Promise<Log> {
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
       serializers: { err: describeError },
-      hooks: { streamWrite: withoutSecrets },
+      hooks: { streamWrite: redactSecrets },
     },
     format === 'json' ? destination : await prettyDestination(destination, colors),
   )

@@ -11,11 +11,11 @@ import { runInNewContext } from 'node:vm'
 import {
   cgroupMemory,
   delay,
+  dutyCyclePauseMs,
   memoryBudget,
   PacedWorker,
   type PacedWorkerComponents,
   type Part,
-  restAfter,
   systemTime,
 } from '../base/index.js'
 import { anonymousBytes } from './anonymous-memory.js'
@@ -132,7 +132,7 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
       worker.noteChange()
       if (hasGrown && atMs >= nextTrimMs) {
         await trim()
-        nextTrimMs = atMs + restAfter(clock.monotonicMs() - atMs, TRIM_SHARE)
+        nextTrimMs = atMs + dutyCyclePauseMs(clock.monotonicMs() - atMs, TRIM_SHARE)
       }
     } else if (hasGrown || atMs >= repeatAtMs) {
       repeatAtMs = hasGrown ? atMs + REPEAT_AFTER_MS : Number.POSITIVE_INFINITY

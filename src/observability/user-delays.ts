@@ -78,7 +78,7 @@ export class UserDelays {
    * Pauses background work if user requests are slow. Call it after each small step. For one second
    * after a slow request, it limits the work to a fifth of the time. All callers pause together.
    */
-  async rest({ signal }: AbortOptions = {}): Promise<void> {
+  async throttle({ signal }: AbortOptions = {}): Promise<void> {
     this.#resting ??= this.#beginRest()
     if (this.#resting !== undefined) await raceSignal(this.#resting, signal)
   }

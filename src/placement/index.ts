@@ -16,5 +16,11 @@
 export { type Layout, layoutOf } from './layout.js'
 export type { Disk, Scheme } from './limits.js'
 export { place, placeMore } from './place.js'
-export { marksOf, type NodePressure, type PlacedBytes, pressureOf, sharesOf } from './pressure.js'
+export {
+  type NodePressure,
+  type PlacedBytes,
+  pressureOf,
+  sharesOf,
+  watermarksOf,
+} from './pressure.js'
 export { usableBytes } from './usable.js'

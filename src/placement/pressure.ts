@@ -6,7 +6,7 @@ const MIB = 2 ** 20
 const GIB = 2 ** 30
 
 /** Watermarks for the number of bytes placed on a node. */
-export interface RoomMarks {
+export interface Watermarks {
   /**
    * High watermark, above which data starts moving. It leaves half of a tiny node free, and a tenth
    * of a large one.
@@ -24,7 +24,7 @@ export interface RoomMarks {
  * Returns the watermarks for a node of the given size.
  * @param roomBytes the node's total space for chunks, used or free, excluding the reserve
  */
-export function marksOf(roomBytes: number): RoomMarks {
+export function watermarksOf(roomBytes: number): Watermarks {
   const spareBytes = Math.max(roomBytes / 10, Math.min(roomBytes / 2, GIB))
   const highBytes = roomBytes - spareBytes
   return {
@@ -85,7 +85,7 @@ export function pressureOf(
   const loads = new Map(
     nodes.map(({ peerId, usedBytes, freeBytes }) => [
       peerId,
-      { peerId, freeBytes, placedBytes: 0, ...marksOf(usedBytes + freeBytes) },
+      { peerId, freeBytes, placedBytes: 0, ...watermarksOf(usedBytes + freeBytes) },
     ]),
   )
   for (const group of groups) {

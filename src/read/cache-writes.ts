@@ -17,7 +17,7 @@ export const NOT_CACHED: Notice = {
 }
 
 /** Ignores a disk-full error, and rethrows any other error. */
-export function unlessFull(error: unknown): void {
+export function ignoreDiskFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error
 }
 
@@ -56,7 +56,7 @@ export class CacheWrites implements Store {
     try {
       return this.isFull ? undefined : await write()
     } catch (error) {
-      unlessFull(error)
+      ignoreDiskFull(error)
       this.isFull = true
       return undefined
     }

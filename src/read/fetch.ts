@@ -18,7 +18,7 @@ import {
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
-import { CacheWrites, NOT_CACHED, notingFetches, unlessFull } from './cache-writes.js'
+import { CacheWrites, ignoreDiskFull, NOT_CACHED, notingFetches } from './cache-writes.js'
 import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import { outageNotice } from './outage-notice.js'
@@ -156,12 +156,12 @@ export class Fetcher {
           // The fetch is complete, so the leases of earlier attempts are no longer needed.
           for (const left of references.suspendedLeases()) {
             if (left.purpose === 'get' && left.subject === subject)
-              await left.release().catch(unlessFull)
+              await left.release().catch(ignoreDiskFull)
           }
-          await lease.release().catch(unlessFull)
+          await lease.release().catch(ignoreDiskFull)
         } catch (error) {
           // Keep the lease, so that the next attempt finds the chunks fetched so far.
-          await lease.suspend().catch(unlessFull)
+          await lease.suspend().catch(ignoreDiskFull)
           throw error
         } finally {
           session.close()
@@ -178,7 +178,7 @@ export class Fetcher {
    */
   async #announceCopy(cid: CID, reused: ReusedChunks): Promise<void> {
     const { references, network, running, isOfCluster } = this.#components
-    const announce = () => network.announceCopy(cid).catch(unlessFull)
+    const announce = () => network.announceCopy(cid).catch(ignoreDiskFull)
     if (reused.isEmpty || (await isOfCluster?.(cid))) return announce()
     const announceIfPublic = async (signal: AbortSignal) => {
       if (await reused.arePublic(references, { signal })) await announce()

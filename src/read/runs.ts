@@ -2,7 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import { childController, DpsError, runs } from '../base/index.js'
 import { type FileChunk, formatCid, type SlabPool } from '../content/index.js'
-import { inTurn, SLAB_BYTES } from '../ingest/index.js'
+import { afterBoth, SLAB_BYTES } from '../ingest/index.js'
 
 /** Consecutive chunks of a file, each with its destination in a slab. */
 export type ChunkRun = readonly (FileChunk & { into: Uint8Array })[]
@@ -45,7 +45,7 @@ export async function fetchInRuns(
       })
       const filled = fill(run, signal)
       filled.catch((error) => controller.abort(error))
-      inOrder = inTurn(inOrder, filled)
+      inOrder = afterBoth(inOrder, filled)
         .then(() => consume(slab.buffer.subarray(0, end), run))
         .finally(() => {
           release(run)

@@ -17,9 +17,9 @@ import {
   lastSealed,
   type MemberKeys,
   namesOfPath,
-  PastView,
   type PutItem,
   type RebuildOutcome,
+  SealedView,
   type StateClient,
   wordsOfKey,
 } from '../metadata/index.js'
@@ -93,7 +93,7 @@ export class HistoryArchive {
       await checkExported(exported, options)
       const block = lastSealed(exported)
       const { metadata, peerId } = this.#components
-      const past = new PastView(exported.pages, block)
+      const past = new SealedView(exported.pages, block)
       const { height, timeMs } = block
       const imported = { height, timeMs, files: 0, failed: 0, failures: [] as string[] }
       const onFailure = ({ content }: PutItem, message: string) => {

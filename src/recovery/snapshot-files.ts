@@ -1,7 +1,7 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../content/index.js'
-import { PastView } from '../metadata/index.js'
+import { SealedView } from '../metadata/index.js'
 import type { RunThreads, UnlockedVault, VaultSnapshot } from '../vault/index.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
@@ -17,7 +17,7 @@ export async function snapshotFiles(
   snapshot: VaultSnapshot,
   { threads, ...options }: AbortOptions & { threads?: RunThreads },
 ): Promise<SavedFiles> {
-  const view = new PastView(await vault.pagesOf(snapshot, options), snapshot.block)
+  const view = new SealedView(await vault.pagesOf(snapshot, options), snapshot.block)
   const blocks = vaultBlocks(vault, new Set(snapshot.missing), { ...options, threads })
   return new SavedFiles(namesIn(view), blocks, snapshot.excludedPaths)
 }
@@ -48,7 +48,7 @@ export function vaultBlocks(
   return {
     scratch: repository.index.scratch,
     order: {
-      placeOf: (digest) => repository.placeOf(digest),
+      placeOf: (digest) => repository.sortKeyOf(digest),
       read: (sorted) => repository.readSorted(sorted, { ...options, threads }),
     },
     open: (root) => ({ load: (cid) => load(root, cid) }),

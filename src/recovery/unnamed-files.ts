@@ -4,7 +4,7 @@
  * catalog, which has its CID but not its name.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, newerData, yieldEvery } from '../base/index.js'
+import { type AbortOptions, newerDataError, yieldEvery } from '../base/index.js'
 import {
   cidOfBytes,
   decodeManifest,
@@ -125,7 +125,7 @@ async function listedFiles(vault: UnlockedVault, options: AbortOptions) {
   const { scratch } = vault.repository.index
   const named = scratch.table<FileId>()
   const uploadParts = scratch.table<true>()
-  const snapshots = vault.snapshots.filter(({ level }) => !newerData('a snapshot', level))
+  const snapshots = vault.snapshots.filter(({ level }) => !newerDataError('a snapshot', level))
   const pages = await vault.pagesOfAll(snapshots, options)
   let base: CoveredFiles | undefined
   for (const snapshot of snapshots) {

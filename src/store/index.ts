@@ -18,14 +18,19 @@
 export * from './chunks/chunk-store.js'
 export { LevelChunkStore, type LevelChunkStoreInit } from './chunks/level-chunk-store.js'
 export { openSavedDisk } from './chunks/saved-disk.js'
-export { DataDir, type DataDirPaths } from './disk/data-dir.js'
-export { diskIdOf } from './disk/disk-list.js'
-export { diskBytesOf, makeRoom, TIGHT_BYTES, unknownSizeError } from './disk/disk-space.js'
-export { PROBE_FOLDER, probeFileSystem } from './disk/file-system-probe.js'
-export { type DiskInfo, Disks, type RetireProgress } from './disks/disks.js'
-export type { RoomQueue } from './disks/joined-chunk-store.js'
-export { type DriveLocation, isOnDriveOf, locationOf } from './disks/physical-drives.js'
+export { DataDir, type DataDirPaths } from './filesystem/data-dir.js'
+export { diskIdOf } from './filesystem/disk-list.js'
+export {
+  diskBytesOf,
+  releaseBallast,
+  TIGHT_BYTES,
+  unknownSizeError,
+} from './filesystem/disk-space.js'
+export { PROBE_FOLDER, probeFileSystem } from './filesystem/file-system-probe.js'
 export type { Lease } from './lease.js'
+export { type DiskInfo, Disks, type RetireProgress } from './multi-disk/disks.js'
+export type { FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'
+export { type DriveLocation, isOnDriveOf, locationOf } from './multi-disk/physical-drives.js'
 export { type MetaDb, openMeta } from './references/meta.js'
 export { References, wasInCluster } from './references/references.js'
 export { openOrRepairMeta, type SavedRows } from './references/repair-meta.js'

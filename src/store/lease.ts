@@ -40,7 +40,7 @@ export interface Lease {
    * Marks digests as belonging to new chunks. They remain protected but are not persisted, because
    * the start sequence number covers them after a restart.
    */
-  unprotect(digests: readonly Digest[]): void
+  markNew(digests: readonly Digest[]): void
   /**
    * Checks whether the lease protects a chunk.
    *

@@ -2,7 +2,7 @@
 import type { AbortOptions } from '../base/index.js'
 
 /** Returns acquired bytes to the window. Idempotent. */
-export type ReleaseRoom = () => void
+export type ReleaseBytes = () => void
 
 /** A semaphore counted in bytes. Waiting callers are admitted in FIFO order. */
 export class ByteWindow {
@@ -18,7 +18,7 @@ export class ByteWindow {
    * Waits until `bytes` fit into the window, and returns a function that releases them. A request
    * larger than the whole window is admitted once the window is empty.
    */
-  acquire(bytes: number, { signal }: AbortOptions = {}): Promise<ReleaseRoom> {
+  acquire(bytes: number, { signal }: AbortOptions = {}): Promise<ReleaseBytes> {
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#waiting.size === 0 && this.#fits(bytes)) return Promise.resolve(this.#take(bytes))
     return new Promise((resolve, reject) => {
@@ -43,7 +43,7 @@ export class ByteWindow {
     })
   }
 
-  #take(bytes: number): ReleaseRoom {
+  #take(bytes: number): ReleaseBytes {
     this.#usedBytes += bytes
     let isUsed = true
     return () => {

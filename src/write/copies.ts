@@ -34,7 +34,7 @@ import { ConcurrencyLimit } from '../ingest/index.js'
 import { copiesOn, type PlacedHolder } from '../metadata/index.js'
 import type { Log, RequestIds } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
-import type { ChunkStore, NewChunk, RoomQueue } from '../store/index.js'
+import type { ChunkStore, FreeSpaceQueue, NewChunk } from '../store/index.js'
 import { blockLoader, loadedRuns, type UnloadedBlock, withOwnBytes } from './blocks.js'
 import type { ByteWindow } from './byte-window.js'
 import type { ExtentLease, ExtentLeases } from './extent-leases.js'
@@ -85,7 +85,7 @@ export interface CopiesComponents {
     'next' | 'spread' | 'spare' | 'avoid' | 'avoidSlow' | 'isGood' | 'nameOf' | 'partTimeNodes'
   >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
-  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: RoomQueue | undefined }
+  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: FreeSpaceQueue | undefined }
   /** Limits the memory used by chunks in flight to holders, across all writes. */
   window: ByteWindow
   /** Peer id of this node. */
@@ -206,7 +206,7 @@ export class Copies {
 
   #linkTo({ peerId, isUsed }: ChosenHolder): HolderLink {
     const known = this.#links.get(peerId)
-    if (isUsed && known?.isBehind === false) return known
+    if (isUsed && known?.isDropped === false) return known
     const { holderChoice, log, peerId: self } = this.components
     const network = peerId === self ? this.#ownDisk() : this.components.network
     const link = new HolderLink(
@@ -278,7 +278,7 @@ export class Copies {
    * Reserves bytes in the send window, waiting if it is full. Returns the release function, or
    * undefined if the write was canceled.
    */
-  async room(extent: ExtentCopies, bytes: number): Promise<(() => void) | undefined> {
+  async reserve(extent: ExtentCopies, bytes: number): Promise<(() => void) | undefined> {
     const waiting = { extent }
     this.#waitingForRoom.add(waiting)
     try {
@@ -390,7 +390,7 @@ export class Copies {
       for (const link of extent.waiting()) delaying.add(link)
     }
     // The window may be filled by messages of any extent.
-    const links = [...this.#links.values()].filter(({ isBehind }) => !isBehind)
+    const links = [...this.#links.values()].filter(({ isDropped }) => !isDropped)
     const waitingBytes = links.map((link) => link.waitingBytes).sort((a, b) => a - b)
     const lagBytes = this.components.window.sizeBytes / 2
     for (const { extent } of this.#waitingForRoom) {
@@ -453,7 +453,7 @@ export class ExtentCopies {
     this.linksNeeded = write.init.wanted.copiesMin + (code?.data ?? 1) - (isSelfCounted ? 2 : 1)
     this.#onBytes = onBytes
     this.#unsynced = new Map(links.map((link) => [link, nothingYet()]))
-    for (const link of links) if (link.isBehind) this.#lacking.add(link)
+    for (const link of links) if (link.isDropped) this.#lacking.add(link)
   }
 
   /** The number of nodes that would have to fail to make the blocks delivered so far unreadable. */
@@ -491,7 +491,7 @@ export class ExtentCopies {
 
   /** Checks whether the extent would fall below `copiesMin` without this holder. */
   needs(link: HolderLink): boolean {
-    const left = this.#live().filter(({ isBehind }) => !isBehind)
+    const left = this.#live().filter(({ isDropped }) => !isDropped)
     return left.includes(link) && left.length <= this.linksNeeded
   }
 
@@ -591,7 +591,7 @@ export class ExtentCopies {
     this.#write.init.leases.noteBytes(this.#lease, this, bytes, this.#addedBytes)
     const isLarge = this.code !== undefined || this.#addedBytes > SYNCED_BYTES_MAX
     if (blocks.length === 0 || this.#live().length === 0) return
-    const release = await this.#write.room(this, bytes)
+    const release = await this.#write.reserve(this, bytes)
     const { signal } = this.#write.init
     if (release === undefined) throw signal.reason
     const own = blocks.map(withOwnBytes)

@@ -186,7 +186,7 @@ export class HolderChoice {
    * Returns the smallest capacity for files among the online nodes, in bytes. Returns undefined if
    * there is no overflow vault.
    */
-  roomBytes(): number | undefined {
+  smallestCapacityBytes(): number | undefined {
     const rooms = this.#nodes().flatMap(({ roomBytes, isOnline }) => (isOnline && roomBytes) || [])
     return rooms.length === 0 ? undefined : Math.min(...rooms)
   }

@@ -48,7 +48,7 @@ export class HolderLink {
   }
 
   /** True once the holder has been dropped and receives no more chunks. */
-  get isBehind(): boolean {
+  get isDropped(): boolean {
     return this.#isBehind
   }
 
@@ -95,7 +95,7 @@ export class HolderLink {
   async #call(
     call: (network: HolderLinkComponents['network'], signal: AbortSignal) => Promise<unknown>,
   ): Promise<boolean> {
-    if (this.isBehind) return false
+    if (this.isDropped) return false
     const { network, log, holderChoice } = this.#components
     this.#calls++
     try {
@@ -103,7 +103,7 @@ export class HolderLink {
       this.silentMs = 0
       return true
     } catch (error) {
-      if (!this.isBehind) {
+      if (!this.isDropped) {
         const err = toDpsError(error)
         this.failure = err
         log.info(

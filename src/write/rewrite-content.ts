@@ -1,7 +1,7 @@
 /** Rewrites a stored file, and replaces its old extent or segments with the new ones. */
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
-import { type ContentRecord, keepingPolicies, type View } from '../metadata/index.js'
+import { type ContentRecord, storagePolicies, type View } from '../metadata/index.js'
 import type { SharingOptions } from './file-writer.js'
 import { copiesOfRewrite, mustBeWhole } from './rewrite-plan.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
@@ -21,7 +21,7 @@ export function copiesOfContent(
   copiesNow: number,
 ): WantedCopies {
   const isWhole = mustBeWhole(view, cid.bytes, content)
-  return { ...copiesOfRewrite(view, keepingPolicies(content), copiesNow), isWhole }
+  return { ...copiesOfRewrite(view, storagePolicies(content), copiesNow), isWhole }
 }
 
 /**
@@ -46,7 +46,7 @@ export async function rewriteContent(
     type: 'rewriteContent',
     transactionId: write.id,
     fileId: cid.bytes,
-    policies: keepingPolicies(content),
+    policies: storagePolicies(content),
     written,
   })
   if (!isChanged) throw new DpsError('ABORTED', 'the file changed while it was being rewritten')

@@ -17,7 +17,6 @@ import {
   isOnlyPast,
   isPublic,
   isSegmentPolicy,
-  keepingPolicies,
   type PolicyLookup,
   policiesOf,
   purgeOf,
@@ -25,6 +24,7 @@ import {
   regularHolders,
   type Segment,
   segmentsOf,
+  storagePolicies,
   type View,
 } from '../metadata/index.js'
 import type { WantedCopies } from './wanted-copies.js'
@@ -106,7 +106,7 @@ export function copiesOfRewrite(
  * are not erasure-coded.
  */
 export function mustBeWhole(view: View, fileId: FileId, content: ContentRecord): boolean {
-  const hasCopies = codeWanted(keepingPolicies(content), policiesOf(view)) === undefined
+  const hasCopies = codeWanted(storagePolicies(content), policiesOf(view)) === undefined
   return hasCopies && isPublic(view, cidOfBytes(fileId))
 }
 
@@ -117,7 +117,7 @@ export function mustBeWhole(view: View, fileId: FileId, content: ContentRecord):
  * @throws RESOURCE_EXHAUSTED if too few nodes have enough free space for the segments that they are
  *   missing
  */
-export function checkRoomToJoin(
+export function checkSpaceToJoin(
   view: View,
   fileId: FileId,
   nodes: readonly { peerId: string; isOnline: boolean; freeBytes: number }[],

@@ -20,7 +20,14 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DAY_MS, DpsError, PacedWorker, restAfter, toDpsError, yieldEvery } from '../base/index.js'
+import {
+  DAY_MS,
+  DpsError,
+  dutyCyclePauseMs,
+  PacedWorker,
+  toDpsError,
+  yieldEvery,
+} from '../base/index.js'
 import {
   cidOfBytes,
   digestKey,
@@ -60,7 +67,7 @@ import { loadedRuns, type UnloadedBlock } from './blocks.js'
 import { savesSpace } from './extent-writer.js'
 import { copiesOfContent, rewriteContent } from './rewrite-content.js'
 import {
-  checkRoomToJoin,
+  checkSpaceToJoin,
   compactionOf,
   copiesOfRewrite,
   needsRewrite,
@@ -219,7 +226,7 @@ export function rewriter(
     const jobs = await contentJobs(view, index, signal)
     const restMs = Math.max(
       round ? 0 : SCAN_MS,
-      restAfter(clock.monotonicMs() - startMs, SCAN_SHARE),
+      dutyCyclePauseMs(clock.monotonicMs() - startMs, SCAN_SHARE),
     )
     contents = await runDue(jobs, contents, signal)
     scanAtMs = clock.monotonicMs() + restMs
@@ -431,7 +438,7 @@ export function rewriter(
     if (content === undefined || content.vault !== undefined) return true
     const copiesNow = copiesCount(view, fileId, (peerId) => isMember(view, peerId))
     const wanted = copiesOfContent(view, cid, content, copiesNow)
-    if (wanted.isWhole) checkRoomToJoin(view, fileId, components.writes.nodes(), wanted)
+    if (wanted.isWhole) checkSpaceToJoin(view, fileId, components.writes.nodes(), wanted)
     const isDropped = (segment: { fileId: FileId }) =>
       content.extent !== undefined ||
       without.some((each) => isSameFile(each.fileId, segment.fileId))

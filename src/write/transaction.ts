@@ -200,7 +200,7 @@ export function leaseNameOf({ clusterId, transactionId }: TransactionName): stri
  *
  * @param view must be linearizable, because a stale view may not contain the transaction yet
  */
-export function isEnded(view: View, clusterId: string, lease: string): boolean {
+export function isTransactionClosed(view: View, clusterId: string, lease: string): boolean {
   const [, cluster, transaction] = /^(.+)\/(\d+)(?:#\d+)?$/.exec(lease) ?? []
   if (transaction === undefined) return false
   return cluster !== clusterId || transactionOf(view, Number(transaction)) === undefined

@@ -50,7 +50,7 @@ import {
   type EntryChange,
   holdersOf,
   isPlacedOn,
-  isVaultSound,
+  isVaultHealthy,
   type MetadataClient,
   type NewSegment,
   type PutItem,
@@ -207,7 +207,7 @@ function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
 async function isIntact(components: WriteComponents, view: View, { bytes }: CID): Promise<boolean> {
   return (
     (coldVaultOf(view, bytes) !== undefined || components.holderChoice.isIntact(view, bytes)) &&
-    coldParts(view, bytes).every(({ vault, fault }) => !fault && isVaultSound(view, vault)) &&
+    coldParts(view, bytes).every(({ vault, fault }) => !fault && isVaultHealthy(view, vault)) &&
     !(components.hasQuarantined?.() && (await isDamagedHere(components, view, bytes)))
   )
 }
@@ -374,7 +374,7 @@ export class Write {
     this.#signal = signal
     this.#transaction = transaction
     this.#loadFirst = loadFirst
-    const roomBytes = isBatch ? undefined : components.holderChoice.roomBytes()
+    const roomBytes = isBatch ? undefined : components.holderChoice.smallestCapacityBytes()
     const leases = new ExtentLeases(components, { name: leaseNameOf(name), lease, roomBytes })
     this.#leases = leases
     this.#copies = new Copies(components, { leases, wanted, isBatch, ids, signal })

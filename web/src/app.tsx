@@ -6,11 +6,11 @@ import { openSession } from './api/session'
 import { linkInAddress } from './api/share'
 import { AppLogin } from './pages/app-login'
 import { Home } from './pages/home'
-import { Away, Login } from './pages/login'
+import { Login, Unreachable } from './pages/login'
 import { Share } from './pages/share'
 import { Trust } from './pages/trust'
 import { continueAfterLogin, followLogin, hasLoginEnded } from './state/login'
-import { learnPerson, person } from './state/person'
+import { loadPerson, person } from './state/person'
 import { offerSharing, uploadShared } from './state/shared-files'
 import { useStore } from './state/store'
 import { openTransfers } from './state/transfers'
@@ -23,7 +23,7 @@ if (link !== undefined) openTransfers(linkOf(link))
 type State = 'opening' | 'open' | 'closed' | 'away' | 'cut off'
 
 /** The login attempt. It runs once per page load, because the code in the URL is single-use. */
-const session = openSession().then(learnPerson)
+const session = openSession().then(loadPerson)
 // Avoid an unhandled rejection. `App` displays the error.
 session.catch(() => {})
 
@@ -49,7 +49,7 @@ export function App() {
   }, [])
   const hasEnded = useStore(hasLoginEnded)
   const enter = async () => {
-    await learnPerson()
+    await loadPerson()
     setState('open')
   }
   useEffect(() => {
@@ -70,6 +70,6 @@ export function App() {
   if (state === 'opening') return null
   if (hasEnded) return <Login endedFor={person.value.user} onLogin={continueAfterLogin} />
   if (state === 'open') return ticket ? <AppLogin key={ticket} ticket={ticket} /> : <Home />
-  if (state === 'cut off') return <Away isCutOff />
-  return state === 'away' ? <Away /> : <Login onLogin={enter} />
+  if (state === 'cut off') return <Unreachable isCutOff />
+  return state === 'away' ? <Unreachable /> : <Login onLogin={enter} />
 }

@@ -108,7 +108,7 @@ export class HistoryKeys {
     const { value: secrets = [], isCorrupt } = file.readSync()
     if (isCorrupt) {
       throw file.corruptError(
-        `restore it from a backup, or set it aside with: ${file.setAsideCommand()}; the other members will then send the keys; on a single node, add the history key with: dps-node history key add`,
+        `restore it from a backup, or set it aside with: ${file.setAsideCommand()}; the other members will then send the keys; if this is the only node, add the history key with: dps-node history key add`,
       )
     }
     for (const secret of secrets) this.#put(new HistoryKey(secret))

@@ -1,7 +1,13 @@
 /** Reads and verifies an exported history offline, without a running node or cluster. */
 import { closeSync, openSync, readSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { DpsError, FORMAT, otherFormat, refuseNewerData, toDpsError } from '../../base/index.js'
+import {
+  DpsError,
+  FORMAT,
+  refuseNewerData,
+  toDpsError,
+  unsupportedFormatError,
+} from '../../base/index.js'
 import { type PageName, pageName } from '../tree/page.js'
 import type { PageSource } from '../tree/pages.js'
 import { type Block, parseBlock } from './block.js'
@@ -180,7 +186,7 @@ function parsed(line: string, number: number) {
     const format = formatOfExport(line) ?? FORMAT
     if (format !== FORMAT) {
       const wayOut = { goal: 'read it', args: 'history verify FILE' }
-      throw otherFormat('this exported history', { format }, wayOut)
+      throw unsupportedFormatError('this exported history', { format }, wayOut)
     }
     throw new DpsError('INVALID_ARGUMENT', 'this is not an exported history', {
       hint: 'create one with: dps-node history export FILE',

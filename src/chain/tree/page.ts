@@ -194,7 +194,7 @@ export class Page {
    * Checks, without allocating, whether a row has the same key and value as a row of another page.
    * It may return false for equal rows if the two pages have different key prefixes.
    */
-  hasRow(row: number, other: Page, otherRow: number): boolean {
+  rowEquals(row: number, other: Page, otherRow: number): boolean {
     const at = this.#starts[row]!
     const length = this.#starts[row + 1]! - at
     const otherAt = other.#starts[otherRow]!

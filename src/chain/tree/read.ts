@@ -72,7 +72,7 @@ export function* diffTrees(
     const levelB = b.isAtEnd ? 0 : b.page.level
     if (levelA > levelB) a.enter()
     else if (levelB > levelA) b.enter()
-    else if (!a.isAtEnd && !b.isAtEnd && a.page.hasRow(a.row, b.page, b.row)) {
+    else if (!a.isAtEnd && !b.isAtEnd && a.page.rowEquals(a.row, b.page, b.row)) {
       // Equal rows on inner pages mean that their whole subtrees are equal.
       a.next()
       b.next()

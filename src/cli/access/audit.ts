@@ -4,7 +4,7 @@ import type { AuditEntry } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pastTime } from '../options.js'
 import { localTime, shown } from '../output/format.js'
-import { plain } from './folders.js'
+import { withoutTrailingSlash } from './folders.js'
 
 interface AuditOptions {
   count?: number
@@ -21,7 +21,7 @@ export const audit: CliCommand = async (context, _, options) => {
   const request = {
     limit,
     who,
-    path: path && plain(path),
+    path: path && withoutTrailingSlash(path),
     refusedOnly: refused === true,
     ...(since !== undefined && { sinceMs: pastTime('--since', since) }),
   }

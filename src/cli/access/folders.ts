@@ -10,7 +10,7 @@ const FOLDER_RIGHTS_LEVEL = 2
 /**
  * Removes trailing slashes from a path, so that `/photos/` becomes `/photos`. The root stays `/`.
  */
-export function plain(path: string): string {
+export function withoutTrailingSlash(path: string): string {
   return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path
 }
 

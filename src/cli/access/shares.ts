@@ -5,7 +5,7 @@ import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, localTime, shown } from '../output/format.js'
-import { plain } from './folders.js'
+import { withoutTrailingSlash } from './folders.js'
 
 interface LimitOptions {
   maxSize?: number
@@ -35,7 +35,10 @@ export const share: CliCommand = async (context, [path], options) => {
   const { client } = await context.running()
   const ownUrl = await reachableUrl(context)
   const { signal } = context
-  const { entry } = await client.namespace.statPath({ path: plain(String(path)) }, { signal })
+  const { entry } = await client.namespace.statPath(
+    { path: withoutTrailingSlash(String(path)) },
+    { signal },
+  )
   const request = {
     paths: [entry!.path],
     share: upload ? 'drop' : 'view',

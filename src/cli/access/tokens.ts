@@ -3,7 +3,7 @@
 import type { Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
-import { foldersText, plain } from './folders.js'
+import { foldersText, withoutTrailingSlash } from './folders.js'
 import { noteCreated } from './users.js'
 
 /** Runs `token ls`: lists the API tokens. Share links are tokens too, but are left out. */
@@ -22,7 +22,7 @@ export const tokenList: CliCommand = async (context) => {
 export const tokenCreate: CliCommand = async (context, [label = ''], options) => {
   const { path: paths = [], readOnly = false, ttl: ttlMs = 0 } = options as CreateOptions
   const { client } = await context.running()
-  const request = { label: String(label), paths: paths.map(plain), readOnly, ttlMs }
+  const request = { label: String(label), paths: paths.map(withoutTrailingSlash), readOnly, ttlMs }
   const answer = await client.access.createToken(request, { signal: context.signal })
   const { secret, token, url, ca } = answer
   noteCreated(context, answer)

@@ -7,7 +7,7 @@ import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { firstLine, isConfirmed } from '../questions.js'
-import { checkNodeSupports, foldersText, plain } from './folders.js'
+import { checkNodeSupports, foldersText, withoutTrailingSlash } from './folders.js'
 
 interface UserOptions {
   role?: Role
@@ -146,8 +146,9 @@ function wantedFolders(
   before: Folders | undefined,
 ): { paths: string[]; readOnlyPaths: string[] } | undefined {
   if (!isNew && path === undefined && readPath === undefined && role !== 'admin') return undefined
-  const givenWritable = path?.map(plain)
-  const givenReadOnly = readPath === undefined ? undefined : (readPath || []).map(plain)
+  const givenWritable = path?.map(withoutTrailingSlash)
+  const givenReadOnly =
+    readPath === undefined ? undefined : (readPath || []).map(withoutTrailingSlash)
   const twice = givenWritable?.find((each) => givenReadOnly?.includes(each))
   if (twice !== undefined)
     throw usageError(`${shown(twice)} was passed to both --path and --read-path`, 'choose one')

@@ -250,7 +250,7 @@ export class CommandContext {
   /**
    * Replaces the progress bar with a summary line. Prints nothing if the progress bar is disabled.
    */
-  sumUp(text: string): void {
+  printSummary(text: string): void {
     if (this.progress.enabled) this.note(text)
   }
 
@@ -457,7 +457,7 @@ export class CommandContext {
   }
 
   /** Registers a cleanup function to run when the command finishes. */
-  closeAtEnd(close: () => Promise<void>): void {
+  onClose(close: () => Promise<void>): void {
     this.#closers.push(close)
   }
 

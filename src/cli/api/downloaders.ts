@@ -5,9 +5,9 @@
 import type { ApiClient, Download } from '../../client/index.js'
 import { DIGEST_BYTES, digestOf, parseCid } from '../../content/index.js'
 import type { CommandContext } from './context.js'
-import type { LastingNode } from './lasting-node.js'
 import { entryAt, type ReadMoment } from './paths.js'
 import { type ResumedRange, resuming } from './resuming.js'
+import type { RetryingNode } from './retrying-node.js'
 
 export interface ChunkDigest {
   /** The SHA-256 digest of the chunk. */
@@ -46,7 +46,7 @@ export interface Downloader {
 /**
  * Returns a downloader that requests files from a node by CID, and resumes after a lost connection.
  */
-export function byCid({ settings, signal }: CommandContext, node: LastingNode): Downloader {
+export function byCid({ settings, signal }: CommandContext, node: RetryingNode): Downloader {
   const { timeoutMs } = settings.get
   return {
     download: async (cid, options) =>
@@ -73,7 +73,7 @@ export function byCid({ settings, signal }: CommandContext, node: LastingNode): 
  */
 export function byPath(
   { signal }: CommandContext,
-  node: LastingNode,
+  node: RetryingNode,
   { path, state }: { path: string; state: ReadMoment },
 ): Downloader {
   return {
@@ -104,7 +104,7 @@ export function byPath(
  * list must be identical on every attempt.
  */
 function skippingKnown<T>(
-  node: LastingNode,
+  node: RetryingNode,
   list: (client: ApiClient) => AsyncIterable<T>,
 ): AsyncIterable<T> {
   let known = 0

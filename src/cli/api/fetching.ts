@@ -66,7 +66,7 @@ export async function introducePublisher(
   if (publisher === undefined) return
   const { client } = await context.node()
   const ended = new AbortController()
-  context.closeAtEnd(async () => ended.abort())
+  context.onClose(async () => ended.abort())
   client.node.swarmIntroduce(publisher, { signal: ended.signal }).catch((error) => {
     if (ended.signal.aborted) return
     const { message } = context.explain(error)

@@ -4,7 +4,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { PathEntry } from '../../contract/index.js'
 import { humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import type { CommandContext, Options } from './context.js'
-import { unfinished } from './unfinished.js'
+import { incompleteStreamError } from './unfinished.js'
 
 /** Selects the version of the namespace that a command reads. */
 export interface ReadMoment {
@@ -25,7 +25,7 @@ export async function readStateOf(
   if (at === undefined) return { stale: stale === true, at: 0 }
   const { signal } = context
   const { block } = await client.history.showBlock({ block: String(at) }, { signal })
-  if (block === undefined) throw unfinished()
+  if (block === undefined) throw incompleteStreamError()
   context.note(`as of block ${block.height}, ${localTime(block.time)}`)
   return { stale: true, at: block.height }
 }
@@ -54,7 +54,7 @@ export async function entryAt(
   { signal, ...state }: Partial<ReadMoment> & { signal: AbortSignal },
 ): Promise<PathEntry> {
   const { entry } = await client.namespace.statPath({ path, ...state }, { signal })
-  if (entry === undefined) throw unfinished()
+  if (entry === undefined) throw incompleteStreamError()
   return entry
 }
 

@@ -1,6 +1,6 @@
 /** Downloads that resume at the same byte after a lost connection. */
 import type { ApiClient, Download, DownloadOptions } from '../../client/index.js'
-import type { LastingNode } from './lasting-node.js'
+import type { RetryingNode } from './retrying-node.js'
 
 export type ResumedRange = Omit<DownloadOptions, 'path' | 'length'>
 
@@ -13,7 +13,7 @@ export type Opener = (client: ApiClient, range: ResumedRange) => Promise<Downloa
  * @param first the response to the first request, if the caller has already sent it
  */
 export function resuming(
-  node: LastingNode,
+  node: RetryingNode,
   options: Omit<DownloadOptions, 'path'> | undefined,
   open: Opener,
   first?: Download,

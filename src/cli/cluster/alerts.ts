@@ -5,7 +5,7 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { AlertChannel, Init, SetAlertChannelRequest } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { EXIT_PARTLY, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { answerTo } from '../questions.js'
 
@@ -33,7 +33,7 @@ export const alertsList: CliCommand = async (context) => {
       context.value({ kind, target, shared: isShared, problem: problem || null })
   else context.table(channels.map(rowOf), 1)
   if (channels.length === 0) context.note(`alerts are not set up; ${SET_ONE}`)
-  return channels.some(({ problem }) => problem !== '') ? EXIT_PARTLY : 0
+  return channels.some(({ problem }) => problem !== '') ? EXIT_PARTIAL : 0
 }
 
 /**
@@ -88,7 +88,7 @@ export const alertsTest: CliCommand = async (context) => {
       .testAlertChannel({ kind }, { signal: context.signal })
       .then(() => undefined, toDpsError)
     context.signal.throwIfAborted()
-    if (error) exitCode = EXIT_PARTLY
+    if (error) exitCode = EXIT_PARTIAL
     const why = error && [error.message, context.hint(error.hint ?? '')].filter(Boolean).join('; ')
     if (context.json) context.value({ kind, target, problem: why ?? null })
     else context.line(shown(`${target}: ${why ?? 'the test message was accepted'}`))

@@ -3,7 +3,7 @@ import { DpsError } from '../../base/index.js'
 import type { Authorities } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { shown } from '../output/format.js'
-import { isAsked, isConfirmed } from '../questions.js'
+import { isConfirmed, isInteractive } from '../questions.js'
 
 /**
  * Runs `cluster authority show`: prints the names and fingerprints of the current and former
@@ -27,7 +27,7 @@ export const authorityShow: CliCommand = async (context) => {
 export const authorityReplace: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const question = 'every device will have to trust the new certificate authority\ncontinue?'
-  if (options.force !== true && isAsked(context) && !(await isConfirmed(context, question))) {
+  if (options.force !== true && isInteractive(context) && !(await isConfirmed(context, question))) {
     throw new DpsError('FAILED_PRECONDITION', 'nothing was changed')
   }
   printAuthorities(context, await client.cluster.replaceAuthority({}, { signal: context.signal }))

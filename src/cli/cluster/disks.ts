@@ -2,7 +2,7 @@
 import { basename, relative, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { hasUnknownSize } from '../output/disk-size.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
@@ -136,5 +136,5 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
     warnOfFolderVaults(context, 'that disk', folderVaults)
     return
   }
-  throw unfinished()
+  throw incompleteStreamError()
 }

@@ -6,7 +6,7 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { ClusterNode, DrainNodeResponse, NodeKind } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
@@ -214,5 +214,5 @@ async function drain(
     else context.line(leftOn(shown(node), folderVaults))
     return peerId
   }
-  throw unfinished()
+  throw incompleteStreamError()
 }

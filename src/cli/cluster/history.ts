@@ -9,11 +9,11 @@ import { NEW_FILE_MODE, saveFile } from '../../localfs/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { ownFolders, readStateOf } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
 import { changeJson, changeLine } from '../namespace/events.js'
 import { expectedOf, momentArgument } from '../options.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { contentsJson, contentsLine, SCAN_TIMEOUT_MS } from './retention.js'
 
@@ -73,7 +73,7 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   const { client } = await context.node()
   const { signal } = context
   const { block, note } = await client.history.showBlock({ block: String(name) }, { signal })
-  if (block === undefined) throw unfinished()
+  if (block === undefined) throw incompleteStreamError()
   const { signers, voters } = block
   if (context.json) {
     context.value({ ...blockJson(block), signers, voters, note })
@@ -117,7 +117,7 @@ export const historyDiff: CliCommand = async (context, [from, to]) => {
     const lines = changes.map((change) =>
       context.json ? JSON.stringify(changeJson(change)) : changeLine(change),
     )
-    await context.out.writeSlowly(`${lines.join('\n')}\n`)
+    await context.out.writeWithBackpressure(`${lines.join('\n')}\n`)
     if (context.out.closed) return
   }
 }
@@ -144,7 +144,7 @@ export const historyRestore: CliCommand = async (context, [name, given], options
   }
   for (const failure of failures) context.noteAsIs(`warning: ${failure}`)
   if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in total`)
-  return failed === 0 ? 0 : EXIT_PARTLY
+  return failed === 0 ? 0 : EXIT_PARTIAL
 }
 
 /** Runs `history seal`: seals the current metadata into a new block. */
@@ -154,7 +154,7 @@ export const historySeal: CliCommand = async (context) => {
     {},
     { signal: context.signal, timeoutMs: SEAL_TIMEOUT_MS },
   )
-  if (block === undefined) throw unfinished()
+  if (block === undefined) throw incompleteStreamError()
   if (context.json) context.value(blockJson(block))
   else context.line(`sealed block ${grouped(block.height)}: ${contentsOf(block)}`)
 }
@@ -229,7 +229,7 @@ async function* checkNode(
     if (event.case === 'damaged' || event.case === 'purged') yield event.value
     if (event.case === 'summary') return event.value
   }
-  throw unfinished()
+  throw incompleteStreamError()
 }
 
 function summarize(
@@ -239,7 +239,7 @@ function summarize(
   contents: CheckSealedContentsResponse | undefined,
 ): number {
   // Files that were deliberately deleted or purged don't count as a failure.
-  const exitCode = damaged + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY
+  const exitCode = damaged + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTIAL
   if (context.json) {
     context.value({
       event: 'summary',
@@ -270,7 +270,7 @@ export const historyExport: CliCommand = async (context, [file], { force }) => {
     for await (const { lines } of client.history.exportHistory({}, { signal })) yield lines.join('')
   }
   if (file === '-') {
-    for await (const text of texts()) await out.writeSlowly(text)
+    for await (const text of texts()) await out.writeWithBackpressure(text)
     return
   }
   const path = resolve(io.cwd, String(file))

@@ -12,7 +12,7 @@ import { temporaryBeside } from '../../localfs/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { canonicalCid, clusterPath } from '../api/target.js'
 import { downloadOptions } from '../content/cat.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, localTime, shown } from '../output/format.js'
 
 /** Timeout for a rebuild or import. It is long because every path is rewritten. */
@@ -56,7 +56,7 @@ export const historyImport: CliCommand = async (context, [file], { to }) => {
   else context.line(`imported ${count(files, 'file')} as of ${localTime(time)} to ${shown(target)}`)
   for (const failure of failures) context.noteAsIs(`warning: ${failure}`)
   if (failed > failures.length) context.note(`warning: ${grouped(failed)} entries failed in total`)
-  return failed === 0 ? 0 : EXIT_PARTLY
+  return failed === 0 ? 0 : EXIT_PARTIAL
 }
 
 /**

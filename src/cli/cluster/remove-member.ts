@@ -5,10 +5,10 @@
 import { DpsError } from '../../base/index.js'
 import type { Credential, MemberOutcome } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
-import { confirmLoss, isAsked, isConfirmed } from '../questions.js'
+import { confirmLoss, isConfirmed, isInteractive } from '../questions.js'
 import { printAuthorities } from './authority.js'
 import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
@@ -117,7 +117,7 @@ async function confirmRemoval(
   }
   // Scripts continue without confirmation, because revoked access can be granted again.
   const endsAccess = lost ? !wasLost : revoked.some(({ kind }) => kind !== 'invitation')
-  if (force || !endsAccess || !isAsked(context)) return
+  if (force || !endsAccess || !isInteractive(context)) return
   const warning = lost
     ? `this permanently locks out ${shown(peer)}, logs out all users, and replaces the certificate authority`
     : `the tokens, links and S3 keys listed above will stop working; use --keep-access to keep them`
@@ -163,7 +163,7 @@ function reportLockOut(
   members: readonly { name: string; peerId: string; state: string }[],
 ): undefined {
   const { authorities } = removal
-  if (authorities === undefined) throw unfinished()
+  if (authorities === undefined) throw incompleteStreamError()
   const nameOf = ({ name, peerId }: { name: string; peerId: string }) => name || peerId
   const away = members.filter(({ state }) => state !== 'online').map(nameOf)
   const keptOf = (kind: string) =>

@@ -3,7 +3,7 @@ import { formatDuration } from '../../config/index.js'
 import type { ScrubStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { reportVerify } from '../content/content.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, localTime } from '../output/format.js'
 
 /**
@@ -31,7 +31,7 @@ export const scrubRun: CliCommand = async (context) => {
   if (left === 0) return 0
   if (!context.json)
     context.note('the node will keep trying to repair the remaining chunks; see: dps-node status')
-  return EXIT_PARTLY
+  return EXIT_PARTIAL
 }
 
 async function pause(context: CommandContext, paused: boolean): Promise<void> {

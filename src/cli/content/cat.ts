@@ -6,9 +6,9 @@
 import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { introducePublisher, needsTemporaryPeer } from '../api/fetching.js'
-import { LastingNode } from '../api/lasting-node.js'
 import { readStateOf } from '../api/paths.js'
 import { type Opener, resuming } from '../api/resuming.js'
+import { RetryingNode } from '../api/retrying-node.js'
 import { parseTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
@@ -31,7 +31,7 @@ export const cat: CliCommand = async (context, [given], options) => {
     return (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range)
   const { client } = await context.node()
   // The first request is not retried, so the command fails immediately if the node doesn't respond.
-  const node = new LastingNode(context, client)
+  const node = new RetryingNode(context, client)
   if (typeof target === 'string') {
     const state = await readStateOf(context, client, options)
     const first = await client.downloadPath(target, { ...range, ...state })

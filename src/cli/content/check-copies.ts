@@ -2,7 +2,7 @@
 
 import type { NodeCheck } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
 import { reportUnreadable } from './lost-files.js'
 
@@ -34,7 +34,7 @@ export async function checkCopies(context: CommandContext): Promise<number> {
     )
   }
   const isUnreadable = await reportUnreadable(context)
-  return isWhole && !isUnreadable ? 0 : EXIT_PARTLY
+  return isWhole && !isUnreadable ? 0 : EXIT_PARTIAL
 }
 
 /** Timeout for the call. It is longer than the node's own deadline for the check. */

@@ -22,10 +22,10 @@ import { introducePublisher } from '../api/fetching.js'
 import { nodeNames } from '../api/node-names.js'
 import { canonicalCid, parseTarget } from '../api/target.js'
 import { TICKET_PREFIX } from '../api/ticket.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
 import { statJson, statScreen } from '../namespace/stat.js'
-import { EXIT_PARTLY, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
@@ -222,7 +222,7 @@ export async function followFetch(
     }
   }
   context.progress.clear()
-  if (result === undefined) throw unfinished()
+  if (result === undefined) throw incompleteStreamError()
   return result
 }
 
@@ -301,7 +301,7 @@ export const gc: CliCommand = async (context, _args, options) => {
       }
     }
   }
-  if (!done) throw unfinished()
+  if (!done) throw incompleteStreamError()
 }
 
 async function confirmFormer(context: CommandContext): Promise<void> {
@@ -366,11 +366,11 @@ export const verify: CliCommand = async (context, [given], options) => {
   if (remaining > 0 && !context.json) {
     context.note(`hint: ${repairHint({ repair, offline })}`)
   }
-  if (remaining > 0) return EXIT_PARTLY
+  if (remaining > 0) return EXIT_PARTIAL
   if (cid !== '') return 0
   // Even if all chunks on this node are intact, some of the cluster's files may be unreadable.
   const { reportUnreadable } = await import('./lost-files.js')
-  return (await reportUnreadable(context)) ? EXIT_PARTLY : 0
+  return (await reportUnreadable(context)) ? EXIT_PARTIAL : 0
 }
 
 /**
@@ -402,7 +402,7 @@ export async function reportVerify(
       return damaged - repaired
     }
   }
-  throw unfinished()
+  throw incompleteStreamError()
 }
 
 function repairHint({ repair, offline }: { repair: boolean; offline: boolean }): string {

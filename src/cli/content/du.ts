@@ -45,7 +45,7 @@ export const du: CliCommand = async (context, [given = '/'], options) => {
   if (path !== '/' || context.json) return
   const { past } = await client.node.status({}, { signal })
   if (past === undefined || (past.isPartial ? past.totalBytes : past.sizeBytes) === 0) return
-  context.note(`the trash holds ${pastLine(past)}; free it with: dps-node trash empty --all`)
+  context.note(`the trash holds ${trashUsageLine(past)}; free it with: dps-node trash empty --all`)
 }
 
 /**
@@ -111,7 +111,7 @@ async function bytesBelow(
  * are too many versions to count, it gives an estimate: `up to 9.0 GiB in about 25,000 entries,
  * kept for 7d`.
  */
-export function pastLine({ removed, replaced, ...past }: StatusResponse_Past): string {
+export function trashUsageLine({ removed, replaced, ...past }: StatusResponse_Past): string {
   const kept = `kept for ${formatDuration(past.windowMs)}`
   if (past.isPartial) {
     const total = `up to ${humanBytes(past.totalBytes)} in about ${grouped(past.totalEntries)} entries`

@@ -7,7 +7,6 @@ import type { FileAttributes } from '../../localfs/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
 import { introducePublisher, needsTemporaryPeer, outageTimeoutMs } from '../api/fetching.js'
-import { isCut, LastingNode } from '../api/lasting-node.js'
 import {
   checkKept,
   entryAt,
@@ -16,6 +15,7 @@ import {
   type ReadMoment,
   readStateOf,
 } from '../api/paths.js'
+import { isInterruption, RetryingNode } from '../api/retrying-node.js'
 import type { Target } from '../api/target.js'
 import { FolderArrival } from '../local/arriving-folder.js'
 import { writeFile } from '../local/download.js'
@@ -59,7 +59,7 @@ export const get: CliCommand = async (context, [given], options) => {
   const { client } = await context.node()
   const { signal, settings } = context
   const source = await sourceOf(context, client, target, options)
-  const node = new LastingNode(context, client)
+  const node = new RetryingNode(context, client)
   const { name } = source
   if (output === undefined) requireFileName(name)
   const wanted = resolve(context.io.cwd, output ?? name)
@@ -129,7 +129,7 @@ export const get: CliCommand = async (context, [given], options) => {
     arrival.isIncomplete =
       attributes === undefined &&
       isMissing(error) &&
-      !isCut(error) &&
+      !isInterruption(error) &&
       toDpsError(error).reason !== 'WRONG_FILE_HASH' &&
       (await node.call((client) => isFolder(context, client, source.ref)))
     if (!arrival.isIncomplete) throw error

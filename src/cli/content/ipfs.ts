@@ -93,7 +93,7 @@ async function readerOf(context: CommandContext, cid: CID, options: Options): Pr
   const from = options.from as string | undefined
   if (from !== undefined && /^\/.*\/(tcp\/\d+|p2p\/\w+)$/.test(from)) {
     const blocks = await BitswapBlocks.connect(from, { signal, timeoutMs })
-    context.closeAtEnd(() => blocks.close())
+    context.onClose(() => blocks.close())
     return new IpfsReader(blocks, { signal })
   }
   const gateways = from === undefined ? ipfsGateways : [gatewayOf(from)]

@@ -5,7 +5,7 @@
 import { shellWord } from '../../base/index.js'
 import type { KeptFolder } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
@@ -33,7 +33,7 @@ export async function keepFolder(
     context.progress.updateCount(files - missingFiles, files, 'files')
   }
   context.progress.clear()
-  if (folder === undefined) throw unfinished()
+  if (folder === undefined) throw incompleteStreamError()
   if (context.json) {
     context.value({ event: 'pinned', ...folderJson(folder) })
     return

@@ -6,7 +6,7 @@ import { shellWord, toDpsError } from '../../base/index.js'
 import type { EndangeredFile } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 import { coldText } from '../vault/status.js'
@@ -29,7 +29,7 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   const { files, unlisted } = await findFiles(context, String(path))
   showFiles(context, files)
   const isWhole = unlisted === 0 && !files.some(isUnreadable)
-  if (context.json) return isWhole ? 0 : EXIT_PARTLY
+  if (context.json) return isWhole ? 0 : EXIT_PARTIAL
   if (files.length === 0 && isWhole) context.line('no files are lost or at risk')
   const waiting = files.filter(({ state }) => state === 'unavailable')
   if (waiting.some(({ away }) => away.length > 0))
@@ -45,7 +45,7 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
       `hint: upload the lost files again, let a former member rejoin, or give up on them: dps-node repair give-up ${shellWord(String(path))}`,
     )
   }
-  return isWhole ? 0 : EXIT_PARTLY
+  return isWhole ? 0 : EXIT_PARTIAL
 }
 
 /**
@@ -67,7 +67,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
   let left = pins.length + found.unlisted + found.waiting
   if (files.length === 0) {
     if (!context.json && left === 0) context.line('all files are readable, so nothing was removed')
-    return left === 0 ? 0 : EXIT_PARTLY
+    return left === 0 ? 0 : EXIT_PARTIAL
   }
   if (options.force !== true) {
     await confirm(context, files)
@@ -97,7 +97,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
       left++
     }
   }
-  return left === 0 ? 0 : EXIT_PARTLY
+  return left === 0 ? 0 : EXIT_PARTIAL
 }
 
 /**

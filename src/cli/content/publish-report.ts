@@ -6,8 +6,8 @@
 import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { TicketPublisher } from '../api/ticket.js'
-import { unfinished } from '../api/unfinished.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { incompleteStreamError } from '../api/unfinished.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, grouped, shown, transferred } from '../output/format.js'
 
 /** Codes of the notices that don't affect the exit code. */
@@ -50,7 +50,7 @@ export class PublishReport {
   async follow(events: AsyncIterable<PublishEvent>): Promise<void> {
     const before = this.#summaries
     for await (const event of events) this.process(event)
-    if (this.#summaries === before) throw unfinished()
+    if (this.#summaries === before) throw incompleteStreamError()
   }
 
   /**
@@ -103,10 +103,11 @@ export class PublishReport {
       this.#printCopies()
       const { style, verb } = this.#init
       const elapsedMs = performance.now() - this.#startedAtMs
-      if (style === 'full') context.sumUp(`${verb} ${transferred({ ...this.#sum, elapsedMs })}`)
+      if (style === 'full')
+        context.printSummary(`${verb} ${transferred({ ...this.#sum, elapsedMs })}`)
       if (failed > 0) context.note(`${entries(failed)} could not be ${verb}`)
     }
-    return this.#partly || failed > 0 || this.#copiesMissing ? EXIT_PARTLY : 0
+    return this.#partly || failed > 0 || this.#copiesMissing ? EXIT_PARTIAL : 0
   }
 
   #printExcluded(): void {

@@ -150,7 +150,7 @@ async function printTickets(
   name: string | undefined,
 ): Promise<void> {
   if (offline)
-    return context.sumUp(
+    return context.printSummary(
       'note: others can fetch it only while your node is running; start it with: dps-node',
     )
   if (!context.isRemote && context.settings.node.mode === 'cluster_only') return

@@ -8,7 +8,7 @@ import { DpsError } from '../../base/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pathBelow, requireParentFolder } from '../local/get-place.js'
 import { withScratchFolder } from '../local/scratch-folder.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
 /**
@@ -34,7 +34,7 @@ export const salvage: CliCommand = async (context, [given], options) => {
         else context.line(shown(loss))
       }
       const code = writer.report()
-      return source.losses.length > 0 ? EXIT_PARTLY : code
+      return source.losses.length > 0 ? EXIT_PARTIAL : code
     } finally {
       await source.close()
     }

@@ -40,7 +40,7 @@ export async function serve(context: CommandContext, init: ServeInit): Promise<n
   const fetchers = new Fetchers(context, peer.host)
   await peer.start()
   const hasher = peer.hasher()
-  context.closeAtEnd(() => hasher.close())
+  context.onClose(() => hasher.close())
   context.progress.start('hashing')
   for await (const event of hasher.paths(sources, options, signal))
     report.process(asReceived(event))

@@ -30,6 +30,6 @@ export async function createTemporaryPeer(
       dialTimeoutMs: network.dialTimeoutMs,
     },
   })
-  context.closeAtEnd(() => peer.stop())
+  context.onClose(() => peer.stop())
   return peer
 }

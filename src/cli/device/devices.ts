@@ -1,7 +1,7 @@
 /** The `device invite`, `device ls` and `device rm` commands. */
 import { DpsError } from '../../base/index.js'
 import type { Device } from '../../contract/index.js'
-import { foldersText, plain } from '../access/folders.js'
+import { foldersText, withoutTrailingSlash } from '../access/folders.js'
 import { noteCreated } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
@@ -24,7 +24,7 @@ export const deviceInvite: CliCommand = async (context, _, options) => {
   const { name = '', path = [], readOnly = false, user = '', ttl = 0 } = options as InviteOptions
   const { client } = await context.running()
   const { code, device, isLocalOnly, ...answer } = await client.devices.inviteDevice(
-    { name, paths: path.map(plain), readOnly, user, ttlMs: ttl },
+    { name, paths: path.map(withoutTrailingSlash), readOnly, user, ttlMs: ttl },
     { signal: context.signal },
   )
   noteCreated(context, answer)

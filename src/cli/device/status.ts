@@ -15,8 +15,8 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
   // Make the daemon refresh its sync states first, so that its status response is up to date.
   if (found && context.json) {
     const { pairFilesOf } = await import('../sync/select.js')
-    const { askDaemon } = await import('../sync/status.js')
-    await askDaemon(pairFilesOf(context))
+    const { probeDaemon } = await import('../sync/status.js')
+    await probeDaemon(pairFilesOf(context))
   }
   const running =
     found?.isDevice === true

@@ -7,7 +7,7 @@ import { compareDigests, localPath, sha256 } from '../../content/index.js'
 import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { ChunkDigest, Downloader } from '../api/downloaders.js'
-import { isCut } from '../api/lasting-node.js'
+import { isInterruption } from '../api/retrying-node.js'
 import { count } from '../output/format.js'
 import { DownloadParts, removeParts } from './parts.js'
 
@@ -49,7 +49,7 @@ export async function writeFile(
       download(context, client, { ...init, path: unfinished, finalPath: path }),
     )
   } catch (error) {
-    const mayPass = isCut(error) || toDpsError(error).code === 'UNAVAILABLE'
+    const mayPass = isInterruption(error) || toDpsError(error).code === 'UNAVAILABLE'
     if (mayPass && client.chunks && statOf(temporary)?.size) noteKept(context)
     else await removeParts([temporary])
     throw error
@@ -149,7 +149,7 @@ export async function download(
       const write = async (bytes: Uint8Array, offset: number) => {
         seen += bytes.length
         if (seen > sizeBytes) throw wrongSize(cid, seen, sizeBytes)
-        await watch.own(() => writeSparse(handle, [bytes], offset))
+        await watch.runOwnWrite(() => writeSparse(handle, [bytes], offset))
         onBytes(bytes.length)
       }
       await client.writeTo(cid, { offset: seen, paths: [path, init.finalPath], write })
@@ -169,8 +169,8 @@ export async function download(
       }
     }
     if (seen !== sizeBytes) throw wrongSize(cid, seen, sizeBytes)
-    await watch.own(() => handle.truncate(sizeBytes))
-    if (watch.isDisturbed(localPath(path))) await verify(client, init)
+    await watch.runOwnWrite(() => handle.truncate(sizeBytes))
+    if (watch.isChangedOrReplaced(localPath(path))) await verify(client, init)
   } finally {
     await handle.close()
   }
@@ -271,7 +271,9 @@ class BatchWriter {
 
   async #writeBatch(): Promise<void> {
     await this.#writing
-    this.#writing = this.#watch.own(() => writeSparse(this.#handle, this.#batch, this.#offset))
+    this.#writing = this.#watch.runOwnWrite(() =>
+      writeSparse(this.#handle, this.#batch, this.#offset),
+    )
     this.#offset += this.#batchBytes
     this.#batch = []
     this.#batchBytes = 0

@@ -10,7 +10,7 @@ import { isMemoryTight } from '../../base/index.js'
  * of the CPU time. Only a node needs short pauses, because it must respond to Raft messages in
  * time.
  */
-export async function collectGarbageAtOnce(): Promise<void> {
+export async function disableIncrementalMarking(): Promise<void> {
   const { setFlagsFromString } = await import('node:v8')
   setFlagsFromString('--no-incremental-marking')
 }

@@ -14,7 +14,7 @@ export async function toStdout(
   const { body } = await download
   context.progress.clear()
   for await (const piece of body) {
-    await context.out.writeSlowly(piece)
+    await context.out.writeWithBackpressure(piece)
     if (context.out.closed) return
   }
 }

@@ -17,7 +17,7 @@ import {
   sha256,
 } from '../../content/index.js'
 import type { Downloader } from '../api/downloaders.js'
-import { isCut } from '../api/lasting-node.js'
+import { isInterruption } from '../api/retrying-node.js'
 import { matchingBytes } from './download.js'
 
 /**
@@ -103,7 +103,7 @@ export async function hasChunksOf(
     const matching = await matchingBytes(file, listed(), () => {}).finally(() => file.close())
     return isListed ? matching === sizeBytes : undefined
   } catch (error) {
-    if (isCut(error)) throw error
+    if (isInterruption(error)) throw error
     return undefined
   }
 }

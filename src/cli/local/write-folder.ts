@@ -45,8 +45,8 @@ import {
 } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
-import { isCut, type LastingNode } from '../api/lasting-node.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { isInterruption, type RetryingNode } from '../api/retrying-node.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, grouped, humanBytes, shown } from '../output/format.js'
 import { type DownloadInit, download, noteKept, writeBytes } from './download.js'
 import { ExtraEntries } from './extra-entries.js'
@@ -86,13 +86,13 @@ export interface FolderEntry {
 }
 
 /** Returns a {@link Folder} that lists the folder with the given CID through the node. */
-export function contentFolder(context: CommandContext, node: LastingNode, cid: string): Folder {
+export function contentFolder(context: CommandContext, node: RetryingNode, cid: string): Folder {
   const { settings, signal } = context
   const request = { cid, timeoutMs: settings.get.timeoutMs }
   return {
     source: cid,
     entries: () =>
-      lastingEntries(node, async function* (client) {
+      retryingEntries(node, async function* (client) {
         for await (const entry of client.content.list(request, { signal })) {
           const { nameBytes, targetBytes } = entry
           if (nameBytes !== undefined) entry.name = nameOfBytes(nameBytes)
@@ -108,8 +108,8 @@ export function contentFolder(context: CommandContext, node: LastingNode, cid: s
  * Lists a folder's entries. After a lost connection, it restarts the listing and skips the names
  * already yielded.
  */
-export function lastingEntries(
-  node: LastingNode,
+export function retryingEntries(
+  node: RetryingNode,
   list: (client: ApiClient) => AsyncIterable<FolderEntry>,
 ): AsyncIterable<FolderEntry> {
   const names: string[] = []
@@ -225,7 +225,7 @@ export async function writeFolder(
   } catch (error) {
     await writer.abandon()
     const mayResume =
-      isCut(error) || isDiskFull(error) || (init.arrival?.hasFailed && earlier.length > 0)
+      isInterruption(error) || isDiskFull(error) || (init.arrival?.hasFailed && earlier.length > 0)
     if (mayResume && client.chunks && writer.hasLargeFiles) noteKept(context)
     else await removeParts(mayResume ? [temporary] : [temporary, ...earlier])
     throw localError(path, error)
@@ -264,7 +264,7 @@ export function reportSaved(
   if (leftOut.some(({ hasFailed }) => hasFailed)) {
     context.note('to retry the missing files, run the command again with --force')
   }
-  return isComplete ? 0 : EXIT_PARTLY
+  return isComplete ? 0 : EXIT_PARTIAL
 }
 
 function noteExtra(context: CommandContext, extra: readonly string[]): void {
@@ -472,7 +472,7 @@ class FolderWriter {
     } catch (error) {
       // Don't delete the file after a name collision, because it belongs to another entry.
       const isOwn = this.#merge || !isNameTaken(error)
-      if (isOwn && !(isKept && isCut(error))) await rm(localPath(place)).catch(() => {})
+      if (isOwn && !(isKept && isInterruption(error))) await rm(localPath(place)).catch(() => {})
       throw error
     }
     await this.#endFile(entry, earlier)
@@ -552,7 +552,7 @@ class FolderWriter {
     this.#context.signal.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
     const { code, message } = toDpsError(error)
-    if (isCut(error) || isDiskFull(error) || this.#arrival?.hasFailed) throw error
+    if (isInterruption(error) || isDiskFull(error) || this.#arrival?.hasFailed) throw error
     // These codes mean that the folder as a whole is invalid or too large, rather than one of its
     // files.
     if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))

@@ -63,7 +63,7 @@ import type {
 } from '../../recovery/index.js'
 import type { ScratchTable } from '../../vault/index.js'
 import type { CommandContext } from '../api/context.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
 import { twinKey, WrittenNames } from './names.js'
@@ -487,7 +487,7 @@ export class SavedFilesWriter {
       if (incomplete > 0) context.line(`${count(incomplete, 'file')} incomplete`)
       if (leftOut > 0) context.line(`${count(leftOut, 'entry', 'entries')} skipped`)
     }
-    return incomplete + leftOut > 0 ? EXIT_PARTLY : 0
+    return incomplete + leftOut > 0 ? EXIT_PARTIAL : 0
   }
 }
 
@@ -537,7 +537,7 @@ class PieceWriter {
       return
     }
     const write = () => writePiece(open.file, piece)
-    await (open.watch?.own(write) ?? write())
+    await (open.watch?.runOwnWrite(write) ?? write())
     open.watch ??= new WriteWatch(open.file)
   }
 

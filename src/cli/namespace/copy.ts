@@ -20,7 +20,7 @@ export const copy: CliCommand = async (context, [source, target], options) => {
   const isFolder = (await entryAt(client, from, { signal })).kind === 'directory'
   if (isFolder && options.recursive !== true) {
     throw new DpsError('FAILED_PRECONDITION', `${from} is a folder`, {
-      hint: 'to copy it and everything in it, add -r',
+      hint: 'copy it and everything in it with: -r',
     })
   }
   const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>

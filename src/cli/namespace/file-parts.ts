@@ -9,7 +9,7 @@ import type { UploadPart } from '../../contract/index.js'
  *
  * @param kept maps the base64 SHA-256 of each such chunk to its index, as returned by `keptChunks`
  */
-export async function* withoutKept(
+export async function* skipUploadedChunks(
   pieces: AsyncIterable<Uint8Array>,
   kept: ReadonlyMap<string, number>,
   chunking: Chunking,

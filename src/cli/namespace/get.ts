@@ -3,10 +3,10 @@
 import type { FileAttributes } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
-import type { LastingNode } from '../api/lasting-node.js'
 import { checkKept, isBucket, ownFolders, type ReadMoment } from '../api/paths.js'
+import type { RetryingNode } from '../api/retrying-node.js'
 import { refuseOverwrite } from '../local/get-place.js'
-import { type Folder, lastingEntries, reportSaved, writeFolder } from '../local/write-folder.js'
+import { type Folder, reportSaved, retryingEntries, writeFolder } from '../local/write-folder.js'
 
 export interface PathFolder {
   kind: 'directory'
@@ -22,7 +22,7 @@ export interface PathFolder {
  */
 export async function getFolder(
   context: CommandContext,
-  node: LastingNode,
+  node: RetryingNode,
   { path: from, state, attributes }: PathFolder,
   { wanted: path, force }: { wanted: string; force: boolean },
 ): Promise<number> {
@@ -52,14 +52,14 @@ interface PathFolderInit {
   isLimited: boolean
 }
 
-function pathFolder(context: CommandContext, node: LastingNode, init: PathFolderInit): Folder {
+function pathFolder(context: CommandContext, node: RetryingNode, init: PathFolderInit): Folder {
   const { path, state, attributes, isLimited } = init
   const { signal } = context
   return {
     ...(attributes !== undefined && { attributes }),
     source: path,
     entries: () =>
-      lastingEntries(node, async function* ({ namespace }) {
+      retryingEntries(node, async function* ({ namespace }) {
         const request = { path, ...state, buckets: true }
         for await (const { entries } of namespace.listPath(request, { signal })) {
           for (const { name, path, kind, cid, sizeBytes, target, mode, mtimeNs } of entries) {

@@ -6,7 +6,7 @@
  * Because this deletes the user's files, an original is deleted only if all of the following hold:
  *
  * 1. The drive has returned identical bytes for the file's path, and still has that version there.
- * 2. The file is stored on two disks, or on a disk and in a vault (see {@link MoveProof}). With
+ * 2. The file is stored on two disks, or on a disk and in a vault (see {@link CopyVerifier}). With
  *    `--force`, one disk is enough.
  * 3. The original has not changed since it was listed, has no other hard links, and is not open in
  *    any program.
@@ -32,13 +32,13 @@ import {
 import { attributesOf, type FoundEntry, folderEntries, readTarget } from '../../ingest/index.js'
 import { openFiles } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
-import { LastingNode } from '../api/lasting-node.js'
-import { unfinished } from '../api/unfinished.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { RetryingNode } from '../api/retrying-node.js'
+import { incompleteStreamError } from '../api/unfinished.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, humanBytes, shown } from '../output/format.js'
-import { confirmLoss, isAsked } from '../questions.js'
+import { confirmLoss, isInteractive } from '../questions.js'
+import { CopyVerifier } from './copy-verifier.js'
 import { freeBytesAt, type ImportSize, importText } from './import-size.js'
-import { MoveProof } from './move-proof.js'
 import { MoveSource } from './move-source.js'
 import { uploadTree } from './put.js'
 
@@ -127,8 +127,8 @@ export async function moveFolder(context: CommandContext, init: MoveInit): Promi
   const { path, force, yes } = init
   const { signal } = context
   const { client } = await context.running()
-  const node = new LastingNode(context, client)
-  const proof = new MoveProof(context, node, force)
+  const node = new RetryingNode(context, client)
+  const proof = new CopyVerifier(context, node, force)
   const source = new MoveSource(await realpath(init.local))
   context.progress.waiting('measuring the folder')
   const size = await source.check(signal)
@@ -139,7 +139,7 @@ export async function moveFolder(context: CommandContext, init: MoveInit): Promi
     : 'it is stored on two disks, or on a disk and in a backup'
   await confirmLoss(context, {
     warning: `${importText(size, freeBytes)}. Each file will be deleted from ${shown(readableName(source.root))} once ${copies}. Extended attributes and ACLs are not preserved`,
-    force: yes || (force && !isAsked(context)),
+    force: yes || (force && !isInteractive(context)),
     hint: 'to continue, add --yes',
   })
   return await new FolderMove({ context, node, proof, source }, { ...init, size }).run()
@@ -147,15 +147,15 @@ export async function moveFolder(context: CommandContext, init: MoveInit): Promi
 
 interface FolderMoveComponents {
   context: CommandContext
-  node: LastingNode
-  proof: MoveProof
+  node: RetryingNode
+  proof: CopyVerifier
   source: MoveSource
 }
 
 class FolderMove {
   readonly #context: CommandContext
-  readonly #node: LastingNode
-  readonly #proof: MoveProof
+  readonly #node: RetryingNode
+  readonly #proof: CopyVerifier
   readonly #source: MoveSource
   readonly #init: MoveInit & { size: ImportSize }
   readonly #call: { signal: AbortSignal }
@@ -195,10 +195,10 @@ class FolderMove {
     const { files, sizeBytes, kept } = this.#sums
     if (context.json) context.value({ event: 'summary', path, ...this.#sums })
     else {
-      if (!quiet) context.sumUp(`moved ${count(files, 'file')}, ${humanBytes(sizeBytes)}`)
+      if (!quiet) context.printSummary(`moved ${count(files, 'file')}, ${humanBytes(sizeBytes)}`)
       if (kept > 0) context.note(`left ${entries(kept)} in ${shown(readableName(local))}`)
     }
-    return kept > 0 ? EXIT_PARTLY : 0
+    return kept > 0 ? EXIT_PARTIAL : 0
   }
 
   /**
@@ -274,7 +274,7 @@ class FolderMove {
 
   async #moveBatch(): Promise<void> {
     const { items, folders } = this.#batch
-    this.#proof.forgetNames()
+    this.#proof.resetMetadataCoverage()
     let unfitting = await this.#move(items)
     // Retry the files that didn't fit, because moving the others has freed space.
     for (let before = items.length; unfitting.size > 0 && unfitting.size < before; ) {
@@ -298,7 +298,7 @@ class FolderMove {
           ),
         )
       if (local === this.#source.root) continue
-      if (this.#proof.hasSavedName(path)) removeIfEmpty(local)
+      if (this.#proof.isMetadataReplicated(path)) removeIfEmpty(local)
       else if (await isEmpty(local)) this.#keep({ local }, UNPROVEN)
     }
   }
@@ -328,7 +328,7 @@ class FolderMove {
     const links = await this.#filter(
       equal.filter(({ stats }) => stats.isSymbolicLink()),
       async ({ path }) => {
-        if (!this.#proof.hasSavedName(path)) throw obstacle(UNPROVEN)
+        if (!this.#proof.isMetadataReplicated(path)) throw obstacle(UNPROVEN)
       },
     )
     await this.#remove(links)
@@ -406,7 +406,7 @@ class FolderMove {
     let waiting = files
     for (let pauseMs = PAUSE_MS.first; waiting.length > 0; ) {
       this.#context.progress.waiting('verifying the copies')
-      const proven = await this.#proof.proven(waiting)
+      const proven = await this.#proof.verify(waiting)
       await this.#remove([...proven])
       waiting = waiting.filter((file) => !proven.has(file))
       if (waiting.length === 0) break
@@ -594,7 +594,7 @@ class FolderMove {
 
 const UNPROVEN = 'it was copied, but could not be confirmed to be on a second disk'
 const PROBE_NAME = '.dps-move-probe'
-const SILENT_REPORT = { begin() {}, made() {}, skipped() {}, failed() {} }
+const SILENT_REPORT = { begin() {}, created() {}, skipped() {}, failed() {} }
 
 function obstacle(reason: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', reason)
@@ -630,7 +630,7 @@ async function awaitSummary(events: AsyncIterable<PutEvent>): Promise<void> {
       throw obstacle(event.value.message)
     isDone ||= event.case === 'summary'
   }
-  if (!isDone) throw unfinished()
+  if (!isDone) throw incompleteStreamError()
 }
 
 async function hashOf(pieces: AsyncIterable<Uint8Array>): Promise<string> {

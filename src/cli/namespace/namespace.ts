@@ -7,11 +7,11 @@ import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PutEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Operand, Options } from '../api/context.js'
-import { LastingNode } from '../api/lasting-node.js'
+import { RetryingNode } from '../api/retrying-node.js'
 import { clusterPath, parseTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
 import { expectedOf } from '../options.js'
-import { EXIT_PARTLY, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { count, localDay, localMinute, shown } from '../output/format.js'
 import { PutReport } from './report.js'
 
@@ -71,7 +71,7 @@ export const put: CliCommand = async (context, [source, target], options) => {
     progressHz,
     ...wire,
   }
-  const node = new LastingNode(context, client)
+  const node = new RetryingNode(context, client)
   const putPath = ({ namespace }: ApiClient) =>
     namespace.putPath({ ...request, since: node.since }, { signal })
   // Don't retry on a remote node, which hasn't responded yet, or with `--if-version`, because an
@@ -93,7 +93,7 @@ export const put: CliCommand = async (context, [source, target], options) => {
   }
   if (ttlMs === 0 || report.isNew) return report.finish()
   noteOldFolder(context, report.path, ttlMs)
-  return report.finish() || EXIT_PARTLY
+  return report.finish() || EXIT_PARTIAL
 }
 
 /** Implements `put -r --move`: validates the arguments and starts the move. */
@@ -165,7 +165,7 @@ async function putContent(
   else context.line(`added ${context.verbose ? `${cid} ` : ''}${shown(path)}`)
   if (leftOut === 0) return 0
   context.note(`skipped ${count(leftOut, 'entry', 'entries')}, because names must be valid UTF-8`)
-  return EXIT_PARTLY
+  return EXIT_PARTIAL
 }
 
 /**
@@ -215,7 +215,7 @@ export const mkdir: CliCommand = async (context, [given], options) => {
     const made = await client.namespace.mkdir({ path, parents }, { signal }).catch((error) => {
       throw error instanceof DpsError && error.code === 'NOT_FOUND' && !parents
         ? new DpsError(error.code, error.message, {
-            hint: 'to create missing parent folders, add -p',
+            hint: 'create the missing parent folders with: -p',
           })
         : error
     })
@@ -308,5 +308,5 @@ export const remove: CliCommand = async (context, [given], options) => {
     }
   }
   if (failures.length === paths.length) throw failures[0]
-  return failures.length > 0 ? EXIT_PARTLY : 0
+  return failures.length > 0 ? EXIT_PARTIAL : 0
 }

@@ -26,7 +26,7 @@ import { nodeNames } from '../api/node-names.js'
 import { isoTime, ownFolders } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sinceOf } from '../options.js'
-import { EXIT_PARTLY, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
@@ -81,7 +81,7 @@ export const undo: CliCommand = async (context, [given], options) => {
     context.note('the removed items are in the trash; see: dps-node trash ls')
   if (undone === 0 && failures.length === 0) context.note('there are no changes to undo')
   if (failures.length === 0) return 0
-  return undone > 0 ? EXIT_PARTLY : 1
+  return undone > 0 ? EXIT_PARTIAL : 1
 }
 
 /**
@@ -252,9 +252,9 @@ export const trashEmpty: CliCommand = async (context, [given], options) => {
   ].filter(Boolean)
   if (losses.length > 0) {
     const spare = isTaken
-      ? 'to keep the files that history snapshots contain, add --keep-history; '
+      ? 'keep the files that history snapshots contain with: --keep-history; '
       : ''
-    const hint = `${spare}to delete everything listed, add --force`
+    const hint = `${spare}delete everything listed with: --force`
     await confirmLoss(context, { warning: losses.join('; '), force, hint })
   }
   const request = { ...selection, force: isTaken, untilIndex: preview.index }

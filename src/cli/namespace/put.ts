@@ -18,11 +18,11 @@ import {
   folderEntries,
   type Notice,
 } from '../../ingest/index.js'
-import { readSteadily } from '../../localfs/index.js'
+import { readConsistently } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
-import { LastingNode } from '../api/lasting-node.js'
 import { entryAt } from '../api/paths.js'
-import { withoutKept } from './file-parts.js'
+import { RetryingNode } from '../api/retrying-node.js'
+import { skipUploadedChunks } from './file-parts.js'
 import type { PutReport } from './report.js'
 
 /**
@@ -57,7 +57,7 @@ export interface UploadTreeInit {
 /** Options that apply only to the top-level file or folder, not to the entries inside it. */
 type TopOptions = Pick<UploadTreeInit, 'ttlMs' | 'version'>
 
-type UploadReport = Pick<PutReport, 'begin' | 'follow' | 'made' | 'skipped' | 'failed'>
+type UploadReport = Pick<PutReport, 'begin' | 'follow' | 'created' | 'skipped' | 'failed'>
 
 /**
  * Uploads a local file or folder tree to the drive, one entry at a time, and passes the results to
@@ -70,7 +70,7 @@ export async function uploadTree(
   init: UploadTreeInit,
 ): Promise<void> {
   const { local, name, path, version } = init
-  const node = new LastingNode(context, client)
+  const node = new RetryingNode(context, client)
   const tree = new UploadTree(context, node, report, init)
   const stats = await lstat(local, { bigint: true })
   const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
@@ -105,13 +105,13 @@ function noticeOf(local: string, error: unknown): Notice {
 class UploadTree {
   readonly #walker: FolderWalker
   readonly #context: CommandContext
-  readonly #node: LastingNode
+  readonly #node: RetryingNode
   readonly #report: UploadReport
   readonly #init: UploadTreeInit
 
   constructor(
     context: CommandContext,
-    node: LastingNode,
+    node: RetryingNode,
     report: UploadReport,
     init: UploadTreeInit,
   ) {
@@ -170,7 +170,7 @@ class UploadTree {
       const { token: kept, indexes } = isListed
         ? await keptChunks(client, { path, name, sizeBytes, mtimeNs }, { signal })
         : { token: '', indexes: new Map<string, number>() }
-      const parts = withoutKept(readSteadily(local), indexes, chunking)
+      const parts = skipUploadedChunks(readConsistently(local), indexes, chunking)
       // Buffer the results until the attempt succeeds, so that a retried file is reported only
       // once.
       const results: PutEvent[] = []
@@ -213,14 +213,14 @@ class UploadTree {
         const parents = attempts++ > 0 && top.version !== 0
         return namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0, parents }, { signal })
       })
-      this.#report.made('directory', { path, version })
+      this.#report.created('directory', { path, version })
     }
     await this.#walker.walk<FoundEntry, void>(entries, {
       file: (child) => this.file(child.path, `${path}/${child.name}`, child.stats),
       folder: (child) => this.folder(child.path, `${path}/${child.name}`, child.stats),
       symlink: async (child, target) => {
         const link = { path: `${path}/${child.name}`, target, ...attributesOf(child.stats) }
-        this.#report.made(
+        this.#report.created(
           'symlink',
           await node.call(({ namespace }) =>
             namespace.symlink({ ...link, since: node.since }, { signal }),

@@ -5,8 +5,8 @@
 import { posix } from 'node:path'
 import type { PutEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { incompleteStreamError } from '../api/unfinished.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
 
 /** Codes of the notices that don't affect the exit code. */
@@ -87,7 +87,7 @@ export class PutReport {
       done ||= each.event.case === 'summary'
       this.process(each)
     }
-    if (!done) throw unfinished()
+    if (!done) throw incompleteStreamError()
   }
 
   /**
@@ -134,7 +134,7 @@ export class PutReport {
   }
 
   /** Reports a folder or a symlink that was created by a separate call. */
-  made(
+  created(
     kind: 'directory' | 'symlink',
     { path, version, replaced = false, unchanged = false }: Made,
   ): void {
@@ -166,7 +166,7 @@ export class PutReport {
       context.value({ event: 'summary', path: this.#path, ...this.#sums, ...this.#places })
     } else {
       const elapsedMs = performance.now() - this.#startedAtMs
-      if (!this.#quiet) context.sumUp(`put ${transferred({ ...this.#sums, elapsedMs })}`)
+      if (!this.#quiet) context.printSummary(`put ${transferred({ ...this.#sums, elapsedMs })}`)
       if (!this.#quiet && this.#updated > 0) {
         const what = `only the date, policy or expiry changed for ${count(this.#updated, 'file')}`
         context.note(
@@ -188,7 +188,7 @@ export class PutReport {
         )
       }
     }
-    return this.#partly || failed > 0 ? EXIT_PARTLY : 0
+    return this.#partly || failed > 0 ? EXIT_PARTIAL : 0
   }
 
   #add(sums: Partial<Sums>): void {

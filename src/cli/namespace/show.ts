@@ -14,9 +14,9 @@ import {
   ownFolders,
   readStateOf,
 } from '../api/paths.js'
-import { unfinished } from '../api/unfinished.js'
+import { incompleteStreamError } from '../api/unfinished.js'
 import { grouped, humanBytes, localTime, shown } from '../output/format.js'
-import { exact, fileRows, mayFail, row, statJson } from './stat.js'
+import { exactSize, fileRows, redundancyText, row, statJson } from './stat.js'
 
 /** Implements `ls` for a path in the drive. Prints the entries page by page as they arrive. */
 export async function listPath(
@@ -42,7 +42,7 @@ export async function listPath(
     })
     // Apply backpressure after each page, so that a slow reader doesn't cause a million lines to be
     // buffered in memory.
-    if (lines.length > 0) await context.out.writeSlowly(`${lines.join('\n')}\n`)
+    if (lines.length > 0) await context.out.writeWithBackpressure(`${lines.join('\n')}\n`)
     if (context.out.closed) return
   }
   if (context.json) return
@@ -66,7 +66,7 @@ export async function statPath(
   const state = await readStateOf(context, client, options)
   const answer = await client.namespace.statPath({ path, ...state }, { signal })
   const { entry, policy, policyFrom = null, holders, failuresTolerated = null } = answer
-  if (entry === undefined) throw unfinished()
+  if (entry === undefined) throw incompleteStreamError()
   // Skip the chunk details of a cold file, because its manifests would have to be downloaded.
   const content =
     entry.kind === 'file' &&
@@ -115,16 +115,16 @@ function screen(
   print('Kind', entry.kind)
   if (entry.kind === 'file') {
     print('CID', entry.cid)
-    print('Size', exact(entry.sizeBytes))
+    print('Size', exactSize(entry.sizeBytes))
     if (content !== undefined) fileRows(context, content)
     else if (vault !== undefined)
       print('SHA-256', entry.sha256 || 'unknown; the file is verified by its CID')
     print('Policy', policyText)
-    if (failuresTolerated !== undefined) print('Redundancy', mayFail(failuresTolerated))
+    if (failuresTolerated !== undefined) print('Redundancy', redundancyText(failuresTolerated))
     if (vault !== undefined)
       print('Cold', `${holders.length > 0 ? 'partly ' : ''}stored only in the vault ${vault}`)
     for (const holder of holders) print('Stored on', names.get(holder) ?? holder)
-    if (content !== undefined) print('Here', exact(content.localBytes))
+    if (content !== undefined) print('Here', exactSize(content.localBytes))
   }
   if (entry.kind === 'directory') {
     print('Entries', grouped(entry.entries))

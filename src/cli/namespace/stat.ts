@@ -13,7 +13,7 @@ export function row(context: CommandContext, label: string, text: string): void 
  * Formats a size in human-readable units. From 1 KiB upwards, the exact number of bytes is
  * appended.
  */
-export function exact(bytes: number): string {
+export function exactSize(bytes: number): string {
   return bytes < 1024 ? humanBytes(bytes) : `${humanBytes(bytes)} (${bytes} bytes)`
 }
 
@@ -50,16 +50,16 @@ export function statScreen(
 ): void {
   row(context, 'CID', answer.cid)
   row(context, 'Kind', answer.kind)
-  row(context, 'Size', exact(answer.sizeBytes))
+  row(context, 'Size', exactSize(answer.sizeBytes))
   if (answer.kind === 'directory') {
     row(context, 'Entries', grouped(answer.entries))
   } else {
     fileRows(context, answer)
   }
-  row(context, 'Here', exact(answer.localBytes))
+  row(context, 'Here', exactSize(answer.localBytes))
   row(context, 'Pinned', pinnedText(answer))
   if (answer.failuresTolerated !== undefined)
-    row(context, 'Redundancy', mayFail(answer.failuresTolerated))
+    row(context, 'Redundancy', redundancyText(answer.failuresTolerated))
   if (answer.copies.length === 0) row(context, 'Copies', 'none known')
   for (const { peerId, where } of answer.copies)
     row(context, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
@@ -74,7 +74,7 @@ function pinnedText({ pinned, policy }: StatResponse): string {
  * Describes how many machines can fail before a file becomes unreadable. A negative number means
  * that the file is already unreadable.
  */
-export function mayFail(failuresTolerated: number): string {
+export function redundancyText(failuresTolerated: number): string {
   if (failuresTolerated < 0)
     return "none: the file can't be read right now; run `status` to see why"
   return failuresTolerated === 0
@@ -87,7 +87,7 @@ export function mayFail(failuresTolerated: number): string {
  */
 export function fileRows(context: CommandContext, answer: StatResponse): void {
   row(context, 'Chunks', grouped(answer.chunks))
-  row(context, 'Chunk size', exact(answer.chunkSizeBytes))
+  row(context, 'Chunk size', exactSize(answer.chunkSizeBytes))
   if (answer.chunking !== '') row(context, 'Chunking', answer.chunking)
   if (answer.sha256 !== '') row(context, 'SHA-256', answer.sha256)
 }

@@ -27,9 +27,9 @@ import {
   FolderWalker,
   type FoundEntry,
   folderEntries,
-  leftOut,
   PublishFilter,
   readTarget,
+  skippedNotice,
 } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { PathSource } from '../local/sources.js'
@@ -161,7 +161,7 @@ class PathUpload {
       notify: ({ message }) => context.noteAsIs(`note: ${message}`),
       noticeOf: (path, error) => {
         if (!isUnreadable(error)) throw error
-        return leftOut(path, error)
+        return skippedNotice(path, error)
       },
       isSerial: true,
     })

@@ -21,14 +21,14 @@ export const reset: CliCommand = async (context, _, options) => {
   const { dataDir } = context.settings
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
   const identity = options.identity === true
-  const losses = await lossesOf(context)
+  const losses = await dataLossWarnings(context)
   for (const loss of losses) context.note(`warning: ${loss}`)
   const place = tilde(dataDir)
   const what = identity ? 'all data and the identity' : 'all data'
   await confirmLoss(context, {
     warning: `this will delete ${what} in ${place}`,
     force: options.force === true,
-    hint: 'to continue, add --force',
+    hint: 'continue with: --force',
   })
   await stopNode(context)
   // Close any node running inside this process, because it also holds the data directory.
@@ -43,7 +43,7 @@ export const reset: CliCommand = async (context, _, options) => {
  * Returns warnings about what erasing this node would affect, such as files that have no other
  * copy. Returns an empty list if nothing would be lost.
  */
-export async function lossesOf(context: CommandContext): Promise<string[]> {
+export async function dataLossWarnings(context: CommandContext): Promise<string[]> {
   const losses: string[] = []
   try {
     const { client } = await context.node()

@@ -9,7 +9,7 @@ import type { CliCommand, CommandContext } from '../api/context.js'
 import { tilde } from '../output/errors.js'
 import { count } from '../output/format.js'
 import { diskMemberSpawner } from './disk-member.js'
-import { lossesOf } from './reset.js'
+import { dataLossWarnings } from './reset.js'
 import { stopNode } from './status.js'
 
 const POLL_MS = 250
@@ -50,7 +50,7 @@ export const diskRestore: CliCommand = async (context, given, { force = false })
  */
 async function eraseEmptyNode(context: CommandContext): Promise<void> {
   const { dataDir } = context.settings
-  if ((await lossesOf(context)).length > 0) {
+  if ((await dataLossWarnings(context)).length > 0) {
     const message = `${tilde(dataDir)} is not a fresh installation, so nothing was changed`
     throw new DpsError('FAILED_PRECONDITION', message, {
       hint: 'to restore anyway, stop the node and move that folder elsewhere. If you only left out a disk, start the node and run: dps-node disk add DIR',

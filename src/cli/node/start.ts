@@ -28,8 +28,8 @@ import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
 import { superviseSync } from '../sync/background.js'
 import { diskMemberSpawner, serveDisk } from './disk-member.js'
-import { linesForOthers } from './for-others.js'
 import { ensureDataDir } from './init.js'
+import { remoteAccessLines } from './remote-access.js'
 
 /**
  * Implements `start`: runs the node or device of the data directory in the foreground, together
@@ -51,7 +51,7 @@ export const start: CliCommand = async (context, _, options) => {
       ? settings.api.lan
         ? 'to open the running node to your network, run: dps-node web --lan'
         : 'to close the running node to your network, run: dps-node web --no-lan'
-      : 'stop it with: dps-node stop, or choose another data directory with --data-dir DIR'
+      : 'stop it with: dps-node stop, or choose another data directory with: --data-dir DIR'
     throw new DpsError(
       'FAILED_PRECONDITION',
       `a ${asDevice ? 'device' : 'node'} is already running on ${tilde(settings.dataDir)}`,
@@ -220,7 +220,7 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
   if (remote !== undefined) {
     const login = out.isTTY ? () => new URL(node.createLogin()).hash : undefined
     // Print this last, because the QR code fills the screen.
-    lines.push('', ...(await linesForOthers(context, remote, login)), '')
+    lines.push('', ...(await remoteAccessLines(context, remote, login)), '')
   }
   lines.push('Daemon is ready')
   for (const line of lines) context.line(line)

@@ -6,11 +6,11 @@ import { DpsError, delay, isAlive } from '../../base/index.js'
 import { ApiClient, readApiFile } from '../../client/index.js'
 import type { Spare, StatusResponse, StatusResponse_Past } from '../../contract/index.js'
 import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
-import { pastLine } from '../content/du.js'
+import { trashUsageLine } from '../content/du.js'
 import { askDevice } from '../device/control.js'
 import { deviceStatus } from '../device/status.js'
 import { hasUnknownSize } from '../output/disk-size.js'
-import { EXIT_PARTLY, tilde } from '../output/errors.js'
+import { EXIT_PARTIAL, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
 import { showPairs } from '../sync/rows.js'
@@ -53,7 +53,7 @@ export const status: CliCommand = async (context) => {
     statusScreen(context, answer)
     if (!context.isRemote) await showPairs(context)
   }
-  return (answer.health?.failuresTolerated ?? 0) < 0 ? EXIT_PARTLY : 0
+  return (answer.health?.failuresTolerated ?? 0) < 0 ? EXIT_PARTIAL : 0
 }
 
 function statusJson(answer: StatusResponse): Record<string, unknown> {
@@ -220,7 +220,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     row('Content', `${humanBytes(content.bytes)} in ${count(content.chunks, 'chunk')}`)
   }
   if (past !== undefined && (past.isPartial || past.removed + past.replaced > 0))
-    row('Trash', pastLine(past))
+    row('Trash', trashUsageLine(past))
   for (const vault of answer.vaults) row('Vault', summaryText(vault))
   for (const line of publicPathLines(answer)) row('Public', line)
   for (const bucket of answer.publicBuckets) {

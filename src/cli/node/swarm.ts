@@ -6,7 +6,7 @@ import { DpsError } from '../../base/index.js'
 import type { SwarmPeer } from '../../gateway/index.js'
 import type { CliCommand } from '../api/context.js'
 import { canonicalCid } from '../api/target.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 
 /**
@@ -165,5 +165,5 @@ export const ping: CliCommand = async (context, [peer], options) => {
         `min ${sorted[0]!.toFixed(2)}, average ${average.toFixed(2)}, max ${sorted.at(-1)!.toFixed(2)} ms`,
     )
   }
-  return times.length < sent ? EXIT_PARTLY : 0
+  return times.length < sent ? EXIT_PARTIAL : 0
 }

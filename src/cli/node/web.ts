@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { childController, delay } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { linesForOthers } from './for-others.js'
+import { remoteAccessLines } from './remote-access.js'
 
 /**
  * How long to wait for the browser to use the login link. A browser can take this long to start on
@@ -49,7 +49,7 @@ export const web: CliCommand = async (context, _args, options) => {
         )
       } else if (lan || !address.isPublicUrl) {
         const hash = async () => new URL((await login()).url).hash
-        for (const line of await linesForOthers(context, address, hash)) context.line(line)
+        for (const line of await remoteAccessLines(context, address, hash)) context.line(line)
       }
     } else if (!(await openBrowser(context, url, used()))) {
       context.note("note: the web app didn't open in a browser. Open this link yourself:")

@@ -6,7 +6,7 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import { shown } from './format.js'
 import { completeHint, type HintContext, NO_CONTEXT } from './hints.js'
 
-export const EXIT_PARTLY = 3
+export const EXIT_PARTIAL = 3
 export const EXIT_INTERRUPTED = 130
 
 export interface ReportStyle {

@@ -63,7 +63,7 @@ export function processIo(): Io {
     applyRuntimeOptions: (options, signal) => applyRuntimeOptions(launchEnv, options, signal),
     hasBattery: async () => (await import('./battery.js')).hasBattery(),
     onSignal(given) {
-      const listener = isStartedByNpm(process.env) ? withoutEchoes(given) : given
+      const listener = isStartedByNpm(process.env) ? withoutDuplicateSignals(given) : given
       for (const signal of STOP_SIGNALS) process.on(signal, listener)
       return () => {
         for (const signal of STOP_SIGNALS) process.off(signal, listener)
@@ -83,7 +83,7 @@ const ECHO_MS = 1000
  * Wraps a signal listener so that it ignores duplicates. Ctrl-C reaches both this process and npm,
  * which forwards it, and a second signal would force an unclean shutdown.
  */
-export function withoutEchoes(
+export function withoutDuplicateSignals(
   listener: (signal: NodeJS.Signals) => void,
   nowMs = () => performance.now(),
 ): (signal: NodeJS.Signals) => void {
@@ -166,7 +166,7 @@ export class Output {
    * Writes with backpressure: if the stream's buffer is full, waits until it drains or the stream
    * closes.
    */
-  async writeSlowly(data: string | Uint8Array): Promise<void> {
+  async writeWithBackpressure(data: string | Uint8Array): Promise<void> {
     if (this.closed || this.#stream.write(data)) return
     await new Promise<void>((resolve) => {
       const done = () => {

@@ -1,7 +1,7 @@
 /** Suggests the commands that the user may have meant when they type an unknown one. */
 import type { Command } from 'commander'
 import { type DpsError, shellWord } from '../../base/index.js'
-import { nearestOf } from '../../config/index.js'
+import { closestMatch } from '../../config/index.js'
 import { usageError } from '../output/errors.js'
 
 /**
@@ -118,7 +118,7 @@ function meantBy(program: Command, known: readonly string[], given: string): Com
     commands.filter((command) => command.name() === name)
   const near = (commands: Command[]) => {
     const names = commands.map((command) => command.name())
-    return named(commands, nearestOf(word, names))
+    return named(commands, closestMatch(word, names))
   }
   const paths = Object.entries(OTHER_NAMES)
     .filter(([, words]) => words.split(' ').includes(word))

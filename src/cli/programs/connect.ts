@@ -2,7 +2,7 @@
  * The `connect` command, which prints a configuration that lets another program access the drive.
  */
 import { DpsError, shellWord } from '../../base/index.js'
-import { plain } from '../access/folders.js'
+import { withoutTrailingSlash } from '../access/folders.js'
 import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -167,7 +167,7 @@ async function connectS3(
 ): Promise<Connected> {
   const { config, trust } = S3_PROGRAMS[program]!
   const key = await createKey(context, { path, readOnly })
-  const prefix = plain(path).replace(/^(s3:\/)?\//, '')
+  const prefix = withoutTrailingSlash(path).replace(/^(s3:\/)?\//, '')
   return {
     config: config({ ...key, prefix, readOnly }),
     trust: key.needsCa ? trust : undefined,
@@ -181,7 +181,7 @@ async function connectDav(
   { path = '/', readOnly = false }: ConnectOptions,
 ): Promise<Connected> {
   const { config, trust, needsTls } = DAV_PROGRAMS[program]!
-  const folder = plain(clusterPath(path))
+  const folder = withoutTrailingSlash(clusterPath(path))
   if (folder.startsWith('s3:')) throw usageError('WebDAV can access folders, but not S3 buckets')
   const { client } = await context.running()
   const ownUrl = await reachableUrl(context)

@@ -75,8 +75,8 @@ export class Launchd implements ServiceManager {
     await mkdir(dirname(this.#logPath), { recursive: true })
     await setFile(this.path, plistText(command, this.#logPath, this.#searchPath))
     await this.#unload()
-    await this.#launchctl.must(['enable', this.#target])
-    await this.#launchctl.must(['bootstrap', this.#domain, this.path])
+    await this.#launchctl.runOrThrow(['enable', this.#target])
+    await this.#launchctl.runOrThrow(['bootstrap', this.#domain, this.path])
     return [
       'note: the service starts when you log in; macOS may ask whether "node" can access your folders and network',
     ]

@@ -84,7 +84,7 @@ export class ManagerProgram {
    *
    * @throws INTERNAL with the tool's output if it fails
    */
-  async must(args: readonly string[], hint?: string): Promise<void> {
+  async runOrThrow(args: readonly string[], hint?: string): Promise<void> {
     const { code, output } = await this.run(...args)
     if (code === 0) return
     const what = `${this.#words[0]} ${args.join(' ')} failed: ${output.trim()}`

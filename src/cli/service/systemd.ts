@@ -80,7 +80,7 @@ export class Systemd implements ServiceManager {
   }
 
   #must(...args: string[]): Promise<void> {
-    return this.#systemctl.must(args, `see: ${this.logCommand}`)
+    return this.#systemctl.runOrThrow(args, `see: ${this.logCommand}`)
   }
 }
 

@@ -74,15 +74,15 @@ export class TaskScheduler implements ServiceManager {
     const task = taskText(this.#user, [command[0]!, ...asNodeFlags(), this.#keeperPath])
     // `schtasks` expects UTF-16 with a byte order mark.
     await setFile(this.path, Buffer.from(`\ufeff${task}`, 'utf16le'))
-    await this.#schtasks.must(['/Create', '/TN', this.#name, '/XML', this.path, '/F'])
-    await this.#schtasks.must(['/Run', '/TN', this.#name])
+    await this.#schtasks.runOrThrow(['/Create', '/TN', this.#name, '/XML', this.path, '/F'])
+    await this.#schtasks.runOrThrow(['/Run', '/TN', this.#name])
     return ['note: the service starts when you log in']
   }
 
   /** Stops and unregisters the task, and deletes its definition and supervisor script. */
   async remove(): Promise<void> {
     await this.#end()
-    await this.#schtasks.must(['/Delete', '/TN', this.#name, '/F'])
+    await this.#schtasks.runOrThrow(['/Delete', '/TN', this.#name, '/F'])
     for (const path of [this.path, this.#keeperPath]) await setFile(path, undefined)
   }
 

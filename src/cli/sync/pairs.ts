@@ -212,10 +212,10 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
 export const syncRemove: CliCommand = async (context, [folder]) => {
   const files = pairFilesOf(context)
   const pair = selectPairs(context, folder)[0]!
-  const { expectAnswer, PairSync, releaseFolder } = await import('../../sync/index.js')
+  const { checkResponsive, PairSync, releaseFolder } = await import('../../sync/index.js')
   files.remove(pair.id)
   await PairSync.settled(files, pair.id, { erase: true, signal: context.signal })
-  const trash = await expectAnswer(pair.local, context).then(
+  const trash = await checkResponsive(pair.local, context).then(
     () => releaseFolder(pair),
     (error: Error) =>
       context.noteAsIs(`warning: ${error.message}, so its .dps-sync folder was not removed`),
@@ -396,7 +396,7 @@ async function checkSelection(
   { local, remote, only, except }: SyncPair,
   options: PairOptions,
 ): Promise<void> {
-  const { expectAnswer, isPattern } = await import('../../sync/index.js')
+  const { checkResponsive, isPattern } = await import('../../sync/index.js')
   const wrong = options.ignore?.find(
     (pattern) => !isPattern(pattern) || pattern.startsWith('./') || pattern.startsWith(local + sep),
   )
@@ -406,7 +406,7 @@ async function checkSelection(
     throw usageError(`--ignore ${JSON.stringify(wrong)} would not match any files`, hint)
   }
   const names = [...(options.only ? only : []), ...(options.except ? except : [])]
-  if (names.length > 0) await expectAnswer(local, context)
+  if (names.length > 0) await checkResponsive(local, context)
   for (const name of names) {
     if (existsSync(join(local, name))) continue
     const request = { path: posix.join(remote, name) }
@@ -462,7 +462,9 @@ async function checkRemote(
     const isWritable = new WriteScope({ paths, readOnlyPaths }).leadsTo(remote)
     if ((role === 'reader' || !isWritable) && direction !== 'download-only') {
       const what = `this device has read-only access${role === 'reader' ? '' : ` to ${shown(remote)}`}`
-      throw new DpsError('PERMISSION_DENIED', what, { hint: 'add --download-only' })
+      throw new DpsError('PERMISSION_DENIED', what, {
+        hint: 'sync it one way with: --download-only',
+      })
     }
     await client.namespace.statPath({ path: remote, stale: true }, call).catch((error) => {
       if (toDpsError(error).reason === 'IS_BUCKET') throw error

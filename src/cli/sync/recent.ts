@@ -5,7 +5,7 @@ import { isAbsolute, join, parse, relative, resolve, sep } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import type { SyncActivity, SyncPair, TrashedFile } from '../../sync/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { EXIT_PARTLY, tilde, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, tilde, usageError } from '../output/errors.js'
 import {
   columns,
   count,
@@ -125,7 +125,7 @@ export const syncTrashRestore: CliCommand = async (context, [given, version], op
     } catch (error) {
       if (wanted.size === 1) throw error
       context.noteAsIs(`warning: not restored: ${(error as Error).message}`)
-      code = EXIT_PARTLY
+      code = EXIT_PARTIAL
       continue
     }
     if (!context.json) context.line(`restored ${localPathOf(pair, target)}`)
@@ -165,7 +165,7 @@ export const syncTrashEmpty: CliCommand = async (context, [folder], { force }) =
       : 'the drive never received, or may have lost,'
     const names = someOf(doubtful.slice(0, EXAMPLES), doubtful.length)
     const warning = `${why} the contents of ${count(doubtful.length, 'file')} in the local trash: ${names}`
-    const hint = 'restore what you need, then run the command again with --force'
+    const hint = 'restore what you need, then continue with: --force'
     await confirmLoss(context, { warning, force: force === true, hint })
   }
   for (const { pair, trash, files } of found) {
@@ -197,8 +197,8 @@ function placeOf(context: CommandContext, given: string): string {
 type Trash = Awaited<ReturnType<typeof trashOf>>
 
 async function trashOf(context: CommandContext, pair: SyncPair) {
-  const { expectAnswer, TrashContents } = await import('../../sync/index.js')
-  await expectAnswer(pair.local, context)
+  const { checkResponsive, TrashContents } = await import('../../sync/index.js')
+  await checkResponsive(pair.local, context)
   return TrashContents.open(pair)
 }
 
@@ -221,7 +221,7 @@ async function forEachTrash(
     const trash = await trashOf(context, pair).catch((error: Error) => {
       if (pairs.length === 1 || context.signal.aborted) throw error
       context.noteAsIs(`warning: ${error.message}`)
-      code = EXIT_PARTLY
+      code = EXIT_PARTIAL
     })
     if (trash) await use(pair, trash)
   }

@@ -10,8 +10,8 @@ import {
   type PlannedStep,
 } from '../../sync/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
-import { collectGarbageAtOnce, keepHeapSmallIfTight } from '../local/garbage.js'
-import { EXIT_PARTLY, tilde } from '../output/errors.js'
+import { disableIncrementalMarking, keepHeapSmallIfTight } from '../local/garbage.js'
+import { EXIT_PARTIAL, tilde } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
 import { serveSync } from './background.js'
 import { countsText, pairTitle, pairWord, stepVerb } from './format.js'
@@ -30,7 +30,7 @@ const SETTLE_MS = 10_000
  */
 export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) => {
   setMemoryBudget(context.settings.node.memoryBytes)
-  await collectGarbageAtOnce()
+  await disableIncrementalMarking()
   await keepHeapSmallIfTight()
   // Compact the heap when releasing memory, because the first sync of a large folder leaves its
   // live items scattered among garbage.
@@ -53,7 +53,7 @@ async function runPairs(
   const all = selectPairs(context, folder)
   if (all.length === 0)
     throw new DpsError('FAILED_PRECONDITION', 'no folders are being synced', { hint: ADD_HINT })
-  const { expectAnswer, Messenger, PairSync } = await import('../../sync/index.js')
+  const { checkResponsive, Messenger, PairSync } = await import('../../sync/index.js')
   // Report the status to the drive, because under cron there is no daemon to raise alerts. Skip
   // this for a remote node, which would mistake the pairs for its own.
   const tellDrive = async () => {
@@ -62,7 +62,7 @@ async function runPairs(
     const version = context.isDevice ? context.settings.version : ''
     await context
       .running()
-      .then(({ client }) => Messenger.tellOnce(client, files, { version, signal }))
+      .then(({ client }) => Messenger.reportOnce(client, files, { version, signal }))
       .catch(() => {})
   }
   const codes: number[] = []
@@ -72,13 +72,13 @@ async function runPairs(
         `${pairTitle(pair)} is paused; ${context.hint(`resume it with: dps-node sync resume ${pairWord(pair)}`)}`,
       )
       if (context.json) context.value(statusJson(pair, files.readStatus(pair.id), 'paused'))
-      codes.push(folder === undefined ? EXIT_PARTLY : 1)
+      codes.push(folder === undefined ? EXIT_PARTIAL : 1)
       continue
     }
     const { client } = await context.node()
     const sync = new PairSync({ client, files, device: machineName(context) }, pair)
     try {
-      await expectAnswer(pair.local, context).catch((error) => {
+      await checkResponsive(pair.local, context).catch((error) => {
         // Record the error, or the drive would be sent the stale status of the previous pass.
         if (!dryRun && !context.signal.aborted) sync.noteError(error)
         throw error
@@ -157,7 +157,7 @@ async function showPlan(context: CommandContext, sync: PairSync): Promise<number
 
 function codeOf({ halt, problems, pending, diverged, isSettling }: PassReport): number {
   if (halt) return 1
-  return problems.length + pending + diverged > 0 || isSettling ? EXIT_PARTLY : 0
+  return problems.length + pending + diverged > 0 || isSettling ? EXIT_PARTIAL : 0
 }
 
 function showStep(context: CommandContext, { pair }: PairSync, step: PlannedStep): void {

@@ -9,7 +9,7 @@ import { isAlive, toDpsError } from '../../base/index.js'
 import { findRunningNode } from '../../client/index.js'
 import type { PairFiles, SyncPair, SyncStatus } from '../../sync/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
-import { EXIT_PARTLY, tilde } from '../output/errors.js'
+import { EXIT_PARTIAL, tilde } from '../output/errors.js'
 import { count, grouped, localTime, shown } from '../output/format.js'
 import {
   choicesOf,
@@ -47,7 +47,7 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
   const pairs = selectPairs(context, folder)
   const isRunning =
     pairs.length > 0 && (await findRunningNode(context.settings.dataDir)) !== undefined
-  const daemon = isRunning ? await askDaemon(files) : 'none'
+  const daemon = isRunning ? await probeDaemon(files) : 'none'
   return pairs.map((pair) => {
     let status = files.readStatus(pair.id)
     if (daemon === 'silent')
@@ -72,7 +72,7 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
  * Resolves to `answers` if it responds, `silent` if it times out, and `none` if no daemon is
  * running.
  */
-export function askDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'none'> {
+export function probeDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'none'> {
   const daemon = files.readDaemon()
   return new Promise((resolve) => {
     if (daemon === undefined) return resolve('none')
@@ -148,7 +148,7 @@ export const syncStatus: CliCommand = async (context, [folder]) => {
   }
   const statuses = views.filter(({ pair }) => !pair.isPaused).map(({ status }) => status)
   if (statuses.some(({ state }) => state === 'asking' || state === 'stopped')) return 1
-  return statuses.some((one) => one.problemCount + one.conflictCount > 0) ? EXIT_PARTLY : 0
+  return statuses.some((one) => one.problemCount + one.conflictCount > 0) ? EXIT_PARTIAL : 0
 }
 
 /** Implements `sync conflicts`: lists the conflict copies of one pair or all pairs. */

@@ -10,7 +10,7 @@ import { localError } from '../../localfs/index.js'
 import type { VaultLogin } from '../../vault/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { usageError } from '../output/errors.js'
-import { answerTo, isAsked } from '../questions.js'
+import { answerTo, isInteractive } from '../questions.js'
 
 const WORDS = 24
 const WORDS_CHARS_MAX = 4096
@@ -58,7 +58,7 @@ export async function accessOf(context: CommandContext, given: unknown, options:
     endpoint: endpoint ?? env.AWS_ENDPOINT_URL_S3 ?? env.AWS_ENDPOINT_URL ?? '',
     region: region ?? env.AWS_REGION ?? env.AWS_DEFAULT_REGION ?? '',
     ca,
-    login: await loginOf(context),
+    login: await readCredentials(context),
   }
 }
 
@@ -66,7 +66,7 @@ export async function accessOf(context: CommandContext, given: unknown, options:
  * Returns the S3 credentials from the AWS environment variables, or prompts for them. Throws a
  * usage error if they are not set and there is no terminal.
  */
-export async function loginOf(context: CommandContext): Promise<VaultLogin> {
+export async function readCredentials(context: CommandContext): Promise<VaultLogin> {
   const {
     AWS_ACCESS_KEY_ID: accessKeyId,
     AWS_SECRET_ACCESS_KEY: secretAccessKey,
@@ -74,7 +74,7 @@ export async function loginOf(context: CommandContext): Promise<VaultLogin> {
   } = context.io.env
   if (accessKeyId && secretAccessKey)
     return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
-  if (!isAsked(context))
+  if (!isInteractive(context))
     throw usageError(
       'an S3 access key is required',
       'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
@@ -86,13 +86,13 @@ export async function loginOf(context: CommandContext): Promise<VaultLogin> {
 }
 
 /** Reads a vault's 24 recovery words from a prompt or from stdin. They may span several lines. */
-export async function wordsOf(context: CommandContext): Promise<string> {
+export async function readRecoveryWords(context: CommandContext): Promise<string> {
   const isComplete = (text: string) =>
     (text.match(/\p{L}+/gu)?.length ?? 0) >= WORDS || text.length > WORDS_CHARS_MAX
   const words = await answerTo(context, `Enter the vault's ${WORDS} recovery words: `, {
     isComplete,
   })
-  if (words !== '') return isAsked(context) ? corrected(context, words) : words
+  if (words !== '') return isInteractive(context) ? corrected(context, words) : words
   throw usageError(
     `the vault's ${WORDS} recovery words are required`,
     'type them at the prompt, or pass them on stdin',

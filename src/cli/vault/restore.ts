@@ -10,13 +10,13 @@ import { plainPath } from '../../metadata/index.js'
 import type { RunThreads, SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
-import { unfinished } from '../api/unfinished.js'
-import { collectGarbageAtOnce } from '../local/garbage.js'
+import { incompleteStreamError } from '../api/unfinished.js'
+import { disableIncrementalMarking } from '../local/garbage.js'
 import { requireParentFolder } from '../local/get-place.js'
 import { withKeptFolder, withScratchFolder } from '../local/scratch-folder.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
-import { accessOf, wordsOf } from './access.js'
+import { accessOf, readRecoveryWords } from './access.js'
 import { chosenVaults, exceptText } from './status.js'
 import { runTask, waitNotices } from './tasks.js'
 
@@ -34,7 +34,7 @@ async function withVault(
   use: (vault: UnlockedVault) => Promise<number>,
 ): Promise<number> {
   const { login, ...address } = await accessOf(context, place, options)
-  const words = await wordsOf(context)
+  const words = await readRecoveryWords(context)
   const { UnlockedVault } = await import('../../vault/index.js')
   const run = async (indexPath: string, keptPath?: string) => {
     context.progress.waiting('reading the vault')
@@ -50,7 +50,7 @@ async function withVault(
       )
     }
     const exitCode = await use(vault).finally(() => vault.close())
-    return warnings.length > 0 ? EXIT_PARTLY : exitCode
+    return warnings.length > 0 ? EXIT_PARTIAL : exitCode
   }
   return withScratchFolder((scratch) =>
     options.to === undefined
@@ -107,7 +107,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     )
   }
   await requireParentFolder(out)
-  await collectGarbageAtOnce()
+  await disableIncrementalMarking()
   if (options.unnamed)
     return withVault(context, place, options, (vault) => restoreUnnamed(context, vault, out))
   return withVault(context, place, options, async (vault) => {
@@ -142,7 +142,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
       context.noteAsIs(
         `warning: found ${count(damagedPacks, 'damaged pack')} in the vault; the intact data was restored`,
       )
-    return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTLY : 0)
+    return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTIAL : 0)
   })
 }
 
@@ -178,7 +178,7 @@ async function restoreUnnamed(
     )
   return Math.max(
     writer.report(),
-    found.unreadable > 0 || found.hasUnreadableLists ? EXIT_PARTLY : 0,
+    found.unreadable > 0 || found.hasUnreadableLists ? EXIT_PARTIAL : 0,
   )
 }
 
@@ -251,7 +251,7 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   const { client } = await context.running()
   const request = {
     options: await accessOf(context, place, flags),
-    words: await wordsOf(context),
+    words: await readRecoveryWords(context),
     ...choiceOf(flags),
   }
   context.progress.waiting('reading the vault')
@@ -261,7 +261,7 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
     if (message.notice === undefined) rebuilt = message
     else onWait(message.notice)
   }
-  if (rebuilt === undefined) throw unfinished()
+  if (rebuilt === undefined) throw incompleteStreamError()
   const { clusterId, vault, height, timeMs, files, folders, warnings, excludedPaths } = rebuilt
   if (context.json)
     context.value({
@@ -304,5 +304,5 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
         ? `restored all files${exceptText(rebuilt)}; cold files remain in the vault`
         : `${count(problemCount, 'file')} could not be restored`,
     )
-  return problemCount + warnings.length > 0 ? EXIT_PARTLY : 0
+  return problemCount + warnings.length > 0 ? EXIT_PARTIAL : 0
 }

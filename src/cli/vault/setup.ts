@@ -4,8 +4,8 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
-import { answerTo, isAsked } from '../questions.js'
-import { accessOf, givenAddress, loginOf, wordsOf } from './access.js'
+import { answerTo, isInteractive } from '../questions.js'
+import { accessOf, givenAddress, readCredentials, readRecoveryWords } from './access.js'
 import { chosenVaults } from './status.js'
 
 /** Timeout for setup calls. It is long because a take-over reads the table of every pack. */
@@ -80,7 +80,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   const words = newWords()
   const request = { name, options, recipient: await recipientOf(words) }
   const call = { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS }
-  const isPerson = isAsked(context) && context.err.isTTY
+  const isPerson = isInteractive(context) && context.err.isTTY
   const giveUp = (error: unknown) => {
     context.note('no vault was added; the next attempt will use different recovery words')
     throw error
@@ -153,7 +153,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
   const options = {
     ...settingsOf(flags),
     ...address,
-    login: flags.login ? await loginOf(context) : undefined,
+    login: flags.login ? await readCredentials(context) : undefined,
   }
   if (
     Object.values(options)
@@ -201,7 +201,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
     name: String(name),
     options: { ...options, excluded: exclusionsOf(flags) },
     force: flags.force === true,
-    words: await wordsOf(context),
+    words: await readRecoveryWords(context),
   }
   await client.vaults.takeOverVault(request, {
     signal: context.signal,

@@ -2,7 +2,7 @@
 import { DpsError } from '../../base/index.js'
 import type { VaultDetails, VaultProgress, VaultSummary } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, localTime, shown } from '../output/format.js'
 
 const ADD_ONE = 'add one with: dps-node vault add NAME s3://BUCKET/PREFIX'
@@ -71,7 +71,7 @@ export const vaultStatus: CliCommand = async (context, [name]) => {
       screen(context, vault)
     }
   }
-  return vaults.some(({ alerts }) => alerts.length > 0) ? EXIT_PARTLY : 0
+  return vaults.some(({ alerts }) => alerts.length > 0) ? EXIT_PARTIAL : 0
 }
 
 function screen(context: CommandContext, vault: VaultDetails): void {

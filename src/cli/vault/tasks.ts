@@ -6,8 +6,8 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import type { RunVaultTaskResponse_Report as Report, VaultDetails } from '../../contract/index.js'
 import type { VaultTask } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
-import { EXIT_PARTLY } from '../output/errors.js'
+import { incompleteStreamError } from '../api/unfinished.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 import { activityText, chosenVaults, exceptText, isoOrNull } from './status.js'
@@ -62,7 +62,7 @@ export async function runTask(
       context.note(`warning: and ${grouped(problemCount - problems.length)} more`)
     return report
   }
-  throw unfinished()
+  throw incompleteStreamError()
 }
 
 /**
@@ -86,7 +86,7 @@ async function runConfirmed(
   await confirmLoss(context, {
     warning: `the vault ${name} will permanently lose the items listed above, and any data that only they use`,
     force: options.yes === true,
-    hint: 'to continue without a terminal, add --yes',
+    hint: 'continue without a terminal with: --yes',
   })
   const second = await runTask(context, name, task, options, first.confirmation)
   if (second.confirmation === '') return second
@@ -161,7 +161,7 @@ function taskCommand(
           })
         else context.line(`${name}: ${text}`)
         await repeatWarnings(context, name)
-        if (isPartial || !isClean(report)) exitCode = EXIT_PARTLY
+        if (isPartial || !isClean(report)) exitCode = EXIT_PARTIAL
       } catch (error) {
         context.signal.throwIfAborted()
         if (errors.push(error) > 1) context.noteAsIs(`warning: ${toDpsError(error).message}`)

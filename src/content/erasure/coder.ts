@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { type AbortOptions, DpsError, plural } from '../../base/index.js'
 import { type Kernel, plainKernel } from './kernel.js'
 import { KERNEL, RELAXED_KERNEL } from './kernel-wasm.js'
-import { conversion, DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
+import { conversionMatrix, DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 import { wasmKernel } from './wasm-kernel.js'
 
 /**
@@ -68,7 +68,7 @@ export async function rebuildShards(
   const used = [...from].sort((a, b) => a.number - b.number).slice(0, dataShards)
   checkShards(dataShards, used, to)
   const numbers = (shards: readonly Shard[]) => shards.map(({ number }) => number)
-  const rows = conversion(dataShards, numbers(used), numbers(to))
+  const rows = conversionMatrix(dataShards, numbers(used), numbers(to))
   const length = Math.max(0, ...to.map(({ bytes }) => bytes.length))
   const step = Math.ceil(TURN_BYTES / dataShards)
   for (let at = 0; at < length; at += step) {

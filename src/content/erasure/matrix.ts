@@ -39,7 +39,7 @@ function coefficientsOf(shard: number, dataShards: number): Uint8Array {
  *
  * @param from distinct shard numbers, exactly as many as the stripe has data shards
  */
-export function conversion(
+export function conversionMatrix(
   dataShards: number,
   from: readonly number[],
   to: readonly number[],

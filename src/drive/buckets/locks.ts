@@ -77,7 +77,7 @@ export class ObjectLocks {
    * @throws PERMISSION_DENIED if the change would shorten the version's retention, ABORTED if the
    *   version has changed
    */
-  async describe(
+  async setDetails(
     bucket: string,
     { key, object, past }: Pick<ObjectVersion, 'key' | 'object' | 'past'>,
     details: ObjectDetails,

@@ -26,7 +26,13 @@ import {
   putPart,
   removePart,
 } from '../namespace/part-folders.js'
-import { checkRoom, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
+import {
+  allowanceAt,
+  checkQuota,
+  type QuotaAllowance,
+  sizeAt,
+  withSizeCheck,
+} from '../namespace/quotas.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
 import { type ListedObject, listedObject, lookUp, namesIn } from './entries.js'
 
@@ -134,7 +140,7 @@ export class MultipartUploads {
     { details, sha256, ...options }: CallOptions & DescribedBytes,
   ): Promise<void> {
     const room = await this.#roomFor(upload, number, options)
-    const limited = within(source, (sizeBytes) => checkRoom(room, sizeBytes))
+    const limited = withSizeCheck(source, (sizeBytes) => checkQuota(room, sizeBytes))
     const policy = await this.#policyFor(upload, options)
     const put = { policy, sha256, details: () => encodeDetails(details()) }
     await putPart(this.#components, `${upload.id}/${nameOf(number)}`, limited, put, options)
@@ -150,11 +156,15 @@ export class MultipartUploads {
    * Returns the space available for a part. Unfinished uploads count against the quota, so that a
    * part is rejected early if the uploads could not all be completed.
    */
-  async #roomFor(upload: MultipartUpload, number: number, options: CallOptions): Promise<Room> {
+  async #roomFor(
+    upload: MultipartUpload,
+    number: number,
+    options: CallOptions,
+  ): Promise<QuotaAllowance> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
     const { bucket, key } = upload
     const names = namesIn(view, bucket, key)
-    const room = roomAt(view, { directoryId: ROOT_DIRECTORY, names }, options)
+    const room = allowanceAt(view, { directoryId: ROOT_DIRECTORY, names }, options)
     const [quota] = room.quotas ?? []
     if (quota === undefined) return room
     const replacedBytes = sizeAt(view, placeOf(`${folderOf(upload.id)}/${nameOf(number)}`))
@@ -173,7 +183,7 @@ export class MultipartUploads {
     details: ObjectDetails,
     options: CallOptions = {},
   ): Promise<void> {
-    checkRoom(await this.#roomFor(upload, number, options), from.sizeBytes)
+    checkQuota(await this.#roomFor(upload, number, options), from.sizeBytes)
     const place = (names: readonly string[]) => ({ directoryId: ROOT_DIRECTORY, names })
     const item = {
       from: place(from.names),
@@ -202,7 +212,7 @@ export class MultipartUploads {
     const { metadata, namespace } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     if (coldParts(view, fileId).length === 0) return undefined
-    checkRoom(await this.#roomFor(upload, number, options), range.length)
+    checkQuota(await this.#roomFor(upload, number, options), range.length)
     const etag = createHash('md5').update(fileId).update(`${range.offset} ${range.length}`)
     const none = new Map<string, string>()
     const details = {

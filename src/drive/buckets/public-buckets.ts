@@ -29,7 +29,7 @@ import {
   withdrawalOf,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
-import type { Room } from '../namespace/quotas.js'
+import type { QuotaAllowance } from '../namespace/quotas.js'
 import {
   BUCKET_NAME,
   type BucketReadOptions,
@@ -236,11 +236,11 @@ export class PublicBuckets {
    * @throws FAILED_PRECONDITION if no quota applies, or if a multipart upload is started while the
    *   version history is locked
    */
-  async room(
+  async uploadAllowance(
     bucket: string,
     key: string,
     { beginsUpload, ...call }: CallOptions & { beginsUpload: boolean },
-  ): Promise<Room> {
+  ): Promise<QuotaAllowance> {
     const view = await this.#components.metadata.read({ ...call, stale: true })
     const rooms = quotasAt(view, bucket, key).map(
       ({ limitBytes, usage: { files, uploads, past, history } }) => ({

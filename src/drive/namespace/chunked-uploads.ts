@@ -24,7 +24,7 @@ import {
   unscoped,
   uploadGone,
 } from './part-folders.js'
-import { checkRoom, roomAt } from './quotas.js'
+import { allowanceAt, checkQuota } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
 /**
@@ -107,9 +107,9 @@ export class ChunkedUploads {
     const view = await this.#components.metadata.read(call)
     if (findPartFolder(view, idOf(upload)) !== undefined) return false
     const { file, room } = paths
-      .map((path) => ({ file: placeOf(path), room: roomAt(view, placeOf(path), call) }))
+      .map((path) => ({ file: placeOf(path), room: allowanceAt(view, placeOf(path), call) }))
       .reduce((best, each) => (each.room.bytes > best.room.bytes ? each : best))
-    checkRoom(room, sizeBytes)
+    checkQuota(room, sizeBytes)
     const folder = { id: idOf(upload), view, file, about: { policy: policyOfParts(view, file) } }
     await createPartFolder(this.#components, folder, unscoped(call))
     return true

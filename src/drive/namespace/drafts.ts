@@ -39,7 +39,7 @@ import {
   fileChunks,
   type WholeFile,
 } from '../../content/index.js'
-import { type ChunkSink, inTurn } from '../../ingest/index.js'
+import { afterBoth, type ChunkSink } from '../../ingest/index.js'
 import {
   type Caller,
   DRAFT_SUFFIX,
@@ -72,9 +72,9 @@ import {
   listParts,
   type PartFolderComponents,
   policyOfParts,
+  redactQuotaError,
   removePart,
   unscoped,
-  withoutFigures,
 } from './part-folders.js'
 import { folderOfPlace } from './quotas.js'
 
@@ -513,7 +513,7 @@ export class DraftWriter implements ChunkSink {
         attributes: unsetAttributes('file', nowNs(this.#components.clock)),
       }
       await (await write.add(item, written)).outcome.catch((cause) => {
-        if (toDpsError(cause).code !== 'NOT_FOUND') throw withoutFigures(cause, write)
+        if (toDpsError(cause).code !== 'NOT_FOUND') throw redactQuotaError(cause, write)
         const hint = 'upload the file again (a purge also cancels uploads)'
         throw new DpsError('ABORTED', 'this upload was cancelled', { cause, hint })
       })
@@ -525,7 +525,7 @@ export class DraftWriter implements ChunkSink {
         at += chunk.sizeBytes
       }
     }
-    this.#committed = inTurn(this.#committed, commit())
+    this.#committed = afterBoth(this.#committed, commit())
     this.#committed.catch(() => {})
   }
 

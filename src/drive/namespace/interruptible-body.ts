@@ -4,7 +4,7 @@ import { DpsError, withDeadline } from '../../base/index.js'
  * Idle timeout after which a request that delivers no new data is closed. If the client is still
  * there, it resumes with a new request.
  */
-export const SILENCE_MS = 60_000
+export const IDLE_TIMEOUT_MS = 60_000
 
 /**
  * Splits the body of one request into parts. If the request is interrupted, the stream ends without
@@ -54,7 +54,9 @@ export class InterruptibleBody {
 
   async #next(): Promise<Uint8Array | undefined> {
     const next = () => this.#source.next()
-    const { value } = await withDeadline(SILENCE_MS, 'the upload', next, { signal: this.#signal })
+    const { value } = await withDeadline(IDLE_TIMEOUT_MS, 'the upload', next, {
+      signal: this.#signal,
+    })
     this.#leftBytes -= value?.length ?? 0
     if (this.#leftBytes >= 0) return value
     throw new DpsError(

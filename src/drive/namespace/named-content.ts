@@ -78,7 +78,7 @@ type FileAt = [cid: CID, sizeBytes: number, place: Place]
  *
  * @throws NOT_FOUND if no peer has the CID
  */
-export async function nameContent(
+export async function putByCid(
   components: NameContentComponents,
   cid: CID,
   path: string,

@@ -84,14 +84,14 @@ import { Drafts } from './drafts.js'
 import { type FollowOptions, followChanges } from './follow.js'
 import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
-import { type NamedContent, nameContent } from './named-content.js'
+import { type NamedContent, putByCid } from './named-content.js'
 import { PastVersions } from './past-versions.js'
-import { copiesOf, namingBucket, pathInfo, putAuthorOf, statInScope } from './paths.js'
+import { copiesOf, pathInfo, putAuthorOf, statInScope, withBucketHint } from './paths.js'
 import { type PutComponents, putParts, putPath, putStream } from './put.js'
 import { type PutFileResult, putFile } from './put-file.js'
 import { type PlanObject, putObject } from './put-object.js'
 import { type GarbageBudget, RunningPuts } from './quotas.js'
-import { beginningOf, planAttempt } from './repeated-put.js'
+import { planAttempt, startIndexOf } from './repeated-put.js'
 import { ResumableUploads } from './resumable-uploads.js'
 import { Sha1Hasher } from './sha1-hasher.js'
 import { Stars } from './stars.js'
@@ -220,7 +220,7 @@ export class Namespace {
     )
   }
 
-  /** Adds a published file or folder to the namespace, given its CID. See {@link nameContent}. */
+  /** Adds a published file or folder to the namespace, given its CID. See {@link putByCid}. */
   async putContent(
     cid: CID,
     path: string,
@@ -228,7 +228,7 @@ export class Namespace {
     { signal, caller }: CallOptions = {},
   ): Promise<NamedContent> {
     return this.#running.run(signal, (signal) =>
-      nameContent(this.#components, cid, path, { ...options, caller, signal }),
+      putByCid(this.#components, cid, path, { ...options, caller, signal }),
     )
   }
 
@@ -345,7 +345,7 @@ export class Namespace {
     if (options.since !== undefined) {
       const { metadata } = this.#components
       const view = await metadata.read(call)
-      const since = beginningOf(metadata, view, options)
+      const since = startIndexOf(metadata, view, options)
       const { done, version } = planAttempt(view, at, { target }, { since, version: expected })
       if (done) return { path: at.path, version: done.version, replaced: true, unchanged: true }
       expected = version
@@ -717,7 +717,7 @@ export class Namespace {
 
   async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {
     const view = await this.#read(options)
-    const found = namingBucket(view, path, undefined, () => fileAt(view, placeOf(path)))
+    const found = withBucketHint(view, path, undefined, () => fileAt(view, placeOf(path)))
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
 

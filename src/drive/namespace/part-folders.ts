@@ -85,7 +85,7 @@ export class LatestRequests {
    */
   async run<T>(id: string, work: (interrupt: AbortSignal) => Promise<T>): Promise<T> {
     const before = this.#requests.get(id)
-    before?.interrupt.abort(continuedElsewhere())
+    before?.interrupt.abort(resumedElsewhere())
     const interrupt = new AbortController()
     const working = Promise.resolve(before?.ended).then(() => work(interrupt.signal))
     const request = { interrupt, ended: working.catch(() => {}) }
@@ -99,7 +99,7 @@ export class LatestRequests {
 }
 
 /** Creates the error with which a request is aborted when a newer request takes over its upload. */
-export function continuedElsewhere(): DpsError {
+export function resumedElsewhere(): DpsError {
   return new DpsError('ABORTED', 'the upload was resumed on another connection')
 }
 
@@ -127,7 +127,7 @@ export async function createPartFolder(
   } catch (error) {
     // Remove the empty folder right away, because it does not count against any quota.
     await removePart(components, id, {}).catch(() => {})
-    throw withoutFigures(error, call)
+    throw redactQuotaError(error, call)
   }
 }
 
@@ -146,7 +146,7 @@ export function putPart(
   return namespace
     .putFile(source, folderOf(name), { ...options, exactly: true }, call)
     .catch((error) => {
-      throw withoutFigures(error, call)
+      throw redactQuotaError(error, call)
     })
 }
 
@@ -233,7 +233,7 @@ export function uploadGone(): DpsError {
  * Replaces a quota error with a generic one if the caller skips path checks. The original error
  * could reveal the limit and usage of a quota above the caller's folders.
  */
-export function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
+export function redactQuotaError(error: unknown, { caller }: CallOptions): unknown {
   const { code, reason } = toDpsError(error)
   if (reason !== 'QUOTA_EXCEEDED' || !caller?.skipsPathCheck) return error
   const hint =

@@ -72,8 +72,8 @@ import type { ExpectedVersion, OpenPath, PastEntry, UndoneEntry } from './types.
 import {
   batchesOf,
   type MayChange,
-  oneChange,
-  stateAt,
+  planRewind,
+  planUndo,
   UndoProgress,
   type UndoStep,
 } from './undo.js'
@@ -235,9 +235,9 @@ export class PastVersions {
     const by = authorOf(view, call.caller) ?? peerId
     const planned =
       sinceMs === undefined
-        ? await oneChange(view, { ...call, ...(change ? { change } : { by }), below })
+        ? await planUndo(view, { ...call, ...(change ? { change } : { by }), below })
         : undefined
-    const steps = planned?.steps ?? (await stateAt(view, { ...call, timeMs: sinceMs!, below }))
+    const steps = planned?.steps ?? (await planRewind(view, { ...call, timeMs: sinceMs!, below }))
     let explained = 0
     const progress = new UndoProgress(view)
     for (const next of batchesOf(steps)) {
@@ -273,7 +273,7 @@ export class PastVersions {
     call: AbortOptions & { mayChange?: MayChange },
   ): Promise<DpsError> {
     const view = await this.#components.metadata.read(call)
-    const later = await oneChange(view, { ...call, below: path }).catch((error) => {
+    const later = await planUndo(view, { ...call, below: path }).catch((error) => {
       if (toDpsError(error).code !== 'NOT_FOUND') throw error
     })
     if (!later || later.index <= refusedIndex) return cause
@@ -300,7 +300,7 @@ export class PastVersions {
     return steps.map((step): UndoneEntry => {
       if (step.kind === 'keep') return keptEntry(step)
       const change = changes[next++] ?? NO_RESULT
-      progress.note(step, 'code' in change ? undefined : change.version)
+      progress.record(step, 'code' in change ? undefined : change.version)
       const error = 'code' in change ? { error: refusal(change) } : {}
       if (step.kind !== 'restore') {
         return { path: step.path, change: 'added', changedAtMs: step.timeMs, ...error }
@@ -328,10 +328,10 @@ export class PastVersions {
       const expectedFrom = expected === undefined ? {} : { expectedFrom: expected }
       const places = { from, to, into: false, expectedTo: 0, ...expectedFrom }
       const done = await metadata.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
-      progress.note(step, done.version)
+      progress.record(step, done.version)
     } catch (error) {
       if (!(error instanceof DpsError) || !REFUSALS.has(error.code)) throw error
-      progress.note(step, undefined)
+      progress.record(step, undefined)
       return { path, ...moved, error }
     }
     return { path: pathAt(await metadata.read({ ...call, stale: true }), to) ?? path, ...moved }

@@ -7,7 +7,7 @@ import type { CID } from 'multiformats/cid'
 import { DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  bucketIsNoFolder,
+  bucketIsNotFolder,
   coldParts,
   type EntryInfo,
   entryIn,
@@ -79,7 +79,7 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
  *   ancestor folders
  */
 export function statInScope(view: View, path: string, scope: Scope | undefined): EntryInfo {
-  return namingBucket(view, path, scope, () => {
+  return withBucketHint(view, path, scope, () => {
     const info = statEntry(view, placeOf(path))
     if (isShown(scope, { path, kind: info.kind })) return info
     throw new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
@@ -90,7 +90,7 @@ export function statInScope(view: View, path: string, scope: Scope | undefined):
  * Runs a path lookup. If the lookup fails because the path treats a bucket as a folder, throws a
  * NOT_FOUND error that explains this and has the reason IS_BUCKET.
  */
-export function namingBucket<T>(
+export function withBucketHint<T>(
   view: View,
   path: string,
   scope: Scope | undefined,
@@ -108,7 +108,7 @@ function checkNoBucket(view: View, path: string, scope?: Scope): void {
   const [name = ''] = namesOfPath(path)
   const top = entryIn(view, ROOT_DIRECTORY, name)
   if (top !== undefined && isShown(scope, { path: `/${name}`, kind: top.kind })) return
-  if (entryIn(view, ROOT_DIRECTORY, s3BucketName(name))) throw bucketIsNoFolder('NOT_FOUND', name)
+  if (entryIn(view, ROOT_DIRECTORY, s3BucketName(name))) throw bucketIsNotFolder('NOT_FOUND', name)
 }
 
 /** The location of a new entry: its parent directory and its name within that directory. */

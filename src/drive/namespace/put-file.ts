@@ -29,7 +29,13 @@ import type { CallOptions } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { type Committed, copiesOfPut, type WantedCopies, type Writes } from '../../write/index.js'
 import { destinationOf } from './paths.js'
-import { checkRoom, type GarbageBudget, type RunningPuts, roomAt, within } from './quotas.js'
+import {
+  allowanceAt,
+  checkQuota,
+  type GarbageBudget,
+  type RunningPuts,
+  withSizeCheck,
+} from './quotas.js'
 import type { PutFileOptions, PutOptions } from './types.js'
 
 export interface PutFileComponents {
@@ -91,7 +97,7 @@ export async function putFile(
   // Skip the version check after a stale read, because the replica may not have the expected
   // version yet.
   if (version !== undefined && !hasRead) checkVersion(view, at.place, version)
-  const room = roomAt(view, at.place, { isPart: isUploadPath(at.path), caller })
+  const room = allowanceAt(view, at.place, { isPart: isUploadPath(at.path), caller })
   const limits = { ...room, link }
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
   const itemOf = (file: FileIdentity) =>
@@ -100,9 +106,9 @@ export async function putFile(
   garbageBudget.takeWrite(limits)
   let isOver = false
   const count = components.puts.counter()
-  const counted = within(source, (sizeBytes, moreBytes) => {
+  const counted = withSizeCheck(source, (sizeBytes, moreBytes) => {
     if (isOver) return
-    checkRoom(room, sizeBytes)
+    checkQuota(room, sizeBytes)
     count(room, sizeBytes)
     garbageBudget.take(limits, moreBytes)
   })

@@ -11,7 +11,7 @@ import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut } from '../../write/index.js'
 import { fileItem, type PutFileComponents, putFile } from './put-file.js'
-import { checkRoom, roomAt } from './quotas.js'
+import { allowanceAt, checkQuota } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
 /**
@@ -57,8 +57,8 @@ export async function putObject(
   const decide = (view: View, { isStale = false } = {}) => {
     const options = plan(view)
     const place = placeOf(options.path)
-    const room = roomAt(view, place, { caller })
-    checkRoom(room, body.length)
+    const room = allowanceAt(view, place, { caller })
+    checkQuota(room, body.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
     // The commit does not check `min-copies`, and a stale view may count copies that no longer
     // exist.

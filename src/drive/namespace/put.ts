@@ -32,8 +32,8 @@ import { copiesOfPut, repeatIfGone } from '../../write/index.js'
 import { destinationOf, folderDestinationOf } from './paths.js'
 import { fileItem, type PutFileComponents, type PutFileResult, putFile } from './put-file.js'
 import { addedFile, copiesSummary, PutRun, type PutRunComponents } from './put-run.js'
-import { checkRoom, roomAt } from './quotas.js'
-import { beginningOf, planAttempt } from './repeated-put.js'
+import { allowanceAt, checkQuota } from './quotas.js'
+import { planAttempt, startIndexOf } from './repeated-put.js'
 import type { PutEvent, PutFileOptions, PutOptions, RepeatedPut } from './types.js'
 import type { UploadDraft, Uploads } from './uploads.js'
 
@@ -60,10 +60,10 @@ export function putPath(
     const file = await checkSource(source, options.recursive ?? false, 'put').catch(needsUpload)
     const name = options.name ?? basename(resolvePath(file.path))
     const view = await components.metadata.read({ signal: parent })
-    const since = beginningOf(components.metadata, view, options) ?? firstIndex
+    const since = startIndexOf(components.metadata, view, options) ?? firstIndex
     firstIndex ??= view.appliedIndex
     const at = (file.stats.isDirectory() ? folderDestinationOf : destinationOf)(view, path, name)
-    if (file.stats.isFile()) checkRoom(roomAt(view, at.place), Number(file.stats.size))
+    if (file.stats.isFile()) checkQuota(allowanceAt(view, at.place), Number(file.stats.size))
     const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
     const controller = childController(parent)
     const stop = (reason: unknown) => controller.abort(reason)
@@ -147,7 +147,7 @@ export function putParts(
       view,
       { place, path: at },
       { sizeBytes, mtimeNs: draft?.mtimeNs },
-      { since: beginningOf(metadata, view, options), version: options.version },
+      { since: startIndexOf(metadata, view, options), version: options.version },
     )
     if (done !== undefined) {
       const cid = cidOfBytes(done.fileId!)

@@ -2,8 +2,8 @@
  * Folder quotas, and the checks that keep a writer from using more space than its quota allows.
  *
  * Quotas are enforced by the state machine when a command is applied. By then the file's data has
- * already been stored, so {@link roomAt} and {@link checkRoom} make the same check in advance and
- * reject an oversized file early. Passing them does not guarantee that the commit succeeds.
+ * already been stored, so {@link allowanceAt} and {@link checkQuota} make the same check in advance
+ * and reject an oversized file early. Passing them does not guarantee that the commit succeeds.
  *
  * The replicated state counts only what has been committed, so each node closes two gaps locally.
  * {@link RunningPuts} limits the total size of the puts that are still in progress.
@@ -201,7 +201,7 @@ function stateOf({ path, limitBytes, usage }: QuotaInfo): QuotaState {
  * The space that quotas leave for a new file. The command that commits the file checks the quotas
  * again.
  */
-export interface Room extends ScopeOptions {
+export interface QuotaAllowance extends ScopeOptions {
   /** Maximum size of the file in bytes, or `Infinity` if no quota applies. */
   bytes: number
   /** The error to throw if the file exceeds `bytes`. */
@@ -225,14 +225,14 @@ export function folderOfPlace(view: View, place: Place): DirectoryId {
  * @param options.isPart true for a part of an upload, which counts against the budget for uploads
  *   rather than the one for files
  */
-export function roomAt(
+export function allowanceAt(
   view: View,
   place: Place,
   { isPart = false, caller }: { isPart?: boolean } & CallerOptions = {},
-): Room {
+): QuotaAllowance {
   const folder = folderOfPlace(view, place)
   const above = quotasAbove(view, folder)
-  let room: Room = { bytes: Number.POSITIVE_INFINITY, problem: undefined }
+  let room: QuotaAllowance = { bytes: Number.POSITIVE_INFINITY, problem: undefined }
   if (above.length === 0) return room
   const scope = scopeOfCaller(view, caller)
   const replacedBytes = sizeAt(view, place)
@@ -273,7 +273,7 @@ export function sizeAt(view: View, place: Place): number {
  *
  * @throws RESOURCE_EXHAUSTED if the file would exceed the quota of a folder that contains it
  */
-export function checkRoom({ bytes, problem }: Room, sizeBytes: number): void {
+export function checkQuota({ bytes, problem }: QuotaAllowance, sizeBytes: number): void {
   if (problem !== undefined && sizeBytes > bytes) throw problem
 }
 
@@ -289,8 +289,8 @@ export function checkReservation(
   sizeBytes: number,
   { caller }: CallerOptions,
 ): void {
-  const room = roomAt(view, place, { caller })
-  checkRoom(room, sizeBytes)
+  const room = allowanceAt(view, place, { caller })
+  checkQuota(room, sizeBytes)
   const full = room.quotas?.find(
     ({ usage, limitBytes }) => usage.uploads.bytes + sizeBytes > limitBytes,
   )
@@ -301,7 +301,7 @@ export function checkReservation(
  * Passes a stream of unknown length through, calling `check` with the running total and the size of
  * each piece. `check` throws to fail the stream as soon as it becomes too long.
  */
-export async function* within(
+export async function* withSizeCheck(
   source: AsyncIterable<Uint8Array>,
   check: (sizeBytes: number, moreBytes: number) => void,
 ): AsyncGenerator<Uint8Array, void, void> {
@@ -375,11 +375,11 @@ export class GarbageBudget {
     limits: GarbageBudgetLimits,
     source: AsyncIterable<Uint8Array>,
   ): AsyncIterable<Uint8Array> {
-    return within(source, (_, moreBytes) => this.take(limits, moreBytes))
+    return withSizeCheck(source, (_, moreBytes) => this.take(limits, moreBytes))
   }
 }
 
-interface GarbageBudgetLimits extends Pick<Room, 'quotas'> {
+interface GarbageBudgetLimits extends Pick<QuotaAllowance, 'quotas'> {
   link?: LinkLimit | undefined
 }
 
@@ -398,7 +398,7 @@ export class RunningPuts {
    * RESOURCE_EXHAUSTED if the running puts together exceed a quota. Call it with a size of 0 when
    * the put has finished.
    */
-  counter(): (room: Room, sizeBytes: number) => void {
+  counter(): (room: QuotaAllowance, sizeBytes: number) => void {
     let countedBytes = 0
     return ({ quotas = [], scope }, sizeBytes) => {
       const moreBytes = sizeBytes - countedBytes

@@ -6,7 +6,7 @@
 import { DpsError } from '../../base/index.js'
 import {
   type EntryInfo,
-  hasPassed,
+  isInHistory,
   type MetadataClient,
   ROOT_DIRECTORY,
   readDirectory,
@@ -29,13 +29,14 @@ export type OwnEntry = { sizeBytes: number; mtimeNs: bigint | undefined } | { ta
  * @throws ABORTED if the cluster was rolled back or replaced, so that versions can no longer be
  *   compared with that index
  */
-export function beginningOf(
+export function startIndexOf(
   metadata: Pick<MetadataClient, 'status'>,
   view: View,
   { since }: RepeatedPut,
 ): number | undefined {
   if (since === undefined) return undefined
-  if (since.clusterId === metadata.status().clusterId && hasPassed(view, since)) return since.index
+  if (since.clusterId === metadata.status().clusterId && isInHistory(view, since))
+    return since.index
   throw new DpsError(
     'ABORTED',
     'the cluster was rolled back or replaced after this upload started',
@@ -49,7 +50,7 @@ export function beginningOf(
  * Decides how one attempt of a put should handle an entry, given what is currently at its
  * destination.
  *
- * @param options.since the log index returned by {@link beginningOf}
+ * @param options.since the log index returned by {@link startIndexOf}
  * @param options.version the version that the user expects to replace
  * @returns the existing entry as `done` if an earlier attempt has stored it, or otherwise the
  *   version that the commit must expect

@@ -37,7 +37,6 @@ import type { CallOptions } from '../../read/index.js'
 import { decodeUpload, encodeUpload, type ResumableUpload } from './codec.js'
 import { InterruptibleBody } from './interruptible-body.js'
 import {
-  continuedElsewhere,
   createPartFolder,
   findPartFolder,
   folderOf,
@@ -48,6 +47,7 @@ import {
   policyOfParts,
   putPart,
   removePart,
+  resumedElsewhere,
   type UploadedChunk,
   unscoped,
   uploadGone,
@@ -243,7 +243,7 @@ export class ResumableUploads {
     details: (() => Uint8Array) | undefined,
     call: CallOptions,
   ): Promise<number> {
-    if (unfinished === undefined) throw continuedElsewhere()
+    if (unfinished === undefined) throw resumedElsewhere()
     if (unfinished.parts >= PARTS_MAX) {
       const hint = 'start the upload again and send more data with each request'
       throw new DpsError('INVALID_ARGUMENT', `an upload can have at most ${PARTS_MAX} parts`, {
@@ -264,7 +264,7 @@ export class ResumableUploads {
       const { code } = toDpsError(error)
       if (code !== 'ALREADY_EXISTS') throw code === 'NOT_FOUND' ? uploadGone() : error
       const { storedBytes } = (await this.#find(state.id, {})).state
-      throw storedBytes > offset ? continuedElsewhere() : await this.#giveUp(state.id, call)
+      throw storedBytes > offset ? resumedElsewhere() : await this.#giveUp(state.id, call)
     }
   }
 

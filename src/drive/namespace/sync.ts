@@ -48,8 +48,8 @@ import {
   DEFAULT_POLICY,
   type EntryInfo,
   epochPosition,
-  hasPassed,
-  isForgotten,
+  isBeforeOldestEpoch,
+  isInHistory,
   type MetadataClient,
   namesOfPath,
   ownPolicy,
@@ -66,7 +66,7 @@ import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { copiesOfPut, SharedChange, type Write, type Writes } from '../../write/index.js'
 import { pathInfo } from './paths.js'
-import { checkRoom, type GarbageBudget, roomAt } from './quotas.js'
+import { allowanceAt, checkQuota, type GarbageBudget } from './quotas.js'
 import { entryAt, exactFile, placeIn, planEdit, planPut } from './sync-plan.js'
 import type {
   AppliedChanges,
@@ -178,7 +178,7 @@ export class Sync {
     return {
       position,
       isInPast: this.#isInPast(view, seen),
-      isForgotten: seen?.clusterId === position.clusterId && isForgotten(view, seen),
+      isForgotten: seen?.clusterId === position.clusterId && isBeforeOldestEpoch(view, seen),
       folder,
     }
   }
@@ -205,8 +205,8 @@ export class Sync {
         const { replaced, ...item } = planPut(call.view, { ...change, kind }, this.#clock)
         const { data = new Uint8Array(0), target = '' } = change
         if (kind === 'file') {
-          const room = roomAt(call.view, item.place, call)
-          checkRoom(room, data.length)
+          const room = allowanceAt(call.view, item.place, call)
+          checkQuota(room, data.length)
           this.#components.garbageBudget.takeWrite(room, data.length)
         }
         const policy = kind === 'file' ? policyOf(call.view, item, replaced) : undefined
@@ -496,7 +496,9 @@ export class Sync {
 
   #isInPast(view: View, seen: LogPosition | undefined): boolean {
     if (seen === undefined) return true
-    return seen.clusterId === this.#components.metadata.status().clusterId && hasPassed(view, seen)
+    return (
+      seen.clusterId === this.#components.metadata.status().clusterId && isInHistory(view, seen)
+    )
   }
 }
 

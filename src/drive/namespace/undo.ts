@@ -6,9 +6,9 @@
  * or moved, and past versions describe what it replaced or removed. They are merged into one stream
  * of events, newest first, and the resulting steps must be executed in that same order.
  *
- * There are two modes. {@link oneChange} undoes a single change and must not disturb later ones.
+ * There are two modes. {@link planUndo} undoes a single change and must not disturb later ones.
  * Each of its steps therefore expects the version that the change left behind and fails if the
- * entry has changed since, and a folder that has gained other entries is kept. {@link stateAt}
+ * entry has changed since, and a folder that has gained other entries is kept. {@link planRewind}
  * rewinds everything to a point in time, so the step for an older event supersedes a newer step for
  * the same name.
  *
@@ -112,7 +112,7 @@ interface PlannedChange {
  * @throws NOT_FOUND if there is no such change; FAILED_PRECONDITION if the author has made a later
  *   change that cannot be undone, unless `below` specifies a path
  */
-export async function oneChange(
+export async function planUndo(
   view: View,
   { by, change: wanted, below, mayChange, ...abort }: Options & { by?: string; change?: number },
 ): Promise<PlannedChange> {
@@ -159,7 +159,7 @@ export async function oneChange(
 }
 
 /** Returns the steps that restore the namespace to its state at `timeMs`. */
-export async function stateAt(
+export async function planRewind(
   view: View,
   { timeMs, below, mayChange, ...abort }: Options & { timeMs: number },
 ): Promise<UndoStep[]> {
@@ -650,7 +650,7 @@ export class UndoProgress {
    *
    * @param version the version that the step gave its entry, or undefined if the step failed
    */
-  note(step: UndoStep, version: number | undefined): void {
+  record(step: UndoStep, version: number | undefined): void {
     const names = namesOf(step)
     for (const name of names) this.#versions.delete(name)
     if (version) this.#versions.set(names.at(-1)!, version)

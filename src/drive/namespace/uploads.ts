@@ -68,7 +68,7 @@ import { ChunkLists, type CountChunks } from './chunk-lists.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import type { DraftInit, DraftName, Drafts, DraftWriter } from './drafts.js'
 import { ingestOf } from './put-file.js'
-import { checkRoom, type GarbageBudget, type RunningPuts, roomAt } from './quotas.js'
+import { allowanceAt, checkQuota, type GarbageBudget, type RunningPuts } from './quotas.js'
 import { entryAt } from './sync-plan.js'
 
 export interface UploadsComponents {
@@ -183,8 +183,8 @@ export class Uploads {
   ): Promise<T> {
     const { writes, drafts, garbageBudget, puts, hasher, peerId } = this.#components
     const { view, path, place, base, chunking, caller, change, signal } = init
-    const room = roomAt(view, place, { caller })
-    checkRoom(room, init.sizeBytes)
+    const room = allowanceAt(view, place, { caller })
+    checkQuota(room, init.sizeBytes)
     // Count the expected chunks up front, so that a file that is too large is rejected before it is
     // sent.
     init.count(
@@ -199,7 +199,7 @@ export class Uploads {
     let [sizeBytes, newBytes] = [0, 0]
     const onBytes = (bytes: number, isNew: boolean) => {
       sizeBytes += bytes
-      checkRoom(room, sizeBytes)
+      checkQuota(room, sizeBytes)
       init.onRead?.(bytes)
       if (!isNew) return
       newBytes += bytes

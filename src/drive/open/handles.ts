@@ -99,7 +99,7 @@ export class Handles {
    *
    * @throws RESOURCE_EXHAUSTED if its party has too many open files
    */
-  checkRoom({ party }: Client): void {
+  checkHandleLimit({ party }: Client): void {
     if (this.#handlesLimit.fits(party, 1)) return
     throw new DpsError('RESOURCE_EXHAUSTED', `${party.name} has too many open files`, {
       hint: 'close some of them',
@@ -108,7 +108,7 @@ export class Handles {
 
   /**
    * Registers a new handle and assigns its ID. It does not enforce the handle limit, so call
-   * {@link checkRoom} first.
+   * {@link checkHandleLimit} first.
    */
   add(init: Omit<Handle, 'id'>): Handle {
     const handle = { id: this.#next++, ...init }
@@ -151,7 +151,7 @@ export class Handles {
    * Unregisters and returns the clients that have been idle for at least `silentMs`. The caller
    * must close their handles.
    */
-  takeSilent(silentMs: number): Client[] {
+  takeIdle(silentMs: number): Client[] {
     const nowMs = performance.now()
     for (const client of this.#clients.values()) if (client.waits > 0) client.usedMs = nowMs
     const silent = [...this.#clients.values()].filter(({ usedMs }) => nowMs - usedMs >= silentMs)

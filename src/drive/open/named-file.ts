@@ -75,7 +75,7 @@ export interface NamedFile {
  *
  * @throws FAILED_PRECONDITION if the file must be reopened
  */
-export function checkWhole({ lost }: NamedFile): void {
+export function checkNotLost({ lost }: NamedFile): void {
   if (lost === undefined) return
   const message =
     lost === 'lock' ? 'the lock on this file was lost' : 'some writes to this file were lost'

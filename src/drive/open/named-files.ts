@@ -125,7 +125,7 @@ export class NamedFiles {
       named.path = pathAt(view, { directoryId, names: [name] }) ?? named.path
       return entry
     }
-    const place = spotOf(view, path)
+    const place = entryPlaceOf(view, path)
     this.place(named, place, path)
     return entryIn(view, place.directoryId, place.name)
   }
@@ -136,7 +136,7 @@ export class NamedFiles {
  *
  * @throws NOT_FOUND or FAILED_PRECONDITION if the parent folder does not exist
  */
-export function spotOf(view: View, path: string): EntryPlace {
+export function entryPlaceOf(view: View, path: string): EntryPlace {
   const { names } = placeOf(path)
   const name = names.at(-1)
   if (name === undefined) throw new DpsError('FAILED_PRECONDITION', '/ is a directory')

@@ -34,7 +34,7 @@ import {
 } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
-  borderAfter,
+  boundaryAfter,
   chunkSizeAt,
   composeFile,
   type FilePart,
@@ -419,7 +419,7 @@ export class OpenFile {
     this.#touch(offset)
     this.#touch(end)
     this.#changed()
-    await this.#makeRoom()
+    await this.#freeUpSpace()
   }
 
   /**
@@ -482,7 +482,7 @@ export class OpenFile {
    * chunk on disk.
    */
   #touch(offset: number): void {
-    const border = borderAfter(AUTO_CHUNKING, offset)
+    const border = boundaryAfter(AUTO_CHUNKING, offset)
     if (this.#touched.borders.has(border)) return
     this.#touched.borders.add(border)
     this.#touched.sizeBytes += chunkSizeAt(AUTO_CHUNKING, offset)
@@ -503,7 +503,7 @@ export class OpenFile {
     )
   }
 
-  async #makeRoom(): Promise<void> {
+  async #freeUpSpace(): Promise<void> {
     const fullness = this.#fullness
     if (fullness <= 1) return
     this.#makingRoom ??= this.flush().finally(() => {

@@ -66,12 +66,12 @@ import {
 import type { Log } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { checkRoom, type GarbageBudget, roomAt } from '../namespace/quotas.js'
+import { allowanceAt, checkQuota, type GarbageBudget } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { type Client, type Handle, type HandleOwner, Handles } from './handles.js'
 import { MappingClaims } from './mapping-claims.js'
-import { checkWhole, type EntryPlace, type HeldLock, type NamedFile } from './named-file.js'
-import { NamedFiles, spotOf } from './named-files.js'
+import { checkNotLost, type EntryPlace, type HeldLock, type NamedFile } from './named-file.js'
+import { entryPlaceOf, NamedFiles } from './named-files.js'
 import {
   type LockOutcome,
   NodeLocks,
@@ -220,7 +220,7 @@ export class OpenFiles implements Part {
   async stop(): Promise<void> {
     // Don't wait for the worker yet, because it may be in a commit that is waiting for free space.
     const tidied = this.#worker.stop()
-    const ended = this.#handles.takeSilent(0).map((client) => this.#abandon(client))
+    const ended = this.#handles.takeIdle(0).map((client) => this.#abandon(client))
     const all = Promise.allSettled([tidied, ...ended, ...this.#releases])
     await raceSignal(all, AbortSignal.timeout(STOP_MS)).catch(() => {})
     this.#stopping.abort(
@@ -255,7 +255,7 @@ export class OpenFiles implements Part {
     call: CallOptions = {},
   ): Promise<{ handle: Handle; created: boolean }> {
     const client = this.#handles.clientOf(clientId, options)
-    this.#handles.checkRoom(client)
+    this.#handles.checkHandleLimit(client)
     const { named, created } = await this.#find(path, options, call)
     const { truncate = false, append: appends = false, wait = false } = options
     const isWriting = created || (truncate && canWrite)
@@ -291,7 +291,7 @@ export class OpenFiles implements Part {
    */
   writable(id: number, owner: string, { caller }: CallOptions = {}): Handle {
     const handle = this.handle(id, owner)
-    checkWhole(handle.named)
+    checkNotLost(handle.named)
     if (!handle.canWrite) {
       throw new DpsError('FAILED_PRECONDITION', 'the file was opened read-only')
     }
@@ -307,14 +307,14 @@ export class OpenFiles implements Part {
    * @throws RESOURCE_EXHAUSTED if the change would exceed the quota of a folder that contains the
    *   file
    */
-  async checkRoom({ named }: Handle, sizeBytes: number, writtenBytes = 0): Promise<void> {
+  async checkQuota({ named }: Handle, sizeBytes: number, writtenBytes = 0): Promise<void> {
     const { quotaFolder, place, file } = named
     if (quotaFolder === undefined) return
     const view = await this.#components.metadata.read({ stale: true })
     if (sizeBytes > 0) this.#checkUncommitted(view, named, quotaFolder)
     if (place !== undefined && sizeBytes > file.committed.sizeBytes) {
-      const room = roomAt(view, { directoryId: place.directoryId, names: [place.name] }, named)
-      checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
+      const room = allowanceAt(view, { directoryId: place.directoryId, names: [place.name] }, named)
+      checkQuota(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
     }
     if (sizeBytes > 0)
       this.#components.garbageBudget.takeWrite(
@@ -370,11 +370,11 @@ export class OpenFiles implements Part {
    */
   async sync(handle: Handle): Promise<void> {
     const { named } = handle
-    checkWhole(named)
+    checkNotLost(named)
     handle.isWriting = false
     await this.#commit(named, { isUrgent: true })
     // Check again, because nothing is committed if the lock was lost in the meantime.
-    checkWhole(named)
+    checkNotLost(named)
   }
 
   /**
@@ -623,8 +623,8 @@ export class OpenFiles implements Part {
     call: CallOptions = {},
   ): Promise<{ version: number }> {
     const view = await this.#components.metadata.read({ stale: true })
-    const moved = this.#files.at(spotOf(view, from))
-    const replaced = this.#files.at(spotOf(view, to))
+    const moved = this.#files.at(entryPlaceOf(view, from))
+    const replaced = this.#files.at(entryPlaceOf(view, to))
     // Hold both files' commit queues, because a concurrent commit would recreate the old name or
     // overwrite the moved file. They are taken in a fixed order to prevent deadlocks.
     const files = [...new Set([moved, replaced])].filter((each) => each !== undefined)
@@ -656,7 +656,7 @@ export class OpenFiles implements Part {
     }
     const options = { exactly: true, ...versions, ...(noReplace && { versionTo: 0 }) }
     const { version, path } = await namespace.move(from, to, options, call)
-    this.#files.place(moved, spotOf(await metadata.read({ stale: true }), to), path)
+    this.#files.place(moved, entryPlaceOf(await metadata.read({ stale: true }), to), path)
     if (moved !== undefined) moved.file.committed = { ...moved.file.committed, version }
     return { version }
   }
@@ -666,7 +666,7 @@ export class OpenFiles implements Part {
    * not take over such an entry's ID, because it would share its locks.
    */
   #isInUse(view: View, path: string): boolean {
-    const place = spotOf(view, path)
+    const place = entryPlaceOf(view, path)
     const { id, kind } = entryIn(view, place.directoryId, place.name) ?? {}
     if (id === undefined) return false
     if (kind !== 'file' || this.#files.at(place)?.file.handles) return true
@@ -681,7 +681,7 @@ export class OpenFiles implements Part {
    */
   #renameNew(moved: NamedFile, view: View, to: string, noReplace: boolean): void {
     const path = plainPath(to)
-    const place = spotOf(view, path)
+    const place = entryPlaceOf(view, path)
     const entry = entryIn(view, place.directoryId, place.name)
     if (noReplace && (entry !== undefined || this.#files.at(place) !== undefined)) {
       throw new DpsError('ALREADY_EXISTS', `${path} already exists`)
@@ -700,7 +700,7 @@ export class OpenFiles implements Part {
     { version, ...call }: CallOptions & ExpectedVersion = {},
   ): Promise<void> {
     const view = await this.#components.metadata.read({ stale: true })
-    const named = this.#files.at(spotOf(view, path))
+    const named = this.#files.at(entryPlaceOf(view, path))
     const remove = async () => {
       // A file that has not been committed yet has no entry to remove.
       const isNew = named?.file.committed.version === 0 && named.place !== undefined
@@ -730,7 +730,7 @@ export class OpenFiles implements Part {
     }
     const view = await this.#components.metadata.read({ stale: true })
     const place = placeOf(path)
-    const named = place.names.length > 0 && this.#files.at(spotOf(view, path))
+    const named = place.names.length > 0 && this.#files.at(entryPlaceOf(view, path))
     const command = { type: 'setUserAttribute' as const, place, ...attribute }
     const set = () => this.#components.metadata.execute(command, call)
     if (!named) return set()
@@ -761,7 +761,7 @@ export class OpenFiles implements Part {
   ): Promise<{ named: NamedFile; created: boolean }> {
     const view = await this.#components.metadata.read(options)
     const path = plainPath(given)
-    const place = spotOf(view, path)
+    const place = entryPlaceOf(view, path)
     const entry = entryIn(view, place.directoryId, place.name)
     const isConditional = version !== undefined
     if (isConditional) checkVersion(view, placeOf(path), version)
@@ -828,7 +828,7 @@ export class OpenFiles implements Part {
   }
 
   async #tidy(signal: AbortSignal): Promise<number> {
-    for (const client of this.#handles.takeSilent(LEASE_MS)) await this.#abandon(client)
+    for (const client of this.#handles.takeIdle(LEASE_MS)) await this.#abandon(client)
     for (const named of this.#unsaved) await this.#release(named).catch(() => {})
     await this.#closeRevoked()
     await this.#components.staging.removeStrays({ signal }).catch(() => {})

@@ -19,7 +19,7 @@ export const APP_LOGIN_MS = 20 * 60_000
 const GRANTS_MAX = 10_000
 const APP_CHARACTERS_MAX = 120
 
-export interface Asker {
+export interface AppLoginRequest {
   /** Name that the app reports for itself. */
   app: string
   address: string
@@ -27,7 +27,7 @@ export interface Asker {
 
 type Invitation = Pick<AccessToken, 'id' | 'secretHash' | 'user' | 'label'>
 
-interface Ticket extends Asker {
+interface Ticket extends AppLoginRequest {
   id: string
   untilMs: number
 }
@@ -60,7 +60,7 @@ export class AppLogins {
    * Starts a login. Returns the secret that the app polls with and the ticket to open in the
    * browser.
    */
-  begin({ app, address }: Asker): { secret: string; ticket: string } {
+  begin({ app, address }: AppLoginRequest): { secret: string; ticket: string } {
     const secret = randomBytes(32).toString('hex')
     const ticket: Ticket = {
       id: this.#sign('secret', secret),
@@ -76,7 +76,7 @@ export class AppLogins {
    * Returns the app that requested a ticket, or undefined if the ticket is invalid, expired or
    * already approved.
    */
-  find(text: string): Asker | undefined {
+  find(text: string): AppLoginRequest | undefined {
     const ticket = this.#read(text)
     return ticket && { app: ticket.app, address: ticket.address }
   }

@@ -207,7 +207,7 @@ export class BrowserSessions {
     const nowMs = this.#components.clock.now()
     const secret = newSecret()
     this.#removeEnded()
-    this.#makeRoomFor(user?.name)
+    this.#evictFor(user?.name)
     const session: BrowserSession = {
       id: randomBytes(8).toString('hex'),
       name: browserNameOf(userAgent),
@@ -364,7 +364,7 @@ export class BrowserSessions {
    * otherwise the least recently used. The limit is per user, so that repeated logins can't evict
    * other users' sessions.
    */
-  #makeRoomFor(name: string | undefined): void {
+  #evictFor(name: string | undefined): void {
     const own = this.#sessionsOf(name)
     if (own.length < LOGINS_MAX) return
     const usedMs = (session: BrowserSession) => (this.#isOpen(session) ? session.usedMs : 0)

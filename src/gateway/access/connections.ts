@@ -118,7 +118,7 @@ export class Connections {
    * @param awaitsAnswer returns whether the principal has a call that still has to respond, in
    *   which case its connections are closed after that call
    */
-  closeThoseOf(
+  closeForPrincipals(
     ended: Pick<ReadonlySet<Principal>, 'has'>,
     awaitsAnswer: (principal: Principal) => boolean = () => false,
   ): void {
@@ -130,7 +130,7 @@ export class Connections {
     const waiting = new Set([...principals].filter(awaitsAnswer))
     for (const principal of waiting) principals.delete(principal)
     setTimeout(() => {
-      this.closeThoseOf(waiting, awaitsAnswer)
+      this.closeForPrincipals(waiting, awaitsAnswer)
       for (const { socket } of found.filter(isEnded)) socket.destroy()
     }, ENDED_GRACE_MS).unref()
   }

@@ -8,7 +8,7 @@ import { DpsError } from '../../base/index.js'
 import type { AccessToken, PasswordHash } from '../../metadata/index.js'
 import type { HttpCall, HttpRequest } from '../http/http.js'
 import type { LoginLimits } from './login-limits.js'
-import { isPassword } from './passwords.js'
+import { verifyPassword } from './passwords.js'
 import { cookieOf, setCookie } from './session-cookie.js'
 
 /** Verifies link passwords, and issues and checks the cookies that unlock a link. */
@@ -23,7 +23,7 @@ export class LinkPasswords {
    * Returns whether the guest may use the link, either because it has no password or because the
    * guest has entered it.
    */
-  isOpen(request: HttpRequest, link: AccessToken): boolean {
+  isUnlocked(request: HttpRequest, link: AccessToken): boolean {
     if (link.password === undefined) return true
     const proof = Buffer.from(cookieOf(request, nameFor(link)) ?? '', 'base64url')
     const expected = proofOf(link.id, link.password)
@@ -41,7 +41,7 @@ export class LinkPasswords {
     { link, password }: { link: AccessToken; password: string },
   ): Promise<void> {
     const attempt = this.#limits.attempt(`link ${link.id}`, http.sender.address)
-    if (!(await isPassword(password, link.password, attempt)) || link.password === undefined) {
+    if (!(await verifyPassword(password, link.password, attempt)) || link.password === undefined) {
       throw new DpsError('UNAUTHENTICATED', 'incorrect password')
     }
     attempt.succeeded()

@@ -67,7 +67,7 @@ const NO_PASSWORD: PasswordHash = {
  * @param expected undefined if the user doesn't exist or has no password, in which case the result
  *   is false
  */
-export async function isPassword(
+export async function verifyPassword(
   password: string,
   expected: PasswordHash | undefined,
   { isKnown }: { isKnown: boolean } = { isKnown: true },

@@ -26,7 +26,7 @@ import {
 } from './principal.js'
 
 /** This node's current view of users and tokens. */
-export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' | 'hasEnded'>
+export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' | 'isRevoked'>
 
 export interface PrincipalsComponents {
   records: AccessRecords
@@ -134,7 +134,7 @@ export class Principals {
   #ofRecord({ share, ...token }: AccessToken): Principal | undefined {
     const principal = this.#holderOf(token)
     if (principal === undefined || share === undefined) return principal
-    if (this.#components.records.hasEnded(principal.credential!)) return undefined
+    if (this.#components.records.isRevoked(principal.credential!)) return undefined
     // The link's creator may since have lost write access to this folder.
     if (share === 'drop' && !writeScopeOf(principal).has(token.paths[0]!)) return undefined
     const verbs = new Set<Verb>(['probe', 'guest', share])
@@ -290,7 +290,7 @@ export function newToken(): NewToken {
  *
  * @throws PERMISSION_DENIED if it doesn't have the role or can't access one of the paths
  */
-export function checkMayGive(
+export function checkMayGrant(
   principal: Principal,
   { role, paths }: { role: UserRole; paths: readonly string[] },
 ): void {

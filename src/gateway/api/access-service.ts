@@ -14,14 +14,14 @@ import {
 import { type BrowserSessions, loginUrl } from '../access/browser-sessions.js'
 import { hashPassword, newPassword } from '../access/passwords.js'
 import { authorise, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
-import { checkMayGive, newToken } from '../access/principals.js'
+import { checkMayGrant, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
 import type { ServiceOptions } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { endTokensOf, ownTokens, readOnlyPathsOf, withDescendants } from './own-tokens.js'
+import { ownTokens, readOnlyPathsOf, revokeTokensOf, withDescendants } from './own-tokens.js'
 import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 
 export interface AccessServiceComponents extends AccountMethodsComponents {
@@ -131,7 +131,7 @@ export function accessService(
           createdFolders,
           isSelf ? { ...options, caller: undefined } : options,
         )
-        const endedTokens = request.endTokens ? await endTokensOf(name, people, call) : 0
+        const endedTokens = request.endTokens ? await revokeTokensOf(name, people, call) : 0
         const user = (await people.users(options)).find((user) => user.name === name)
         return {
           ...(user && { user: userToWire(user) }),
@@ -148,7 +148,7 @@ export function accessService(
         call.outlivesRights = true
         await people.change({ type: 'removeUser', name }, call.options)
         // The user's tokens no longer work, but would still be listed and counted.
-        await endTokensOf(name, people, call)
+        await revokeTokensOf(name, people, call)
         return {}
       },
     },
@@ -180,9 +180,9 @@ export function accessService(
           role: roleFor(share, request, principal),
           paths: paths.length > 0 ? paths : principal.paths,
         }
-        checkMayGive(principal, rights)
+        checkMayGrant(principal, rights)
         if (share === 'drop') authorise(principal, { verb: 'write', paths })
-        await checkCount(principal, people, options)
+        await checkTokenLimit(principal, people, options)
         // A token's path may also be a single file.
         const writable = writeScopeOf(principal)
         const creatable = share === undefined ? paths.filter((path) => writable.has(path)) : []
@@ -234,7 +234,7 @@ export function accessService(
           })
         }
         // A token must not extend or unlock a link to paths that the token itself can't access.
-        checkMayGive(principal, {
+        checkMayGrant(principal, {
           role: roleFor(share ?? link.share, { readOnly: false, role: '' }, principal),
           paths: link.paths,
         })
@@ -316,9 +316,9 @@ const TOKENS_OF_USER_MAX = 1000
  *
  * @throws RESOURCE_EXHAUSTED if the user has too many tokens
  */
-export async function checkCount(
+export async function checkTokenLimit(
   { user = '', token }: Principal,
-  people: Pick<PeopleControl, 'tokens'>,
+  people: Pick<UserControl, 'tokens'>,
   options: ServiceOptions,
 ): Promise<void> {
   if (user === '' && token === undefined) return
@@ -366,16 +366,16 @@ function userToWire(user: User) {
  * Returns whether a link has stopped working, because its folder is gone or guests can no longer
  * upload to it.
  */
-function isBrokenLink(token: AccessToken, people: Pick<PeopleControl, 'user' | 'hasEnded'>) {
+function isBrokenLink(token: AccessToken, people: Pick<UserControl, 'user' | 'isRevoked'>) {
   const { id, share, paths } = token
   if (share === undefined) return false
-  if (people.hasEnded({ kind: 'token', id, version: 0 })) return true
+  if (people.isRevoked({ kind: 'token', id, version: 0 })) return true
   return share === 'drop' && readOnlyPathsOf(token, people).includes(paths[0]!)
 }
 
 function tokenToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
-  people: Pick<PeopleControl, 'user'>,
+  people: Pick<UserControl, 'user'>,
 ): Init<Token> {
   const { share = '', password, ...rest } = token
   return {

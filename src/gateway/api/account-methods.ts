@@ -6,16 +6,16 @@ import type { User } from '../../metadata/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { LoginLimits } from '../access/login-limits.js'
 import { readPublicKey } from '../access/passkeys.js'
-import { hashPassword, isPassword } from '../access/passwords.js'
-import type { PeopleControl } from '../services.js'
+import { hashPassword, verifyPassword } from '../access/passwords.js'
+import type { UserControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { endTokensOf } from './own-tokens.js'
+import { revokeTokensOf } from './own-tokens.js'
 import { SCRYPT_SIZE } from './sizes.js'
 
 export interface AccountMethodsComponents {
   sessions: Pick<BrowserSessions, 'list' | 'end'>
-  people: PeopleControl
+  people: UserControl
   limits: LoginLimits
 }
 
@@ -84,7 +84,7 @@ export function accountMethods({
         // All of the user's sessions share one rate limit, which strangers can't exhaust by
         // guessing.
         const attempt = limits.attempt(name, call.from, 'logged-in')
-        if (!(await isPassword(oldPassword, old, attempt))) {
+        if (!(await verifyPassword(oldPassword, old, attempt))) {
           throw new DpsError('PERMISSION_DENIED', 'the old password is incorrect', {
             hint: 'an admin can set a new password: dps-node user set NAME --new-password',
           })
@@ -97,7 +97,7 @@ export function accountMethods({
           { type: 'setUser', name, isNew: false, password, keptLogin },
           call.options,
         )
-        return { endedTokens: endTokens ? await endTokensOf(name, people, call) : 0 }
+        return { endedTokens: endTokens ? await revokeTokensOf(name, people, call) : 0 }
       },
     },
     addPasskey: {

@@ -151,8 +151,8 @@ export class ApiCall {
   /** The authenticated caller. It is `NOBODY` until the call runs. */
   principal: Principal = NOBODY
   /**
-   * The call's memory account, set by the runner. The protocol calls its `endAnswer` method once
-   * the response is sent.
+   * The call's memory account, set by the runner. The protocol calls its `releaseResponse` method
+   * once the response is sent.
    */
   memory = UNCOUNTED
   /** Called by {@link cancel}. Set by the runner. */
@@ -293,7 +293,7 @@ export class ApiCall {
         ? new DpsError('UNAUTHENTICATED', 'the token has expired')
         : new DpsError('DEADLINE_EXCEEDED', `timed out after ${this.#timeoutMs} ms`),
     )
-    this.deadline.onPassed((reason) => this.cancel(reason as DpsError))
+    this.deadline.onExpired((reason) => this.cancel(reason as DpsError))
   }
 
   /** Restarts the call's timeout. Call this when more of the request has arrived. */

@@ -4,11 +4,11 @@ import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { type BytesService, CALL_BYTES_MAX, type WriteBytesRequest } from '../../contract/index.js'
 import type { PutOptions } from '../../drive/index.js'
-import { roomFor } from '../http/body.js'
+import { reserveForDownload } from '../http/body.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { itsPath, noPaths, type ServiceMethods } from './methods.js'
+import { noPaths, requestPath, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { WRITTEN_SIZE } from './sizes.js'
 
@@ -25,7 +25,7 @@ export function bytesService(
   return {
     readBytes: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       async *run({ path, at, ...request }, call) {
         const { options } = call
         const content = await namespace.open(path, { ...options, at })
@@ -36,7 +36,7 @@ export function bytesService(
           const length = Math.min(sizeBytes - offset, wanted)
           yield { cid: formatCid(info.cid), sizeBytes, version: info.version }
           if (length === 0) return
-          const hold = await roomFor(content, call)
+          const hold = await reserveForDownload(content, call)
           for await (const data of content.stream({ ...options, offset, length })) {
             hold(data)
             yield { data }

@@ -156,7 +156,7 @@ export class CallConnection {
   }
 
   #onData(piece: Buffer): void {
-    const wasWithin = this.#reader.isWithin
+    const wasWithin = this.#reader.isMidFrame
     try {
       if (this.#reader.push(piece) || this.#principal !== NOBODY) {
         clearTimeout(this.#frameTimer)
@@ -166,7 +166,7 @@ export class CallConnection {
       this.#rejectConnection(thrown)
       return
     }
-    if (this.#reader.isWithin) {
+    if (this.#reader.isMidFrame) {
       this.#limitFrameTime(this.#init.requestTimeoutMs)
       if (wasWithin) this.#tellArriving()
       else this.#toldAtMs = performance.now()
@@ -287,14 +287,14 @@ export class CallConnection {
       }
       const { requestBytesMax } = method.size
       if (message.length > requestBytesMax) throw tooLarge(requestBytesMax)
-      return method.answer(message, call)
+      return method.serveUnary(message, call)
     }
     this.#running.set(id, call)
     const { length } = body
     this.#runningBytes += length
     if (this.#runningBytes > RUNNING_BYTES_MAX) this.#socket.pause()
     const over = () => {
-      call.memory.endAnswer()
+      call.memory.releaseResponse()
       this.#runningBytes -= length
       this.#resume()
     }
@@ -371,7 +371,7 @@ export class CallConnection {
   #checkIdle(): void {
     if (this.#running.size > 0) return
     // On a slow link, a request or response may be in transit for minutes.
-    const isOnItsWay = this.#reader.isWithin || this.#socket.writableLength > 0
+    const isOnItsWay = this.#reader.isMidFrame || this.#socket.writableLength > 0
     if (isOnItsWay && ++this.#slowChecks <= SLOW_MESSAGE_FACTOR) this.#wasIdle = false
     else this.#noteIdle()
   }
@@ -389,7 +389,7 @@ export class CallConnection {
   #onClose(): void {
     this.#closed.abort()
     this.#releaseFrame()
-    this.#memory?.endAnswer()
+    this.#memory?.releaseResponse()
     clearInterval(this.#idleTimer)
     clearInterval(this.#heartbeat)
     clearTimeout(this.#frameTimer)

@@ -1,5 +1,5 @@
 /** Records metrics, log lines and audit entries for API calls. */
-import { type DpsError, toDpsError, withoutSecrets } from '../../base/index.js'
+import { type DpsError, redactSecrets, toDpsError } from '../../base/index.js'
 import type {
   Log,
   LogFields,
@@ -91,7 +91,7 @@ export class CallRecorder {
       parentSpanId: call.callersSpan,
       durationMs,
       requestId: call.options.requestId,
-      error: error && { code: error.code, message: withoutSecrets(error.message) },
+      error: error && { code: error.code, message: redactSecrets(error.message) },
     })
     const isBug = error?.code === 'INTERNAL'
     const isAudited = call.verb === 'manage' && call.principal.verbs.has('manage')

@@ -136,7 +136,7 @@ export class CallRunner {
   }
 
   /** Aborts the running calls of principals whose rights were revoked or changed. */
-  endCallsOf(principals: Pick<ReadonlySet<Principal>, 'has'>): void {
+  cancelCallsOf(principals: Pick<ReadonlySet<Principal>, 'has'>): void {
     for (const call of [...this.#running]) {
       if (!principals.has(call.principal) || call.outlivesRights) continue
       const what = `the permissions of ${call.principal.name} have changed`

@@ -2,14 +2,14 @@
 
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { ClusterService, NodeMode } from '../../contract/index.js'
-import type { AddedSpace, AuthorityControl, ClusterControl, SetBackControl } from '../services.js'
+import type { AddedSpace, AuthorityControl, ClusterControl, RollbackControl } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 
 export interface ClusterServiceComponents {
   cluster: ClusterControl
-  setBacks: Pick<SetBackControl, 'record'>
+  setBacks: Pick<RollbackControl, 'record'>
   addedSpace: AddedSpace
   authorities: AuthorityControl
   clock?: Clock
@@ -64,7 +64,7 @@ export function clusterService(
     removeInvitation: {
       verb: 'manage',
       async run({ id }, { options }) {
-        await cluster.endInvitation(id, options)
+        await cluster.revokeInvitation(id, options)
         return {}
       },
     },

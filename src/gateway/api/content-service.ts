@@ -34,7 +34,7 @@ import {
   sourcesFromWire,
   timeoutFromWire,
 } from './codec.js'
-import { itsPath, type ServiceMethods, topFolder } from './methods.js'
+import { requestPath, type ServiceMethods, topFolder } from './methods.js'
 import { map, throttleProgress } from './progress.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
 
@@ -227,7 +227,7 @@ export function contentService({
     releaseFolder: {
       verb: 'write',
       sources: topFolder,
-      paths: itsPath,
+      paths: requestPath,
       isRecursive: true,
       async run({ path }, call) {
         if (await keptFolders.remove(path, call.options)) return {}

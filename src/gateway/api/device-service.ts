@@ -22,10 +22,10 @@ import {
 } from '../../metadata/index.js'
 import { APP_LOGIN_MS, type AppLogins, loginNameOf } from '../access/app-logins.js'
 import { mayUse, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
-import { checkMayGive, newToken } from '../access/principals.js'
+import { checkMayGrant, newToken } from '../access/principals.js'
 import { isLoopbackAddr } from '../devices/cluster-facts.js'
-import type { DeviceControl, PeopleControl, QuestionControl } from '../services.js'
-import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js'
+import type { DeviceControl, QuestionControl, UserControl } from '../services.js'
+import { checkTokenLimit, lifetimeFor, type NodeAddresses } from './access-service.js'
 import type { ApiCall } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
@@ -34,7 +34,7 @@ import { computerOf, questionMethods } from './question-methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
 export interface DeviceServiceComponents {
-  people: PeopleControl
+  people: UserControl
   namespace: FolderMaker
   devices: DeviceControl
   questions: QuestionControl
@@ -70,12 +70,12 @@ export function deviceService(
     const holder = await holderOf(user, principal, people, options)
     const paths = wanted.paths.length > 0 ? wanted.paths : holder.paths
     const role = wanted.readOnly || holder.role === 'reader' ? 'reader' : 'writer'
-    checkMayGive(principal, { role, paths })
+    checkMayGrant(principal, { role, paths })
     const foreign = paths.find((path) => !mayUse(holder, path))
     if (foreign !== undefined) {
       throw new DpsError('INVALID_ARGUMENT', `${user} does not have access to ${foreign}`)
     }
-    await checkCount(principal, people, options)
+    await checkTokenLimit(principal, people, options)
     const missing = await checkFolders(namespace, wanted.paths, options)
     const uncreatable = missing.find((path) => !writeScopeOf(principal).has(path))
     if (uncreatable !== undefined) throw new DpsError('NOT_FOUND', `${uncreatable} does not exist`)
@@ -146,7 +146,7 @@ export function deviceService(
         const tokens = (await ownTokens(people, call))
           .filter(({ device }) => device !== undefined)
           .filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs)
-          .filter(({ id }) => !people.hasEnded({ kind: 'token', id, version: 0 }))
+          .filter(({ id }) => !people.isRevoked({ kind: 'token', id, version: 0 }))
           .sort((a, b) => a.createdAtMs - b.createdAtMs)
         const ids = tokens.filter(({ device }) => device === 'joined').map(({ id }) => id)
         const contacts = ids.length > 0 ? await devices.contacts(ids, call.options) : undefined
@@ -179,7 +179,7 @@ export function deviceService(
 async function holderOf(
   name: string,
   principal: Principal,
-  people: PeopleControl,
+  people: UserControl,
   options: { signal: AbortSignal },
 ) {
   if (name === (principal.user ?? '')) return { role: roleOf(principal), paths: principal.paths }
@@ -235,7 +235,7 @@ function pairFromWire(pair: PairReport): PairStatus {
 
 function deviceToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
-  people: Pick<PeopleControl, 'user'>,
+  people: Pick<UserControl, 'user'>,
   contact?: LastContact,
 ): Init<Device> {
   const { id, label: name, user, role, paths, createdAtMs, expiresAtMs } = token

@@ -17,11 +17,11 @@ import type {
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { eventToWire } from './codec.js'
-import { itsPath, noPaths, type ServiceMethods } from './methods.js'
+import { noPaths, requestPath, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'
 import { LISTING_SIZE } from './sizes.js'
-import { checkOwnToken } from './vault-service.js'
+import { requireOwnerToken } from './vault-service.js'
 
 export interface DurabilityServiceComponents {
   copies: CopiesControl
@@ -101,13 +101,13 @@ export function durabilityService({
     setPolicy: {
       verb: 'manage',
       run({ name, ...policy }, call) {
-        if (policy.cold) checkOwnToken(call, 'let a policy move files to a vault')
+        if (policy.cold) requireOwnerToken(call, 'let a policy move files to a vault')
         return policies.set(name, policy, call.options)
       },
     },
     applyPolicy: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       run: async ({ path, policy, version }, call) => {
         const { options } = call
         const applied = await policies.apply(path, policy, {

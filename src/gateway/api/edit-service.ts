@@ -37,12 +37,12 @@ import {
   END_OF_FILE,
   type FileLock,
   type LockKind,
-  movedAway,
+  movedOutOfScope,
 } from '../../metadata/index.js'
 import { authorise, identityOf, mayUse, partyOf } from '../access/principal.js'
 import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { itsPath, noPaths, type ServiceMethods } from './methods.js'
+import { noPaths, requestPath, type ServiceMethods } from './methods.js'
 import { attributesFromWire, versionFromWire, type WireAttributes } from './namespace-codec.js'
 import { KIB, MIB, WRITTEN_SIZE } from './sizes.js'
 
@@ -111,13 +111,13 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
   return {
     openRead: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       run: async ({ client, path }, call) =>
         opened(await editing.open(path, { client, ...ownerOf(call) }, call.options), call),
     },
     openWrite: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       async run({ path, mode, uid, gid, version, ...options }, call) {
         const attributes = attributesFromWire({ mode, uid, gid })
         const all = {
@@ -169,7 +169,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       async run({ handle: id, sizeBytes, growOnly }, call) {
         const handle = writes(id, call)
         const { file } = handle.named
-        await editing.checkRoom(handle, sizeBytes)
+        await editing.checkQuota(handle, sizeBytes)
         if (!growOnly || sizeBytes > file.sizeBytes) file.resize(sizeBytes)
         return stateOf(handle, call)
       },
@@ -183,7 +183,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
         const handle = writes(id, call)
         const { file } = handle.named
         const length = keepSize ? Math.min(wanted, file.sizeBytes - offset) : wanted
-        await editing.checkRoom(handle, offset + length)
+        await editing.checkQuota(handle, offset + length)
         if (length > 0) await waitFor(handle, file.write(offset, [{ length }]))
         return stateOf(handle, call)
       },
@@ -198,7 +198,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
         const from = own(fromHandle, call)
         call.usePaths([lastPathOf(handle)], { sources: [visiblePathOf(from, call)] })
         const source = from.named.file
-        await editing.checkRoom(handle, offset + length)
+        await editing.checkQuota(handle, offset + length)
         await waitFor(handle, handle.named.file.copyFrom(source, fromOffset, offset, length))
         return stateOf(handle, call)
       },
@@ -321,7 +321,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     },
     unlinkPath: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       waitsForRoom: true,
       async run({ path, version }, call) {
         await editing.unlink(path, { ...versionFromWire(version), ...call.options })
@@ -330,7 +330,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     },
     setUserAttribute: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       size: { requestBytesMax: 128 * KIB },
       run({ path, name, value, remove, exists, version }, call) {
         const attribute = {
@@ -361,13 +361,13 @@ function ownerOf({ principal, from }: ApiCall) {
 async function write(
   handle: Handle,
   ranges: readonly WrittenRange[],
-  editing: Pick<FileEditing, 'checkRoom'>,
+  editing: Pick<FileEditing, 'checkQuota'>,
 ): Promise<number> {
   const { appends, named } = handle
   const { file } = named
   const ends = ranges.map(({ offset, data }) => (appends ? file.sizeBytes : offset) + data.length)
   const writtenBytes = ranges.reduce((sum, { data }) => sum + data.length, 0)
-  await editing.checkRoom(handle, Math.max(0, ...ends), writtenBytes)
+  await editing.checkQuota(handle, Math.max(0, ...ends), writtenBytes)
   const first = appends ? file.sizeBytes : (ranges[0]?.offset ?? 0)
   for (const { offset, data } of ranges) {
     const at = appends ? file.sizeBytes : offset
@@ -415,7 +415,7 @@ function authorised(handle: Handle, call: ApiCall): Handle {
  */
 function visiblePathOf(handle: Handle, { principal }: ApiCall): string {
   const path = lastPathOf(handle)
-  if (!mayUse(principal, path)) throw movedAway()
+  if (!mayUse(principal, path)) throw movedOutOfScope()
   return path
 }
 

@@ -78,7 +78,7 @@ export const noPaths = () => []
 /** Path selector for methods that access the root folder. */
 export const topFolder = () => ['/']
 /** Path selector for methods that access the `path` field of their request. */
-export const itsPath = ({ path }: { path: string }) => [path]
+export const requestPath = ({ path }: { path: string }) => [path]
 
 type RunOf<M extends DescMethod> =
   M extends DescMethodUnary<infer I, infer O>
@@ -184,7 +184,7 @@ export class ApiMethod {
    * Serves a unary call in the binary encoding and returns the encoded response. `message` is
    * decoded synchronously.
    */
-  async answer(message: Uint8Array, call: ApiCall): Promise<Uint8Array> {
+  async serveUnary(message: Uint8Array, call: ApiCall): Promise<Uint8Array> {
     checkItems(message, this.size)
     const request = this.#decode(message)
     const waiting = call.memory.reserveRequest(this.size.workBytes, call.options)
@@ -196,7 +196,7 @@ export class ApiMethod {
   #runWithRoom(request: AnyMessage, call: ApiCall): unknown {
     const { answerBytes } = this.size
     const bytes = typeof answerBytes === 'number' ? answerBytes : answerBytes(request as never)
-    const waiting = call.memory.reserveAnswer(bytes, call.options)
+    const waiting = call.memory.reserveResponse(bytes, call.options)
     if (waiting === undefined) return this.#record.run(request, call)
     const answer = waiting.then(() => this.#record.run(request, call))
     if (this.isUnary) return answer

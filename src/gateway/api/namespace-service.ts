@@ -6,7 +6,7 @@ import type { NamespaceService } from '../../contract/index.js'
 import { isInScope } from '../../metadata/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
 import { eventToWire } from './codec.js'
-import { itsPath, type ServiceMethods, topFolder } from './methods.js'
+import { requestPath, type ServiceMethods, topFolder } from './methods.js'
 import {
   attributesFromWire,
   listedToWire,
@@ -38,7 +38,7 @@ export function namespaceService({
   return {
     putPath: {
       verb: 'local',
-      paths: itsPath,
+      paths: requestPath,
       audit: 'stepwise',
       async *run(request, call) {
         const { path, dev = '', ino = '' } = request.source ?? { path: '' }
@@ -50,7 +50,7 @@ export function namespaceService({
     },
     mkdir: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       run({ path, parents, ttlMs, ...given }, call) {
         const options = {
           parents,
@@ -62,7 +62,7 @@ export function namespaceService({
     },
     symlink: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       run({ path, target, version, since, ...given }, call) {
         const attributes = attributesFromWire(given)
         const options = { attributes, since, ...versionFromWire(version) }
@@ -90,7 +90,7 @@ export function namespaceService({
     },
     setQuota: {
       verb: 'manage',
-      paths: itsPath,
+      paths: requestPath,
       async run({ path, limitBytes, version }, call) {
         const options = { ...versionFromWire(version), ...call.options }
         await quotas.set(path, limitBytes, options)
@@ -99,7 +99,7 @@ export function namespaceService({
     },
     cancelUploads: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       isRecursive: true,
       audit: 'stepwise',
       run: async ({ path }, { options }) => ({
@@ -119,7 +119,7 @@ export function namespaceService({
       // if it was private to another folder.
       verb: 'write',
       sources: topFolder,
-      paths: itsPath,
+      paths: requestPath,
       audit: 'stepwise',
       run({ cid, path, policy, ttlMs, version }, call) {
         const options = {
@@ -140,7 +140,7 @@ export function namespaceService({
     },
     removePath: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       run({ path, recursive, version }, call) {
         const options = { recursive, ...versionFromWire(version) }
         return namespace.remove(path, options, call.options)
@@ -148,7 +148,7 @@ export function namespaceService({
     },
     setExpiry: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       run: ({ path, ttlMs, version }, call) =>
         namespace.setExpiry(path, ttlMs, {
           ...versionFromWire(version),
@@ -157,7 +157,7 @@ export function namespaceService({
     },
     setAttributes: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       run({ path, version, ...given }, call) {
         const options = { ...attributesFromWire(given), ...versionFromWire(version) }
         return namespace.setAttributes(path, options, call.options)
@@ -165,7 +165,7 @@ export function namespaceService({
     },
     statPath: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       isScoped: true,
       async run({ path, stale, at }, call) {
         const { scope } = call
@@ -191,7 +191,7 @@ export function namespaceService({
     },
     listPath: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       isScoped: true,
       size: LISTING_SIZE,
       async *run(request, call) {

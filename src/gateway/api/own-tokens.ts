@@ -2,7 +2,7 @@
 
 import { batches } from '../../base/index.js'
 import { type AccessToken, limitedBy, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 
 /**
@@ -11,7 +11,7 @@ import type { ApiCall } from './api-call.js'
  * other token would outlive it.
  */
 export async function ownTokens(
-  people: Pick<PeopleControl, 'tokens'>,
+  people: Pick<UserControl, 'tokens'>,
   { principal, options }: ApiCall,
 ): Promise<AccessToken[]> {
   const tokens = await people.tokens(options)
@@ -28,7 +28,7 @@ export async function ownTokens(
  */
 export function readOnlyPathsOf(
   token: Pick<AccessToken, 'user' | 'role' | 'paths'>,
-  people: Pick<PeopleControl, 'user'>,
+  people: Pick<UserControl, 'user'>,
 ): readonly string[] {
   const user = token.user === '' ? undefined : people.user(token.user)
   return limitedBy(token, user).readOnlyPaths ?? []
@@ -56,9 +56,9 @@ export function withDescendants(id: string, tokens: readonly AccessToken[]): str
  *
  * @returns the number of tokens and links revoked
  */
-export async function endTokensOf(
+export async function revokeTokensOf(
   user: string,
-  people: Pick<PeopleControl, 'tokens' | 'change'>,
+  people: Pick<UserControl, 'tokens' | 'change'>,
   { principal, options: { signal, actor } }: ApiCall,
 ): Promise<number> {
   const tokens = await people.tokens({ signal })

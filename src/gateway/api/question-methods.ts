@@ -8,14 +8,14 @@ import { DpsError } from '../../base/index.js'
 import type { DeviceService } from '../../contract/index.js'
 import { commonPaths, noQuestion, plainPath } from '../../metadata/index.js'
 import { canSee, OWNER, type Principal } from '../access/principal.js'
-import type { DeviceControl, PeopleControl, QuestionControl } from '../services.js'
+import type { DeviceControl, QuestionControl, UserControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { itsPath, noPaths, type ServiceMethods } from './methods.js'
+import { noPaths, requestPath, type ServiceMethods } from './methods.js'
 import { ownTokens } from './own-tokens.js'
 import { KIB, LISTING_SIZE } from './sizes.js'
 
 interface QuestionComponents {
-  people: Pick<PeopleControl, 'token' | 'tokens'>
+  people: Pick<UserControl, 'token' | 'tokens'>
   devices: Pick<DeviceControl, 'ownId'>
   questions: QuestionControl
 }
@@ -101,7 +101,7 @@ export function questionMethods(components: QuestionComponents): QuestionMethods
     },
     readAnswers: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       isScoped: true,
       size: { answerBytes: QUESTION_BYTES_MAX },
       run: ({ path, knownIds }, { principal, options }) =>

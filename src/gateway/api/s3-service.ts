@@ -4,7 +4,7 @@ import { DpsError } from '../../base/index.js'
 import type { S3Service } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
 import { isInScope, leadsToScope, type User } from '../../metadata/index.js'
-import type { PeopleControl, S3KeyControl } from '../services.js'
+import type { S3KeyControl, UserControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 
 /** The region that the node reports. It is AWS's original region, which every S3 client knows. */
@@ -13,7 +13,7 @@ export const S3_REGION = 'us-east-1'
 export interface S3ServiceComponents {
   s3Keys: S3KeyControl
   buckets: Pick<Buckets, 'public'>
-  people: Pick<PeopleControl, 'user' | 'catchUp'>
+  people: Pick<UserControl, 'user' | 'catchUp'>
 }
 
 /**

@@ -42,14 +42,14 @@ import type {
   KeptFolderControl,
   NamespaceFiles,
   NodeControl,
-  PeopleControl,
   PinControl,
   PolicyControl,
   QuestionControl,
   QuotaControl,
+  RollbackControl,
   S3KeyControl,
   ScrubControl,
-  SetBackControl,
+  UserControl,
   VaultControl,
   VaultSetupControl,
 } from '../services.js'
@@ -108,10 +108,10 @@ export interface Services extends ContentServiceComponents {
   sessions: BrowserSessions
   s3Keys: S3KeyControl
   buckets: Pick<Buckets, 'public'>
-  people: PeopleControl
+  people: UserControl
   devices: DeviceControl
   questions: QuestionControl
-  setBacks: SetBackControl
+  setBacks: RollbackControl
   audit?: AuditLog
 }
 

@@ -14,10 +14,10 @@ import type { AppliedChanges, SyncChange } from '../../drive/index.js'
 import { writeScopeOf } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
-import type { CopiesControl, NamespaceFiles, SetBackControl } from '../services.js'
+import type { CopiesControl, NamespaceFiles, RollbackControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { audit } from './audited-calls.js'
-import { itsPath, noPaths, type ServiceMethods } from './methods.js'
+import { noPaths, requestPath, type ServiceMethods } from './methods.js'
 import { pathEntryToWire } from './namespace-codec.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
 
@@ -25,7 +25,7 @@ const DIGESTS_PAGE = 4096
 
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync' | 'uploads'>
-  setBacks: Pick<SetBackControl, 'noteLostPosition'>
+  setBacks: Pick<RollbackControl, 'noteLostPosition'>
   copies: Pick<CopiesControl, 'lost' | 'isIntact' | 'whyUnreadable'>
   audit?: AuditLog
 }
@@ -43,7 +43,7 @@ export function syncService({
   return {
     checkFolder: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       async run({ path, seen, withHealth }, { options, scope, principal }) {
         const checking = { ...options, scope, seen }
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
@@ -97,7 +97,7 @@ export function syncService({
     },
     listChunks: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       size: LISTING_SIZE,
       async *run(file, { options }) {
         let isFirst = true
@@ -113,10 +113,10 @@ export function syncService({
     },
     listDraft: {
       verb: 'write',
-      paths: itsPath,
+      paths: requestPath,
       size: LISTING_SIZE,
       async *run({ path, name, sizeBytes, mtimeNs }, call) {
-        const draft = { name, mtimeNs: ifReader(call, mtimeNs) }
+        const draft = { name, mtimeNs: mtimeIfReader(call, mtimeNs) }
         // Keep only the digests in memory while the client reads the listing.
         const listing = namespace.uploads
           .listDraft(path, { sizeBytes, draft, party: call.limitedParty }, call.options)
@@ -132,7 +132,7 @@ export function syncService({
     },
     hashFile: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       size: { workBytes: 4 * MIB },
       async *run({ sizeBytes, ...file }, { options }) {
         const { cid, sha256 } = await namespace.sync.hash(file, { ...options, sizeBytes })
@@ -145,7 +145,7 @@ export function syncService({
     },
     listLostFiles: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       size: LISTING_SIZE,
       async *run({ path }, { options, scope }) {
         for await (const files of copies.lost(path, { ...options, scope })) yield { files }
@@ -158,7 +158,10 @@ export function syncService({
  * Returns `mtimeNs` if the caller has read access, and undefined otherwise. An upload uses this
  * time to match the existing file at its path, which reveals that file's digests.
  */
-export function ifReader({ principal }: ApiCall, mtimeNs: bigint | undefined): bigint | undefined {
+export function mtimeIfReader(
+  { principal }: ApiCall,
+  mtimeNs: bigint | undefined,
+): bigint | undefined {
   return principal.verbs.has('read') ? mtimeNs : undefined
 }
 

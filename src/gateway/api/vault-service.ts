@@ -34,7 +34,7 @@ export function vaultService(
       run: async ({ name, recipient, options, dryRun, needsBucket }, call) => {
         const changes = changesOf(options)
         if (changes.lockMs || changes.isOverflow)
-          checkOwnToken(call, 'lock a vault or use it for overflow')
+          requireOwnerToken(call, 'lock a vault or use it for overflow')
         const needsEmptyFolder = !call.principal.verbs.has('local')
         const how = { ...call.options, dryRun, needsBucket, needsEmptyFolder }
         return setup.add(name, recipient, changes, how)
@@ -46,7 +46,7 @@ export function vaultService(
         const changes = changesOf(options)
         const { login: _, ...others } = changes
         if (Object.values(others).some((value) => value !== undefined))
-          checkOwnToken(call, 'change vault settings other than the credentials')
+          requireOwnerToken(call, 'change vault settings other than the credentials')
         return setup.set(name, changes, call.options).then(nothing)
       },
     },
@@ -111,7 +111,7 @@ export function vaultService(
  *
  * @throws PERMISSION_DENIED unless the caller authenticated with this node's own token
  */
-export function checkOwnToken({ principal }: ApiCall, what: string): void {
+export function requireOwnerToken({ principal }: ApiCall, what: string): void {
   if (principal.verbs.has('local')) return
   throw new DpsError('PERMISSION_DENIED', `only the owner of the node can ${what}`, {
     hint: 'run the command without a token on the machine that hosts this node',

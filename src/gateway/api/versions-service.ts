@@ -7,7 +7,7 @@ import type { PastEntry } from '../../drive/index.js'
 import { authorise, EVERYTHING, mayUse, writeScopeOf } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { itsPath, type ServiceMethods, topFolder } from './methods.js'
+import { requestPath, type ServiceMethods, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { LISTING_SIZE } from './sizes.js'
 
@@ -19,7 +19,7 @@ export function versionsService(
   return {
     listVersions: {
       verb: 'read',
-      paths: itsPath,
+      paths: requestPath,
       size: LISTING_SIZE,
       async run({ path }, call) {
         return { versions: (await past.versions(path, optionsOf(call))).map(versionToWire) }

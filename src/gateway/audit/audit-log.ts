@@ -11,8 +11,8 @@ import { join } from 'node:path'
 import {
   CLOCK_TOLERANCE_MS,
   type ErrorCode,
+  redactSecrets,
   type WallClock,
-  withoutSecrets,
   yieldEvery,
 } from '../../base/index.js'
 import type { AuditRecord } from '../../metadata/index.js'
@@ -236,8 +236,8 @@ function keyOf({ who, from, method, subject, code }: AuditedCall): string {
 function limited({ paths, subject, ...call }: AuditedCall): AuditedCall {
   return {
     ...call,
-    subject: withoutSecrets(shortened(subject)),
-    paths: [...new Set(paths)].slice(0, PATHS_MAX).map(shortened).map(withoutSecrets),
+    subject: redactSecrets(shortened(subject)),
+    paths: [...new Set(paths)].slice(0, PATHS_MAX).map(shortened).map(redactSecrets),
   }
 }
 

@@ -19,12 +19,12 @@ import type { AccessToken, DeviceContacts } from '../../metadata/index.js'
 import { type Host, messagesOf, type StreamMessages, StreamSocket } from '../../network/index.js'
 import { type Log, newRequestId } from '../../observability/index.js'
 import { tokenWithSecret } from '../access/principals.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import type { ClusterFacts } from './cluster-facts.js'
 
 export interface DeviceGateComponents {
   host: Pick<Host, 'handle' | 'unhandle' | 'admitDevice'>
-  people: Pick<PeopleControl, 'token' | 'hasEnded' | 'catchUp' | 'change' | 'onChange'>
+  people: Pick<UserControl, 'token' | 'isRevoked' | 'catchUp' | 'change' | 'onChange'>
   facts: Pick<ClusterFacts, 'clusterId' | 'hasQuorum' | 'isWitness' | 'nodes'>
   contacts: Pick<DeviceContacts, 'connected' | 'keepOnly'>
   /**
@@ -163,7 +163,7 @@ export class DeviceGate implements Part {
   #isValid({ id, expiresAtMs }: AccessToken): boolean {
     const { people, clock } = this.#components
     if (expiresAtMs !== 0 && expiresAtMs <= clock.now()) return false
-    return !people.hasEnded({ kind: 'token', id, version: 0 })
+    return !people.isRevoked({ kind: 'token', id, version: 0 })
   }
 
   async #change({ join }: DeviceHello, token: AccessToken, signal: AbortSignal): Promise<void> {

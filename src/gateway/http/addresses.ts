@@ -45,7 +45,7 @@ export function unmapped(address = ''): string {
 }
 
 /** Returns whether other machines can connect to a server that listens on `host`. */
-export function isForOthers(host: string): boolean {
+export function isReachableRemotely(host: string): boolean {
   return host !== 'localhost' && !LOOPBACK.has(host)
 }
 

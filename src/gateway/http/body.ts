@@ -39,12 +39,12 @@ export function requestBody(request: HttpRequest): StreamPieces {
  *
  * @returns a function that adjusts the reservation, which must be called with each buffer
  */
-export async function roomFor(
+export async function reserveForDownload(
   { sizeBytes }: { sizeBytes: number },
   { memory, options }: { memory: CallMemory; options: AbortOptions },
 ): Promise<(piece: Uint8Array) => void> {
   let keptBytes = Math.max(memory.reservedBytes, Math.min(sizeBytes, DOWNLOAD_BYTES_MIN))
-  await memory.reserveAnswer(Math.min(sizeBytes, MAX_CHUNK_BYTES), options)
+  await memory.reserveResponse(Math.min(sizeBytes, MAX_CHUNK_BYTES), options)
   return (piece) => {
     // A buffer keeps its whole underlying chunk in memory.
     keptBytes = Math.max(keptBytes, Math.min(piece.buffer.byteLength, sizeBytes, MAX_CHUNK_BYTES))

@@ -155,7 +155,7 @@ export class CallMemory {
 
   /**
    * Reserves request memory until {@link endWork} is called. Call this before
-   * {@link reserveAnswer}. Only the first reservation can wait.
+   * {@link reserveResponse}. Only the first reservation can wait.
    *
    * @returns undefined if the memory is available immediately, and otherwise a promise that rejects
    *   with the signal's reason on abort
@@ -168,10 +168,11 @@ export class CallMemory {
   }
 
   /**
-   * Reserves response memory until {@link endAnswer} is called. As with {@link reserveRequest},
-   * only the first reservation can wait, so a response that has started never waits for others.
+   * Reserves response memory until {@link releaseResponse} is called. As with
+   * {@link reserveRequest}, only the first reservation can wait, so a response that has started
+   * never waits for others.
    */
-  reserveAnswer(bytes: number, options: AbortOptions): Promise<void> | undefined {
+  reserveResponse(bytes: number, options: AbortOptions): Promise<void> | undefined {
     if (bytes <= Math.max(CALL_BYTES, this.#reservedBytes)) return undefined
     const enter = () => this.setReserved(bytes)
     if (this.#reservedBytes > 0) return void enter()
@@ -214,7 +215,7 @@ export class CallMemory {
    * Releases the response memory and stops counting it. Call this when the client has received the
    * response or disconnected.
    */
-  endAnswer(): void {
+  releaseResponse(): void {
     this.#setAnswer(0, 0)
     this.#isAnswered = true
   }

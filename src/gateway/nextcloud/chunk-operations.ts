@@ -17,10 +17,9 @@ import { parseCount } from '../routes/byte-transfer.js'
 import { checkDigest, checksumOf } from '../webdav/checksums.js'
 import { DavError } from '../webdav/errors.js'
 import { withFileBody, writeFile } from '../webdav/file-operations.js'
-import { describedAs } from '../webdav/properties.js'
+import { responseElement } from '../webdav/properties.js'
 import { beginMultistatus } from '../webdav/property-operations.js'
 import {
-  addressOf,
   type DavRequest,
   depthOf,
   destinationOf,
@@ -28,6 +27,7 @@ import {
   mayOverwrite,
   readDocument,
   sendStatus,
+  urlPathOf,
 } from '../webdav/request.js'
 import { dav, documentOf } from '../webdav/xml.js'
 
@@ -91,11 +91,11 @@ export async function listChunks(request: DavRequest): Promise<void> {
   const { upload } = targetOf(request, UPLOAD)
   const depth = depthOf(request, '1')
   await readDocument(request, 'propfind')
-  await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  await call.memory.reserveResponse(LISTING_BYTES, call.options)
   const chunks = await namespace.chunked.chunks(upload, call.options)
-  const folder = addressOf({ path, kind: 'directory' }, UPLOADS)
+  const folder = urlPathOf({ path, kind: 'directory' }, UPLOADS)
   const describe = (name: string, ...properties: string[]) =>
-    describedAs(folder + name, [{ status: '200 OK', properties }])
+    responseElement(folder + name, [{ status: '200 OK', properties }])
   const writer = new ResponseWriter(http.response, call.memory)
   const write = (text: string) => writer.write(Buffer.from(text), call.options)
   const [start, end] = documentOf('multistatus')
@@ -127,7 +127,7 @@ export async function joinChunks(request: DavRequest): Promise<void> {
   call.usePaths([path])
   const checksum = checksumOf(request)
   await writeFile({ ...request, path }, async (options) => {
-    await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+    await call.memory.reserveResponse(LISTING_BYTES, call.options)
     const chunks = await chunked.chunks(upload, call.options)
     chunks.sort((a, b) => numberOf(a) - numberOf(b))
     try {

@@ -12,7 +12,7 @@ import type {
   NamespaceFiles,
   PathInfo,
   QuotaControl,
-  SetBackControl,
+  RollbackControl,
 } from '../services.js'
 import { DavError } from '../webdav/errors.js'
 import { keyOf, mtimeOf } from '../webdav/properties.js'
@@ -38,7 +38,7 @@ export interface DialectComponents {
   namespace: Pick<NamespaceFiles, 'stars'>
   quotas: Pick<QuotaControl, 'sizeOf'>
   devices: Pick<DeviceControl, 'clusterId'>
-  setBacks: Pick<SetBackControl, 'latest'>
+  setBacks: Pick<RollbackControl, 'latest'>
   filePaths: Pick<FilePaths, 'remember'>
 }
 

@@ -65,7 +65,7 @@ export class FilePaths {
     if (known !== undefined) return known
     // The reservation limits the number of concurrent searches per user. Another search may have
     // found this file while we waited.
-    await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+    await call.memory.reserveResponse(LISTING_BYTES, call.options)
     try {
       return (await this.cached(fileId, call)) ?? (await this.#search(fileId, call))
     } finally {

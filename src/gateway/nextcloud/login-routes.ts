@@ -10,14 +10,14 @@ import type { ApiCall } from '../api/api-call.js'
 import { wholeBody } from '../http/body.js'
 import { type HttpCall, sendBytes, sendJson } from '../http/http.js'
 import type { Route } from '../routes/routes.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 
 const PATH = '/index.php/login/v2'
 const POLL_BYTES_MAX = 1024
 
 export interface LoginComponents {
   appLogins: Pick<AppLogins, 'begin' | 'invitationOf'>
-  people: Pick<PeopleControl, 'token' | 'change'>
+  people: Pick<UserControl, 'token' | 'change'>
 }
 
 /**

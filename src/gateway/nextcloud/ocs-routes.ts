@@ -11,7 +11,7 @@ import { withDescendants } from '../api/own-tokens.js'
 import { type HttpCall, sendBytes, sendJson, sendNothing } from '../http/http.js'
 import { element, XML_HEAD, type XmlValue } from '../http/xml.js'
 import type { Route } from '../routes/routes.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import type { DavComponents } from '../webdav/request.js'
 import { askForLogin, messageOf } from '../webdav/send-error.js'
 import { spaceReader } from '../webdav/space.js'
@@ -53,7 +53,7 @@ const CAPABILITIES = {
 }
 
 export interface OcsComponents extends Pick<DavComponents, 'namespace' | 'quotas' | 'policies'> {
-  people: Pick<PeopleControl, 'token' | 'tokens' | 'change'>
+  people: Pick<UserControl, 'token' | 'tokens' | 'change'>
 }
 
 /**

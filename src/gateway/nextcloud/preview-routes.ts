@@ -6,7 +6,7 @@ import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
 import { parseCount, segments } from '../routes/byte-transfer.js'
 import type { Route } from '../routes/routes.js'
-import { addressOf, pathIn } from '../webdav/request.js'
+import { pathIn, urlPathOf } from '../webdav/request.js'
 import type { FilePaths } from './file-ids.js'
 
 /**
@@ -30,7 +30,7 @@ export interface PreviewComponents {
 /** Returns the routes that serve previews by file ID or by path. */
 export function previewRoutes({ filePaths, sendThumbnail }: PreviewComponents): Route[] {
   const send = (path: string, http: HttpCall, call: ApiCall) => {
-    const address = addressOf({ path, kind: 'file' }, THUMBNAILS)
+    const address = urlPathOf({ path, kind: 'file' }, THUMBNAILS)
     call.usePaths([pathIn(address, THUMBNAILS)])
     const isLarge = ['x', 'y'].some((side) => Number(http.query.get(side)) > TILE_SIDE_MAX)
     // `required` prevents an empty response, which apps would mistake for an image.

@@ -5,7 +5,7 @@
 import { DpsError } from '../../base/index.js'
 import type { HttpCall } from '../http/http.js'
 import type { Route } from '../routes/routes.js'
-import type { DeviceControl, PeopleControl, QuotaControl, SetBackControl } from '../services.js'
+import type { DeviceControl, QuotaControl, RollbackControl, UserControl } from '../services.js'
 import type { BasicLogins } from '../webdav/login.js'
 import type { DavComponents } from '../webdav/request.js'
 import { sendDavError } from '../webdav/send-error.js'
@@ -21,9 +21,9 @@ export interface NextcloudComponents
     Pick<PreviewComponents, 'sendThumbnail'> {
   logins: BasicLogins
   quotas: Pick<QuotaControl, 'space' | 'sizeOf'>
-  people: Pick<PeopleControl, 'token' | 'tokens' | 'change'>
+  people: Pick<UserControl, 'token' | 'tokens' | 'change'>
   devices: Pick<DeviceControl, 'clusterId' | 'reported'>
-  setBacks: Pick<SetBackControl, 'latest'>
+  setBacks: Pick<RollbackControl, 'latest'>
 }
 
 /**

@@ -41,7 +41,7 @@ export async function search(given: DavRequest, components: SearchComponents): P
   if ((await statOf(request, path))?.kind !== 'directory') throw notFound(path)
   const known = query.fileId && (await components.filePaths.cached(query.fileId, call))
   const info = known && isInScope([path], known) && (await statOf(request, known))
-  if (!info) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  if (!info) await call.memory.reserveResponse(LISTING_BYTES, call.options)
   await sendProperties(request, query.wanted, info ? [[info]] : resultsOf(request, query))
 }
 
@@ -92,7 +92,7 @@ export async function reportFavorites(request: DavRequest): Promise<void> {
   const document = await readDocument(request, 'filter-files', OC)
   const rules = childrenOf(childrenOf(document).find(({ name }) => name === 'filter-rules'))
   if (rules.map(keyOf).join() !== FAVORITE) throw new DavError(400, 'only favourites can be listed')
-  await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  await call.memory.reserveResponse(LISTING_BYTES, call.options)
   async function* below() {
     for await (const page of namespace.stars.list({ ...call.options, scope: call.scope }))
       yield page.filter((info) => info.kind !== 'symlink' && isInScope([path], info.path))

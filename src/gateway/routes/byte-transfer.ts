@@ -1,5 +1,5 @@
 /** Helpers shared by all routes that upload or download file data. */
-import { Deadline, DpsError, handOver, noAnswer } from '../../base/index.js'
+import { Deadline, DpsError, handOver, timeoutError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import {
   ACCEPT_ERROR_HEADER,
@@ -9,7 +9,7 @@ import {
   errorToJson,
   errorToTrailer,
   UPLOAD_HEARTBEAT_MS,
-  UPLOAD_SILENCE_MS,
+  UPLOAD_IDLE_TIMEOUT_MS,
   type UploadPart,
   VERSION_HEADER,
 } from '../../contract/index.js'
@@ -17,7 +17,7 @@ import type { ContentOpenOptions, OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
-import { ResponseWriter, requestBody, roomFor } from '../http/body.js'
+import { ResponseWriter, requestBody, reserveForDownload } from '../http/body.js'
 import {
   endEarly,
   type HttpCall,
@@ -141,7 +141,7 @@ export class ByteTransfer {
     let sentBytes = 0
     try {
       if (length > 0) {
-        const hold = await roomFor(content, call)
+        const hold = await reserveForDownload(content, call)
         for await (const piece of content.stream({ offset, length, signal: options.signal })) {
           hold(piece)
           sentBytes += piece.byteLength
@@ -186,7 +186,7 @@ export class ByteTransfer {
   ): Promise<void> {
     const { request, response } = http
     const writer = new ResponseWriter(response, memory)
-    answerInLines(http, 'application/x-ndjson')
+    beginJsonLines(http, 'application/x-ndjson')
     await this.withBody(http, async (source) => {
       const events = throttleProgress(work(source), progressHz)
       for await (const event of events) await writer.write(lineOf(toJson(event)), options)
@@ -214,7 +214,7 @@ function lineOf(value: unknown): Buffer {
  * Prepares a response that consists of JSON lines. Once the first line has been sent, an error is
  * sent as another line.
  */
-export function answerInLines(http: HttpCall, type: string): void {
+export function beginJsonLines(http: HttpCall, type: string): void {
   const { request, response } = http
   response.setHeader('content-type', type)
   response.setHeader('cache-control', 'no-store')
@@ -260,10 +260,10 @@ export function partsOf(
   body: AsyncIterable<Uint8Array>,
 ): AsyncIterable<UploadPart> {
   const source = body[Symbol.asyncIterator]()
-  const silent = () => noAnswer('the upload', UPLOAD_SILENCE_MS)
+  const silent = () => timeoutError('the upload', UPLOAD_IDLE_TIMEOUT_MS)
   const hasDraft = query.has('draft')
   const next = async () => {
-    const deadline = hasDraft ? new Deadline(UPLOAD_SILENCE_MS, silent) : undefined
+    const deadline = hasDraft ? new Deadline(UPLOAD_IDLE_TIMEOUT_MS, silent) : undefined
     try {
       const result = await (deadline?.race(source.next()) ?? source.next())
       if (!result.done) handOver(result.value)
@@ -337,7 +337,7 @@ const MEDIA_TYPE = /^(audio|video|image)\/[\w.-]+$/
  * could use the web app's session. The media type may have been chosen by whoever wrote the file,
  * so any type that isn't recognised exactly gets the strictest policy.
  */
-export function policyOf(type: string): string {
+export function contentSecurityPolicyOf(type: string): string {
   // The PDF viewers of some browsers don't start in a sandbox.
   if (type === 'application/pdf') return SELF_ONLY
   return MEDIA_TYPE.test(type) ? `sandbox allow-same-origin; ${SELF_ONLY}` : SANDBOXED
@@ -353,7 +353,10 @@ export function describeFile(
 ): string {
   const type = storedType(filename)
   response.setHeader('content-type', type)
-  response.setHeader('content-security-policy', `${policyOf(type)}; frame-ancestors 'self'`)
+  response.setHeader(
+    'content-security-policy',
+    `${contentSecurityPolicyOf(type)}; frame-ancestors 'self'`,
+  )
   const plain = filename.replace(/[^\x20-\x7e]|["\\%]/g, '_')
   const exact = encodeURIComponent(filename).replace(
     /['()*]/g,

@@ -9,7 +9,7 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import { answerToJson, PublishEventSchema } from '../../contract/index.js'
+import { PublishEventSchema, responseToJson } from '../../contract/index.js'
 import type { PublishOptions } from '../../ingest/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'
@@ -90,7 +90,7 @@ async function upload(
     call,
     progressHz,
     (source) => files.publishStream(source, options, call.options),
-    (event) => answerToJson(PublishEventSchema, eventToWire(event)),
+    (event) => responseToJson(PublishEventSchema, eventToWire(event)),
   )
 }
 

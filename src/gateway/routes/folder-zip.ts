@@ -46,7 +46,7 @@ export async function sendFolderZip(
     response.end()
     return
   }
-  await memory.reserveAnswer(LISTING_BYTES + MAX_CHUNK_BYTES, options)
+  await memory.reserveResponse(LISTING_BYTES + MAX_CHUNK_BYTES, options)
   const writer = new ResponseWriter(response, memory)
   const zip = new ZipWriter()
   const write = async (piece: Uint8Array) => await writer.write(piece, options)

@@ -1,8 +1,8 @@
 /** Stores files uploaded by guests, within the limits of their share links. */
 import { toDpsError } from '../../base/index.js'
-import { checkLinkRoom, linkQuota } from '../../metadata/index.js'
+import { checkLinkQuota, linkQuota } from '../../metadata/index.js'
 import type { ApiCall } from '../api/api-call.js'
-import type { NamespaceFiles, PeopleControl } from '../services.js'
+import type { NamespaceFiles, UserControl } from '../services.js'
 
 /** Error codes which guarantee that a failed put has not created the file. */
 const REFUSALS: ReadonlySet<string> = new Set([
@@ -13,7 +13,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
 ])
 
 export interface GuestFilesComponents {
-  people: Pick<PeopleControl, 'token' | 'change'>
+  people: Pick<UserControl, 'token' | 'change'>
   namespace: Pick<NamespaceFiles, 'putFile'>
 }
 
@@ -46,7 +46,7 @@ export class GuestFiles {
     const own = { id: principal.token!, sizeBytes: 0 }
     const check = () => {
       const all = [...arriving].filter(({ id }) => id === own.id)
-      checkLinkRoom(
+      checkLinkQuota(
         people.token(own.id) ?? {},
         all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
       )

@@ -22,7 +22,7 @@ import type { ApiCall } from '../api/api-call.js'
 import { smallJson } from '../http/body.js'
 import { type HttpCall, sendJson, sendNothing } from '../http/http.js'
 import { LISTING_BYTES } from '../limits/budget.js'
-import type { NamespaceFiles, PathInfo, PeopleControl } from '../services.js'
+import type { NamespaceFiles, PathInfo, UserControl } from '../services.js'
 import { allowOnly, type ByteTransfer, segments } from './byte-transfer.js'
 import { GuestFiles } from './guest-files.js'
 import type { Route } from './routes.js'
@@ -35,7 +35,7 @@ const SAME_NAMES_MAX = 1000
 
 export interface GuestRoutesComponents {
   principals: Pick<Principals, 'ofLink'>
-  people: Pick<PeopleControl, 'token' | 'change'>
+  people: Pick<UserControl, 'token' | 'change'>
   passwords: LinkPasswords
   staleReads: Pick<StaleReads, 'confirmForStranger'> | undefined
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putFile'>
@@ -57,7 +57,7 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
     paths: () => [],
     authenticate: async ({ path, request }: HttpCall) => {
       const secret = segments(path, prefix)[0] ?? ''
-      const find = () => principals.ofLink(secret, (link) => passwords.isOpen(request, link))
+      const find = () => principals.ofLink(secret, (link) => passwords.isUnlocked(request, link))
       const known = find()
       if (known !== undefined) return known
       // Another node may have created or extended the link. Only a quorum read can confirm that it
@@ -173,7 +173,7 @@ async function describe({ namespace, people }: GuestRoutesComponents, path: stri
   const below = path.split('/').filter((part) => part !== '')
   const folder = [shared === '/' ? '' : shared, ...below].join('/') || '/'
   const entries: ReturnType<typeof entryOf>[] = []
-  await call.memory.reserveAnswer(LISTING_BYTES, options)
+  await call.memory.reserveResponse(LISTING_BYTES, options)
   for await (const page of namespace.list(folder, { ...options, folderSizes: true })) {
     entries.push(...page.filter(({ kind }) => kind !== 'symlink').map(entryOf))
     if (entries.length >= ENTRIES_MAX) break

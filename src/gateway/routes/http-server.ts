@@ -106,7 +106,7 @@ export class HttpServer {
     response.once('close', () => {
       // Create the error only if it is needed, because capturing a stack trace is slow.
       if (!call.isOver) call.cancel(clientGone())
-      call.memory.endAnswer()
+      call.memory.releaseResponse()
     })
     const work = async () => {
       if (Number.isNaN(timeoutMs)) {
@@ -118,7 +118,7 @@ export class HttpServer {
         route.requestBytes?.(bodyBytes, http) ?? Math.min(bodyBytes, UPLOAD_BYTES)
       const forRequest = memory.reserveRequest(requestBytes, options)
       if (forRequest !== undefined) await forRequest
-      const forAnswer = memory.reserveAnswer(route.answerBytes ?? 0, options)
+      const forAnswer = memory.reserveResponse(route.answerBytes ?? 0, options)
       if (forAnswer !== undefined) await forAnswer
       if (bodyBytes > 0) noteArrivals(request, memory)
       if (route.asksForBody) http.askForBody = onAccepted

@@ -46,7 +46,7 @@ export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer
         const format = formatOf(http)
         // The same URL has several representations, and caches keep them for a long time.
         http.response.appendHeader('vary', 'accept')
-        await call.memory.reserveAnswer(BLOCK_BYTES, call.options)
+        await call.memory.reserveResponse(BLOCK_BYTES, call.options)
         const { folders, cid } = await ipfs.resolve(rootCid, names, call.options)
         if (format === 'raw') return sendBlock(ipfs, cid, http, call)
         if (format === 'car') return sendTree(ipfs, { folders, cid }, http, call)

@@ -10,7 +10,7 @@ import type { OpenIdLogins } from '../access/openid.js'
 import { cookieOf, setCookie, setSessionCookie } from '../access/session-cookie.js'
 import { type HttpCall, send, sendJson } from '../http/http.js'
 import { escapeXml } from '../http/xml.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import type { Route } from './routes.js'
 
 const PATH = '/v1/openid'
@@ -21,7 +21,7 @@ const COOKIE = 'dps-openid'
 export interface OpenIdRoutesComponents {
   openId: OpenIdLogins | undefined
   sessions: Pick<BrowserSessions, 'openFor'>
-  people: Pick<PeopleControl, 'user'>
+  people: Pick<UserControl, 'user'>
 }
 
 /**

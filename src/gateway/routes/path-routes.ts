@@ -17,13 +17,13 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import { answerToJson, PutEventSchema } from '../../contract/index.js'
+import { PutEventSchema, responseToJson } from '../../contract/index.js'
 import type { PutEvent, PutOptions } from '../../drive/index.js'
 import type { ContentOpenOptions } from '../../read/index.js'
 import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'
-import { ifReader } from '../api/sync-service.js'
+import { mtimeIfReader } from '../api/sync-service.js'
 import { type HttpCall, matchesEtag, sendError } from '../http/http.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
@@ -160,7 +160,7 @@ async function put(
   const target = clusterPath(path)
   const sizeBytes = parseCount(query.get('sizeBytes'), 'sizeBytes') ?? 0
   const named = beginDraft(http)
-  const draft = named && { ...named, mtimeNs: ifReader(call, options.attributes?.mtimeNs) }
+  const draft = named && { ...named, mtimeNs: mtimeIfReader(call, options.attributes?.mtimeNs) }
   await transfer.receive(
     http,
     call,
@@ -175,7 +175,7 @@ async function put(
             call.options,
           ),
     (event) =>
-      answerToJson(PutEventSchema, eventToWire(call.scope ? withoutDeduplication(event) : event)),
+      responseToJson(PutEventSchema, eventToWire(call.scope ? withoutDeduplication(event) : event)),
   )
 }
 

@@ -12,20 +12,20 @@ import type { Browser, BrowserSessions } from '../access/browser-sessions.js'
 import { deviceOf, rememberDevice } from '../access/device-cookie.js'
 import type { LoginLimits } from '../access/login-limits.js'
 import type { Passkeys } from '../access/passkeys.js'
-import { isPassword, PASSWORD_CHARACTERS_MAX } from '../access/passwords.js'
+import { PASSWORD_CHARACTERS_MAX, verifyPassword } from '../access/passwords.js'
 import { BROWSER, isKnown } from '../access/principal.js'
 import { setSessionCookie } from '../access/session-cookie.js'
 import type { PasskeyProof } from '../access/webauthn.js'
 import { smallJson } from '../http/body.js'
 import { type HttpCall, sendError, sendJson, sendNothing } from '../http/http.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import type { Route } from './routes.js'
 
 const PATH = '/v1/session'
 
 export interface SessionRoutesComponents {
   sessions: Pick<BrowserSessions, 'open' | 'openFor' | 'close'>
-  people: Pick<PeopleControl, 'user'>
+  people: Pick<UserControl, 'user'>
   limits: LoginLimits
   passkeys: Passkeys
 }
@@ -56,7 +56,7 @@ export function sessionRoutes({
     const attempt = limits.attempt(name, browser.from, device)
     const user = people.user(name)
     // An unknown user and a wrong password get the same error, to prevent user enumeration.
-    if (!(await isPassword(password, user?.password, attempt)) || user === undefined) {
+    if (!(await verifyPassword(password, user?.password, attempt)) || user === undefined) {
       throw new DpsError('UNAUTHENTICATED', 'incorrect name or password', {
         hint: 'an admin can set a new password: dps-node user set NAME --new-password',
       })

@@ -4,15 +4,15 @@
  * for a single file of any size. As in a regular put, the data is sent as a plain HTTP body.
  */
 import { DpsError } from '../../base/index.js'
-import { ApplyChangesResponseSchema, answerToJson } from '../../contract/index.js'
+import { ApplyChangesResponseSchema, responseToJson } from '../../contract/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { appliedToWire } from '../api/sync-service.js'
 import { endEarly, type HttpCall } from '../http/http.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import {
   allowOnly,
-  answerInLines,
   beginDraft,
+  beginJsonLines,
   parseCount,
   partsOf,
   positionOf,
@@ -80,11 +80,11 @@ async function upload(
     draft: beginDraft(http),
     party: call.limitedParty,
   }
-  answerInLines(http, 'application/json')
+  beginJsonLines(http, 'application/json')
   const applied = await transfer.withBody(http, (body) =>
     namespace.sync.upload(change, partsOf(http, body), options),
   )
-  const json = answerToJson(ApplyChangesResponseSchema, await appliedToWire(applied, call))
+  const json = responseToJson(ApplyChangesResponseSchema, await appliedToWire(applied, call))
   // An error response may have been sent in the meantime.
   call.options.signal.throwIfAborted()
   ;(response as NodeJS.WritableStream).write(`${JSON.stringify(json)}\n`)

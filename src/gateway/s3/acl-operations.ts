@@ -3,8 +3,8 @@ import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
 import { aclOfObject, checkAdmin, PUBLIC_READ, wantsPublicRead } from './acl.js'
 import { bucketOf, ownerOf } from './bucket-operations.js'
 import { S3Error } from './errors.js'
-import { namedVersion } from './named-version.js'
-import { namedObject } from './object-operations.js'
+import { requestedVersion } from './named-version.js'
+import { requestedObject } from './object-operations.js'
 import {
   headerOf,
   readXml,
@@ -45,7 +45,7 @@ async function putBucketAcl(request: S3Request): Promise<void> {
 
 async function getObjectAcl(request: S3Request): Promise<void> {
   const { buckets, bucket, call } = request
-  const object = await namedObject(request)
+  const object = await requestedObject(request)
   sendAcl(request, (await buckets.public.rights(bucket, call.options)).hasPublicAcl(object))
 }
 
@@ -53,13 +53,15 @@ async function putObjectAcl(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http } = request
   const isPublic = await isPublicIn(request)
   const named = http.query.get('versionId')
-  const version = named ? await namedVersion(request) : { key, object: await namedObject(request) }
+  const version = named
+    ? await requestedVersion(request)
+    : { key, object: await requestedObject(request) }
   const { object } = version
   const rights = await buckets.public.rights(bucket, call.options)
   const isDone = isPublic ? rights.hasPublicAcl(object) : object.details.publicMark === undefined
   if (!isDone) {
     const details = { ...object.details, ...(await aclOfObject(request, isPublic)) }
-    await buckets.locks.describe(bucket, version, details, call.options)
+    await buckets.locks.setDetails(bucket, version, details, call.options)
   }
   sendEmpty(request, 200)
 }

@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from 'node:crypto'
 import { errorWith, S3Error } from './errors.js'
-import { type Claim, hmac, isEqual } from './signature.js'
+import { type Claim, constantTimeEqual, hmac } from './signature.js'
 
 /** The information needed to verify chunk signatures. */
 export interface ChunkSigning {
@@ -96,7 +96,7 @@ export class ChunkedBody implements AsyncIterable<Uint8Array> {
     const { claim, signingKey } = this.#signing!
     const text = [algorithm, claim.time, claim.scope, this.#previous, ...parts].join('\n')
     const expected = hmac(signingKey, text).toString('hex')
-    if (!isEqual(expected, signature)) throw new S3Error('SignatureDoesNotMatch')
+    if (!constantTimeEqual(expected, signature)) throw new S3Error('SignatureDoesNotMatch')
     this.#previous = expected
   }
 

@@ -18,7 +18,7 @@ import { checksumTypeOf, type Sums, uploadOf } from './multipart-operations.js'
 import { asPrecondition, expectedVersion } from './object-operations.js'
 import { checksumOfParts } from './part-checksums.js'
 import { headerOf, locationOf, readXml, type S3Request, sendXml } from './request.js'
-import { nameVersion, sendVersion } from './version-operations.js'
+import { setCreatedVersionHeader, setVersionHeader } from './version-operations.js'
 
 /** Minimum size, in bytes, of every part except the last. */
 const PART_BYTES_MIN = 5 * 1024 * 1024
@@ -90,7 +90,7 @@ async function complete(
   const { etag, version } = await buckets
     .complete(upload, parts, options)
     .catch(asPrecondition(request))
-  await sendVersion(request, version)
+  await setCreatedVersionHeader(request, version)
   return { etag, checksum }
 }
 
@@ -145,7 +145,7 @@ async function completedBefore(request: S3Request): Promise<Sums | undefined> {
   const { buckets, bucket, key, call, http } = request
   const object = await buckets.object(bucket, key, call.options)
   if (object?.details.uploadId !== http.query.get('uploadId')) return undefined
-  await nameVersion(request, object)
+  await setVersionHeader(request, object)
   return object.details
 }
 

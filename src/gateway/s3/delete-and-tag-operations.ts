@@ -9,8 +9,8 @@ import { bucketOf } from './bucket-operations.js'
 import { checksumFields } from './checksums.js'
 import { S3Error, s3CodeOf } from './errors.js'
 import { maxOf } from './list-operations.js'
-import { checkVersionId, namedVersion } from './named-version.js'
-import { namedObject, versionToDelete } from './object-operations.js'
+import { checkVersionId, requestedVersion } from './named-version.js'
+import { requestedObject, versionToDelete } from './object-operations.js'
 import { type ObjectPart, partsOf } from './object-parts.js'
 import { headerOf, PARTS_MAX, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
 import { storageClassOf } from './storage-classes.js'
@@ -109,7 +109,7 @@ async function deleteOne(request: S3Request, object: XmlElement) {
 
 /** Implements GetObjectTagging, which returns the tags of an object or one of its versions. */
 export async function getObjectTagging(request: S3Request): Promise<void> {
-  const { details } = await namedObject(request)
+  const { details } = await requestedObject(request)
   sendXml(request, 'Tagging', taggingOf(details.tags))
 }
 
@@ -128,9 +128,11 @@ export async function deleteObjectTagging(request: S3Request): Promise<void> {
 async function setTags(request: S3Request, tags: ReadonlyMap<string, string>): Promise<void> {
   const { buckets, bucket, key, call } = request
   const named = request.http.query.get('versionId')
-  const version = named ? await namedVersion(request) : { key, object: await namedObject(request) }
+  const version = named
+    ? await requestedVersion(request)
+    : { key, object: await requestedObject(request) }
   const details = { ...version.object.details, tags }
-  await buckets.locks.describe(bucket, version, details, call.options)
+  await buckets.locks.setDetails(bucket, version, details, call.options)
 }
 
 const ATTRIBUTES = ['ETag', 'Checksum', 'ObjectParts', 'StorageClass', 'ObjectSize']
@@ -151,7 +153,7 @@ export async function getObjectAttributes(request: S3Request): Promise<void> {
   if (wanted.some((name) => !ATTRIBUTES.includes(name))) {
     throw new S3Error('InvalidArgument', 'Invalid attribute name specified.')
   }
-  const { details, sizeBytes, modifiedMs } = await namedObject(request, 'NoSuchKey')
+  const { details, sizeBytes, modifiedMs } = await requestedObject(request, 'NoSuchKey')
   const { checksum } = details
   const fields: XmlFields = {
     ETag: details.etag,

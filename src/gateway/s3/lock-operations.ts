@@ -7,7 +7,7 @@ import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
 import { isAdmin } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { invalidArgument, S3Error } from './errors.js'
-import { namedVersion } from './named-version.js'
+import { requestedVersion } from './named-version.js'
 import { headerOf, readXml, type S3Request, sendEmpty, sendXml } from './request.js'
 
 type Lock = NonNullable<ObjectDetails['lock']>
@@ -207,7 +207,7 @@ export async function putObjectLegalHold(request: S3Request): Promise<void> {
 async function lockableVersion(
   request: S3Request,
 ): Promise<ObjectVersion & { object: StoredObject }> {
-  const version = await namedVersion(request)
+  const version = await requestedVersion(request)
   await lockOfBucket(request)
   return version
 }
@@ -220,7 +220,7 @@ async function changeLock(
   const { buckets, bucket, call } = request
   const details = { ...version.object.details, lock }
   const options = { ...call.options, mayShorten: mayBypass(request) }
-  await buckets.locks.describe(bucket, version, details, options)
+  await buckets.locks.setDetails(bucket, version, details, options)
 }
 
 /**

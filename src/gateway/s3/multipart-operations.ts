@@ -7,7 +7,7 @@ import { checksumFields, checksumNamed } from './checksums.js'
 import { invalidHeader, S3Error } from './errors.js'
 import { lockOfNew } from './lock-operations.js'
 import { HashedBytes, type ObjectBody } from './object-body.js'
-import { describedIn, setChecksum } from './object-headers.js'
+import { objectMetadataIn, setChecksum } from './object-headers.js'
 import { checkKey, copySourceOf, findSource, sumsOf } from './object-operations.js'
 import { partsOf } from './object-parts.js'
 import {
@@ -33,7 +33,7 @@ export async function createMultipartUpload(request: S3Request): Promise<void> {
   checkKey(key)
   await bucketOf(request)
   const checksum = wantedChecksum(request)
-  const described = { ...describedIn(request), ...(await lockOfNew(request)) }
+  const described = { ...objectMetadataIn(request), ...(await lockOfNew(request)) }
   const details = { ...described, ...(await aclOfObject(request)), etag: '', checksum }
   const id = await buckets.multipart.create({ bucket, key, details }, call.options)
   if (checksum !== undefined) {
@@ -141,7 +141,7 @@ async function putPart(
 ): Promise<ObjectDetails> {
   const none = new Map<string, string>()
   let details: ObjectDetails | undefined
-  await buckets.multipart.putPart(upload, number, publicCalls.within(call, body), {
+  await buckets.multipart.putPart(upload, number, publicCalls.limitUpload(call, body), {
     ...call.options,
     sha256: body.sha256,
     details: () => {

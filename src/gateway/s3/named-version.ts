@@ -18,7 +18,7 @@ export function checkVersionId(id: string): void {
  * `x-amz-version-id` on the response.
  * @param ifMarker the error to throw if the specified version is a delete marker
  */
-export async function namedVersion(
+export async function requestedVersion(
   request: S3Request,
   ifMarker: S3ErrorCode = 'MethodNotAllowed',
 ): Promise<ObjectVersion & { object: StoredObject }> {
@@ -45,5 +45,5 @@ export async function versionOf(
   ifMarker?: S3ErrorCode,
 ): Promise<StoredObject | undefined> {
   if (!request.http.query.get('versionId')) return undefined
-  return (await namedVersion(request, ifMarker)).object
+  return (await requestedVersion(request, ifMarker)).object
 }

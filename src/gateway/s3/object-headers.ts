@@ -2,7 +2,7 @@
 
 import type { ObjectDetails, StoredObject } from '../../drive/index.js'
 import type { HttpResponse } from '../http/http.js'
-import { policyOf } from '../routes/byte-transfer.js'
+import { contentSecurityPolicyOf } from '../routes/byte-transfer.js'
 import { headerValueOf } from './amz-headers.js'
 import { S3Error } from './errors.js'
 import { setLockHeaders } from './lock-operations.js'
@@ -40,7 +40,7 @@ export type Described = Pick<ObjectDetails, 'headers' | 'metadata' | 'tags' | 's
  * object.
  * @throws S3Error if any of them is invalid
  */
-export function describedIn(request: S3Request): Described {
+export function objectMetadataIn(request: S3Request): Described {
   const tags = tagsOfHeader(headerOf(request, 'x-amz-tagging') ?? '')
   return { ...headersIn(request), tags, storageClass: storageClassIn(request) }
 }
@@ -110,7 +110,10 @@ export function setObjectHeaders(request: S3Request, object: StoredObject): void
     if (value !== null) response.setHeader(name, headerValueOf(`response-${name}`, value))
   }
   // Browsers open presigned URLs directly, and the content type was chosen by the client.
-  response.setHeader('content-security-policy', policyOf(`${response.getHeader('content-type')}`))
+  response.setHeader(
+    'content-security-policy',
+    contentSecurityPolicyOf(`${response.getHeader('content-type')}`),
+  )
 }
 
 /** Sets the response headers for a checksum and its type, if there is a checksum. */

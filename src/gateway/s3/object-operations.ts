@@ -38,8 +38,8 @@ import { lockInHeaders, lockOfNew } from './lock-operations.js'
 import { checkVersionId, versionOf } from './named-version.js'
 import type { ObjectBody } from './object-body.js'
 import {
-  describedIn,
   headersIn,
+  objectMetadataIn,
   REDIRECT,
   setChecksum,
   setObjectHeaders,
@@ -58,10 +58,10 @@ import { STORAGE_CLASS, storageClassIn } from './storage-classes.js'
 import { tagsOfHeader } from './tags.js'
 import {
   earlierVersion,
-  nameMarker,
-  nameVersion,
   removeVersion,
-  sendVersion,
+  rethrowWithDeleteMarker,
+  setCreatedVersionHeader,
+  setVersionHeader,
 } from './version-operations.js'
 
 const KEY_BYTES_MAX = 1024
@@ -83,7 +83,7 @@ export async function putObject(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http, publicCalls } = request
   checkKey(key)
   await bucketOf(request, { isPut: true })
-  const described = describedIn(request)
+  const described = objectMetadataIn(request)
   const lock = await lockInHeaders(request)
   const expected = await expectedVersion(request)
   let details: ObjectDetails | undefined
@@ -103,14 +103,14 @@ export async function putObject(request: S3Request): Promise<void> {
       ...call.options,
     }
     version = await buckets
-      .put(bucket, key, publicCalls.within(call, body), put)
+      .put(bucket, key, publicCalls.limitUpload(call, body), put)
       .catch(async (error) => {
         if (toDpsError(error).code === 'NOT_FOUND') await bucketOf(request)
         return asPrecondition(request)(error)
       })
     return body.sizeBytes
   })
-  await sendVersion(request, version)
+  await setCreatedVersionHeader(request, version)
   const { response } = http
   response.setHeader('etag', `"${details?.etag ?? ''}"`)
   response.setHeader('x-amz-object-size', sizeBytes)
@@ -198,14 +198,16 @@ async function findObject(
  * @param ifMarker the error to throw if the specified version is a delete marker
  * @throws S3Error if the object or version doesn't exist
  */
-export async function namedObject(
+export async function requestedObject(
   request: S3Request,
   ifMarker?: S3ErrorCode,
 ): Promise<StoredObject> {
   const named = await versionOf(request, ifMarker)
   if (named !== undefined) return named
-  const current = await findObject(request).catch((error) => nameMarker(request, error))
-  await nameVersion(request, current)
+  const current = await findObject(request).catch((error) =>
+    rethrowWithDeleteMarker(request, error),
+  )
+  await setVersionHeader(request, current)
   return current
 }
 
@@ -215,7 +217,7 @@ export async function namedObject(
  */
 export async function headObject(request: S3Request): Promise<void> {
   partOf(request)
-  const range = await begin(request, await namedObject(request))
+  const range = await begin(request, await requestedObject(request))
   if (range === undefined) return
   request.http.response.setHeader('content-length', range.length)
   request.http.response.end()
@@ -235,7 +237,7 @@ export async function getObject(request: S3Request): Promise<void> {
   const { object, content, isVersioned } = await opening.catch(async (error) => {
     if (!['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) throw error
     await bucketOf(request)
-    return nameMarker(request, new S3Error('NoSuchKey', undefined, { cause: error }))
+    return rethrowWithDeleteMarker(request, new S3Error('NoSuchKey', undefined, { cause: error }))
   })
   await sendObject(request, object, content, isVersioned)
 }
@@ -252,7 +254,7 @@ async function sendObject(
 ): Promise<void> {
   const { http, transfer, call } = request
   try {
-    if (namesVersion) await nameVersion(request, object)
+    if (namesVersion) await setVersionHeader(request, object)
     const range = await begin(request, object)
     if (range === undefined) return
     http.response.setHeader('content-length', range.length)
@@ -485,7 +487,7 @@ export async function copyObject(request: S3Request): Promise<void> {
       ? buckets.copy({ ...from, version }, to, options)
       : buckets.copyVersion(earlier, to, options)
   const copied = await copying.catch(asPrecondition(request))
-  await sendVersion(request, copied)
+  await setCreatedVersionHeader(request, copied)
   const { etag, checksum } = details
   sendXml(request, 'CopyObjectResult', {
     LastModified: new Date(request.clock.now()).toISOString(),
@@ -556,7 +558,11 @@ export async function findSource(
   const source = earlier ?? (await findObject(request, from))
   checkSource(request, source)
   if (from.versionId === undefined) {
-    await nameVersion({ ...request, bucket: from.bucket }, source, 'x-amz-copy-source-version-id')
+    await setVersionHeader(
+      { ...request, bucket: from.bucket },
+      source,
+      'x-amz-copy-source-version-id',
+    )
   }
   return { source, earlier }
 }

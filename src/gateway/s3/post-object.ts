@@ -15,15 +15,15 @@ import { errorWith, invalidArgument, type S3Error } from './errors.js'
 import { type FormStart, readFormStart } from './form-body.js'
 import { lockOfNew } from './lock-operations.js'
 import { ObjectBody } from './object-body.js'
-import { describedIn } from './object-headers.js'
+import { objectMetadataIn } from './object-headers.js'
 import { checkKey, PUT_BYTES_MAX, sumsOf } from './object-operations.js'
 import { checkPolicy } from './post-policy.js'
 import { locationOf, type S3Request, sendEmpty, sendXml, xmlOf } from './request.js'
-import { ALGORITHM, type Claim, hmac, isEqual, TIME, UNSIGNED } from './signature.js'
+import { ALGORITHM, type Claim, constantTimeEqual, hmac, TIME, UNSIGNED } from './signature.js'
 import { signatureV2 } from './signature-v2.js'
 import { tagsOfTagging } from './tags.js'
-import { refuseDemands } from './unsupported.js'
-import { sendVersion } from './version-operations.js'
+import { rejectUnsupportedHeaders } from './unsupported.js'
+import { setCreatedVersionHeader } from './version-operations.js'
 
 /** Matches the form fields that are equivalent to PutObject headers. */
 const HEADERS =
@@ -109,7 +109,7 @@ export function verifyForm(
   const [signature, expected] = isFormV2(form)
     ? [form.fields.get('signature')!, signatureV2(secret, policy)]
     : [form.fields.get('x-amz-signature')!, hmac(signingKey, policy).toString('hex')]
-  if (isEqual(expected, signature)) return
+  if (constantTimeEqual(expected, signature)) return
   throw errorWith('SignatureDoesNotMatch', {
     AWSAccessKeyId: accessKeyId,
     StringToSign: policy,
@@ -144,7 +144,7 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
   await publicCalls.authorise(request, { action, keys: [key], paths: [pathOfObject(bucket, key)] })
   await bucketOf(request)
   const tags = tagging !== undefined && { tags: tagsOfTagging(await xmlOf(tagging, 'Tagging')) }
-  const described = { ...describedIn(request), ...tags, ...(await lockOfNew(request)) }
+  const described = { ...objectMetadataIn(request), ...tags, ...(await lockOfNew(request)) }
   const signing = { ...request.signing, claim: { ...request.signing.claim, payload: UNSIGNED } }
   const body = new ObjectBody(
     limited(file, size),
@@ -158,12 +158,12 @@ export async function postObject(request: S3Request, form: PostForm): Promise<vo
     etag = sums.etag
     return { ...described, ...acl, ...sums }
   }
-  const version = await buckets.put(bucket, key, publicCalls.within(call, body), {
+  const version = await buckets.put(bucket, key, publicCalls.limitUpload(call, body), {
     ...call.options,
     details,
   })
   Object.assign(headers, sent)
-  await sendVersion(request, version)
+  await setCreatedVersionHeader(request, version)
   answer(request, fields, { key, etag })
 }
 
@@ -183,7 +183,7 @@ function useFields(
     name === 'acl' ? 'x-amz-acl' : name,
     value,
   ])
-  refuseDemands('PutObject', named)
+  rejectUnsupportedHeaders('PutObject', named)
   for (const [name, value] of named) {
     if (HEADERS.test(name)) headers[name] = headerValueOf(name, value)
   }

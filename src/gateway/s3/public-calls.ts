@@ -5,7 +5,12 @@
  */
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../../base/index.js'
-import { type Buckets, checkRoom, type PublicRights, type Room } from '../../drive/index.js'
+import {
+  type Buckets,
+  checkQuota,
+  type PublicRights,
+  type QuotaAllowance,
+} from '../../drive/index.js'
 import type { PublicAction } from '../../metadata/index.js'
 import { networkOf } from '../../parsing/index.js'
 import { canSee, isAnonymous, mayUse, type PathUse } from '../access/principal.js'
@@ -67,7 +72,7 @@ interface Arrivals {
 interface PublicCall {
   request: Asking
   wanted: Wanted
-  upload?: { room: Room; arrivals: Arrivals; endedBefore: number; ownBytes: number }
+  upload?: { room: QuotaAllowance; arrivals: Arrivals; endedBefore: number; ownBytes: number }
 }
 
 /**
@@ -141,13 +146,13 @@ export class PublicCalls {
    * Wraps the data of a public upload so that it throws as soon as this upload and the concurrent
    * ones together exceed the available space. Other calls get `source` unchanged.
    */
-  within(call: ApiCall, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  limitUpload(call: ApiCall, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     const upload = this.#running.get(call)?.upload
     if (upload === undefined) return source
     return (async function* () {
       for await (const piece of source) {
         const { room, arrivals, endedBefore } = upload
-        checkRoom(room, arrivals.receivedBytes + piece.byteLength - endedBefore)
+        checkQuota(room, arrivals.receivedBytes + piece.byteLength - endedBefore)
         arrivals.receivedBytes += piece.byteLength
         upload.ownBytes += piece.byteLength
         yield piece
@@ -213,10 +218,14 @@ export class PublicCalls {
     const arrivals = this.#arrivals.get(bucket) ?? { calls: 0, receivedBytes: 0, endedBytes: 0 }
     this.#arrivals.set(bucket, arrivals)
     arrivals.calls++
-    const none: Room = { bytes: 0, problem: new S3Error('AccessDenied') }
+    const none: QuotaAllowance = { bytes: 0, problem: new S3Error('AccessDenied') }
     running.upload = { room: none, arrivals, endedBefore: arrivals.endedBytes, ownBytes: 0 }
     const options = { ...call.options, beginsUpload: call.name === 'S3/CreateMultipartUpload' }
-    running.upload.room = await this.#buckets.public.room(bucket, running.wanted.keys[0]!, options)
+    running.upload.room = await this.#buckets.public.uploadAllowance(
+      bucket,
+      running.wanted.keys[0]!,
+      options,
+    )
   }
 }
 

@@ -129,7 +129,7 @@ export class S3Api {
   /** Checks whether a request on the node's API port comes from an S3 client. */
   accepts(http: HttpCall): boolean {
     if (isScriptOfOwnPage(http)) return false
-    return isSigned(signedPartOf(http)) || isPostForm(http) || this.#hosts.namesBucket(http)
+    return isSigned(signedPartOf(http)) || isPostForm(http) || this.#hosts.isBucketHost(http)
   }
 
   /**
@@ -212,7 +212,7 @@ export class S3Api {
           if (http.request.headers.origin !== undefined) {
             await allowOrigin(request, http.request.method ?? '')
           }
-          if (this.#hosts.mayNameBucket(http)) await this.#hosts.checkBucket(request)
+          if (this.#hosts.mayBeBucketHost(http)) await this.#hosts.checkBucket(request)
           // DeleteObjects authorises itself, because its keys are in the request body.
           if (name !== 'DeleteObjects') {
             await publicCalls.authorise(request, wantedBy(operation, target, http))

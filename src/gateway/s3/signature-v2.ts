@@ -6,7 +6,7 @@
 import { createHmac } from 'node:crypto'
 import { timeOf } from './claim.js'
 import { errorWith, invalidArgument, S3Error } from './errors.js'
-import { checkTime, isEqual, type SignedRequest } from './signature.js'
+import { checkTime, constantTimeEqual, type SignedRequest } from './signature.js'
 import { SUBRESOURCES } from './unsupported.js'
 
 /** The unverified Signature Version 2 fields of a request. */
@@ -85,7 +85,7 @@ export function verifyV2(
   const [bucket] = /^\/[^/]+(?=\/?$)/.exec(request.path) ?? []
   const paths = bucket === undefined ? [request.path] : [`${bucket}/`, bucket]
   const texts = paths.map((path) => textToSign({ ...request, path }, time))
-  if (texts.some((text) => isEqual(signatureV2(secret, text), signature))) return
+  if (texts.some((text) => constantTimeEqual(signatureV2(secret, text), signature))) return
   // Clients often add a `Content-Type` that the signer didn't know about. Returning the string to
   // sign makes that visible.
   throw errorWith('SignatureDoesNotMatch', {

@@ -86,7 +86,7 @@ export function verify(
     )
   }
   const expected = createHmac('sha256', signingKey).update(textToSign(request, claim)).digest('hex')
-  if (!isEqual(expected, signature)) throw new S3Error('SignatureDoesNotMatch')
+  if (!constantTimeEqual(expected, signature)) throw new S3Error('SignatureDoesNotMatch')
 }
 
 /**
@@ -120,7 +120,7 @@ function plainName(name: string): string {
 }
 
 /** Compares two strings in constant time, provided that they have the same length. */
-export function isEqual(a: string, b: string): boolean {
+export function constantTimeEqual(a: string, b: string): boolean {
   const first = Buffer.from(a)
   const second = Buffer.from(b)
   return first.length === second.length && timingSafeEqual(first, second)

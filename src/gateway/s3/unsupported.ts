@@ -136,7 +136,7 @@ export function refuseUnsupported(
     throw new S3Error('NotImplemented', `The parameter ${name} is not supported.${hint}`)
   }
   if (Object.keys(headers).some((name) => DEMANDING.test(name))) {
-    refuseDemands(operation, Object.entries(headers))
+    rejectUnsupportedHeaders(operation, Object.entries(headers))
   }
 }
 
@@ -145,7 +145,10 @@ export function refuseUnsupported(
  * @param headers the headers, with lower-case names
  * @throws S3Error if a feature is unsupported or an ACL is unknown
  */
-export function refuseDemands(operation: string, headers: Iterable<[string, unknown]>): void {
+export function rejectUnsupportedHeaders(
+  operation: string,
+  headers: Iterable<[string, unknown]>,
+): void {
   for (const [name, value] of headers) {
     if (name === 'x-amz-acl' && !CANNED_ACLS.test(`${value}`)) {
       throw invalidArgument(name, `${value}`, 'Unknown ACL. Use private or public-read.')

@@ -120,7 +120,7 @@ function describeWith(encode: (text: string) => string, Owner: XmlFields) {
 /**
  * Reports the version ID of the current object in a response header, if the bucket is versioned.
  */
-export async function nameVersion(
+export async function setVersionHeader(
   request: S3Request,
   { key, version }: Pick<StoredObject, 'key' | 'version'>,
   header = 'x-amz-version-id',
@@ -135,7 +135,7 @@ export async function nameVersion(
  * Adds the delete marker headers to the response of a failed read if the key's latest version is a
  * delete marker. It always rethrows `error`.
  */
-export async function nameMarker(request: S3Request, error: unknown): Promise<never> {
+export async function rethrowWithDeleteMarker(request: S3Request, error: unknown): Promise<never> {
   const isMissing = error instanceof S3Error && error.s3Code === 'NoSuchKey'
   const latest = isMissing ? await latestVersion(request, request.key) : undefined
   if (latest !== undefined && latest.object === undefined) {
@@ -182,7 +182,7 @@ export async function earlierVersion(
 }
 
 /** Reports the ID of the version that the request created, if versioning is enabled. */
-export async function sendVersion(
+export async function setCreatedVersionHeader(
   { buckets, bucket, call, http }: S3Request,
   id: number | undefined,
 ): Promise<void> {

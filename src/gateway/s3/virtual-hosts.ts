@@ -63,7 +63,7 @@ export class VirtualHosts {
   }
 
   /** Checks whether the host name is a bucket under one of the configured domains. */
-  namesBucket(http: HttpCall): boolean {
+  isBucketHost(http: HttpCall): boolean {
     const { bucket, isOwnName } = this.#meaningOf(http)
     return Boolean(bucket) && !isOwnName
   }
@@ -72,7 +72,7 @@ export class VirtualHosts {
    * Checks whether the host name might start with a bucket name. If not, {@link checkBucket} can be
    * skipped.
    */
-  mayNameBucket(http: HttpCall): boolean {
+  mayBeBucketHost(http: HttpCall): boolean {
     return this.#meaningOf(http).readings.length > 0
   }
 

@@ -46,7 +46,7 @@ export interface CaptureTimeIndexerComponents extends DriveTimesComponents {
   namespace: Pick<NamespaceFiles, 'follow' | 'list' | 'open' | 'stat' | 'sync'>
   table: Pick<ThumbnailTable, 'get' | 'put'>
   /** Checks whether there is enough free space for more cache records. */
-  hasRoom(): Promise<boolean>
+  hasFreeSpace(): Promise<boolean>
   peerId: string
   log: Log
 }
@@ -91,7 +91,7 @@ export class CaptureTimeIndexer extends WorkerPart {
       this.#waiting = new Map()
     }
     if (this.#round === undefined) return undefined
-    if (!(await this.#components.hasRoom())) return FULL_DISK_RETRY_MS
+    if (!(await this.#components.hasFreeSpace())) return FULL_DISK_RETRY_MS
     const { position, files } = this.#round
     try {
       const { done, value } = await files.next()

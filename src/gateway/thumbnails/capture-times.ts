@@ -69,7 +69,7 @@ export class CaptureTimes {
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
     await closing
-    await this.#process.end()
+    await this.#process.kill()
   }
 
   /**
@@ -101,7 +101,7 @@ export class CaptureTimes {
       if (time !== '') break
     }
     const record = Buffer.from(time || NO_TIME)
-    if (hasFailed && time === '') this.#cache.noteFailure('taken', cid, record)
+    if (hasFailed && time === '') this.#cache.recordFailure('taken', cid, record)
     else await this.#cache.put('taken', cid, record)
     return time
   }

@@ -82,8 +82,8 @@ export class DecoderProcess {
       stopWatching()
       child.off('disconnect', giveUp)
       running.dispose()
-      if (isReusable) this.#idle = setTimeout(() => void this.end(), IDLE_MS).unref()
-      else await this.end()
+      if (isReusable) this.#idle = setTimeout(() => void this.kill(), IDLE_MS).unref()
+      else await this.kill()
     }
   }
 
@@ -91,7 +91,7 @@ export class DecoderProcess {
    * Kills the process and waits until it has exited and released its memory. The next job starts a
    * new process.
    */
-  async end(): Promise<void> {
+  async kill(): Promise<void> {
     clearTimeout(this.#idle)
     const child = this.#child
     this.#child = undefined
@@ -121,7 +121,7 @@ export class DecoderProcess {
   }
 
   async #start(): Promise<ChildProcess> {
-    await this.end()
+    await this.kill()
     const child = spawn(process.execPath, [...asNodeFlags(), this.#script], {
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       serialization: 'advanced',

@@ -50,7 +50,7 @@ export interface PictureCacheInit {
   /**
    * Checks whether the table's disk has enough free space. If not, nothing is added to the cache.
    */
-  hasRoom(): Promise<boolean>
+  hasFreeSpace(): Promise<boolean>
   /**
    * Returns the total size of the table's disk.
    * @default unlimited
@@ -105,7 +105,7 @@ export class PictureCache {
    * Records a decoding failure, so that `get` returns `value` for the next hour. Failures are not
    * permanent, because a decoder can also fail when the machine is busy or low on memory.
    */
-  noteFailure(kind: Kind, cid: string, value = new Uint8Array()): void {
+  recordFailure(kind: Kind, cid: string, value = new Uint8Array()): void {
     this.#failures.set(keyOf(kind, cid), value)
   }
 
@@ -114,7 +114,7 @@ export class PictureCache {
    * space.
    */
   async put(kind: Kind, cid: string, value: Uint8Array): Promise<void> {
-    if (!(await this.#init.hasRoom())) return
+    if (!(await this.#init.hasFreeSpace())) return
     await this.#adding.run(() => this.#add(kind, cid, value))
     // A purge that ran while the record was being generated could not remove it.
     if (await this.#init.isPurged?.(cid)) await forgetPicture(this.#init.table, cid)

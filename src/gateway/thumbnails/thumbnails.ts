@@ -114,7 +114,7 @@ export class Thumbnails {
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
     await closing
-    await this.#process.end()
+    await this.#process.kill()
   }
 
   /**
@@ -154,7 +154,7 @@ export class Thumbnails {
       const known = await this.#cache.get(size, cid)
       if (known !== undefined) return known
       const made = await decode(SIDES[size])
-      if (made.length === 0) this.#cache.noteFailure(size, cid)
+      if (made.length === 0) this.#cache.recordFailure(size, cid)
       else await this.#cache.put(size, cid, made)
       return made
     })
@@ -194,7 +194,7 @@ export class Thumbnails {
         { memoryBytes, signal },
       )
       // A library that has run out of memory may not have freed all of it.
-      if (made?.length === 0) await this.#process.end()
+      if (made?.length === 0) await this.#process.kill()
       return made
     }
     const isReused = this.#process.isRunning
@@ -212,7 +212,7 @@ export class Thumbnails {
   ): Promise<Uint8Array> {
     // Keep the idle image decoder running, because folders mix photos and videos, unless ffmpeg
     // needs its memory.
-    if (this.#memoryBytes() < FFMPEG_BYTES_MAX + KEPT_BYTES_MAX) await this.#process.end()
+    if (this.#memoryBytes() < FFMPEG_BYTES_MAX + KEPT_BYTES_MAX) await this.#process.kill()
     const memoryBytes = Math.min(FFMPEG_BYTES_MAX, this.#memoryBytes())
     return await videoFrame({ ...job, file, memoryBytes, timeoutMs: TIMEOUT_MS }, this.#stopping)
   }

@@ -77,7 +77,7 @@ export async function videoFrame(
   } catch (cause) {
     signal.throwIfAborted()
     const hasStarted = (cause as NodeJS.ErrnoException).syscall === undefined
-    if (hasStarted && !source.lacksBytes) return new Uint8Array()
+    if (hasStarted && !source.hasUnfinishedReads) return new Uint8Array()
     throw new DpsError('UNAVAILABLE', 'the video cannot be read right now', { cause })
   } finally {
     source.close()

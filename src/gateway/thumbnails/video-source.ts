@@ -43,7 +43,7 @@ export class VideoSource {
    * Whether a read has failed or is still pending. If so, an ffmpeg failure doesn't mean that the
    * video is corrupt.
    */
-  get lacksBytes(): boolean {
+  get hasUnfinishedReads(): boolean {
     return this.#unfinishedReads > 0
   }
 
@@ -81,7 +81,7 @@ export class VideoSource {
       'content-length': range.length,
     })
     // Most responses end because ffmpeg disconnects. Other errors are reported through
-    // `lacksBytes`.
+    // `hasUnfinishedReads`.
     pipeline(this.#pieces(range), response).catch(() => {})
   }
 

@@ -9,11 +9,11 @@ import { DpsError } from '../../base/index.js'
 import type { AccessControl } from '../access/access-control.js'
 import { deviceOf, rememberDevice } from '../access/device-cookie.js'
 import type { LoginLimits } from '../access/login-limits.js'
-import { isPassword, PASSWORD_CHARACTERS_MAX } from '../access/passwords.js'
+import { PASSWORD_CHARACTERS_MAX, verifyPassword } from '../access/passwords.js'
 import { isKnown, type Principal } from '../access/principal.js'
 import type { Principals } from '../access/principals.js'
 import type { HttpCall } from '../http/http.js'
-import type { PeopleControl } from '../services.js'
+import type { UserControl } from '../services.js'
 import { PREFIX } from './request.js'
 
 /** Matches the tokens that `newToken` creates, which are too random to guess. */
@@ -24,7 +24,7 @@ const LOGINS_MAX = 1024
 export interface BasicLoginsComponents {
   access: Pick<AccessControl, 'checkHostAndOrigin' | 'principalOf' | 'principalOfToken'>
   principals: Pick<Principals, 'ofUser'>
-  people: Pick<PeopleControl, 'user'>
+  people: Pick<UserControl, 'user'>
   limits: LoginLimits
 }
 
@@ -113,7 +113,7 @@ export class BasicLogins {
     const user = people.user(name)
     const isRight =
       password.length <= PASSWORD_CHARACTERS_MAX &&
-      (await isPassword(password, user?.password, attempt))
+      (await verifyPassword(password, user?.password, attempt))
     if (!isRight || user === undefined) throw wrong()
     attempt.succeeded()
     return { name, passwordIndex: user.passwordIndex }

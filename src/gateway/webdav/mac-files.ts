@@ -51,7 +51,7 @@ export class MacFiles {
    * Handles the request if it comes from Finder and is for one of its metadata files. Returns
    * whether it was handled.
    */
-  async answer(request: DavRequest): Promise<boolean> {
+  async handle(request: DavRequest): Promise<boolean> {
     const { path, http } = request
     if (!NAME.test(path) || !FINDER.test(headerOf(request, 'user-agent') ?? '')) return false
     const { method = '' } = http.request

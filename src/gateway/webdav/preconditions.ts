@@ -48,7 +48,7 @@ export function expectedVersion(
  * Checks whether an error means that a precondition held when the request started but no longer
  * held at commit time.
  */
-export function isOvertaken(request: DavRequest, error: DpsError): boolean {
+export function lostPreconditionRace(request: DavRequest, error: DpsError): boolean {
   const isConflict = error.code === 'ABORTED' || error.code === 'ALREADY_EXISTS'
   return (
     isConflict && (isConditional(request) || !mayOverwrite(request)) && !(error instanceof DavError)

@@ -7,7 +7,7 @@ import type { PathLock } from '../../drive/index.js'
 import { storedType } from '../http/media-types.js'
 import { escapeXml } from '../http/xml.js'
 import type { PathInfo } from '../services.js'
-import { addressOf, type Dialect } from './request.js'
+import { type Dialect, urlPathOf } from './request.js'
 import { childOf, childrenOf, DAV, dav, type XmlName, type XmlNode, xmlOf } from './xml.js'
 
 /** Name of the extended attribute that stores the properties set by clients. */
@@ -106,7 +106,7 @@ function activeLock(
       // A TTL of 0 means that another node holds the lock and doesn't report when it expires.
       dav('timeout', ttlMs === 0 ? 'Infinite' : `Second-${Math.ceil(ttlMs / 1000)}`) +
       dav('locktoken', dav('href', TOKEN + id)) +
-      dav('lockroot', dav('href', escapeXml(addressOf({ path, kind: 'file' }, prefix)))),
+      dav('lockroot', dav('href', escapeXml(urlPathOf({ path, kind: 'file' }, prefix)))),
   )
 }
 
@@ -190,7 +190,7 @@ export function responseOf(resource: Resource, wanted: WantedProperties): string
     else if (wanted.kind === 'some') missing.push(xmlOf(property))
   }
   const isEmpty = found.length === 0 && missing.length === 0
-  return describedAs(addressOf(info, dialect.prefix), [
+  return responseElement(urlPathOf(info, dialect.prefix), [
     ...(found.length > 0 || isEmpty ? [{ status: '200 OK', properties: found }] : []),
     ...(missing.length > 0 ? [{ status: '404 Not Found', properties: missing }] : []),
   ])
@@ -200,7 +200,7 @@ export function responseOf(resource: Resource, wanted: WantedProperties): string
  * Renders a `response` element for a URL, with one `propstat` per group.
  * @param groups the XML of the properties, grouped by status
  */
-export function describedAs(
+export function responseElement(
   address: string,
   groups: readonly { status: string; properties: readonly string[] }[],
 ): string {

@@ -10,10 +10,10 @@ import { checkLocks } from './lock-operations.js'
 import { expectedVersion } from './preconditions.js'
 import {
   ATTRIBUTE,
-  describedAs,
   isLive,
   keyOf,
   namedIn,
+  responseElement,
   responseOf,
   storedIn,
   type WantedProperties,
@@ -22,13 +22,13 @@ import {
   wantsSpace,
 } from './properties.js'
 import {
-  addressOf,
   type DavRequest,
   depthOf,
   headerOf,
   notFound,
   readDocument,
   statOf,
+  urlPathOf,
 } from './request.js'
 import { spaceReader } from './space.js'
 import {
@@ -84,7 +84,7 @@ export async function propfind(
       },
     )
   }
-  if (isListing) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  if (isListing) await call.memory.reserveResponse(LISTING_BYTES, call.options)
   const pages = treeOf(request, info, isListing ? depth : 0)
   await sendProperties(request, wanted, check === undefined ? pages : checked(pages, check))
 }
@@ -233,8 +233,8 @@ export async function proppatch(request: DavRequest): Promise<void> {
           { status: '424 Failed Dependency', properties: shown(others) },
         ]
   const text = documentOf('multistatus').join(
-    describedAs(
-      addressOf(info, request.dialect.prefix),
+    responseElement(
+      urlPathOf(info, request.dialect.prefix),
       groups.filter(({ properties }) => properties.length > 0),
     ),
   )

@@ -106,7 +106,7 @@ export function pathIn(path: string, prefix = PREFIX): string {
 }
 
 /** Returns the percent-encoded URL path of an entry. For a folder, it ends with a slash. */
-export function addressOf(
+export function urlPathOf(
   { path, kind }: Pick<PathInfo, 'path' | 'kind'>,
   prefix = PREFIX,
 ): string {

@@ -14,7 +14,7 @@ import { copy, get, mkcol, move, put, remove } from './file-operations.js'
 import { lock, unlock } from './lock-operations.js'
 import type { BasicLogins } from './login.js'
 import { MacFiles } from './mac-files.js'
-import { isOvertaken } from './preconditions.js'
+import { lostPreconditionRace } from './preconditions.js'
 import { propfind, proppatch } from './property-operations.js'
 import {
   type DavComponents,
@@ -54,7 +54,7 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
         const { call, http, path } = request
         const destination = destinationIn(http)
         authoriseMethod(call, { method, path, destination, isScoped: method === 'PROPFIND' })
-        if (!(await macFiles.answer(request))) await run(request)
+        if (!(await macFiles.handle(request))) await run(request)
       },
     ),
     name: `WebDav/${method.toLowerCase()}`,
@@ -132,7 +132,8 @@ function destinationIn(http: HttpCall): string | undefined {
  * properties, because other limits reject a request before it gets here.
  */
 function explained(request: DavRequest, error: DpsError): DpsError {
-  if (isOvertaken(request, error)) return new DavError(412, error.message, { cause: error })
+  if (lostPreconditionRace(request, error))
+    return new DavError(412, error.message, { cause: error })
   if (error.code !== 'RESOURCE_EXHAUSTED') return error
   return new DavError(507, error.message, { cause: error, ...(error.hint && { hint: error.hint }) })
 }

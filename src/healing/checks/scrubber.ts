@@ -13,7 +13,7 @@ import {
   type AbortOptions,
   batches,
   type Clock,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   PacedWorker,
   type Part,
   type Table,
@@ -209,7 +209,7 @@ export class Scrubber implements Part {
     if (found > 0) await this.#repair(found, signal)
     if (isEnd && due >= 1) await this.#endPass({ signal })
     if (isStepDone()) return 0
-    return untilMultipleOf(Math.min(DISK_REST_MS, this.#periodMs / BURSTS_MIN), clock)
+    return untilMultipleOf(Math.min(DISK_IDLE_INTERVAL_MS, this.#periodMs / BURSTS_MIN), clock)
   }
 
   async #repair(found: number, signal: AbortSignal): Promise<void> {

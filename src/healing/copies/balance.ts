@@ -19,7 +19,7 @@ import {
   sparesAmong,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
-import type { LookInput } from './next-extents.js'
+import type { PlanningInput } from './next-extents.js'
 
 /**
  * Difference in usage between two nodes, as a fraction of their capacity, above which files are
@@ -108,7 +108,7 @@ interface Move {
  * @param tolerance the load difference between two nodes up to which nothing is moved
  */
 export function nextMoves(
-  { members, index, state }: LookInput,
+  { members, index, state }: PlanningInput,
   { tolerance = TOLERANCE } = {},
 ): ExtentPlacement[] {
   const groups = index.groups()
@@ -172,7 +172,7 @@ function placementOf({ extent, version, holders }: Movable, { from, to }: Move):
 export function movesAwayFrom(
   peerId: string,
   sizeBytes: number,
-  { members, index, state }: LookInput,
+  { members, index, state }: PlanningInput,
 ): ExtentPlacement[] {
   const counted = countedMembers(members)
   const groups = index.groups()

@@ -16,7 +16,7 @@ import {
   regularHolders,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
-import { failuresToleratedBy, waitsForRoom } from './plan.js'
+import { failuresToleratedBy, isWaitingForSpace } from './plan.js'
 import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from './summary.js'
 
 export interface FilesHealth {
@@ -178,13 +178,13 @@ export function filesHealth(input: HealthInput): FilesHealth {
     failuresToleratedAfterRepair = failuresTolerated
     lacksRoom = true
   }
-  const hasRoom = canHeal(input)
+  const hasCapacity = canHeal(input)
   const rate = rateBytesPerSecond || SLOW_BYTES_PER_SECOND
   const secondsLeft = health.leftBytes > 0 ? waitMs / 1000 + health.leftBytes / rate : undefined
   const voters = all.filter(({ votes }) => votes)
   const majority = majorityOf(voters.length)
   const lackOf = (): Outlook['lack'] => {
-    if (health.underReplicated === 0) return hasRoom ? undefined : 'spare'
+    if (health.underReplicated === 0) return hasCapacity ? undefined : 'spare'
     const [widest] = short.sort((a, b) => b.nodes - a.nodes)
     if (widest === undefined) return lacksRoom ? 'disk' : undefined
     const { group, nodes } = widest
@@ -235,7 +235,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     ...(hasDisks && { survivesMachine: survivesMachine && machines > 1 }),
     summary,
     ...health,
-    canHeal: hasRoom,
+    canHeal: hasCapacity,
     rateBytesPerSecond,
     secondsLeft,
     ...(failuresTolerated < 0 && { unreadable }),
@@ -327,7 +327,7 @@ function failuresToleratedLater(group: Group, { members, policyOf }: HealthInput
     const willHold =
       holder === undefined
         ? takes && freeBytes > 0
-        : answers && keeps && !waitsForRoom(holder, members)
+        : answers && keeps && !isWaitingForSpace(holder, members)
     if (willHold) found++
   }
   if (isWhole(group)) return Math.min(copiesWanted(group.policies, policyOf), found) - 1

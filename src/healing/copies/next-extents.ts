@@ -27,7 +27,7 @@ type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies' | 'sizeByt
 /** Minimum feature level at which spares can hold erasure-coded slices. */
 const SPARE_SLICES_LEVEL = 2
 
-export interface LookInput {
+export interface PlanningInput {
   members: ReadonlyMap<string, CopyMember>
   index: Pick<ExtentIndex, 'groups' | 'extentsIn'>
   state: Getter
@@ -37,7 +37,7 @@ export interface LookInput {
  * Returns the next batch of placement changes, limited to what fits in one command. Extents that
  * tolerate the fewest failures come first.
  */
-export function nextPlacements({ members, index, state }: LookInput): ExtentPlacement[] {
+export function nextPlacements({ members, index, state }: PlanningInput): ExtentPlacement[] {
   const groups = index.groups()
   const counted = countedMembers(members)
   const partTime = new Map([...members].filter(([peerId]) => !counted.has(peerId)))

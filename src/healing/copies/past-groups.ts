@@ -39,7 +39,7 @@ interface Finding {
  * Caches which groups of extents contain no current files, and invalidates the results when the
  * state changes.
  */
-export class PastGroups {
+export class HistoryOnlyGroups {
   readonly #components: PastGroupsComponents
   readonly #findings = new Map<ExtentGroup, Finding>()
 

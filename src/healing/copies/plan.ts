@@ -66,7 +66,7 @@ export function betterHolders(
   const isExtra = ({ peerId }: GroupHolder) => members.get(peerId)!.kind === 'part-time'
   const known = all.filter((each) => !isExtra(each))
   const keeping = known.filter(({ peerId }) => members.get(peerId)!.keeps)
-  const waiting = keeping.filter((each) => waitsForRoom(each, members))
+  const waiting = keeping.filter((each) => isWaitingForSpace(each, members))
   const able = keeping.filter((each) => !waiting.includes(each))
   const placed = able.filter(({ state }) => state !== 'leaving')
   // A move in progress continues for as long as it can. Otherwise every planning round would undo
@@ -116,7 +116,7 @@ function isWell(holder: GroupHolder, members: CopiesInput['members']): boolean {
  * Checks whether a holder cannot fetch its copy because it is full. Such a holder is replaced if
  * another node has free space.
  */
-export function waitsForRoom(
+export function isWaitingForSpace(
   { peerId, state }: GroupHolder,
   members: CopiesInput['members'],
 ): boolean {
@@ -144,7 +144,7 @@ export function betterSliceHolders(
   const { members } = input
   const isStaying = (slice: GroupHolder) => {
     const { keeps = false, kind } = members.get(slice.peerId) ?? {}
-    return keeps && kind !== 'part-time' && !waitsForRoom(slice, members)
+    return keeps && kind !== 'part-time' && !isWaitingForSpace(slice, members)
   }
   const peerIds = slices.map(({ peerId }) => peerId)
   const staying = slices.filter(isStaying)

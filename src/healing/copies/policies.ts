@@ -129,7 +129,7 @@ export class Policies {
     const view = await this.#components.metadata.read(options)
     const hasPolicy = ({ policies }: ContentRecord) =>
       policies.some((each) => plainPolicy(each.policy) === name && !isOnlyPast([each.policy]))
-    const roomBytes = this.roomFor(policy)
+    const roomBytes = this.capacityFor(policy)
     if (await coldBytesExceed(view, roomBytes, hasPolicy, options)) throw tooLargeToKeep(roomBytes)
   }
 
@@ -138,7 +138,7 @@ export class Policies {
    * everything except `staying`, including their garbage and cache. A node's reserved space does
    * not count as available.
    */
-  roomFor(policy: Policy, staying: readonly PlacedBytes[] = []): number {
+  capacityFor(policy: Policy, staying: readonly PlacedBytes[] = []): number {
     const shares = staying.flatMap(sharesOf)
     const emptied = this.#disks().map((disk) => {
       let { usedBytes = 0 } = this.#components.reportOf(disk.node) ?? {}
@@ -217,7 +217,7 @@ export class Policies {
     const { directoryId, sizeBytes } = statEntry(view, place)
     const files = directoryId === undefined ? sizeBytes : usageOf(view, directoryId).files.bytes
     if (overflowVaultOf(view) !== undefined) {
-      const roomBytes = this.roomFor(policy)
+      const roomBytes = this.capacityFor(policy)
       if ((policy.keepLocal || policy.announce) && files > roomBytes)
         throw tooLargeToKeep(roomBytes)
       return
@@ -292,7 +292,7 @@ export class Policies {
    * Returns how many bytes the given node contributes to the cluster's remaining capacity under the
    * default policy.
    */
-  async bytesBecauseOf(peerId: string, options: AbortOptions = {}): Promise<number> {
+  async capacityAddedBy(peerId: string, options: AbortOptions = {}): Promise<number> {
     const policy = await this.show(DEFAULT_POLICY, options)
     const others = this.#disks().filter(({ node }) => node !== peerId)
     return Math.max(0, policy.usableBytes - usableBytes(others, policy))

@@ -43,7 +43,7 @@ import {
 import { asMachines, type NodeOverview } from './machines.js'
 import { type CopyMember, needsRepair } from './members.js'
 import type { ExtentOverview } from './overview.js'
-import { PastGroups } from './past-groups.js'
+import { HistoryOnlyGroups } from './past-groups.js'
 import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents {
@@ -83,11 +83,11 @@ export interface EndangeredPage {
  */
 export class CopiesService {
   readonly #components: CopiesServiceComponents
-  readonly #pastGroups: PastGroups
+  readonly #pastGroups: HistoryOnlyGroups
 
   constructor(components: CopiesServiceComponents) {
     this.#components = components
-    this.#pastGroups = new PastGroups(components)
+    this.#pastGroups = new HistoryOnlyGroups(components)
     measure(components.metrics, () => this.health())
   }
 

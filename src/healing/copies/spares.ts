@@ -10,11 +10,11 @@ import {
   type AbortOptions,
   type Clock,
   DAY_MS,
+  dutyCyclePauseMs,
   humanBytes,
   PacedWorker,
   type Part,
   plural,
-  restAfter,
   shellWord,
   WorkerPart,
 } from '../../base/index.js'
@@ -185,7 +185,7 @@ export class Spares extends WorkerPart implements Part {
       .catch((err) => log.debug({ err }, 'could not count the files that a spare is missing'))
       .finally(() => {
         const endMs = clock.monotonicMs()
-        this.#nextCountMs = endMs + restAfter(endMs - startMs, COUNT_SHARE)
+        this.#nextCountMs = endMs + dutyCyclePauseMs(endMs - startMs, COUNT_SHARE)
         this.#counting = undefined
       })
     return this.#counting

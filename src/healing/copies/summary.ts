@@ -150,9 +150,9 @@ function toleranceOf(outlook: Outlook): string[] {
     if (members === 2 && outlook.absent.offline + outlook.absent.troubled === 0)
       return ['Copying is in progress', `Your files will be on both machines in ${time}`]
     const then = `your files will then survive the loss of ${nodes(failuresToleratedAfterRepair)}`
-    return [mayFail(outlook, `. Copying will finish in ${time}, and ${then}`)]
+    return [toleranceText(outlook, `. Copying will finish in ${time}, and ${then}`)]
   }
-  return [mayFail(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack, outlook)])]
+  return [toleranceText(outlook, ''), ...(lack === undefined ? [] : [adviceOf(lack, outlook)])]
 }
 
 function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): string {
@@ -169,7 +169,7 @@ function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): stri
  * @param soon a sentence to append about the state after repair, including its leading period, or
  *   an empty string
  */
-function mayFail(
+function toleranceText(
   { failuresTolerated, spareVoters, absent, weakness }: Outlook,
   soon: string,
 ): string {

@@ -93,7 +93,7 @@ export class Confirmations {
    * Queues all incomplete extents for another check. Call it periodically, because an extent also
    * becomes complete when the object that it was missing is deleted.
    */
-  checkAgain(): void {
+  requeueIncomplete(): void {
     for (const extent of this.#lacking.keys()) this.#extents.add(extent)
     this.#lacking.clear()
   }

@@ -9,7 +9,7 @@ import type { Table } from '../../base/index.js'
 import {
   endOfPage,
   type Getter,
-  hasLedgerLost,
+  isLedgerRolledBack,
   type KeyText,
   type LedgerPage,
   type LedgerPosition,
@@ -69,12 +69,12 @@ export class FollowedPosition {
   }
 
   /** Records that the caller has been notified of all changes up to the given state. */
-  hear(state: Getter): void {
+  observe(state: Getter): void {
     this.#heard = latestLedgerPage(state)
   }
 
   /** Invalidates the in-memory position. Call it when the whole state has been replaced. */
-  doubt(): void {
+  invalidate(): void {
     this.#heard = this.#followed = undefined
     for (const hold of this.#holds) hold.page = undefined
   }
@@ -110,7 +110,8 @@ export class FollowedPosition {
    *   restored from a backup. This stays true until the next {@link save}, even across restarts.
    */
   async forget(state: Getter): Promise<boolean> {
-    const { seen, isAhead = seen !== undefined && hasLedgerLost(state, seen) } = this.#saved ?? {}
+    const { seen, isAhead = seen !== undefined && isLedgerRolledBack(state, seen) } =
+      this.#saved ?? {}
     if (isAhead) await this.#write({ isAhead })
     else if (this.#saved !== undefined) {
       await this.#table.del(KEY)

@@ -119,7 +119,7 @@ export interface HolderFetchComponents {
   /** Called with the number of bytes fetched to complete one of the cluster's files. */
   onStored?(bytes: number): void
   network: FilesNetwork
-  userDelays?: Pick<UserDelays, 'rest'>
+  userDelays?: Pick<UserDelays, 'throttle'>
   log: Log
 }
 
@@ -349,7 +349,7 @@ export class HolderFetch implements Part {
   async #step(signal: AbortSignal): Promise<number> {
     const startedMs = systemTime.clock.monotonicMs()
     if (startedMs >= this.#damagedAtMs) {
-      this.#confirmations.checkAgain()
+      this.#confirmations.requeueIncomplete()
       await this.#replaceDamaged(signal)
       this.#damagedAtMs = startedMs + CHECK_MS
     }
@@ -601,7 +601,7 @@ function restingStore({
   return {
     put: async (chunks, options) => {
       const stored = await store.put(chunks, { ...options, isBackground: true })
-      await userDelays?.rest(options)
+      await userDelays?.throttle(options)
       return stored
     },
     barrier: (options) => store.barrier(options),

@@ -21,12 +21,12 @@ import {
   type AbortOptions,
   DAY_MS,
   DpsError,
+  dutyCyclePauseMs,
   forEachConcurrently,
   PacedWorker,
   type Part,
   RunningOperations,
   raceSignal,
-  restAfter,
   SerialQueue,
   systemTime,
   type Table,
@@ -39,7 +39,7 @@ import {
   type EntryInfo,
   type EpochPosition,
   epochPosition,
-  hasPassed,
+  isInHistory,
   isPublic,
   listEntries,
   namesOfPath,
@@ -73,8 +73,8 @@ export interface KeptFoldersComponents {
   hashes: HashPool
   network: FilesNetwork
   /**
-   * Persists the kept folders, keyed by path. Each value is either empty or a {@link Look} encoded
-   * as JSON.
+   * Persists the kept folders, keyed by path. Each value is either empty or a {@link SavedScan}
+   * encoded as JSON.
    */
   table: Pick<Table, 'put' | 'del' | 'iterator'>
   log: Log
@@ -91,7 +91,7 @@ export interface KeptFolder {
 }
 
 /** Saved result of a full scan of a folder in which no file was missing. */
-interface Look {
+interface SavedScan {
   /** Time of the scan, in milliseconds since the Unix epoch. */
   atMs: number
   /**
@@ -150,7 +150,7 @@ export class KeptFolders implements Part {
   readonly #worker: PacedWorker
   readonly #folders = new Map<string, KeptFolder | undefined>()
   /** In-memory copy of the saved scans, keyed by folder path. */
-  readonly #looks = new Map<string, Look>()
+  readonly #looks = new Map<string, SavedScan>()
   readonly #writes = new SerialQueue()
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
@@ -335,7 +335,7 @@ export class KeptFolders implements Part {
         const look = this.#looks.get(path)
         const entry = entryAt(view, path)
         const { id = 0, version = 0 } = entry ?? {}
-        if (look?.id !== id || version < look.version || !hasPassed(view, look.position))
+        if (look?.id !== id || version < look.version || !isInHistory(view, look.position))
           this.#lookAtMs = 0
         else if (entry !== undefined && version > look.version) {
           isDue = true
@@ -432,7 +432,7 @@ export class KeptFolders implements Part {
     const { metadata, references } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const wanted = new Set<number>()
-    const looks = new Map<string, Look>()
+    const looks = new Map<string, SavedScan>()
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let missing = 0
     let walkedMs = 0
@@ -479,7 +479,7 @@ export class KeptFolders implements Part {
     } finally {
       await lease.release()
     }
-    const restMs = wanted.size > SMALL_FILES_MAX ? restAfter(walkedMs, SHARE) : 0
+    const restMs = wanted.size > SMALL_FILES_MAX ? dutyCyclePauseMs(walkedMs, SHARE) : 0
     if (this.#lookAtMs !== 0) this.#lookAtMs = performance.now() + restMs
     return missing > 0 ? Math.max(RETRY_MS, restMs) : undefined
   }
@@ -494,7 +494,7 @@ export class KeptFolders implements Part {
    * Saves the results of a full scan. Errors are ignored, because they only make the next startup
    * read more.
    */
-  async #saveLooks(looks: ReadonlyMap<string, Look>): Promise<void> {
+  async #saveLooks(looks: ReadonlyMap<string, SavedScan>): Promise<void> {
     const save = async () => {
       // If a folder was removed during the scan, its files have not been released yet, so nothing
       // is saved.
@@ -564,9 +564,9 @@ function keyOf(cid: CID): number {
 }
 
 /** Parses a saved scan. Returns undefined if the value is empty or corrupt. */
-function lookOf(value: Uint8Array): Look | undefined {
+function lookOf(value: Uint8Array): SavedScan | undefined {
   try {
-    const look = JSON.parse(Buffer.from(value).toString()) as Look
+    const look = JSON.parse(Buffer.from(value).toString()) as SavedScan
     const numbers = [
       look.atMs,
       look.position.index,

@@ -23,7 +23,7 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   DpsError,
   delay,
   PacedWorker,
@@ -377,10 +377,10 @@ export class PlacementSync implements Part, LocalPlacements {
     if (keys === 'all') {
       this.#compare = true
       this.#keepEverything()
-      this.#position.doubt()
+      this.#position.invalidate()
     } else {
       this.#changes.add(keys, state)
-      if (!this.#compare) this.#position.hear(state)
+      if (!this.#compare) this.#position.observe(state)
     }
     if (!this.#isIdle() || this.#position.isBehind) this.#wakeSoon()
   }
@@ -471,7 +471,7 @@ export class PlacementSync implements Part, LocalPlacements {
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()
       const keys = placedBy === clusterId ? this.#position.keysSince(view) : undefined
-      this.#position.hear(view)
+      this.#position.observe(view)
       if (keys === undefined) await this.#compareAll(view, clusterId, options)
       else {
         this.#changes.add(keys, view)
@@ -533,7 +533,7 @@ export class PlacementSync implements Part, LocalPlacements {
     const isEnd = await this.#addChecked(await metadata.read({ ...options, stale: true }), options)
     await this.caughtUp(options)
     if (!isEnd && ++this.#checkSteps % CHECK_STEPS !== 0) return 0
-    return untilMultipleOf(DISK_REST_MS, systemTime.clock)
+    return untilMultipleOf(DISK_IDLE_INTERVAL_MS, systemTime.clock)
   }
 
   async #eachIncomplete(work: (cid: CID) => Promise<void>): Promise<void> {

@@ -28,7 +28,7 @@ import {
   AssertionError,
   assert,
   childController,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   DiskFullError,
   DpsError,
   hasPassedMultipleOf,
@@ -48,9 +48,9 @@ import {
   type GarbageComponents,
   GarbageSearch,
   type GarbageSearchInit,
+  ignoreDiskFull,
   reasonToFree,
   type UnreferencedSpace,
-  unlessDiskFull,
 } from './garbage.js'
 
 /**
@@ -129,7 +129,7 @@ export interface CollectorComponents extends GarbageComponents {
    * Tries to free a little space on a full disk, because a collection has to write before it can
    * free anything.
    */
-  makeRoom?: () => Promise<unknown>
+  freeUpSpace?: () => Promise<unknown>
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
   /** Returns true if this node is almost out of space, in which case it keeps no cache. */
   isNearlyFull?: () => boolean
@@ -283,14 +283,14 @@ export class Collector implements Part {
    * @returns the number of bytes freed
    * @throws UNAVAILABLE if nothing may be freed yet
    */
-  async makeRoom(): Promise<number> {
+  async freeSpaceNow(): Promise<number> {
     if (this.#intervalMs === 0) return 0
     const { caughtUp, references } = this.#components
     const { signal } = this.#stopping
     const settle = async (signal: AbortSignal) => caughtUp?.({ signal })
     await withDeadline(PRESSED_SETTLE_MS, 'metadata', settle, { signal }).catch(() => {})
     if (references.keepsEverything) throw mustKeepAll()
-    await references.releaseDispensable(RESUMABLE).catch(unlessDiskFull)
+    await references.releaseDispensable(RESUMABLE).catch(ignoreDiskFull)
     const freed = await this.#collecting.run(() => this.#trim(signal, { isPressed: true }))
     this.#log.debug({ ...freed }, 'freed space for a write')
     return Math.max(freed.bytes, freed.reclaimedBytes)
@@ -356,7 +356,8 @@ export class Collector implements Part {
       waitMs = Math.max(LOOK_MS, tookMs / SHARE_IF_FULL)
     else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
     // An idle node aligns all its periodic work, so that its disks only wake up once.
-    else if (hasPassedMultipleOf(Math.max(DISK_REST_MS, waitMs), this.#clock, endedMs)) return true
+    else if (hasPassedMultipleOf(Math.max(DISK_IDLE_INTERVAL_MS, waitMs), this.#clock, endedMs))
+      return true
     return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
   }
 
@@ -407,14 +408,14 @@ export class Collector implements Part {
     progress: LatestProgress,
     { dryRun = false, former = false, all = false, erases = false }: CollectOptions,
   ): Promise<Freed & { leased: LeasedSpace[] }> {
-    const { store, references, settled, check, makeRoom } = this.#components
-    await makeRoom?.()
+    const { store, references, settled, check, freeUpSpace } = this.#components
+    await freeUpSpace?.()
     if (!dryRun) await check?.({ signal })
     await settled?.({ signal })
     if (former && !dryRun) await references.releaseFormer({ signal })
-    await references.expire({ signal }).catch(unlessDiskFull)
+    await references.expire({ signal }).catch(ignoreDiskFull)
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()
-    if (!dryRun) await references.endShares({ signal }).catch(unlessDiskFull)
+    if (!dryRun) await references.endShares({ signal }).catch(ignoreDiskFull)
     progress.total = (await store.stats({ signal })).chunks
     const onChecked = (chunks: number) => progress.add(chunks)
     return this.#sweep(async (sweep) => {
@@ -451,7 +452,7 @@ export class Collector implements Part {
   async #trim(signal: AbortSignal, { isPressed = false } = {}): Promise<Freed> {
     const { store, references, check } = this.#components
     await check?.({ signal })
-    await references.expire({ signal }).catch(unlessDiskFull)
+    await references.expire({ signal }).catch(ignoreDiskFull)
     return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
       const isFull = isPressed || this.isNearlyFull
@@ -515,7 +516,7 @@ export class Collector implements Part {
         const before = freed.chunks
         const isAll = await search.free(cacheBytes, (chunks) => free(chunks, reasonToFree(chunks)))
         await free(await this.#quarantined(search, signal), 'corrupt, and nothing needs them')
-        await references.unreferenced.noteFreed().catch(unlessDiskFull)
+        await references.unreferenced.noteFreed().catch(ignoreDiskFull)
         isDone = isAll || freed.chunks === before
       }
     } catch (error) {

@@ -207,7 +207,7 @@ export class GarbageSearch {
   }
 
   readonly #noteRefusal = (error: unknown): void => {
-    unlessDiskFull(error)
+    ignoreDiskFull(error)
     this.#wasRefused = true
   }
 
@@ -361,7 +361,7 @@ export function reasonToFree(chunks: readonly UnreferencedChunk[]): string {
  * Swallows a `DiskFullError` and rethrows any other error. Use it for writes that garbage
  * collection can do without, because collection is needed most when the disk is full.
  */
-export function unlessDiskFull(error: unknown): void {
+export function ignoreDiskFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error
 }
 

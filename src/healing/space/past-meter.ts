@@ -25,7 +25,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { References } from '../../store/index.js'
-import { ImaginedRemovals } from './imagined-removals.js'
+import { SimulatedRemovals } from './simulated-removals.js'
 
 export interface PastMeterComponents {
   references: Pick<References, 'simulateUnplace'>
@@ -72,7 +72,7 @@ const CHANGED_SHARE = 1 / 8
  * Measures, or estimates from an earlier measurement, the local space used by earlier versions and
  * unfinished uploads.
  */
-export class PastMeter {
+export class VersionSpaceMeter {
   readonly #components: PastMeterComponents
   readonly #peerId: string
   #last: Measurement | undefined
@@ -126,7 +126,7 @@ export class PastMeter {
       onPast(cid)
       return unplace(cid)
     }
-    const removals = new ImaginedRemovals({
+    const removals = new SimulatedRemovals({
       view,
       references: { simulateUnplace },
       peerId: this.#peerId,

@@ -6,13 +6,13 @@ import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   type Clock,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   DpsError,
   delay,
+  dutyCyclePauseMs,
   hasPassedMultipleOf,
   type Part,
   raceSignal,
-  restAfter,
 } from '../../base/index.js'
 import { type Digest, digestKey, digestOf } from '../../content/index.js'
 import type { SpaceUse, StateReader, View } from '../../metadata/index.js'
@@ -20,7 +20,7 @@ import type { ChunkInfo, ChunkStore, Lease, References } from '../../store/index
 import type { CachedContents } from './cached-contents.js'
 import type { Collector } from './collector.js'
 import { type GarbageComponents, GarbageSearch } from './garbage.js'
-import { PastMeter, type PastMeterComponents } from './past-meter.js'
+import { type PastMeterComponents, VersionSpaceMeter } from './past-meter.js'
 
 /** On-disk sizes of the node's own files, in bytes. */
 export interface FolderBytes {
@@ -76,7 +76,7 @@ const RECORD_BYTES = 100
 export class SpaceMeter implements Part {
   readonly serviceId = 'space-meter'
   readonly #components: SpaceMeterComponents
-  readonly #past: PastMeter
+  readonly #past: VersionSpaceMeter
   readonly #stopping = new AbortController()
   #use: SpaceUse | undefined
   #last: { endedMs: number; tookMs: number; changes: number | undefined }
@@ -85,7 +85,7 @@ export class SpaceMeter implements Part {
 
   constructor(components: SpaceMeterComponents, { peerId }: { peerId: string }) {
     this.#components = components
-    this.#past = new PastMeter(components, { peerId })
+    this.#past = new VersionSpaceMeter(components, { peerId })
     this.#last = { endedMs: components.clock.monotonicMs(), tookMs: 0, changes: undefined }
   }
 
@@ -101,7 +101,7 @@ export class SpaceMeter implements Part {
    * undefined until the first measurement has finished.
    */
   latest(): SpaceUse | undefined {
-    const isDue = this.ageMs >= Math.max(CHANGED_MS, restAfter(this.#last.tookMs, SHARE))
+    const isDue = this.ageMs >= Math.max(CHANGED_MS, dutyCyclePauseMs(this.#last.tookMs, SHARE))
     if (isDue && this.#mayDiffer() && this.#running === undefined) {
       // If counting fails, the measurement still runs and reports what it can.
       this.#counting ??= this.#countSlowly()
@@ -130,7 +130,7 @@ export class SpaceMeter implements Part {
       })
       const nowMs = clock.monotonicMs()
       if (after === undefined || nowMs >= endMs) return
-      const restMs = Math.min(restAfter(nowMs - startedMs, SHARE_OF_COUNTING), endMs - nowMs)
+      const restMs = Math.min(dutyCyclePauseMs(nowMs - startedMs, SHARE_OF_COUNTING), endMs - nowMs)
       await delay(restMs, { signal: this.#stopping.signal })
     }
   }
@@ -138,14 +138,16 @@ export class SpaceMeter implements Part {
   #mayDiffer(): boolean {
     const { changes, clock } = this.#components
     const last = this.#last
-    return last.changes !== changes() || hasPassedMultipleOf(DISK_REST_MS, clock, last.endedMs)
+    return (
+      last.changes !== changes() || hasPassedMultipleOf(DISK_IDLE_INTERVAL_MS, clock, last.endedMs)
+    )
   }
 
   /**
    * Makes the next measurement read all earlier versions instead of estimating their size. Used by
    * the scrubber.
    */
-  forgetPast(): Promise<void> {
+  resetVersionEstimate(): Promise<void> {
     return this.#past.forget()
   }
 
@@ -163,7 +165,7 @@ export class SpaceMeter implements Part {
     const { tookMs } = this.#last
     if (tookMs <= WAIT_MS) {
       await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
-    } else if (this.ageMs >= restAfter(tookMs, SHARE_ON_DEMAND) && this.#mayDiffer())
+    } else if (this.ageMs >= dutyCyclePauseMs(tookMs, SHARE_ON_DEMAND) && this.#mayDiffer())
       void this.#refresh()
     return this.#use
   }

@@ -11,7 +11,7 @@ import type { CurrentReplica } from '../replica/index.js'
 import {
   type ACCESS_COMMANDS,
   type AccessToken,
-  hasEnded,
+  isRevoked,
   type LOGIN_COMMANDS,
   type LoginRecord,
   listTokens,
@@ -59,9 +59,9 @@ export class AccessDirectory {
    * Checks whether a credential has been revoked: its user, token or S3 key was removed, or a
    * link's folder is no longer at the shared path. Returns true if the node has no replica.
    */
-  hasEnded(credential: Credential): boolean {
+  isRevoked(credential: Credential): boolean {
     const { replica } = this.#components.current
-    return replica === undefined || hasEnded(replica.machine, credential)
+    return replica === undefined || isRevoked(replica.machine, credential)
   }
 
   /**

@@ -3,5 +3,5 @@ export type { AuditRecord } from '../../wire/state/types.js'
 export {
   AUDIT_RECORDS,
   listAuditRecords,
-  recordDeed,
+  recordAuditEvent,
 } from './journal.js'

@@ -12,7 +12,7 @@ import * as wire from '../../wire/state/messages.js'
 import type { AuditRecord } from '../../wire/state/types.js'
 import {
   type ApplyContext,
-  type Deed,
+  type AuditDescription,
   type Getter,
   type KeyText,
   keyOf,
@@ -47,7 +47,10 @@ const AUDIT_COUNTS = recordCodec('the length of an audit log', wire.Counter)
  * @throws RESOURCE_EXHAUSTED if this would evict a non-routine entry that is younger than
  *   `GUARDED_MS`. The command then has no effect
  */
-export function recordDeed(context: ApplyContext, deed: Deed & { action: string }): void {
+export function recordAuditEvent(
+  context: ApplyContext,
+  deed: AuditDescription & { action: string },
+): void {
   const { view, index, timeMs } = context
   const { account, ...proposer } = context.proposer ?? { ...NO_ACTOR, peerId: '' }
   const { action, subject = '', path = '', isRoutine = false, isPiece = false } = deed

@@ -46,7 +46,7 @@ export class ClientSession {
    * @throws RESOURCE_EXHAUSTED if too many callers are already waiting
    */
   take(): number | Promise<number> {
-    if (this.#waiting.length === 0 && this.#hasRoom()) return this.#take()
+    if (this.#waiting.length === 0 && this.#hasCapacity()) return this.#take()
     if (this.#waiting.length >= WAITING_MAX) {
       throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes are waiting to be committed', {
         hint: 'retry with back-off',
@@ -56,15 +56,15 @@ export class ClientSession {
   }
 
   /** Releases a sequence number after its command has completed or been abandoned. */
-  answered(seq: number): void {
+  release(seq: number): void {
     this.#open.delete(seq)
     // Count upwards instead of taking the first element of the set, because finding that element
     // gets slower with every element that was deleted before it.
     while (this.#lowest < this.#next && !this.#open.has(this.#lowest)) this.#lowest++
-    while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()!()
+    while (this.#waiting.length > 0 && this.#hasCapacity()) this.#waiting.shift()!()
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return this.#next < this.#lowest + SESSION_WINDOW
   }
 

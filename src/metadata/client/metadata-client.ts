@@ -70,7 +70,13 @@ import { type ClientSession, CurrentSession } from './client-session.js'
 import { lostLogError } from './lost-log.js'
 import { explainNoQuorum, type QuorumLoss } from './no-quorum.js'
 import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
-import { failureOf, isSurelyNot, leftBehind, PendingCommand, unknown } from './pending-command.js'
+import {
+  clusterChangedError,
+  failureOf,
+  PendingCommand,
+  unknownOutcomeError,
+  wasNotAppended,
+} from './pending-command.js'
 
 /** The parts of a replica that the metadata client uses. */
 export interface ClientReplica {
@@ -400,7 +406,7 @@ export class MetadataClient implements Part, ProposalReceiver {
             // snapshot.
             if (outcome.status === 'unknownSession' || outcome.status === 'forgotten') {
               this.#session.forget(session)
-              if (sent.uncertain) throw unknown('its session has expired')
+              if (sent.uncertain) throw unknownOutcomeError('its session has expired')
               // The command was definitely not applied, so it is safe to resend it in a new
               // session.
               break
@@ -410,7 +416,7 @@ export class MetadataClient implements Part, ProposalReceiver {
             await deadline.race(this.#pause(attempt))
           }
         } finally {
-          session.answered(seq)
+          session.release(seq)
         }
       }
     } finally {
@@ -462,7 +468,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     const taken = session.take()
     if (typeof taken === 'number') return taken
     // If the deadline expires first, release the sequence number as soon as it is allocated.
-    return deadline.race(taken, () => void taken.then((seq) => session.answered(seq)))
+    return deadline.race(taken, () => void taken.then((seq) => session.release(seq)))
   }
 
   async #open(): Promise<number> {
@@ -487,11 +493,13 @@ export class MetadataClient implements Part, ProposalReceiver {
   async #retry(failed: unknown, sent: PendingCommand, deadline: Deadline): Promise<Answer> {
     let last = failed
     for (let attempt = 0; ; attempt++) {
-      if (sent.proposed && !isSurelyNot(last)) sent.uncertain = true
+      if (sent.proposed && !wasNotAppended(last)) sent.uncertain = true
       deadline.check()
       if (!this.#isRetried(last)) {
         const isLeftBehind = toDpsError(last).code === 'ABORTED'
-        throw sent.uncertain && !isLeftBehind ? unknown(toDpsError(last).message, last) : last
+        throw sent.uncertain && !isLeftBehind
+          ? unknownOutcomeError(toDpsError(last).message, last)
+          : last
       }
       this.#checkLed(last, sent)
       deadline.lastError = last
@@ -513,7 +521,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     try {
       deadline.check()
       const { runner, clusterId } = this.#here()
-      if (sent.clusterId !== undefined && sent.clusterId !== clusterId) throw leftBehind()
+      if (sent.clusterId !== undefined && sent.clusterId !== clusterId) throw clusterChangedError()
       const leader = this.#leader
       if (this.#leading) {
         sent.proposed = true
@@ -533,7 +541,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     this.#forwarded.add(forwarded)
     sent.proposed = true
     try {
-      const timeoutMs = Math.min(this.#init.attemptTimeoutMs, deadline.leftMs())
+      const timeoutMs = Math.min(this.#init.attemptTimeoutMs, deadline.remainingMs())
       const { signal } = forwarded.abort
       const call = this.#components.peers.propose(target, encodeProposal(sent), {
         signal,
@@ -585,7 +593,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     if (lostLog !== undefined) throw lostLog
     const sinceMs = this.#leaderlessMs ?? Number.POSITIVE_INFINITY
     if (this.#components.clock.monotonicMs() - sinceMs < this.#init.leaderlessMs) return
-    if (uncertain) throw unknown('the cluster has no leader', cause)
+    if (uncertain) throw unknownOutcomeError('the cluster has no leader', cause)
     if (this.#replica === undefined)
       throw new DpsError('UNAVAILABLE', 'the metadata is unavailable on this node', {
         cause,
@@ -740,7 +748,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     const endMs = clock.monotonicMs() + this.#init.leaderlessMs
     const check = () => {
       if (clock.monotonicMs() >= endMs) this.#isUnconfirmed = true
-      if (this.#isCutOff()) deadline.exceed()
+      if (this.#isCutOff()) deadline.expire()
       else cancel = timers.after(STALE_CHECK_MS, check)
     }
     let cancel = timers.after(STALE_CHECK_MS, check)

@@ -48,21 +48,21 @@ export class PendingCommand implements Proposal {
 /** Returns the error that `execute` throws for an outcome other than `done`. */
 export function failureOf(outcome: Outcome): DpsError {
   if (outcome.status === 'refused') return refusal(outcome)
-  return unknown(outcome.status)
+  return unknownOutcomeError(outcome.status)
 }
 
 /**
  * Returns the ABORTED error for a command that was intended for a cluster that this node has since
  * left.
  */
-export function leftBehind(): DpsError {
+export function clusterChangedError(): DpsError {
   return new DpsError('ABORTED', 'this node has moved to another cluster', {
     hint: 'check the files in the new cluster before you run the command again',
   })
 }
 
 /** Returns the UNAVAILABLE error for a command that may or may not have been applied. */
-export function unknown(why: string, cause?: unknown): DpsError {
+export function unknownOutcomeError(why: string, cause?: unknown): DpsError {
   return new DpsError('UNAVAILABLE', `the change may or may not have been applied: ${why}`, {
     cause,
     hint: 'check whether the change was applied before you try again',
@@ -79,6 +79,6 @@ const REFUSALS: ReadonlySet<string> = new Set([
 ])
 
 /** Checks whether `error` guarantees that the failed attempt appended nothing to any log. */
-export function isSurelyNot(error: unknown): boolean {
+export function wasNotAppended(error: unknown): boolean {
   return error instanceof NotLeaderError || REFUSALS.has(toDpsError(error).code)
 }

@@ -98,7 +98,7 @@ export interface ClusterComponents {
   members: ClusterMembershipComponents['members']
   current: ClusterMembershipComponents['current']
   makeReplica: ClusterMembershipComponents['makeReplica']
-  makeRoom?: ClusterMembershipComponents['makeRoom']
+  freeUpSpace?: ClusterMembershipComponents['freeUpSpace']
   memberKeys: Pick<MemberKeys, 'createSecret'>
   /**
    * The network, or undefined if this node has none. Without a network, no node can join this
@@ -194,7 +194,7 @@ export class Cluster implements Part {
 
   constructor(components: ClusterComponents, init: ClusterInit) {
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
-    const { members, current, network, clock, timers, makeReplica, makeRoom } = components
+    const { members, current, network, clock, timers, makeReplica, freeUpSpace } = components
     const metadata = init.lazy
       ? new MetadataOnDemand(components.metadata, this)
       : components.metadata
@@ -208,7 +208,7 @@ export class Cluster implements Part {
         members,
         current,
         makeReplica,
-        makeRoom,
+        freeUpSpace,
         clock,
         timers,
         log,
@@ -471,7 +471,7 @@ export class Cluster implements Part {
    *
    * @throws NOT_FOUND if there is no such invitation
    */
-  async endInvitation(id: string, options: AbortOptions = {}): Promise<void> {
+  async revokeInvitation(id: string, options: AbortOptions = {}): Promise<void> {
     const all = await listInvitations(await this.metadata.read(options), options)
     if (!all.some((invitation) => invitation.id === id)) {
       throw new DpsError('NOT_FOUND', `invitation '${id.slice(0, 20)}' not found`, {

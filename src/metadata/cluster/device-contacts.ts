@@ -58,7 +58,7 @@ export class DeviceContacts {
   }
 
   /** Records a contact with a device. It is cheap, because it only updates memory. */
-  heard(id: string): void {
+  recordContact(id: string): void {
     this.#entry(id).contactAtMs = Math.round(this.#components.clock.now())
     this.#components.notes.heard(id)
   }
@@ -69,7 +69,7 @@ export class DeviceContacts {
    * @returns a function to call exactly once when the connection closes
    */
   connected(id: string): () => void {
-    this.heard(id)
+    this.recordContact(id)
     const known = this.#entry(id)
     known.connections++
     return () => {

@@ -5,7 +5,7 @@ import type { StateClient } from '../client/index.js'
 import { importNamespace, importPins } from '../history/index.js'
 import { readMember } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
-import { openWhole } from './recover.js'
+import { openWithFullLog } from './recover.js'
 
 interface FormerFilesComponents {
   membership: ClusterMembership
@@ -36,7 +36,7 @@ export async function importFormerFiles(
     await membership.importDone(from)
     throw new DpsError('DATA_LOSS', `${from} is missing, so its files can't be imported`)
   }
-  const kept = await openWhole({ log: from, state: from, boot }, components, options)
+  const kept = await openWithFullLog({ log: from, state: from, boot }, components, options)
   try {
     const { files } = await importNamespace(kept, metadata, under, peerId, { ...options, after })
     if (after === undefined) await importPins(kept, metadata, peerId, options)

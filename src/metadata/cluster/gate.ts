@@ -20,7 +20,7 @@ export interface JoinGateInit {
 const WINDOW_MS = 60_000
 
 /** A fixed-window rate limiter for join requests, with a per-peer limit and an overall limit. */
-export class JoinGate {
+export class JoinRateLimiter {
   readonly #clock: MonotonicClock
   readonly #init: Required<JoinGateInit>
   /**

@@ -15,5 +15,5 @@ export {
   type Restoring,
   UNKNOWN_SPACE,
 } from './reports.js'
+export { RollbackDetector } from './rollback-detector.js'
 export { readSavedMetadata, type SavedMetadata, type SavedState } from './saved-metadata.js'
-export { SetBackDetector } from './set-back-detector.js'

@@ -21,7 +21,7 @@ import {
   runsOnOneMachine,
 } from '../members/index.js'
 import { mayManage } from '../users/index.js'
-import { JoinGate } from './gate.js'
+import { JoinRateLimiter } from './gate.js'
 import type { ClusterMembership } from './membership.js'
 
 export interface MemberServerComponents {
@@ -40,11 +40,11 @@ const POLLS_MAX = 200
  */
 export class MemberServer {
   readonly #components: MemberServerComponents
-  readonly #gate: JoinGate
+  readonly #gate: JoinRateLimiter
 
   constructor(components: MemberServerComponents) {
     this.#components = components
-    this.#gate = new JoinGate(components.clock)
+    this.#gate = new JoinRateLimiter(components.clock)
   }
 
   /** Returns the request handlers, keyed by method name, for the protocol's server. */

@@ -46,7 +46,7 @@ export interface ClusterMembershipComponents extends WorkerComponents {
   /**
    * Tries to free up disk space until `neededBytes` are available. Returns whether any was gained.
    */
-  makeRoom?: ((neededBytes: number) => Promise<boolean>) | undefined
+  freeUpSpace?: ((neededBytes: number) => Promise<boolean>) | undefined
 }
 
 /** Maximum time to wait for a sole voter to become the leader, which takes only one write. */
@@ -191,8 +191,10 @@ export class ClusterMembership {
     void replica.runner.failed.then(async (error) => {
       // Free up space right away, so that commands that delete data don't wait longer than
       // necessary.
-      const hasRoom = await this.#components.makeRoom?.(1.25 * REOPEN_FREE_BYTES).catch(() => false)
-      if (replica === this.replica) this.#reopenAfter(error, hasRoom ? 0 : REOPEN_MS)
+      const hasCapacity = await this.#components
+        .freeUpSpace?.(1.25 * REOPEN_FREE_BYTES)
+        .catch(() => false)
+      if (replica === this.replica) this.#reopenAfter(error, hasCapacity ? 0 : REOPEN_MS)
     })
     this.#unhook = [
       replica.runner.onChange(() => this.#onRaft()),
@@ -238,7 +240,7 @@ export class ClusterMembership {
         }
         this.#healedMs = clock.monotonicMs()
         // The new log may be empty, so keep using the current members until it lists them again.
-        this.members.setNamedByOthers(this.members.addresses())
+        this.members.setLearnedMembers(this.members.addresses())
         await this.#close()
         await this.#open()
       })
@@ -443,7 +445,7 @@ export class ClusterMembership {
     const isIn = records.some((node) => nodeIdOf(node.peerId, node.incarnation) === nodeId)
     // The log now lists the members, so the list that other nodes provided is no longer needed.
     if (isIn && this.status()?.leader !== undefined) {
-      this.members.setNamedByOthers([])
+      this.members.setLearnedMembers([])
       this.#informed = replica
     }
     this.#saveMembers()

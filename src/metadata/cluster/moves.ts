@@ -65,7 +65,7 @@ import { foundingOf } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
 import { countFiles, EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
-import { assessRecovery, buildRecovered, openWhole } from './recover.js'
+import { assessRecovery, buildRecovered, openWithFullLog } from './recover.js'
 import { DIVERGED_HINT } from './status.js'
 
 export interface MovesComponents {
@@ -353,7 +353,7 @@ export class ClusterMoves {
   async #holdsFiles(options: AbortOptions): Promise<boolean> {
     const { path, current } = this.#components.membership.dir
     const source = { log: path, state: path, boot: current.boot }
-    const machine = await openWhole(source, this.#components, options)
+    const machine = await openWithFullLog(source, this.#components, options)
     try {
       return holdsFiles(machine)
     } finally {
@@ -444,7 +444,7 @@ export class ClusterMoves {
       if (standing?.member === false) return false
       if (standing === undefined || standing.supersededAt !== undefined) continue
       isMember = true
-      membership.members.setNamedByOthers(
+      membership.members.setLearnedMembers(
         standing.members.filter((member) => member.nodeId !== nodeId),
       )
     }

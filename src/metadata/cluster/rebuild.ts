@@ -40,7 +40,6 @@ import {
 import type { SavedHistory } from '../history/index.js'
 import {
   bytesOfKey,
-  type Draft,
   encodeMark,
   keyAfter,
   keyOf,
@@ -48,10 +47,11 @@ import {
   MARK_KEY,
   PREFIX,
   programLevel,
-  putSetBack,
+  putRollback,
   RecordDraft,
   rangeOf,
   StateBuilder,
+  type StateTransaction,
   textOfKey,
 } from '../machine/index.js'
 import {
@@ -65,6 +65,7 @@ import {
 import {
   DETACHED,
   DIRECTORIES,
+  detachedKey,
   ENTRIES,
   entryDirectoryOf,
   entryNameOf,
@@ -84,7 +85,6 @@ import {
   readTotals,
   TOTALS,
   TOTALS_KEY,
-  trashKey,
   UsageDraft,
   versioningOf,
 } from '../namespace/index.js'
@@ -148,7 +148,7 @@ export async function buildFromHistory(
       const formerIds = formerClusters(history)
       const cluster = { clusterId, mode, createdAtMs: timeMs, formerIds, nextIncarnation: 2 }
       draft.put(CLUSTER_KEY, CLUSTER_RECORD.encode(cluster))
-      putSetBack(draft, { generation: 1, id: clusterId, index })
+      putRollback(draft, { generation: 1, id: clusterId, index })
       const node = newNode({ peerId, incarnation: 1, name, zone, addrs: [] }, timeMs)
       draft.put(nodeKey(peerId), NODE_RECORDS.encode(node))
       const { signatures } = parseNote(history.notes.at(-1)!)
@@ -223,7 +223,7 @@ async function copyRows(
   let contents = 0
   let sizeBytes = 0
   let users = 0
-  const copy = (draft: Draft, batch: readonly TreeRow[]) => {
+  const copy = (draft: StateTransaction, batch: readonly TreeRow[]) => {
     const records = new RecordDraft(draft)
     const ledger = new LedgerDraft(records, { view: draft, index })
     const usage = new UsageDraft(records, { directory: (id) => readDirectory(draft, id) })
@@ -291,7 +291,7 @@ async function copyRows(
       } else if (key.startsWith(PREFIX.directories) && key !== TOTALS_KEY) {
         // The trash is not restored, so removed folders are no longer needed.
         const isRemoved = DIRECTORIES.decode(value).parentId === DETACHED
-        if (isRemoved) draft.put(trashKey(numberOfKey(bytes)), NOTHING)
+        if (isRemoved) draft.put(detachedKey(numberOfKey(bytes)), NOTHING)
       } else if (key.startsWith(PREFIX.users)) {
         users++
       }

@@ -256,7 +256,11 @@ export async function buildRecovered(
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     })
   }
-  const machine = await openWhole({ log: from, state: to, boot: membership.boot }, parts, options)
+  const machine = await openWithFullLog(
+    { log: from, state: to, boot: membership.boot },
+    parts,
+    options,
+  )
   try {
     const cluster = readCluster(machine)
     if (cluster === undefined) {
@@ -336,7 +340,7 @@ function entriesTo(
  * Opens a state machine and applies the entire log to it, including uncommitted entries. The caller
  * must close the machine.
  */
-export async function openWhole(
+export async function openWithFullLog(
   { log, state, boot }: { log: string; state: string; boot: Configuration },
   parts: Pick<RecoveryParts, 'timers' | 'log'>,
   options: AbortOptions = {},

@@ -329,7 +329,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
       }
       // The list includes members that joined while this node was offline. Without it, this node
       // would ignore their messages.
-      membership.members.setNamedByOthers(
+      membership.members.setLearnedMembers(
         standing.members.filter((member) => member.nodeId !== nodeId),
       )
     }

@@ -10,7 +10,6 @@ import { AUDIT_RECORDS } from '../audit/index.js'
 import { LOCK_SESSION_TTL_MS_MAX, LOCK_SESSIONS } from '../locks/index.js'
 import {
   bytesOfKey,
-  type Draft,
   defineCommand,
   type Getter,
   type KeyText,
@@ -19,6 +18,7 @@ import {
   type RecordCodec,
   recordCodec,
   SESSIONS,
+  type StateTransaction,
 } from '../machine/index.js'
 import { CLUSTER_KEY, CLUSTER_RECORD, INVITATION_RECORDS, NODE_RECORDS } from '../members/index.js'
 import {
@@ -53,7 +53,7 @@ export function readCorrection(state: Getter): TimeCorrection | undefined {
  * Applies a time correction to individual timestamps. A timestamp that is right, or has already
  * been corrected, is left unchanged.
  */
-export class Dates {
+export class TimestampCorrector {
   readonly #correction: TimeCorrection
   readonly nowMs: number
 
@@ -105,7 +105,7 @@ export class Dates {
  * from the clock, and is corrected, only if it is within a minute of the ctime.
  */
 function timesOf(
-  dates: Dates,
+  dates: TimestampCorrector,
   { attributes, ctimeNs }: { attributes: Attributes; ctimeNs: bigint },
 ): { attributes: Attributes; ctimeNs: bigint } {
   const corrected = dates.pastNs(ctimeNs)
@@ -115,7 +115,7 @@ function timesOf(
   return { attributes: { ...attributes, mtimeNs }, ctimeNs: corrected }
 }
 
-function entryOf(dates: Dates, entry: NamespaceEntry): NamespaceEntry {
+function entryOf(dates: TimestampCorrector, entry: NamespaceEntry): NamespaceEntry {
   if (entry.kind === 'directory') return entry
   const times = timesOf(dates, entry)
   if (entry.kind === 'symlink' || entry.origin === undefined) return { ...entry, ...times }
@@ -128,9 +128,12 @@ function entryOf(dates: Dates, entry: NamespaceEntry): NamespaceEntry {
   }
 }
 
-type Correct = (dates: Dates, bytes: Uint8Array) => Uint8Array
+type Correct = (dates: TimestampCorrector, bytes: Uint8Array) => Uint8Array
 
-function withCodec<T>(codec: RecordCodec<T>, correct: (dates: Dates, record: T) => T): Correct {
+function withCodec<T>(
+  codec: RecordCodec<T>,
+  correct: (dates: TimestampCorrector, record: T) => T,
+): Correct {
   return (dates, bytes) => codec.encode(correct(dates, codec.decode(bytes)))
 }
 
@@ -213,7 +216,7 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
  * Returns the encoded record with its timestamps corrected, or undefined if none of them is wrong.
  */
 export function correctedRecord(
-  dates: Dates,
+  dates: TimestampCorrector,
   key: KeyText,
   bytes: Uint8Array,
 ): Uint8Array | undefined {
@@ -242,7 +245,7 @@ const correctDates = defineCommand({
   apply: ({ view, timeMs }, { atMs, keys, isLast }) => {
     const correction = readCorrection(view)
     if (correction?.atMs !== atMs) return {}
-    const dates = new Dates(correction, timeMs)
+    const dates = new TimestampCorrector(correction, timeMs)
     for (const key of keys) {
       const before = view.get(key)?.bytes
       const after = before && correctedRecord(dates, key, before)
@@ -255,7 +258,12 @@ const correctDates = defineCommand({
   },
 })
 
-function moveExpiry(view: Draft, key: Uint8Array, before: Uint8Array, after: Uint8Array): void {
+function moveExpiry(
+  view: StateTransaction,
+  key: Uint8Array,
+  before: Uint8Array,
+  after: Uint8Array,
+): void {
   const [old, next] = [ENTRIES.decode(before).expiresAtMs, ENTRIES.decode(after).expiresAtMs]
   if (old === undefined || next === undefined || old === next) return
   view.delete(expiryKey(old, entryDirectoryOf(key), entryNameOf(key)))

@@ -5,9 +5,9 @@ export {
   CORRECTED_MAX,
   correctedRecord,
   DATED_RECORDS,
-  Dates,
   readCorrection,
   type TimeShift,
+  TimestampCorrector,
 } from './correct-time.js'
 export {
   type Command,

@@ -1,6 +1,6 @@
 /** Looks up command handlers by type or by tag. */
 import { DpsError } from '../../base/index.js'
-import { recordDeed } from '../audit/index.js'
+import { recordAuditEvent } from '../audit/index.js'
 import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
 import { checkedRights } from '../users/index.js'
 import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
@@ -43,7 +43,7 @@ function withAudit(handler: AnyHandler): AnyHandler {
       const writesBefore = writes.size
       const result = handler.apply(context, command)
       if (deed !== undefined && writes.size > writesBefore) {
-        recordDeed(context, { action: handler.type, ...deed })
+        recordAuditEvent(context, { action: handler.type, ...deed })
       }
       return result
     },

@@ -96,7 +96,7 @@ export function ledgerKeysSince(state: Getter, from: LedgerPosition): KeyText[] 
  * Checks whether a position is provably absent from this state's history, which means that the
  * state was rolled back. Returns false if the position is too old to tell.
  */
-export function hasLedgerLost(state: Getter, position: LedgerPosition): boolean {
+export function isLedgerRolledBack(state: Getter, position: LedgerPosition): boolean {
   const isKept = latestLedgerPage(state).number - position.page < PAGES
   return isKept && ledgerKeysSince(state, position) === undefined
 }

@@ -6,7 +6,7 @@
 import * as wire from '../../wire/state/messages.js'
 import type { ColdRule, ColdTotals, ContentRecord, VaultRecord } from '../../wire/state/types.js'
 import { type Getter, type KeyText, keyOf, PREFIX, recordCodec } from '../machine/index.js'
-import { INDEX, isKeptByPin, isNamed, isOnlyPast, keepingPolicies, plainPolicy } from './extents.js'
+import { INDEX, isKeptByPin, isNamed, isOnlyPast, plainPolicy, storagePolicies } from './extents.js'
 import { policiesOf, SLICE_POLICY } from './policies.js'
 
 const NO_TOTALS: ColdTotals = { files: 0, sizeBytes: 0, faulty: 0, lost: 0, unknown: 0 }
@@ -93,7 +93,7 @@ export function coldRuleOf(
 }
 
 function ruleOfPolicies(state: Getter, content: ContentRecord): ColdRule | undefined {
-  const rules = keepingPolicies(content).map((name) => policiesOf(state)(name).cold)
+  const rules = storagePolicies(content).map((name) => policiesOf(state)(name).cold)
   const vault = rules[0]?.vault
   if (vault === undefined || rules.some((rule) => rule?.vault !== vault)) return undefined
   return { vault, afterMs: Math.max(...rules.map((rule) => rule!.afterMs)) }
@@ -115,7 +115,7 @@ function isKeptLocal(state: Getter, { policies }: ContentRecord): boolean {
  * tier index. With an overflow vault, this includes content that is kept local, so that changing
  * its policy doesn't require a scan to find it.
  */
-export function hasTimeOfUse(state: Getter, content: ContentRecord): boolean {
+export function needsLastUseTime(state: Getter, content: ContentRecord): boolean {
   if (listVaults(state).length === 0) return false
   if (overflowVaultOf(state) === undefined) return coldRuleOf(state, content) !== undefined
   return content.sizeBytes > 0 && content.policies[0]?.policy !== SLICE_POLICY

@@ -49,7 +49,7 @@ export function joinedPages(
  * Returns `policies` with the reference count of one policy changed by `by`. A policy whose count
  * drops to zero is removed.
  */
-export function counted(
+export function withReferenceCount(
   policies: readonly PolicyReferences[],
   policy: string,
   by: number,
@@ -171,7 +171,7 @@ export function plainPolicy(policy: string): string {
  * Returns the names of the policies that determine how content is stored: normalized with
  * {@link plainPolicy}, sorted and deduplicated.
  */
-export function keepingPolicies({ policies }: Pick<ContentRecord, 'policies'>): string[] {
+export function storagePolicies({ policies }: Pick<ContentRecord, 'policies'>): string[] {
   const names = policies.map(({ policy }) => plainPolicy(policy))
   return names.length < 2 ? names : [...new Set(names)].sort()
 }
@@ -343,7 +343,7 @@ export function mustConfirm(holders: readonly Holder[], peerId: string): boolean
 }
 
 /** Returns the holders with every leaving holder reverted to confirmed. */
-export function recalled(holders: readonly Holder[]): readonly Holder[] {
+export function withLeavingCancelled(holders: readonly Holder[]): readonly Holder[] {
   return holders.map((each) => (each.state === 'leaving' ? { ...each, state: 'confirmed' } : each))
 }
 

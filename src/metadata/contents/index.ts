@@ -27,7 +27,7 @@ export type {
 } from '../../wire/state/types.js'
 export {
   endOfPage,
-  hasLedgerLost,
+  isLedgerRolledBack,
   type LedgerPosition,
   latestLedgerPage,
   ledgerKeysSince,
@@ -41,8 +41,8 @@ export {
   coldRuleOf,
   coldTotalsOf,
   hasColdContents,
-  hasTimeOfUse,
   listVaults,
+  needsLastUseTime,
   overflowVaultOf,
   VAULTS,
   VAULTS_KEY,
@@ -54,11 +54,11 @@ export { markPurged, markSlices, replaceHolders } from './commands/placement.js'
 export { checkPolicy } from './commands/policies.js'
 export {
   changeReference,
-  cool,
+  markCold,
   type NewReference,
   refer,
   referCopy,
-  storeAnew,
+  replaceStorage,
   unrefer,
 } from './commands/refer.js'
 export { CONTENT_COMMANDS } from './commands/table.js'
@@ -76,7 +76,6 @@ export {
   isSegment,
   isSegmentPolicy,
   joinedPages,
-  keepingPolicies,
   lossesOfSlices,
   lossesToDestroy,
   mustConfirm,
@@ -88,6 +87,7 @@ export {
   segmentPolicy,
   sliceNumber,
   sparesAmong,
+  storagePolicies,
   verifyingHolder,
 } from './extents.js'
 export { contentKey, contentOfKey, extentKey, segmentsKey, untidyFileOfKey } from './keys.js'

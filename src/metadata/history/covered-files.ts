@@ -33,7 +33,7 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
-import { PastView } from './past-view.js'
+import { SealedView } from './past-view.js'
 
 export interface CoveredFile extends SizedContent {
   /** The file's name in its folder, or its key in its bucket. */
@@ -59,7 +59,7 @@ export class CoveredFiles {
   readonly missingPaths: string[] = []
   readonly #pages: PageSource
   readonly #version: SealedVersion
-  readonly #view: PastView
+  readonly #view: SealedView
   readonly #tops = new Set<DirectoryId>()
   readonly #excluded = new Set<DirectoryId>()
 
@@ -70,7 +70,7 @@ export class CoveredFiles {
   ) {
     this.#pages = pages
     this.#version = version
-    this.#view = new PastView(pages, version)
+    this.#view = new SealedView(pages, version)
     for (const path of paths) {
       const directoryId = this.#folderAt(path)
       if (directoryId === undefined) this.missingPaths.push(path)

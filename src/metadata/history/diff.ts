@@ -18,7 +18,7 @@ import {
   type Scope,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
-import { PastView } from './past-view.js'
+import { SealedView } from './past-view.js'
 
 /**
  * Yields the changes between two sealed states. A moved or removed folder is reported as a single
@@ -35,8 +35,8 @@ export function* diffStates(
   after: SealedVersion,
   scope?: Scope,
 ): Generator<Change | undefined, void, undefined> {
-  const old = new Folders(new PastView(pages, before), scope)
-  const now = new Folders(new PastView(pages, after), scope)
+  const old = new Folders(new SealedView(pages, before), scope)
+  const now = new Folders(new SealedView(pages, after), scope)
   const rows = function* () {
     for (const row of diffTrees(pages, before.root, after.root)) yield entryRowOf(row, old, now)
   }
@@ -128,11 +128,11 @@ function versionOf(entry: NamespaceEntry): number {
  * Resolves and caches the folder paths of one state, because many changes share the same folder.
  */
 class Folders {
-  readonly #state: PastView
+  readonly #state: SealedView
   readonly #scope: Scope | undefined
   readonly #paths = new Map<DirectoryId, string | undefined>()
 
-  constructor(state: PastView, scope: Scope | undefined) {
+  constructor(state: SealedView, scope: Scope | undefined) {
     this.#state = state
     this.#scope = scope
   }

@@ -14,7 +14,7 @@ import {
   statEntry,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
-import { PastView } from './past-view.js'
+import { SealedView } from './past-view.js'
 
 export interface KeptState {
   readonly height: number
@@ -89,7 +89,7 @@ export function* findFiles(
         yield
       }
     }
-    const view = new PastView(pages, state.version)
+    const view = new SealedView(pages, state.version)
     const contents: { path: string; fileId: Uint8Array }[] = []
     for (const { place, fileId } of places.values()) {
       // The path is undefined if the file is inside a removed folder.
@@ -127,7 +127,7 @@ export function* findPath(
   const inFolder = position && { directoryId: position.directoryId, names: [position.name] }
   const findings = new Findings()
   for (const state of states) {
-    const view = new PastView(pages, state.version)
+    const view = new SealedView(pages, state.version)
     const own = inFolder && entryAt(view, inFolder)?.fileId
     const fileId = own ?? entryAt(view, place)?.fileId
     const then = (own && pathAt(view, inFolder)) ?? path

@@ -61,7 +61,7 @@ import { exportLines } from './export.js'
 import { type FoundContent, findFiles, findPath, type KeptState } from './find.js'
 import type { MemberKeys } from './member-keys.js'
 import { findMissing, type SealedContents } from './missing-contents.js'
-import { PastView } from './past-view.js'
+import { SealedView } from './past-view.js'
 import { type Purged, type PurgeRequest, purgeFiles } from './purge.js'
 import { type Restored, restorePath } from './restore.js'
 import { SIGNING_MS } from './seal-schedule.js'
@@ -175,7 +175,7 @@ export class History {
   async stateAt(height: number, options: AbortOptions = {}): Promise<View> {
     const opened = await this.openStates(options)
     opened.done()
-    return new PastView(opened.store, await this.#versionAt(height, opened, options))
+    return new SealedView(opened.store, await this.#versionAt(height, opened, options))
   }
 
   /**
@@ -306,7 +306,7 @@ export class History {
     const places = { from: placeOf(path), to: placeOf(to), version }
     const opened = await this.openStates(options)
     try {
-      const past = new PastView(opened.store, await this.#versionAt(height, opened, options))
+      const past = new SealedView(opened.store, await this.#versionAt(height, opened, options))
       statEntry(past, places.from)
       await this.seal(options)
       const now = await metadata.read(options)

@@ -19,7 +19,7 @@ import {
   pathAt,
 } from '../namespace/index.js'
 import type { KeptState } from './find.js'
-import { PastView } from './past-view.js'
+import { SealedView } from './past-view.js'
 
 /**
  * The reason why a file's data is missing:
@@ -95,7 +95,7 @@ export function* findMissing(
         yield
       }
     }
-    const view = new PastView(pages, version)
+    const view = new SealedView(pages, version)
     let isComplete = true
     for (const { place, fileId, cause } of places.values()) {
       yield

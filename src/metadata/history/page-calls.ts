@@ -12,7 +12,7 @@ import {
   encodePagesRequest,
   PAGES_MAX,
 } from '../members/index.js'
-import type { CurrentReplica, OtherMembers } from '../replica/index.js'
+import type { CurrentReplica, RemotePageSource } from '../replica/index.js'
 
 export interface PageCallsComponents {
   current: CurrentReplica
@@ -30,7 +30,7 @@ const PAGE_BYTES_MAX = 2 ** 16
 const TIMEOUT_MS = 5_000
 
 /** The client and server side of the cluster call that transfers pages of sealed states. */
-export class PageCalls implements OtherMembers {
+export class PageCalls implements RemotePageSource {
   readonly #components: PageCallsComponents
 
   constructor(components: PageCallsComponents) {

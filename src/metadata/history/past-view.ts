@@ -25,7 +25,7 @@ const PAGE_ROWS = 1000
  * A read-only view of a sealed state. It contains only the namespace, and no content records,
  * members or sessions. The constructor and all methods throw DATA_LOSS if a page is corrupt.
  */
-export class PastView implements View {
+export class SealedView implements View {
   readonly appliedIndex: number
   /** Shared by all reads, so that the pages near the root are read only once. */
   readonly #cursor: TreeCursor

@@ -5,10 +5,10 @@ import * as wire from '../../wire/state/messages.js'
 import type { Outcome, Proposal, Refused } from '../../wire/state/types.js'
 import { encodeOutcome } from './codec.js'
 import type { HandlerLookup } from './command.js'
-import { Draft, type RowWrite } from './draft.js'
 import type { Change } from './feed.js'
 import { claim, remember } from './session-rules.js'
 import { decodeState } from './state-codec.js'
+import { type RowWrite, StateTransaction } from './state-transaction.js'
 import type { Getter } from './view.js'
 
 export interface LoggedProposal {
@@ -46,7 +46,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
   // Look up the handler even for a duplicate, because a replica that doesn't know the command must
   // stop.
   const handler = handlerOf(proposal)
-  const draft = new Draft(view)
+  const draft = new StateTransaction(view)
   const earlier = claim(draft, proposal, timeMs)
   if (earlier !== undefined) return { writes: draft.writes, changes: [], result: earlier }
   try {
@@ -66,13 +66,13 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
   } catch (error) {
     if (!isRefusal(error)) throw error
     // Discard the writes of the rejected command, and record only that the session was used.
-    const unchanged = new Draft(view)
+    const unchanged = new StateTransaction(view)
     claim(unchanged, proposal, timeMs)
     return answer(unchanged, proposal, { status: 'refused', ...refusedBy(error) })
   }
 }
 
-function answer(draft: Draft, proposal: Proposal, outcome: Outcome): Applied {
+function answer(draft: StateTransaction, proposal: Proposal, outcome: Outcome): Applied {
   const result = encodeOutcome(outcome)
   if (proposal.session !== 0) remember(draft, proposal, result)
   return { writes: draft.writes, changes: draft.changes, result }

@@ -3,9 +3,9 @@
 import * as wire from '../../wire/state/messages.js'
 import type { Caller, Nothing, Proposer } from '../../wire/state/types.js'
 import type { CallerRights } from './caller.js'
-import type { Deed } from './deed.js'
-import type { Draft } from './draft.js'
+import type { AuditDescription } from './deed.js'
 import { decodeState, encodeState } from './state-codec.js'
+import type { StateTransaction } from './state-transaction.js'
 import type { Getter } from './view.js'
 
 /** The API caller on whose behalf a node proposes a command. The other members can't verify it. */
@@ -18,7 +18,7 @@ export const NO_ACTOR: Actor = { who: '', account: '', from: '', callId: '' }
  */
 export interface ApplyContext {
   /** The state, including the writes that this command has made so far. */
-  readonly view: Draft
+  readonly view: StateTransaction
   /**
    * Index of the log entry. It is unique and increasing, so a handler can use it as a new id or
    * version.
@@ -104,7 +104,7 @@ export interface CommandDefinition<T extends string, C, R> {
    * receives the state from before the command, which may still be rejected. Use `null` for a
    * command that never changes rights, members or retention rules.
    */
-  readonly audit: ((command: NoInfer<C>, before: Getter) => Deed | undefined) | null
+  readonly audit: ((command: NoInfer<C>, before: Getter) => AuditDescription | undefined) | null
   /**
    * Applies the command to the state and returns its result. If it throws a deterministic
    * `DpsError` (see `isRefusal`), that error becomes the command's response and nothing is written.
@@ -116,7 +116,7 @@ export interface CommandDefinition<T extends string, C, R> {
 /** A {@link CommandDefinition} in the form in which the state machine runs it. */
 export interface CommandHandler<T extends string, C, R>
   extends Pick<CommandDefinition<T, C, R>, 'type' | 'tag' | 'version' | 'leastVersion' | 'apply'> {
-  audit?(command: C, before: Getter): Deed | undefined
+  audit?(command: C, before: Getter): AuditDescription | undefined
   /**
    * Encodes the command's fields.
    *

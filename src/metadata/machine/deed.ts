@@ -2,7 +2,7 @@
 import { DAY_MS, HOUR_MS, humanBytes } from '../../base/index.js'
 
 /** The audit log's description of a command. It must not contain a secret or the hash of one. */
-export interface Deed {
+export interface AuditDescription {
   /**
    * Name of the action in camel case, for example `removeNode`.
    *

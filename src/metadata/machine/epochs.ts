@@ -11,10 +11,10 @@
 import { DAY_MS } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { Epoch } from '../../wire/state/types.js'
-import { Draft, type RowWrite } from './draft.js'
 import { keyOf, PREFIX } from './keys.js'
-import { latestSetBack } from './set-backs.js'
+import { latestRollback } from './rollbacks.js'
 import { recordCodec } from './state-codec.js'
+import { type RowWrite, StateTransaction } from './state-transaction.js'
 import type { Getter, View } from './view.js'
 
 /**
@@ -68,7 +68,7 @@ export function epochWrites(
   const isOpen = latest?.last === 0
   const isOld = isOpen && Math.abs((leaderMs ?? latest.beganMs) - latest.beganMs) >= EPOCH_MS_MAX
   if (isOpen ? latest.term === term && !isOld : leaderMs === undefined) return undefined
-  const draft = new Draft(state)
+  const draft = new StateTransaction(state)
   const ended = isOpen ? { ...latest, last: index - 1 } : latest
   if (leaderMs === undefined) draft.putRecord(LATEST_KEY, ended!, EPOCHS)
   else {
@@ -83,7 +83,11 @@ export function epochWrites(
  *
  * @returns the fields that the new epoch, `begun`, needs to find the list
  */
-function keepEpoch(draft: Draft, latest: Epoch, begun: Epoch): Pick<Epoch, 'kept' | 'oldest'> {
+function keepEpoch(
+  draft: StateTransaction,
+  latest: Epoch,
+  begun: Epoch,
+): Pick<Epoch, 'kept' | 'oldest'> {
   let { kept = 0, oldest = latest.first, ...ended } = latest
   const linked: Epoch = { ...ended, next: begun.first, nextBeganMs: begun.beganMs }
   draft.putRecord(keyOf(PREFIX.epochs, ended.first), linked, EPOCHS)
@@ -105,7 +109,7 @@ function keepEpoch(draft: Draft, latest: Epoch, begun: Epoch): Pick<Epoch, 'kept
 export function epochPosition(view: Pick<View, 'get' | 'appliedIndex'>): EpochPosition {
   const latest = view.get(LATEST_KEY)?.record(EPOCHS)
   if (latest === undefined) return { index: 0, epoch: '' }
-  const epoch = `${nameOf(latest)}.${latestSetBack(view).generation}`
+  const epoch = `${nameOf(latest)}.${latestRollback(view).generation}`
   return { index: latest.last || view.appliedIndex, epoch }
 }
 
@@ -121,7 +125,10 @@ export function generationOf({ epoch }: Pick<EpochPosition, 'epoch'>): number {
  * Checks whether a position is older than the oldest retained epoch. If so, it is unknown whether
  * the position is part of this state's history.
  */
-export function isForgotten(state: Getter, { epoch }: Pick<EpochPosition, 'epoch'>): boolean {
+export function isBeforeOldestEpoch(
+  state: Getter,
+  { epoch }: Pick<EpochPosition, 'epoch'>,
+): boolean {
   const { kept = 0, oldest = 0 } = state.get(LATEST_KEY)?.record(EPOCHS) ?? {}
   return kept >= KEPT_MIN && firstOf(epoch) > 0 && firstOf(epoch) < oldest
 }
@@ -130,7 +137,7 @@ export function isForgotten(state: Getter, { epoch }: Pick<EpochPosition, 'epoch
  * Checks whether a position is known to be part of this state's history. The position must come
  * from the same cluster.
  */
-export function hasPassed(
+export function isInHistory(
   view: Pick<View, 'get' | 'appliedIndex'>,
   { index, epoch }: EpochPosition,
 ): boolean {
@@ -139,20 +146,20 @@ export function hasPassed(
   const found = (view.get(keyOf(PREFIX.epochs, first)) ?? view.get(LATEST_KEY))?.record(EPOCHS)
   if (found === undefined || !epoch.startsWith(`${nameOf(found)}.`)) return false
   // A resumed virtual machine snapshot may have continued its epoch after a rollback.
-  const setBack = latestSetBack(view)
+  const setBack = latestRollback(view)
   if (generationOf({ epoch }) < setBack.generation && index >= setBack.index) return false
   return index >= found.first && index <= (found.last || view.appliedIndex)
 }
 
 /**
- * Checks whether a position is part of this state's history. Unlike {@link hasPassed}, it accepts
+ * Checks whether a position is part of this state's history. Unlike {@link isInHistory}, it accepts
  * an index from before the start of the epoch.
  */
 export function hasPassedIndexAndEpoch(
   view: Pick<View, 'get' | 'appliedIndex'>,
   { index, epoch }: EpochPosition,
 ): boolean {
-  return hasPassed(view, { index: Math.max(index, firstOf(epoch)), epoch })
+  return isInHistory(view, { index: Math.max(index, firstOf(epoch)), epoch })
 }
 
 /** Returns the index at which the named epoch starts, or 0 if the name is malformed. */

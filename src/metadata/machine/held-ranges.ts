@@ -9,7 +9,12 @@
  */
 import { createHash } from 'node:crypto'
 import { compareKeys, keyAfter, readU32, STATE_RANGE, writeU32 } from './keys.js'
-import { broken, encodeRecords, RECORD_HEAD_BYTES, recordsOf } from './snapshot-pieces.js'
+import {
+  corruptSnapshotError,
+  encodeRecords,
+  RECORD_HEAD_BYTES,
+  recordsOf,
+} from './snapshot-pieces.js'
 import type { Row } from './view.js'
 
 const DIGEST_BYTES = 32
@@ -101,7 +106,7 @@ export function rangesIn(summary: Uint8Array): HeldRange[] {
   for (const [lastKey, digest] of recordsOf(summary)) {
     const gte = ranges.at(-1)?.lt ?? STATE_RANGE.gte
     if (compareKeys(lastKey, gte) < 0 || compareKeys(lastKey, STATE_RANGE.lt) >= 0) {
-      throw broken("the keys in the receiver's summary are out of order")
+      throw corruptSnapshotError("the keys in the receiver's summary are out of order")
     }
     ranges.push({ number: ranges.length, gte, lt: keyAfter(lastKey), lastKey, digest })
   }
@@ -129,5 +134,5 @@ export function keptRange(ranges: readonly HeldRange[], value: Uint8Array): Held
   if (range !== undefined && compareKeys(range.digest, value.subarray(NUMBER_BYTES)) === 0) {
     return range
   }
-  throw broken('the sender skipped rows that this replica does not have')
+  throw corruptSnapshotError('the sender skipped rows that this replica does not have')
 }

@@ -34,16 +34,15 @@ export {
   defineCommand,
   NO_ACTOR,
 } from './command.js'
-export type { Deed } from './deed.js'
+export type { AuditDescription } from './deed.js'
 export { durationText, lifetimeText, limitText, withValues } from './deed.js'
-export { Draft } from './draft.js'
 export {
   type EpochPosition,
   epochPosition,
   generationOf,
-  hasPassed,
   hasPassedIndexAndEpoch,
-  isForgotten,
+  isBeforeOldestEpoch,
+  isInHistory,
 } from './epochs.js'
 export {
   checkKnownLevel,
@@ -75,8 +74,8 @@ export { type AppliedListener, AppliedListeners } from './listeners.js'
 export * from './machine.js'
 export { bootMark, MARK_KEY } from './mark.js'
 export { RecordDraft, type Slot } from './record-draft.js'
+export { latestRollback, noteSetBack, putRollback } from './rollbacks.js'
 export { outcomeKey, SESSION_TTL_MS, SESSION_WINDOW, sessionKey } from './session-rules.js'
-export { latestSetBack, noteSetBack, putSetBack } from './set-backs.js'
 export { StoredSnapshot } from './snapshot.js'
 export { decodePiece, PIECE_BYTES_MAX } from './snapshot-pieces.js'
 export { StateBuilder } from './state-builder.js'
@@ -89,6 +88,7 @@ export type {
   StoreSnapshot,
   StoreWrite,
 } from './state-store.js'
+export { StateTransaction } from './state-transaction.js'
 export { StateValue } from './state-value.js'
 export { CORRUPT_STATE_HINT, checkedValue, storeWrite, withChecksum } from './values.js'
 export type { Getter, KeyRange, PageRange, Row, View } from './view.js'

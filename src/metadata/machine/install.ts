@@ -5,7 +5,13 @@ import { decodeSnapshotHead, decodeSnapshotTail, encodeMark, type StateMark } fr
 import { type HeldRange, keptRange, rangesIn, Summarizer } from './held-ranges.js'
 import { compareKeys, STATE_RANGE } from './keys.js'
 import { checkLevel, MARK_KEY } from './mark.js'
-import { broken, chainDigest, decodePiece, recordsOf, START_DIGEST } from './snapshot-pieces.js'
+import {
+  chainDigest,
+  corruptSnapshotError,
+  decodePiece,
+  recordsOf,
+  START_DIGEST,
+} from './snapshot-pieces.js'
 import type { CursorRange, StateGeneration, StoreWrite } from './state-store.js'
 import { checkedValue, plainBytes, withChecksum } from './values.js'
 import type { Row } from './view.js'
@@ -142,7 +148,8 @@ export class GenerationInstall implements StateInstall {
         hint: `continue with piece ${this.#received}`,
       })
     }
-    if ((kind === 'head') !== (number === 0)) throw broken('the head must be the first piece')
+    if ((kind === 'head') !== (number === 0))
+      throw corruptSnapshotError('the head must be the first piece')
     this.#writing = true
     try {
       if (kind === 'head') this.#takeHead(payload)
@@ -170,7 +177,8 @@ export class GenerationInstall implements StateInstall {
   }
 
   async #finish(): Promise<void> {
-    if (!this.#whole) throw broken(`truncated after ${plural(this.#received, 'piece')}`)
+    if (!this.#whole)
+      throw corruptSnapshotError(`truncated after ${plural(this.#received, 'piece')}`)
     await this.#init.check?.(this.store)
     // Write the mark last, so that only a complete state has one.
     const value = withChecksum(MARK_KEY, encodeMark(this.#mark!))
@@ -209,14 +217,14 @@ export class GenerationInstall implements StateInstall {
     checkLevel(mark)
     const { index, term } = this.meta
     if (mark.index !== index || mark.term !== term) {
-      throw broken(
+      throw corruptSnapshotError(
         `expected index ${index} and term ${term}, but got index ${mark.index} and term ${mark.term}`,
       )
     }
     // Raft validates later membership changes against the configuration in `meta`, so the two must
     // match.
     if (!isDeepStrictEqual(mark.configuration, this.meta.configuration)) {
-      throw broken('the members differ from those that were announced')
+      throw corruptSnapshotError('the members differ from those that were announced')
     }
     this.#mark = mark
   }
@@ -229,15 +237,15 @@ export class GenerationInstall implements StateInstall {
       this.#records++
       if (key.byteLength === 0) {
         const { number, lastKey } = keptRange(held, value)
-        if (number < this.#nextHeld) throw broken('the keys are out of order')
+        if (number < this.#nextHeld) throw corruptSnapshotError('the keys are out of order')
         while (this.#nextHeld < number) await this.#removeHeld(writes)
         this.#nextHeld++
         last = lastKey
         continue
       }
       if (last === undefined ? compareKeys(key, STATE_RANGE.gte) < 0 : compareKeys(last, key) >= 0)
-        throw broken('the keys are out of order')
-      if (compareKeys(key, MARK_KEY) === 0) throw broken('found a second state mark')
+        throw corruptSnapshotError('the keys are out of order')
+      if (compareKeys(key, MARK_KEY) === 0) throw corruptSnapshotError('found a second state mark')
       while (this.#nextHeld < held.length && compareKeys(held[this.#nextHeld]!.gte, key) <= 0) {
         await this.#removeHeld(writes)
       }
@@ -245,7 +253,7 @@ export class GenerationInstall implements StateInstall {
       last = key
     }
     if (last !== undefined && compareKeys(last, STATE_RANGE.lt) >= 0) {
-      throw broken('found a key outside the valid range')
+      throw corruptSnapshotError('found a key outside the valid range')
     }
     if (writes.length > 0) await this.store.write(writes)
     this.#lastKey = last && Uint8Array.from(last)

@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache'
 import { memoryFor } from '../../base/index.js'
-import type { RowWrite } from './draft.js'
 import { bytesOfKey, type KeyText, textOfKey } from './keys.js'
+import type { RowWrite } from './state-transaction.js'
 import type { StateValue } from './state-value.js'
 import type { KeyRange, Row } from './view.js'
 

@@ -3,9 +3,9 @@
  * changes are written together at the end. The code is pure.
  */
 
-import type { Draft } from './draft.js'
 import type { KeyText } from './keys.js'
 import type { RecordCodec } from './state-codec.js'
+import type { StateTransaction } from './state-transaction.js'
 
 const NOTHING = new Uint8Array(0)
 
@@ -22,7 +22,7 @@ export interface Slot<T> {
  * Caches decoded records for one command and buffers their changes until {@link save} is called.
  */
 export class RecordDraft {
-  readonly #view: Draft
+  readonly #view: StateTransaction
   readonly #slots = new Map<KeyText, Slot<unknown>>()
   /** Keys that have no value, each with whether it should be present. */
   readonly #flags = new Map<KeyText, boolean>()
@@ -32,7 +32,7 @@ export class RecordDraft {
    */
   #undo: (() => void)[] | undefined
 
-  constructor(view: Draft) {
+  constructor(view: StateTransaction) {
     this.#view = view
   }
 

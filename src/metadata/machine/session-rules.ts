@@ -6,8 +6,8 @@
 import { crc32c } from '../../base/index.js'
 import type { Proposal } from '../../wire/state/types.js'
 import { encodeOutcome, SESSIONS } from './codec.js'
-import type { Draft } from './draft.js'
 import { type KeyText, keyOf, PREFIX, writeU32 } from './keys.js'
+import type { StateTransaction } from './state-transaction.js'
 
 /** Maximum number of commands in flight per session. It bounds the number of stored responses. */
 export const SESSION_WINDOW = 4096
@@ -35,7 +35,11 @@ export function outcomeKey(session: number, seq: number): KeyText {
  * @returns the encoded outcome if the command must not be applied, for example because it is a
  *   duplicate. Undefined if it should be applied
  */
-export function claim(view: Draft, proposal: Proposal, timeMs: number): Uint8Array | undefined {
+export function claim(
+  view: StateTransaction,
+  proposal: Proposal,
+  timeMs: number,
+): Uint8Array | undefined {
   const { session, seq } = proposal
   if (session === 0) return undefined
   const key = sessionKey(session)
@@ -63,7 +67,7 @@ export function claim(view: Draft, proposal: Proposal, timeMs: number): Uint8Arr
 }
 
 /** Stores the outcome of a command in its session, so that a retry gets the same response. */
-export function remember(view: Draft, proposal: Proposal, outcome: Uint8Array): void {
+export function remember(view: StateTransaction, proposal: Proposal, outcome: Uint8Array): void {
   const stored = headOf(proposal, outcome.byteLength)
   stored.set(outcome, HEAD_BYTES)
   view.putNew(outcomeKey(proposal.session, proposal.seq), stored)

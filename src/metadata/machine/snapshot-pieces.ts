@@ -12,8 +12,8 @@
  */
 import { createHash } from 'node:crypto'
 import { crc32c, DpsError } from '../../base/index.js'
-import { RECORD_BYTES_MAX } from './draft.js'
 import { readU32, writeU32 } from './keys.js'
+import { RECORD_BYTES_MAX } from './state-transaction.js'
 import type { Row } from './view.js'
 
 export const PIECE_BYTES_MAX = 2 ** 20
@@ -62,11 +62,12 @@ function sealPiece(piece: Uint8Array, kind: PieceKind, number: number): Uint8Arr
  */
 export function decodePiece(piece: Uint8Array): Piece {
   if (piece.byteLength < HEAD_BYTES || piece.byteLength > PIECE_BYTES_MAX) {
-    throw broken(`invalid piece size of ${piece.byteLength} bytes`)
+    throw corruptSnapshotError(`invalid piece size of ${piece.byteLength} bytes`)
   }
-  if (readU32(piece, 0) !== crc32c(piece.subarray(4))) throw broken('a piece is damaged')
+  if (readU32(piece, 0) !== crc32c(piece.subarray(4)))
+    throw corruptSnapshotError('a piece is damaged')
   const kind = PIECE_KINDS[piece[4]!]
-  if (kind === undefined) throw broken(`unknown piece kind ${piece[4]}`)
+  if (kind === undefined) throw corruptSnapshotError(`unknown piece kind ${piece[4]}`)
   return { kind, number: readU32(piece, 5), payload: piece.subarray(HEAD_BYTES) }
 }
 
@@ -135,13 +136,14 @@ export function encodeRecords(rows: readonly Row[]): Uint8Array {
 export function* recordsOf(payload: Uint8Array): Generator<Row> {
   let at = 0
   while (at < payload.byteLength) {
-    if (at + RECORD_HEAD_BYTES > payload.byteLength) throw broken('a record is truncated')
+    if (at + RECORD_HEAD_BYTES > payload.byteLength)
+      throw corruptSnapshotError('a record is truncated')
     const keyBytes = readU32(payload, at)
     const valueBytes = readU32(payload, at + 4)
     at += RECORD_HEAD_BYTES
     const end = at + keyBytes + valueBytes
     if (end > payload.byteLength || keyBytes + valueBytes > RECORD_BYTES_MAX) {
-      throw broken('a record is truncated')
+      throw corruptSnapshotError('a record is truncated')
     }
     yield [payload.subarray(at, at + keyBytes), payload.subarray(at + keyBytes, end)]
     at = end
@@ -149,6 +151,6 @@ export function* recordsOf(payload: Uint8Array): Generator<Row> {
 }
 
 /** Returns the DATA_LOSS error for a corrupt or inconsistent snapshot. */
-export function broken(what: string): DpsError {
+export function corruptSnapshotError(what: string): DpsError {
   return new DpsError('DATA_LOSS', `snapshot: ${what}`)
 }

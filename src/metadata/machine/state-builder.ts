@@ -1,8 +1,8 @@
 /** Builds a new state by writing directly to its store, bypassing the command log. */
 
-import { Draft } from './draft.js'
 import { bytesOfKey, type KeyText } from './keys.js'
 import type { StateGeneration, StoreWrite } from './state-store.js'
+import { StateTransaction } from './state-transaction.js'
 import { StateValue } from './state-value.js'
 import { checkedValue, plainBytes, storeWrite } from './values.js'
 import type { Getter } from './view.js'
@@ -31,8 +31,8 @@ export class StateBuilder implements Getter {
    * Calls `change` with a new draft, writes the draft to the store as one batch, and returns the
    * callback's result.
    */
-  async write<T>(change: (draft: Draft) => T): Promise<T> {
-    const draft = new Draft(this)
+  async write<T>(change: (draft: StateTransaction) => T): Promise<T> {
+    const draft = new StateTransaction(this)
     const result = change(draft)
     const batch: StoreWrite[] = []
     for (const { key, value } of draft.writes.values()) batch.push(storeWrite(key, value))

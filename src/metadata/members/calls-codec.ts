@@ -62,7 +62,7 @@ const FOR_DEVICE: typeof FOR_NODE = {
   prefix: 'dpsdevice1',
   name: 'code',
   other: 'this is not a device code',
-  hint: 'create a code on a machine that hosts the drive, and copy the whole line: dps-node device invite',
+  hint: 'on a machine that hosts the drive, create a code and copy the whole line: dps-node device invite',
   use: 'this is a device code; to use it, run: dps-node device join CODE',
 }
 const TOKEN_CHARS_MAX = 8192

@@ -26,7 +26,7 @@ import {
   type Getter,
   lifetimeText,
   limitText,
-  putSetBack,
+  putRollback,
   withValues,
 } from '../machine/index.js'
 import {
@@ -284,7 +284,7 @@ const refoundCluster = defineCommand({
       formerIds: withFormer(cluster.formerIds, formerId),
       nextIncarnation: Math.max(cluster.nextIncarnation, incarnation + 1),
     })
-    putSetBack(view, { generation: 1, id: clusterId, index })
+    putRollback(view, { generation: 1, id: clusterId, index })
     for (const id of lost) {
       const node = readNode(view, id)
       if (node === undefined || node.state === 'removed') continue

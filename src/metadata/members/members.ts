@@ -149,7 +149,7 @@ export class ClusterMembers {
    * Replaces the list of members that this node learned about from another member. An empty list
    * clears it.
    */
-  setNamedByOthers(members: readonly MemberAddress[]): void {
+  setLearnedMembers(members: readonly MemberAddress[]): void {
     this.#namedByOthers = new Map(members.map((member) => [peerOf(member.nodeId), member]))
     this.#changed()
   }
@@ -161,7 +161,7 @@ export class ClusterMembers {
   reset(others: readonly MemberAddress[]): void {
     this.#configuration = { voters: [], learners: [] }
     this.#records.clear()
-    this.setNamedByOthers(others)
+    this.setLearnedMembers(others)
   }
 
   /**

@@ -54,7 +54,7 @@ export function nameOfS3Bucket(name: string): string | undefined {
  * Returns the error for using a path such as `/photos` as a folder when only the bucket
  * `s3://photos` exists.
  */
-export function bucketIsNoFolder(
+export function bucketIsNotFolder(
   code: 'NOT_FOUND' | 'FAILED_PRECONDITION',
   name: string,
 ): DpsError {

@@ -24,7 +24,7 @@ export type {
 } from '../../wire/state/types.js'
 export { basisOf } from './basis.js'
 export {
-  bucketIsNoFolder,
+  bucketIsNotFolder,
   DRAFT_SUFFIX,
   isBucketName,
   isForS3Only,
@@ -73,6 +73,7 @@ export {
 export {
   ALL_ENTRIES,
   BUCKET_ENTRIES,
+  detachedKey,
   directoryKey,
   entryDirectoryOf,
   entryNameOf,
@@ -89,7 +90,6 @@ export {
   readExpiryKey,
   TOTALS_KEY,
   transactionKey,
-  trashKey,
 } from './keys.js'
 export {
   CLOSE_TRANSACTIONS_MAX,
@@ -167,7 +167,7 @@ export {
   isInScope,
   isShown,
   leadsToScope,
-  movedAway,
+  movedOutOfScope,
   type Scope,
   type ScopeOptions,
 } from './scope.js'

@@ -175,14 +175,14 @@ export const MOVED_IN_KEY = keyOf(PREFIX.meta, 'undo-moves')
  * Returns the state key that queues a detached directory for pruning. This is unrelated to the
  * user-visible trash.
  */
-export function trashKey(id: DirectoryId): KeyText {
+export function detachedKey(id: DirectoryId): KeyText {
   return keyOf(PREFIX.detached, id)
 }
 
-export const TRASH_RANGE = rangeOf(PREFIX.detached)
+export const DETACHED_RANGE = rangeOf(PREFIX.detached)
 
 /**
- * Extracts the id from a key built by {@link transactionKey}, {@link trashKey},
+ * Extracts the id from a key built by {@link transactionKey}, {@link detachedKey},
  * {@link changedFolderKey} or {@link pastVersionKey}.
  */
 export function numberOfKey(key: Uint8Array): number {

@@ -38,6 +38,7 @@ import { folderPolicy, inheritsPolicy } from './folder-policies.js'
 import {
   ALL_ENTRIES,
   CHANGED_FOLDERS_RANGE,
+  DETACHED_RANGE,
   EXPIRY_RANGE,
   entryDirectoryOf,
   entryNameOf,
@@ -46,7 +47,6 @@ import {
   numberOfKey,
   readExpiryKey,
   TRANSACTION_RANGE,
-  TRASH_RANGE,
 } from './keys.js'
 import {
   type NamespaceTree,
@@ -483,7 +483,7 @@ export async function detachedDirectories(
   options: AbortOptions = {},
 ): Promise<DirectoryId[]> {
   const found: DirectoryId[] = []
-  for await (const rows of view.range({ ...TRASH_RANGE, limit }, options)) {
+  for await (const rows of view.range({ ...DETACHED_RANGE, limit }, options)) {
     found.push(...rows.map(([key]) => numberOfKey(key)))
   }
   return found

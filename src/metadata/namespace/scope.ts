@@ -192,7 +192,7 @@ export class FolderScope {
 
   #checkReadable(path: string): void {
     const prefix = pathPrefix(path)
-    if (!this.#prefixes.some((own) => prefix.startsWith(own))) throw movedAway()
+    if (!this.#prefixes.some((own) => prefix.startsWith(own))) throw movedOutOfScope()
   }
 
   #checkWritable(path: string): void {
@@ -216,7 +216,7 @@ function readOnly(why: string): DpsError {
  * Returns the PERMISSION_DENIED error for a file that was moved out of the caller's folders during
  * an operation. The error must not reveal the file's new location.
  */
-export function movedAway(): DpsError {
+export function movedOutOfScope(): DpsError {
   return new DpsError('PERMISSION_DENIED', 'this file or folder is no longer in your folders', {
     hint: 'nothing was changed there; it was moved, or your rights have changed',
   })

@@ -248,7 +248,7 @@ export function notFile(tree: NamespaceTree, place: Place): DpsError {
 }
 
 /** Returns the FAILED_PRECONDITION error for a place that is unexpectedly a directory. */
-export function isDirectory(tree: NamespaceTree, place: Place): DpsError {
+export function isDirectoryError(tree: NamespaceTree, place: Place): DpsError {
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is a directory`)
 }
 

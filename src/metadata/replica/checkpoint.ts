@@ -26,15 +26,15 @@ import {
   type AbortOptions,
   type Clock,
   DAY_MS,
-  DISK_REST_MS,
+  DISK_IDLE_INTERVAL_MS,
   DiskFullError,
   DpsError,
   delay,
+  dutyCyclePauseMs,
   fileSystemSpace,
   humanBytes,
   PacedWorker,
   renamePath,
-  restAfter,
   SerialQueue,
   syncFolder,
   type Timers,
@@ -128,7 +128,7 @@ export class StateCheckpoint implements LogArchive {
       name: 'checkpoint',
       share: TIME_SHARE,
       retryMinMs: 10_000,
-      retryMaxMs: DISK_REST_MS,
+      retryMaxMs: DISK_IDLE_INTERVAL_MS,
       onError: (err) => {
         this.#failure = toDpsError(err)
         components.log.warn({ component: 'metadata', err }, 'could not copy the state')
@@ -270,14 +270,14 @@ export class StateCheckpoint implements LogArchive {
         await this.verify(options)
     }
     this.#failure = undefined
-    return untilMultipleOf(DISK_REST_MS, clock)
+    return untilMultipleOf(DISK_IDLE_INTERVAL_MS, clock)
   }
 
   async #writeSnapshot(options: AbortOptions): Promise<void> {
     const state = this.#components.state()
     const requests = this.#requests
     await this.#create()
-    await this.#makeRoom(options)
+    await this.#freeUpSpace(options)
     const snapshot = await state.snapshot(options)
     const { index } = snapshot.meta
     const name = snapshotName(snapshot.meta)
@@ -322,7 +322,7 @@ export class StateCheckpoint implements LogArchive {
    * Ensures that a new snapshot won't use up the free space that the log needs, deleting the old
    * checkpoint files if necessary.
    */
-  async #makeRoom(options: AbortOptions): Promise<void> {
+  async #freeUpSpace(options: AbortOptions): Promise<void> {
     const state = this.#components.state()
     const neededBytes = (await state.sizeBytes()) + SPARE_BYTES
     const { freeBytes } = await fileSystemSpace(this.#folder)
@@ -348,7 +348,7 @@ export class StateCheckpoint implements LogArchive {
     const { clock } = this.#components
     let startedMs = clock.monotonicMs()
     return async () => {
-      const restMs = restAfter(clock.monotonicMs() - startedMs, TIME_SHARE)
+      const restMs = dutyCyclePauseMs(clock.monotonicMs() - startedMs, TIME_SHARE)
       await delay(Math.min(REST_MS_MAX, restMs), options)
       startedMs = clock.monotonicMs()
     }

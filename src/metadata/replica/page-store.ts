@@ -102,7 +102,7 @@ interface PageStoreStart {
 }
 
 /** Returns the path that a pages directory is moved to when it is corrupt. */
-export function asideOf(path: string): string {
+export function damagedPathOf(path: string): string {
   return `${path}.damaged`
 }
 
@@ -174,7 +174,7 @@ export class PageStore implements PageSource {
   }
 
   /** True while there are active readers, in which case no version may be removed. */
-  get isRead(): boolean {
+  get hasReaders(): boolean {
     return this.#readers > 0
   }
 
@@ -273,7 +273,8 @@ export class PageStore implements PageSource {
     // recorded last, so that this is repeated after a crash.
     await this.#files.compactPages()
     // An empty store has only just replaced the corrupt one, and still needs to salvage its pages.
-    if (this.#versions.length > 0) await rm(asideOf(this.#path), { recursive: true, force: true })
+    if (this.#versions.length > 0)
+      await rm(damagedPathOf(this.#path), { recursive: true, force: true })
     await this.#files.write(async (batch) => put(batch, [KEY.key], Buffer.from(key.id, 'hex')))
   }
 

@@ -10,7 +10,7 @@ import { type AbortOptions, batches, toDpsError } from '../../base/index.js'
 import { type HistoryKeys, type NewPage, type PageName, pageName } from '../../chain/index.js'
 import { type LevelDb, levelDb, openLevel, readableRows } from '../../leveldb/index.js'
 import { unpackPage } from './page-store.js'
-import type { OtherMembers } from './state-fetcher.js'
+import type { RemotePageSource } from './state-fetcher.js'
 
 /**
  * Name of a database inside the set-aside folder that maps page names to the salvaged pages, still
@@ -26,7 +26,7 @@ const PAGES_AT_ONCE = 64
 /**
  * Serves the readable pages of a set-aside page store through the same interface as other members.
  */
-export class SalvagedPages implements OtherMembers {
+export class SalvagedPages implements RemotePageSource {
   readonly #path: string
   readonly #keys: HistoryKeys | undefined
   #db: LevelDb | undefined

@@ -10,7 +10,7 @@ import type { PageStore, SealedVersion } from './page-store.js'
 const PAGES_AT_ONCE = 32
 
 /** A source of pages that this node is missing, normally the other members. */
-export interface OtherMembers {
+export interface RemotePageSource {
   /** True if there is any member to request pages from. */
   readonly canAsk: boolean
   /**
@@ -30,7 +30,7 @@ export interface PacedOptions extends AbortOptions {
  * Fetches missing sealed states, and replacements for corrupt pages, from a list of page sources.
  */
 export class StateFetcher {
-  readonly #sources: readonly OtherMembers[]
+  readonly #sources: readonly RemotePageSource[]
   /**
    * The progress of an interrupted fetch, whose pages so far are all stored. It remains valid as
    * long as the stored versions up to the next newer one are unchanged.
@@ -42,7 +42,7 @@ export class StateFetcher {
    *
    * @param sources the page sources, which are queried in this order
    */
-  constructor(sources: readonly OtherMembers[]) {
+  constructor(sources: readonly RemotePageSource[]) {
     this.#sources = sources
   }
 

@@ -49,7 +49,7 @@ import type { MetadataClient } from '../client/index.js'
 import {
   epochPosition,
   type Getter,
-  hasPassed,
+  isInHistory,
   type MetadataMachine,
   StateValue,
   type StoredSnapshot,
@@ -75,7 +75,7 @@ import {
 import { comparePart, nextTree, type Pace } from './next-tree.js'
 import type { PageStore } from './page-store.js'
 import { nameOfKey, sealedRows } from './sealed-rows.js'
-import { type OtherMembers, StateFetcher } from './state-fetcher.js'
+import { type RemotePageSource, StateFetcher } from './state-fetcher.js'
 import type { StoredPages } from './stored-pages.js'
 
 export interface StateSealerComponents {
@@ -84,7 +84,7 @@ export interface StateSealerComponents {
   /**
    * The source of missing pages. If undefined, this node can't request pages from other members.
    */
-  others?: OtherMembers
+  others?: RemotePageSource
   /** The source of encryption keys. If undefined, pages are never encrypted. */
   memberKeys?: KeySource
   /** Returns the current state. */
@@ -366,7 +366,7 @@ export class StateSealer implements Part {
     // been corrupt.
     const compared = comparedUpTo(snapshot)
     // The pages may belong to a diverged history if the files were restored from a backup.
-    const isPast = store.position !== undefined && hasPassed(view, store.position)
+    const isPast = store.position !== undefined && isInHistory(view, store.position)
     const changes =
       compared && isPast ? await changedSince(snapshot, last.index, init.pace) : undefined
     const part = compared && partToCompare(seal.block, compared)
@@ -406,7 +406,7 @@ export class StateSealer implements Part {
   async #release(snapshot: StoredSnapshot, retained: ReadonlySet<number>): Promise<void> {
     const store = await this.#components.pages.open()
     for (const { index } of store.versions) {
-      if (store.isRead) return
+      if (store.hasReaders) return
       if (index < snapshot.meta.index && !retained.has(index)) await store.remove(index)
     }
   }

@@ -7,7 +7,7 @@ import { type DpsError, renamePath, toDpsError } from '../../base/index.js'
 import type { HistoryKeys } from '../../chain/index.js'
 import type { OpenChecked } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
-import { asideOf, PageStore } from './page-store.js'
+import { damagedPathOf, PageStore } from './page-store.js'
 import { SalvagedPages } from './salvaged-pages.js'
 
 /**
@@ -49,7 +49,7 @@ export class StoredPages {
     this.#keys = keys
     this.#openChecked = openChecked
     this.#path = path
-    this.salvaged = new SalvagedPages(asideOf(path), keys)
+    this.salvaged = new SalvagedPages(damagedPathOf(path), keys)
   }
 
   /**
@@ -109,7 +109,7 @@ export class StoredPages {
   }
 
   async #moveAside(err: unknown): Promise<void> {
-    const movedTo = asideOf(this.#path)
+    const movedTo = damagedPathOf(this.#path)
     await this.salvaged.close()
     await rm(movedTo, { recursive: true, force: true })
     await renamePath(this.#path, movedTo)

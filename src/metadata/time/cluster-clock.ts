@@ -233,7 +233,7 @@ export class ClusterClock implements Clock {
     if (timeMs < EARLIEST_MS) return { kind: 'impossible', clockMs: timeMs }
     if (!isFollowed) {
       const sizeMs = nowMs - timeMs
-      const leftMs = (this.#timeline.believedAtMs(sizeMs) ?? steadyMs) - steadyMs
+      const leftMs = (this.#timeline.trustedAtMs(sizeMs) ?? steadyMs) - steadyMs
       return { kind: 'behind', sizeMs, leftMs }
     }
     const jumps = this.#timeline.jumps(steadyMs).filter(({ kind }) => kind !== 'set')

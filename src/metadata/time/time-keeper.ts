@@ -17,9 +17,9 @@ import {
   CORRECTED_MAX,
   correctedRecord,
   DATED_RECORDS,
-  Dates,
   readCorrection,
   type TimeCorrection,
+  TimestampCorrector,
 } from '../commands/index.js'
 import { bytesOfKey, type KeyText, prefixEnd, textOfKey, type View } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
@@ -160,7 +160,7 @@ export class TimeKeeper implements Part {
     for (const prefix of Object.keys(DATED_RECORDS)) {
       const gte = bytesOfKey(prefix)
       for await (const rows of view.range({ gte, lt: prefixEnd(gte) }, options)) {
-        const dates = new Dates(correction, clock.now())
+        const dates = new TimestampCorrector(correction, clock.now())
         for (const [key, bytes] of rows) {
           if (correctedRecord(dates, textOfKey(key), bytes)) keys.push(textOfKey(key))
           if (keys.length === CORRECTED_MAX) await send(false)

@@ -138,7 +138,7 @@ export class Timeline {
    * Returns the steady time at which a clock that is behind by `behindMs` will be trusted, or
    * undefined if it never will be.
    */
-  believedAtMs(behindMs: number): number | undefined {
+  trustedAtMs(behindMs: number): number | undefined {
     const { behindSinceMs, bornMs = Number.NEGATIVE_INFINITY } = this.state
     if (behindSinceMs === undefined) return undefined
     // On a node that was set up recently, the initial time is no more trustworthy than the new one.
@@ -217,7 +217,7 @@ export class Timeline {
     const isDoubted = sizeMs <= this.unconfirmedMs(steadyMs, 0) + CLOCK_TOLERANCE_MS
     if (!isDoubted && !isBelieved) {
       state.behindSinceMs ??= steadyMs
-      const believedMs = this.believedAtMs(sizeMs)!
+      const believedMs = this.trustedAtMs(sizeMs)!
       // No jump is confirmed while the clock contradicts it.
       for (const jump of state.jumps) jump.untilMs = Math.max(jump.untilMs, believedMs + HOUR_MS)
       if (steadyMs < believedMs) return false

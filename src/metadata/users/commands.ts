@@ -30,11 +30,11 @@ import type {
 } from '../../wire/state/types.js'
 import {
   type Caller,
-  type Draft,
   defineCommand,
   encodeState,
   lifetimeText,
   limitText,
+  type StateTransaction,
   withValues,
 } from '../machine/index.js'
 import { isInScope } from '../namespace/index.js'
@@ -55,7 +55,7 @@ import {
   TOKENS_MAX,
   USERS_MAX,
 } from './limits.js'
-import { checkLinkRoom, linkQuota } from './link-quota.js'
+import { checkLinkQuota, linkQuota } from './link-quota.js'
 import { bindLink } from './links.js'
 import { keepLogins } from './logins.js'
 import {
@@ -321,7 +321,7 @@ const countGuestFile = defineCommand({
   apply: ({ view }, { id, sizeBytes, isTakenBack }) => {
     const link = readToken(view, id)
     if (link === undefined) throw new DpsError('NOT_FOUND', 'this link has expired or was revoked')
-    if (!isTakenBack) checkLinkRoom(link, sizeBytes)
+    if (!isTakenBack) checkLinkQuota(link, sizeBytes)
     const { usedBytes, usedFiles } = linkQuota(link)
     const by = isTakenBack ? -1 : 1
     const used = {
@@ -404,7 +404,7 @@ export const ACCESS_COMMANDS = [
   resetUser,
 ] as const
 
-function putAuthority(view: Draft, authority: AuthorityRecord): void {
+function putAuthority(view: StateTransaction, authority: AuthorityRecord): void {
   const before = readAuthority(view)
   const all = before === undefined ? [] : [...(before.former ?? []), nameOfAuthority(before)]
   view.put(
@@ -417,7 +417,7 @@ function putAuthority(view: Draft, authority: AuthorityRecord): void {
  * Retires the certificate authority by deleting its private key, so that no member signs with it
  * again. The next member that needs a CA creates a new one.
  */
-export function retireAuthority(view: Draft): void {
+export function retireAuthority(view: StateTransaction): void {
   const authority = readAuthority(view)
   if (authority === undefined) return
   view.put(AUTHORITY_KEY, AUTHORITY.encode({ ...authority, sealedKey: new Uint8Array(0) }))
@@ -427,7 +427,7 @@ export function retireAuthority(view: Draft): void {
  * Returns the peer ids of the nodes that issued the caller's login or token. Someone who steals one
  * of those nodes can use such a credential through any other node.
  */
-function issuersBehind(view: Draft, caller: Caller | undefined): readonly string[] {
+function issuersBehind(view: StateTransaction, caller: Caller | undefined): readonly string[] {
   if (caller?.kind === 'user') return readUser(view, caller.id)?.issuers ?? []
   const own = caller?.kind === 'token' ? readToken(view, caller.id) : undefined
   const issuers = [...((own && readUser(view, own.user)?.issuers) ?? [])]
@@ -503,7 +503,12 @@ function passkeysOf(
  * Adjusts the stored number of users or tokens by `change`.
  * @throws RESOURCE_EXHAUSTED if the number would exceed `max`
  */
-function count(view: Draft, what: keyof AccessTotals, change: number, max: number): void {
+function count(
+  view: StateTransaction,
+  what: keyof AccessTotals,
+  change: number,
+  max: number,
+): void {
   const totals = readTotals(view)
   const next = totals[what] + change
   if (next > max) {

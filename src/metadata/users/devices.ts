@@ -16,7 +16,7 @@ import {
 import { readNode } from '../members/index.js'
 import { removeQuestionsIf } from './questions.js'
 import { readToken } from './records.js'
-import { hasEnded } from './rights.js'
+import { isRevoked } from './rights.js'
 
 export const DEVICE_RECORDS = recordCodec('a device', wire.DeviceRecord)
 
@@ -60,7 +60,7 @@ export function computerWithId(
       : undefined
   }
   const token = readToken(state, id)
-  const works = token?.device === 'joined' && !hasEnded(state, { kind: 'token', id, version: 0 })
+  const works = token?.device === 'joined' && !isRevoked(state, { kind: 'token', id, version: 0 })
   return works ? { name: token.label, user: token.user } : undefined
 }
 

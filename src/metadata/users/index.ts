@@ -18,7 +18,7 @@ export type {
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
 export * from './devices.js'
 export { checkDeviceName, checkPaths, TOKENS_REMOVED_MAX } from './limits.js'
-export { checkLinkRoom, linkQuota } from './link-quota.js'
+export { checkLinkQuota, linkQuota } from './link-quota.js'
 export {
   LOGIN_COMMANDS,
   LOGINS,

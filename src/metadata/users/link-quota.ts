@@ -29,7 +29,7 @@ export function linkQuota({
  * Checks that a link's limits allow uploading one more file of this size.
  * @throws RESOURCE_EXHAUSTED if the size or file count limit would be exceeded
  */
-export function checkLinkRoom(link: Counted, sizeBytes: number): void {
+export function checkLinkQuota(link: Counted, sizeBytes: number): void {
   const { limitBytes, limitFiles, usedBytes, usedFiles } = linkQuota(link)
   const isTooLarge = limitBytes > 0 && usedBytes + sizeBytes > limitBytes
   if (!isTooLarge && (limitFiles === 0 || usedFiles < limitFiles)) return

@@ -9,12 +9,12 @@ import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { LoginRecord } from '../../wire/state/types.js'
 import {
-  type Draft,
   defineCommand,
   type Getter,
   keyOf,
   PREFIX,
   recordCodec,
+  type StateTransaction,
   withValues,
 } from '../machine/index.js'
 import { checkLabel } from './limits.js'
@@ -35,7 +35,7 @@ export function readLogins(state: Getter, user: string): readonly LoginRecord[] 
 
 /** Revokes all of a user's logins except those for which `isKept` returns true. */
 export function keepLogins(
-  view: Draft,
+  view: StateTransaction,
   user: string,
   isKept: (login: LoginRecord) => boolean,
 ): void {

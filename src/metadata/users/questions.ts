@@ -10,12 +10,12 @@ import { type AbortOptions, DAY_MS, DpsError, plural, WriteScope } from '../../b
 import * as wire from '../../wire/state/messages.js'
 import type { QuestionedChanges, QuestionRecord } from '../../wire/state/types.js'
 import {
-  type Draft,
   defineCommand,
   type Getter,
   keyOf,
   PREFIX,
   recordCodec,
+  type StateTransaction,
   type View,
   withValues,
 } from '../machine/index.js'
@@ -73,7 +73,7 @@ export function noQuestion(): DpsError {
  * Removes those of a user's questions that match a predicate, along with their recorded changes.
  */
 export function removeQuestionsIf(
-  view: Draft,
+  view: StateTransaction,
   user: string,
   isRemoved: (question: QuestionRecord) => boolean,
 ): void {
@@ -98,7 +98,7 @@ function findQuestion(state: Getter, user: string, id: string): QuestionRecord |
  * Stores a question or answer as the user's newest. If that exceeds a limit, the oldest record of
  * the same kind is evicted, so an open question never evicts an answer.
  */
-function putQuestion(view: Draft, user: string, question: QuestionRecord): void {
+function putQuestion(view: StateTransaction, user: string, question: QuestionRecord): void {
   const all = [...readQuestions(view, user).filter(({ id }) => id !== question.id), question]
   view.putRecord(keyOf(PREFIX.questions, user), all, QUESTION_RECORDS)
   const alike = all.filter(({ choice }) => !choice === !question.choice)

@@ -141,7 +141,7 @@ export function scopeOfCaller(state: Getter, caller: Caller | undefined): Scope 
 }
 
 /** Checks whether a credential has become invalid for any reason other than expiry. */
-export function hasEnded(state: Getter, credential: Credential): boolean {
+export function isRevoked(state: Getter, credential: Credential): boolean {
   return rightsOf(state, credential, 0) === undefined
 }
 

@@ -64,7 +64,7 @@ export function coldStateOf(
  * Checks whether a vault is healthy: it is reachable, its latest tasks found no problems, and no
  * other cluster could be pruning it.
  */
-export function isVaultSound(state: Getter, name: string): boolean {
+export function isVaultHealthy(state: Getter, name: string): boolean {
   const vault = vaultNamed(state, name)
   const { failures, damage } = vault.state
   return (
@@ -90,11 +90,13 @@ export function takesOverflow(state: Getter, vault: VaultRecord | undefined): bo
 }
 
 function isAway(view: Getter, vault: VaultRecord): boolean {
-  return vault.state.failures.some(({ isUnreadable }) => isUnreadable) || isFolderAway(view, vault)
+  return (
+    vault.state.failures.some(({ isUnreadable }) => isUnreadable) || isFolderOffline(view, vault)
+  )
 }
 
 /** Checks whether the vault is a local folder on a node that is offline or has been removed. */
-export function isFolderAway(view: Getter, { settings, writer }: VaultRecord): boolean {
+export function isFolderOffline(view: Getter, { settings, writer }: VaultRecord): boolean {
   const { state = 'removed' } = readNode(view, writer) ?? {}
   return !isInS3(settings) && ['offline', 'removed'].includes(state)
 }

@@ -8,17 +8,17 @@ import {
   coldRuleOf,
   coldTotalsOf,
   contentCommand,
-  cool,
   copiesCount,
   extentWith,
   type FileId,
   hasColdContents,
   listVaults,
+  markCold,
   segmentsOf,
   VAULTS,
   VAULTS_KEY,
 } from '../contents/index.js'
-import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
+import { defineCommand, type Getter, type StateTransaction, withValues } from '../machine/index.js'
 import {
   checkExcludesNothing,
   checkOverflow,
@@ -218,7 +218,8 @@ const coolContents = contentCommand({
       const rule = content && coldRuleOf(draft.view, content, name)
       if (content === undefined || content.vault !== undefined || rule?.vault !== name) continue
       const isUnused = (content.usedAtMs || confirmedMs) + rule.afterMs <= confirmedMs
-      if (isForRoom || isUnused || copiesCount(draft.view, fileId) === 0) cool(draft, fileId, name)
+      if (isForRoom || isUnused || copiesCount(draft.view, fileId) === 0)
+        markCold(draft, fileId, name)
     }
     return { looked }
   },
@@ -324,12 +325,15 @@ function changedMeanwhile(): DpsError {
   })
 }
 
-function forgetRetired(view: Draft, { id, firstRetired, nextRetired }: VaultRecord): void {
+function forgetRetired(
+  view: StateTransaction,
+  { id, firstRetired, nextRetired }: VaultRecord,
+): void {
   for (let number = firstRetired; number < nextRetired; number++)
     view.delete(retiredKey(id, number))
 }
 
-function save(view: Draft, name: string, vault: VaultRecord | undefined): void {
+function save(view: StateTransaction, name: string, vault: VaultRecord | undefined): void {
   const vaults = [
     ...listVaults(view).filter((each) => each.name !== name),
     ...(vault ? [vault] : []),

@@ -16,8 +16,8 @@ export {
   type ColdHealth,
   coldHealthOf,
   coldStateOf,
-  isFolderAway,
-  isVaultSound,
+  isFolderOffline,
+  isVaultHealthy,
   takesOverflow,
 } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'

@@ -27,9 +27,9 @@ import { PeerLink } from './link.js'
 import { type CountCall, callMetrics } from './metrics.js'
 import { type PendingCallInit, PendingPeerCall } from './pending-call.js'
 import {
-  type Answer,
   BETTER_ROUTE_EVENT,
   type CallRequest,
+  type CallResponse,
   type PeerCallOptions,
   PeerViolationError,
   type StreamOpener,
@@ -163,9 +163,9 @@ export class CallClient implements Part {
     method: string,
     request: CallRequest = {},
     options: PeerCallOptions = {},
-  ): Promise<Answer> {
+  ): Promise<CallResponse> {
     const attempt = () =>
-      new Promise<Answer>((resolve, reject) => {
+      new Promise<CallResponse>((resolve, reject) => {
         this.#begin(peerId, method, request, options, {
           onReply: (payload, body, bodyBytes) => resolve({ payload, body, bodyBytes }),
           onFailed: reject,

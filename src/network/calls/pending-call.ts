@@ -1,6 +1,6 @@
 /** The client-side state of a call that is waiting for its response. */
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { Deadline, DpsError, noAnswer, toDpsError } from '../../base/index.js'
+import { Deadline, DpsError, timeoutError, toDpsError } from '../../base/index.js'
 import type { BodySink } from '../frames/reader.js'
 import type { CallHeader } from './codec.js'
 import type { PeerLink } from './link.js'
@@ -39,17 +39,17 @@ export class PendingPeerCall {
     this.#init = init
     const { signal, timeoutMs, replyInto } = init
     this.sink = replyInto === undefined ? undefined : { into: replyInto }
-    const errorOf = () => noAnswer(`${init.method} at peer ${init.peerId}`, timeoutMs)
+    const errorOf = () => timeoutError(`${init.method} at peer ${init.peerId}`, timeoutMs)
     this.#deadline = new Deadline(timeoutMs, errorOf, { signal })
     const fail = (reason: unknown) => this.fail(reason)
     // Defer the failure so that the client can register its callbacks first.
     if (signal?.aborted) queueMicrotask(() => fail(signal.reason))
-    else this.#deadline.onPassed(fail)
+    else this.#deadline.onExpired(fail)
   }
 
   /** Returns the time left until the call's deadline, rounded up to whole milliseconds. */
   remainingMs(): number {
-    return Math.ceil(this.#deadline.leftMs())
+    return Math.ceil(this.#deadline.remainingMs())
   }
 
   /**

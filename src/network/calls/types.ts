@@ -65,7 +65,7 @@ export interface Reply {
 }
 
 /** A response, as returned to the caller. */
-export interface Answer {
+export interface CallResponse {
   payload: Uint8Array
   /**
    * The response body as uncopied network buffers. Empty if the body was written to `replyInto`.

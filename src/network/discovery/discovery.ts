@@ -272,7 +272,7 @@ export class Discovery implements Part {
     // No event arrived, so any due keys became due through the passage of time.
     else if (this.#queue.waiting === 0 && this.#isDue()) await this.#queue.countDue()
     this.#hasNews = false
-    await this.#queue.recall()
+    await this.#queue.rescheduleFarFuture()
   }
 
   /** Returns the keys whose data is still stored on this node, and stops announcing the others. */

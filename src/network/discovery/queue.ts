@@ -159,7 +159,7 @@ export class ProvideQueue {
    * Makes keys due immediately if they were scheduled while the clock was set too far ahead.
    * Otherwise, their records would expire before the next announcement.
    */
-  async recall(): Promise<void> {
+  async rescheduleFarFuture(): Promise<void> {
     const now = this.#clock.now()
     const gte = `t${hex(now + this.#cycleMs + this.#gapMs + HOUR_MS)}`
     for (;;) {

@@ -3,7 +3,7 @@ import type { PeerInfo } from '@libp2p/interface'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, delay } from '../../base/index.js'
 import { boundedSignal } from '../host/signal.js'
-import { PROVIDERS_PER_ANSWER } from '../host/store.js'
+import { PROVIDERS_PER_RESPONSE } from '../host/store.js'
 import type { Host } from '../host.js'
 
 export interface Provider {
@@ -71,7 +71,7 @@ async function* query(
   const { dht } = host.libp2p.services
   for await (const event of dht.findProviders(cid, { signal })) {
     if (event.name !== 'PROVIDER') continue
-    const providers = event.providers.slice(0, PROVIDERS_PER_ANSWER)
+    const providers = event.providers.slice(0, PROVIDERS_PER_RESPONSE)
     const fresh = providers.filter(({ id }) => !seen.has(id.toString()))
     const connected = (peer: PeerInfo) => Number(host.isConnected(peer.id.toString()))
     for (const peer of fresh.sort((a, b) => connected(b) - connected(a))) {

@@ -99,7 +99,7 @@ export class SendWindow {
    * Handles a ping response by acknowledging the data sent before the ping and adjusting the
    * window. Must be called for every response.
    */
-  onAnswer(): void {
+  onPingResponse(): void {
     const ping = this.#pings.shift()
     if (ping === undefined) return
     this.#activeAtMs = this.#clock.monotonicMs()
@@ -187,7 +187,8 @@ export function addSendWindow(yamux: StreamMuxer): void {
     }
   })
   const handlePingResponse = muxer.handlePingResponse.bind(muxer)
-  muxer.handlePingResponse = (id) => (id === PING_ID ? window.onAnswer() : handlePingResponse(id))
+  muxer.handlePingResponse = (id) =>
+    id === PING_ID ? window.onPingResponse() : handlePingResponse(id)
   const createStream = muxer.createStream.bind(muxer)
   muxer.createStream = async (options) => {
     const stream = await createStream(options)

@@ -62,7 +62,7 @@ export class PeerAddresses {
    * Checks whether any address of the peer is known. If the peer store has forgotten a peer that is
    * still in the list of known peers, its addresses are restored.
    */
-  async isReachable(peerId: string): Promise<boolean> {
+  async hasAddress(peerId: string): Promise<boolean> {
     if (peerId === this.#init.self) return true
     if (await this.#init.peerStore().has(parsePeerId(peerId))) return true
     const addrs = this.#init.known.get(peerId)?.addrs

@@ -27,7 +27,7 @@ export class BackgroundWork {
   }
 
   /** Waits for all tasks that are currently running to settle. Never rejects. */
-  async ended(): Promise<void> {
+  async settled(): Promise<void> {
     await Promise.allSettled(this.#running)
   }
 }

@@ -153,7 +153,7 @@ export async function roundTrip(
 }
 
 /** Registers the gauges for the number of connected peers and known peers. */
-export function measurePeers(
+export function registerPeerMetrics(
   metrics: Metrics | undefined,
   counts: { connected(): number; known(): number },
 ): void {

@@ -48,7 +48,7 @@ const UNWRITTEN_MAX = 10_000
  * Maximum number of providers in one kad-dht response. They are chosen at random, so that fake
  * providers can't hide the real ones.
  */
-export const PROVIDERS_PER_ANSWER = 20
+export const PROVIDERS_PER_RESPONSE = 20
 const PROVIDERS_READ_MAX = 1000
 /**
  * Maximum number of writes per turn of the event loop before yielding to other work. This many take
@@ -312,10 +312,10 @@ export class HostStore extends LevelDatastore {
       if (found.length === PROVIDERS_READ_MAX) break
     }
     // Any of the records may be forged by an attacker, so return a random selection.
-    if (found.length > PROVIDERS_PER_ANSWER) shuffle(found)
+    if (found.length > PROVIDERS_PER_RESPONSE) shuffle(found)
     let count = 0
     for (const pair of found) {
-      if (count === PROVIDERS_PER_ANSWER) return
+      if (count === PROVIDERS_PER_RESPONSE) return
       if (
         this.#isReachable !== undefined &&
         !(await this.#isReachable(peerOfRecord(pair.key.toString())))

@@ -13,7 +13,7 @@ import { hangUp, isDataStream, type ReservedConnections } from '../host/reserved
 import { type HolePuncher, PUNCH_PROTOCOL } from './hole-punch.js'
 
 /** Interval between checks of a relayed connection. */
-const LOOK_MS = 250
+const CHECK_INTERVAL_MS = 250
 /** Initial delay after a failed attempt. It doubles with each failure, up to `RETRY_MAX_MS`. */
 const RETRY_MIN_MS = 1000
 const RETRY_MAX_MS = 5 * 60_000
@@ -70,7 +70,7 @@ export class DirectRoutes {
       while (relayed.status === 'open') {
         // Wait before the first attempt too, so that the peer has time to show whether the
         // connection is for Raft.
-        await delay(LOOK_MS, { signal })
+        await delay(CHECK_INTERVAL_MS, { signal })
         if (this.#hasReplacement(relayed)) {
           await this.#retire(relayed)
         } else if (performance.now() >= nextAttemptMs) {

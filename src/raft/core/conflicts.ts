@@ -44,7 +44,7 @@ export function refuseConflict(state: RaftState, message: LeaderMessage): boolea
  */
 function contradictedIndex({ log }: RaftState, message: LeaderMessage): number | undefined {
   const mustStay = (index: number) => index <= log.committed || log.term(index) === message.term
-  const named = namedEntry(message)
+  const named = referencedEntry(message)
   if (named === undefined) return undefined
   if (log.hasOther(named) && mustStay(named.index)) return named.index
   // Terms never decrease in a log, so the leader's entry at the commit index is older too.
@@ -56,7 +56,7 @@ function contradictedIndex({ log }: RaftState, message: LeaderMessage): number |
 }
 
 /** Returns the ID of the entry in the leader's log that a message refers to. */
-export function namedEntry(message: LeaderMessage): EntryId | undefined {
+export function referencedEntry(message: LeaderMessage): EntryId | undefined {
   if (message.type === 'heartbeat') return message.held
   if (message.type === 'snapshot') {
     return { index: message.snapshot.index, term: message.snapshot.term, checksum: 0 }

@@ -114,7 +114,7 @@ export function rejectVote(state: RaftState, to: NodeId, pre: boolean): void {
  * Checks whether this node has heard from its leader within the last election timeout. If so, it
  * ignores vote requests (Ongaro's dissertation, section 4.2.3).
  */
-export function heardOfLeader(state: RaftState): boolean {
+export function hasRecentLeader(state: RaftState): boolean {
   return state.leader !== undefined && state.electionElapsed < state.settings.electionTicks
 }
 

@@ -1,5 +1,5 @@
 import type { NodeId } from './configuration.js'
-import { CONFLICT_CONTEXT, namedEntry, onConflictDecided } from './conflicts.js'
+import { CONFLICT_CONTEXT, onConflictDecided, referencedEntry } from './conflicts.js'
 import { campaign } from './election.js'
 import type { RaftState } from './node-state.js'
 import type { Message } from './types.js'
@@ -74,7 +74,7 @@ export function onAppend(
     return undefined
   }
   const hasTerm = log.matches(prevIndex, prevTerm)
-  const isOther = log.hasOther(namedEntry(message)!)
+  const isOther = log.hasOther(referencedEntry(message)!)
   const defect = hasTerm && !isOther ? defectOfChanges(state, message) : undefined
   if (defect !== undefined) return defect
   const last = hasTerm && isOther ? undefined : log.accept(prevIndex, prevTerm, entries)
@@ -108,7 +108,7 @@ export function onHeartbeat(state: RaftState, message: Message & { type: 'heartb
   const isLost = acknowledged > log.last || (held !== undefined && log.hasOther(held))
   // A node that is already healing starts over if the loss extends beyond its target.
   const covered = state.healing === undefined ? 0 : (state.healing.target ?? acknowledged)
-  if (isLost && acknowledged > covered) state.noticeSetBack()
+  if (isLost && acknowledged > covered) state.noticeRollback()
   const { healing } = state
   // A damaged log may be shorter than the leader believes, so the leader's commit index may lie
   // beyond its end.

@@ -246,7 +246,7 @@ function onAppendReply(
   }
   const { index } = message
   if (index > log.last) {
-    state.noticeSetBack()
+    state.noticeRollback()
     return
   }
   const news = progress.acknowledged(index)
@@ -274,7 +274,7 @@ function onHeartbeatReply(
   // compared the two logs, the entry could also belong to a diverged branch with the same term.
   const isCompared = progress.match > 0 || message.conflict
   if (isUnknown && isCompared && held.term === state.term && held.index > log.committed) {
-    state.noticeSetBack()
+    state.noticeRollback()
     return
   }
   if (message.conflict) {

@@ -205,7 +205,7 @@ export class RaftState {
    * restored from a backup. From then on, its log is treated as damaged. See
    * docs/decisions/0080-members-that-were-set-back.md.
    */
-  noticeSetBack(): void {
+  noticeRollback(): void {
     this.setBacks++
     if (this.role !== 'follower') this.follow(this.term, undefined)
     // A sole voter would wait forever to heal, because no other member can become leader.

@@ -25,7 +25,7 @@ import { type LeaderMessage, refuseConflict } from './conflicts.js'
 import {
   campaign,
   countOwnVote,
-  heardOfLeader,
+  hasRecentLeader,
   onVoteReply,
   onVoteRequest,
   rejectVote,
@@ -216,7 +216,7 @@ export class Raft {
       if (type === 'vote') {
         // A node that still hears from its leader ignores the candidate, unless the leader itself
         // requested the election.
-        if (!message.transfer && heardOfLeader(state)) return false
+        if (!message.transfer && hasRecentLeader(state)) return false
         if (message.pre) return true
       }
       // A granted pre-vote carries a term that no node has entered yet.
@@ -226,7 +226,7 @@ export class Raft {
       // Only a term's leader receives these messages, so this node must have led a term that it no
       // longer remembers.
       if (type === 'appendReply' || type === 'heartbeatReply' || type === 'readIndex') {
-        state.noticeSetBack()
+        state.noticeRollback()
       }
     } else if (term < state.term) {
       this.#answerLowerTerm(message)

@@ -43,7 +43,7 @@ export class Proposals {
   wait({ index, term }: Proposed, deadline?: CallerDeadline): Promise<Settled> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ index, term, resolve, reject })
-      deadline?.onPassed(reject)
+      deadline?.onExpired(reject)
     })
   }
 

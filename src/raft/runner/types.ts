@@ -145,7 +145,7 @@ export interface CallerDeadline {
    * Registers `giveUp` to be called with the reason when the deadline passes. This has no effect on
    * a call that has already settled.
    */
-  onPassed(giveUp: (reason: unknown) => void): void
+  onExpired(giveUp: (reason: unknown) => void): void
 }
 
 export interface ProposeOptions extends AbortOptions {

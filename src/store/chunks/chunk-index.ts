@@ -55,7 +55,7 @@ import {
   TOTALS_KEY,
 } from './keys.js'
 import { gradeOf, RegionChanges, type RegionUse, regionOf } from './regions.js'
-import type { VolumeNotes } from './volumes.js'
+import type { VolumeMetadata } from './volumes.js'
 
 /**
  * Upper bound, in bytes, on the space that a row takes in LevelDB's write buffer in addition to its
@@ -88,7 +88,7 @@ export interface IndexState {
   checkpoint: number
   /** The next unused sequence number. Neither it nor any higher number has ever been used. */
   nextSequence: number
-  volumes: VolumeNotes
+  volumes: VolumeMetadata
   /**
    * A range of the log that has no live records and is being cleared. If clearing is interrupted,
    * the next startup finishes it.
@@ -437,7 +437,7 @@ export class ChunkIndex {
   }
 
   /** Returns the live and dead bytes of each of the given regions. */
-  async uses(regions: readonly number[]): Promise<RegionUse[]> {
+  async regionUsage(regions: readonly number[]): Promise<RegionUse[]> {
     const values = await this.#guard(this.#db.getMany(regions.map((each) => regionKey(each))))
     return values.map(useOf)
   }
@@ -505,7 +505,7 @@ export class ChunkIndex {
    * Returns the regions that are worth clearing, up to and including the grade `gradeMax`, with
    * their byte counters.
    */
-  async nominated(gradeMax: number): Promise<Map<number, RegionUse>> {
+  async reclaimCandidates(gradeMax: number): Promise<Map<number, RegionUse>> {
     const range = { gte: regionKey(0, 0), lt: regionKey(REGIONS_MAX, gradeMax) }
     const rows = await this.#guard(this.#db.iterator(range).all())
     return new Map(rows.map(([key, value]) => [regionOfKey(key), useOf(value)]))
@@ -530,7 +530,7 @@ export class ChunkIndex {
     return this.#changing.run(async () => {
       const changes = new RegionChanges()
       let bytes = 0
-      for (const [i, { deadBytes }] of (await this.uses(regions)).entries()) {
+      for (const [i, { deadBytes }] of (await this.regionUsage(regions)).entries()) {
         changes.add(regions[i]!, { liveBytes: 0, deadBytes: -deadBytes })
         bytes += deadBytes
       }

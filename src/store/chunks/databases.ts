@@ -39,9 +39,9 @@ import {
   lostMarkerError,
   markerFileOf,
   writeMarker,
-} from '../disk/disk-list.js'
-import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../disk/disk-space.js'
-import { makePrivate } from '../disk/private-folder.js'
+} from '../filesystem/disk-list.js'
+import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../filesystem/disk-space.js'
+import { makePrivate } from '../filesystem/private-folder.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
@@ -188,12 +188,12 @@ export class Databases {
     // Recovery writes to the disk, so on a full disk, shrink the ballast file to free up space for
     // it.
     const { space } = this.#components
-    await space.makeRoom(BALLAST_BYTES)
+    await space.freeUpSpace(BALLAST_BYTES)
     try {
       await this.#openBoth(0)
     } catch (error) {
       const full = error instanceof DpsError && error.code === 'RESOURCE_EXHAUSTED'
-      if (!full || !(await space.makeRoom())) throw error
+      if (!full || !(await space.freeUpSpace())) throw error
       await this.#openBoth(0)
     }
     this.#opened = true
@@ -317,7 +317,7 @@ export class Databases {
     // open.
     if (await isReadOnly(this.#path)) throw new ReadOnlyError(this.#path)
     // Recovery writes to the disk, so it would fail again without free space.
-    if (!(await space.makeRoomToReopen(this.writtenPaths))) return
+    if (!(await space.ensureSpaceToReopen(this.writtenPaths))) return
     const { nextSequence } = this.#log
     this.#opened = false
     await this.#log.close().catch(() => {})

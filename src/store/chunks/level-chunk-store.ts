@@ -29,8 +29,8 @@ import {
 } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
-import { BALLAST_BYTES, DiskSpace } from '../disk/disk-space.js'
-import { StallWatch } from '../disk/stall-watch.js'
+import { BALLAST_BYTES, DiskSpace } from '../filesystem/disk-space.js'
+import { StallWatch } from '../filesystem/stall-watch.js'
 import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
 import type { IndexEntry, Totals } from './chunk-index.js'
@@ -55,12 +55,12 @@ import { GroupBarrier } from './group-barrier.js'
 import { type Location, recordOfKey } from './keys.js'
 import { LostChunks } from './lost-chunks.js'
 import { OwnWrites } from './own-writes.js'
-import { QuickReads } from './quick-reads.js'
 import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { placeOf, reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
 import { reindex } from './reindex.js'
 import { storeMetrics } from './store-metrics.js'
+import { SyncReadLimiter } from './sync-read-limiter.js'
 import { REPAIR_HINT, type VolumeSizes } from './volumes.js'
 
 export interface LevelChunkStoreComponents {
@@ -161,7 +161,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
   readonly #lookUp = sharedLookups((digests) => this.#stalls.track(this.#locateAll(digests)))
-  readonly #quick: QuickReads
+  readonly #quick: SyncReadLimiter
   readonly #stalls: StallWatch
   readonly #reads: RecordReader
   readonly #ownWrites: OwnWrites
@@ -223,7 +223,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       waitingBytes: () => this.#recent.writtenBytes,
     })
     this.#ownWrites = new OwnWrites(components.clock ?? systemClock, init.trustMs ?? TRUST_MS)
-    this.#quick = new QuickReads(init.isOwn ?? false)
+    this.#quick = new SyncReadLimiter(init.isOwn ?? false)
     this.#reads = new RecordReader(this.#databases, this.#quick, (digest) =>
       this.#lookUp([digest]).then(([at]) => at),
     )
@@ -253,7 +253,7 @@ export class LevelChunkStore implements ChunkStore, Part {
    * True if the disk rejects new chunks because its size is unknown and no capacity is configured.
    */
   get isUnmeasured(): boolean {
-    return this.#space.isUnmeasured
+    return this.#space.hasUnknownSize
   }
 
   /** A counter that increases whenever records may have been lost. See {@link Databases.losses}. */
@@ -382,7 +382,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     if (added.length > 0) {
       // The lease can cover new chunks by sequence number, so a long publish doesn't hold every
       // digest in memory.
-      lease?.unprotect(added.map(({ digest }) => digest))
+      lease?.markNew(added.map(({ digest }) => digest))
       waits.push(this.#write(records, added, isLast && this.#puts.size === 1))
     }
     if (waits.length > 0) await Promise.all(waits)
@@ -459,7 +459,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     else if (chunks.length > 0) {
       this.#indexTimer ??= setTimeout(() => this.#indexDurable(), INDEX_AFTER_MS).unref()
     }
-    this.#lost.found(chunks)
+    this.#lost.markDurable(chunks)
     const loss = this.#lost.problem()
     if (loss !== undefined) throw loss
   }
@@ -510,7 +510,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const present = found.map(
       (at, i) => at !== undefined && !isDeleting[i] && !this.#isInDamagedVolume(at),
     )
-    if (lease !== undefined) lease.unprotect(digests.filter((_, i) => !present[i]))
+    if (lease !== undefined) lease.markNew(digests.filter((_, i) => !present[i]))
     return present
   }
 
@@ -693,7 +693,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#freeing.run(async () => {
       this.#databases.checkFreeing()
       // Like opening, freeing starts by flushing the log files to tables, which needs free space.
-      await this.#space.makeRoomToReopen(this.#databases.writtenPaths).catch(() => {})
+      await this.#space.ensureSpaceToReopen(this.#databases.writtenPaths).catch(() => {})
       await this.#settle(options)
       return work().catch((error) => {
         if (error instanceof DiskFullError) this.#databases.reportFailure(error)
@@ -708,13 +708,13 @@ export class LevelChunkStore implements ChunkStore, Part {
    */
   reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     const reclaiming = this.#whileFreeing(options, async () => {
-      const { reclaimedBytes, noRoom } = await this.#space.withoutRefill(async (makeRoom) =>
+      const { reclaimedBytes, noRoom } = await this.#space.withoutRefill(async (freeUpSpace) =>
         reclaim(
           {
             databases: this.#databases,
             reads: this.#reads,
             freeBytes: () => this.#space.freeBytes(),
-            makeRoom,
+            freeUpSpace,
             isAlmostFull: isAlmostFull(await this.stats()),
             indexedBelow: () => this.#firstUnindexed(),
             reindex: (region) => this.#reindex(region, options),
@@ -754,7 +754,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
     const freeBytes = await this.#space.freeBytes()
     const capacityBytes =
-      this.#init.capacityBytes || usedBytes + (this.#space.isUnmeasured ? 0 : freeBytes)
+      this.#init.capacityBytes || usedBytes + (this.#space.hasUnknownSize ? 0 : freeBytes)
     const { reserveBytes } = this.#space
     const leftBytes = Math.max(0, Math.min(freeBytes - reserveBytes, capacityBytes - usedBytes))
     return { ...this.#totals(), usedBytes, freeBytes, leftBytes, capacityBytes }

@@ -26,7 +26,7 @@ export class LostChunks {
   }
 
   /** Removes chunks from the set. Call it for chunks that have become durable. */
-  found(chunks: readonly { digest: Digest }[]): void {
+  markDurable(chunks: readonly { digest: Digest }[]): void {
     for (const { digest } of chunks) this.#lost.delete(digestKey(digest))
   }
 

@@ -52,7 +52,7 @@ export interface ReclaimComponents {
   reads: RecordReader
   freeBytes(): Promise<number>
   /** Tries to free up this many bytes, and prevents puts from using them. */
-  makeRoom(bytes: number): Promise<unknown>
+  freeUpSpace(bytes: number): Promise<unknown>
   /** Whether free space is so low that denser regions are worth reclaiming too. */
   isAlmostFull: boolean
   /** Returns a sequence number below which every live record is indexed. */
@@ -106,17 +106,17 @@ export async function reclaim(
  * @returns `neededBytes` is set if less than that is free, in which case the range must be skipped
  */
 async function prepare(
-  { databases, makeRoom, freeBytes }: ReclaimComponents,
+  { databases, freeUpSpace, freeBytes }: ReclaimComponents,
   range: SparseRange,
 ): Promise<{ isTight: boolean; neededBytes?: number }> {
   const { log } = databases
   const { liveBytes } = range
-  await makeRoom(liveBytes + SPARE_BYTES + 2 * log.volumes.tableBytes)
+  await freeUpSpace(liveBytes + SPARE_BYTES + 2 * log.volumes.tableBytes)
   if ((await freeBytes()) >= liveBytes + AMPLE_BYTES) return { isTight: false }
   const lacking = async (bytes: number) => {
     const neededBytes = bytes + (liveBytes > 0 ? SPARE_BYTES : Math.min(bytes, SPARE_BYTES))
     // Ask for extra, because other writes continue in the meantime.
-    await makeRoom(neededBytes + SPARE_BYTES)
+    await freeUpSpace(neededBytes + SPARE_BYTES)
     return (await freeBytes()) < neededBytes ? { isTight: true, neededBytes } : undefined
   }
   // The copies of one step exist in the log file and in a table at the same time. After a crash,
@@ -165,10 +165,10 @@ async function sparseRanges(
   const { log, index } = databases
   const erasable = index.toErase.filter((place) => log.volumes.of(place)?.damage === undefined)
   const erased = new Set(erasable.map(regionOf))
-  const sparse = await index.nominated(isAlmostFull ? GRADE.holey : GRADE.sparse)
+  const sparse = await index.reclaimCandidates(isAlmostFull ? GRADE.holey : GRADE.sparse)
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
   for (const region of sparse.keys()) if (isDamaged(log, region)) sparse.delete(region)
-  const uses = await index.uses([...erased])
+  const uses = await index.regionUsage([...erased])
   for (const [i, region] of [...erased].entries()) sparse.set(region, uses[i]!)
   const open = regionOf(log.nextSequence)
   if (erased.has(open) || (sparse.get(open)?.deadBytes ?? 0) > OPEN_REGION_DEAD_BYTES_MIN) {

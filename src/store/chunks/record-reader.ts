@@ -6,7 +6,7 @@ import { arePartsIntact, PART_BYTES } from './checksums.js'
 import type { PartOfChunk } from './chunk-store.js'
 import type { Databases } from './databases.js'
 import type { Location } from './keys.js'
-import type { QuickReads } from './quick-reads.js'
+import type { SyncReadLimiter } from './sync-read-limiter.js'
 
 /**
  * Maximum number of concurrent reads of large records. It is enough to keep the disk and two cores
@@ -35,7 +35,7 @@ export type ReadResult = { at: Location; bytes: Uint8Array } | Damaged
 export class RecordReader {
   readonly #databases: Databases
   readonly #locate: (digest: Digest) => Promise<Location | undefined>
-  readonly #quick: QuickReads
+  readonly #quick: SyncReadLimiter
   readonly #reads = new Limit(READS_MAX)
   readonly #smallReads = new Limit(SMALL_READS_MAX)
 
@@ -47,7 +47,7 @@ export class RecordReader {
    */
   constructor(
     databases: Databases,
-    quick: QuickReads,
+    quick: SyncReadLimiter,
     locate: (digest: Digest) => Promise<Location | undefined>,
   ) {
     this.#databases = databases

@@ -57,7 +57,7 @@ export class TableReader {
   ): Promise<Uint8Array | undefined> {
     return this.#read(key, sizeBytes).catch((error) => {
       if (!mayChange) throw error
-      this.outdate()
+      this.invalidate()
       return this.#read(key, sizeBytes)
     })
   }
@@ -119,12 +119,12 @@ export class TableReader {
     const bytes = await attempt().catch(() => undefined)
     const isOld = mayChange && performance.now() - this.#listedAtMs >= LIST_EVERY_MS
     if (bytes !== undefined || !isOld) return bytes
-    this.outdate()
+    this.invalidate()
     return attempt().catch(() => undefined)
   }
 
   /** Invalidates the cached table list, so that the next read reloads it. */
-  outdate(): void {
+  invalidate(): void {
     this.#list = undefined
     this.#listed = undefined
   }
@@ -134,7 +134,7 @@ export class TableReader {
    * because their space is freed only once they are closed.
    */
   async forget(): Promise<void> {
-    this.outdate()
+    this.invalidate()
     await this.#open.close()
   }
 
@@ -164,7 +164,7 @@ export class TableReader {
   async #readList(): Promise<Float64Array> {
     this.#listedAtMs = performance.now()
     const tables = await listTables(this.#path).catch((error) => {
-      this.outdate()
+      this.invalidate()
       throw error
     })
     const list = new Float64Array(FIELDS * tables.size)

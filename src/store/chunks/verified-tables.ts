@@ -10,7 +10,7 @@ import {
   corruptDatabase,
   fileNameOf,
   fileReader,
-  isWholeTable,
+  isIntactTable,
   type ListedTable,
   listTables,
   overlappingTables,
@@ -90,7 +90,7 @@ export class VerifiedTables {
         if ((await listTables(this.#path)).has(number)) faults.push(`its file ${name} is missing`)
       })
       if (!file) continue
-      if (isWholeTable(file)) this.#verifiedMs.set(number, performance.now())
+      if (isIntactTable(file)) this.#verifiedMs.set(number, performance.now())
       else {
         this.corrupt.add(number)
         faults.push(name)

@@ -301,7 +301,7 @@ export class Volume {
    * from their new table.
    */
   noteNewTables(): void {
-    this.#tables.outdate()
+    this.#tables.invalidate()
   }
 
   /**

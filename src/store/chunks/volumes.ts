@@ -64,7 +64,7 @@ export interface VolumeSizes {
  * Volume metadata that is saved with each checkpoint, because startup would otherwise have to
  * inspect every volume or could not know it at all.
  */
-export interface VolumeNotes {
+export interface VolumeMetadata {
   /**
    * The first sequence number and the size on disk, in bytes, of each volume. A size of 0 means
    * unknown.
@@ -79,7 +79,7 @@ export interface VolumesStart {
    * The volume metadata from the last checkpoint. A volume that is listed there but missing from
    * the disk counts as damaged.
    */
-  notes?: VolumeNotes | undefined
+  notes?: VolumeMetadata | undefined
   /**
    * The range that was being cleared at the last checkpoint. Its volumes may legitimately be
    * missing.
@@ -163,7 +163,7 @@ export class Volumes {
   }
 
   /** The volume sizes and the list of damaged volumes, to be saved with a checkpoint. */
-  get notes(): VolumeNotes {
+  get notes(): VolumeMetadata {
     return {
       sizes: this.#all.map(({ first, closedBytes = 0 }) => [first, closedBytes]),
       damaged: this.damaged.map(({ first }) => first),

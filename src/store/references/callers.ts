@@ -1,5 +1,5 @@
 /** Counts the callers that are currently blocking an action, such as freeing chunks. */
-export class Callers {
+export class Blockers {
   #count = 0
 
   /** Whether no caller is currently blocking the action. */

@@ -321,7 +321,7 @@ class HeldLease implements Lease {
     this.#unsaved.clear()
   }
 
-  unprotect(digests: readonly Digest[]): void {
+  markNew(digests: readonly Digest[]): void {
     for (const digest of digests) {
       const key = digestKey(digest)
       this.#protected.delete(key)

@@ -62,7 +62,7 @@ export type MetaDb = ReopeningLevel<string, Uint8Array> & {
 export interface MetaComponents {
   log?: Log
   /** Tries to free up disk space after a write has failed. */
-  makeRoom?: (neededBytes: number) => Promise<unknown>
+  freeUpSpace?: (neededBytes: number) => Promise<unknown>
   /**
    * Verifies all tables before the database is opened.
    * @default false
@@ -103,7 +103,7 @@ export function bothCopies(meta: MetaDb, name: string) {
  */
 export async function openMeta(
   path: string,
-  { log = silentLog, makeRoom, verifiesAll = false }: MetaComponents = {},
+  { log = silentLog, freeUpSpace, verifiesAll = false }: MetaComponents = {},
 ): Promise<MetaDb> {
   await finishReplacing(path, path + REPAIRED)
   const mark = new DamageMark(path, log)
@@ -114,13 +114,13 @@ export async function openMeta(
   // was truncated.
   const onWritten = (sublevels: ReadonlySet<string>) =>
     IRREPLACEABLE.some((name) => sublevels.has(name))
-      ? Promise.all([scrubbed.noteLogEnd(), copy.outdate()]).then(() => {})
+      ? Promise.all([scrubbed.noteLogEnd(), copy.invalidate()]).then(() => {})
       : undefined
   const make = () =>
     mirroredLevel<string, Uint8Array>(
       path,
       { keyEncoding: 'utf8', valueEncoding: 'view', writeBufferSize: memoryFor('referenceWrites') },
-      { sublevels: MIRRORED, onMismatch, onWritten, makeRoom },
+      { sublevels: MIRRORED, onMismatch, onWritten, freeUpSpace },
     )
   const scrubbed: ReopeningLevel<string, Uint8Array> & Scrubbed = await openScrubbed(make, path, {
     name: 'meta-scrub',

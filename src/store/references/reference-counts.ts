@@ -341,7 +341,7 @@ export class ReferenceCounts {
    * root on each call, and returns the additional bytes that this would free. Chunks that other
    * objects still refer to don't count.
    */
-  imagineReleases(): (root: Digest) => Promise<number> {
+  simulateReleases(): (root: Digest) => Promise<number> {
     /**
      * The simulated entries. Only those that have lost a reference but are still needed are
      * retained.

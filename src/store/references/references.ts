@@ -32,7 +32,7 @@ import { BOTH_COPIES } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
 import type { Lease } from '../lease.js'
-import { Callers } from './callers.js'
+import { Blockers } from './callers.js'
 import type { HeldContents } from './held-contents.js'
 import { IncompleteContents } from './incomplete.js'
 import { type LeaseInit, Leases } from './leases.js'
@@ -129,7 +129,7 @@ export class References implements Part {
   readonly #changing = new SerialQueue()
   readonly #settling = new SerialQueue()
   /** The callers that are currently preventing all chunks from being freed. */
-  readonly #keepers = new Callers()
+  readonly #keepers = new Blockers()
   // When the last reader finishes, its object must be recounted.
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
@@ -657,7 +657,7 @@ export class References implements Part {
     await this.requestRecount()
     await this.#counts.recount(this.#roots.allKeptRoots(), async () => {
       // We can't tell which chunks have lost their last reference, so rescan the whole log.
-      await this.unreferenced.readAgain()
+      await this.unreferenced.resetScan()
       await this.#meta.batch().del(RECOUNT, flag).write({ sync: true })
     })
   }
@@ -697,7 +697,7 @@ export class References implements Part {
    *   freed. Pass each object at most once
    */
   simulateUnplace(): (cid: CID) => Promise<number> {
-    const release = this.#counts.imagineReleases()
+    const release = this.#counts.simulateReleases()
     return async (cid) => ((await this.#roots.isOnlyPlaced(cid)) ? release(digestOf(cid)) : 0)
   }
 

@@ -66,7 +66,7 @@ export async function openOrRepairMeta(
   path: string,
   { saved = {}, isAsked = false, ...components }: MetaRepairOptions = {},
 ): Promise<MetaDb> {
-  const { log = silentLog, makeRoom } = components
+  const { log = silentLog, freeUpSpace } = components
   if (isAsked) await rm(join(path, UNCONFIRMED_FILE), { force: true })
   const isMarked = existsSync(join(path, DAMAGED_FILE))
   let cause: unknown
@@ -78,7 +78,7 @@ export async function openOrRepairMeta(
   }
   try {
     // We need space for both the salvaged rows and the new database.
-    await makeRoom?.(2 * (await levelBytes(undefined, path)))
+    await freeUpSpace?.(2 * (await levelBytes(undefined, path)))
     const mayLackPins = await rebuild(path, { saved, isMarked, isAsked })
     const pins = mayLackPins ? '. Some pins may be missing; check with: dps-node pin ls' : ''
     log.warn({ component: 'store', err: cause }, `rebuilt the corrupt database ${path}${pins}`)

@@ -65,7 +65,7 @@ export class RootsCopy {
    * Deletes the stale copy and schedules a rewrite. Call it after each write to the rows, before
    * that write is acknowledged.
    */
-  outdate(): Promise<void> {
+  invalidate(): Promise<void> {
     this.#version++
     this.#writeSoon()
     return this.#changing.run(async () => {

@@ -119,7 +119,7 @@ export class UnreferencedChunks {
   readonly #flags: ReturnType<typeof textTable>
   #position = BEGINNING
   /**
-   * Number of calls of {@link readAgain} so far. A sort that started before the latest call must
+   * Number of calls of {@link resetScan} so far. A sort that started before the latest call must
    * not save its position.
    */
   #restarts = 0
@@ -155,7 +155,7 @@ export class UnreferencedChunks {
   }
 
   /** Resets the scan position, so that the next sort scans the whole log. */
-  readAgain(chunksMax = 0): Promise<void> {
+  resetScan(chunksMax = 0): Promise<void> {
     this.#restarts++
     return this.#save({ ...BEGINNING, chunksMax })
   }
@@ -247,7 +247,7 @@ export class UnreferencedChunks {
     // added back brings its own chunks.
     const { chunksMax } = this.#position
     if (before.chunks <= chunksMax || (await store.stats(options)).chunks <= chunksMax) return true
-    await this.readAgain(before.chunks)
+    await this.resetScan(before.chunks)
     return false
   }
 

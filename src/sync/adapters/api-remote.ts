@@ -24,7 +24,7 @@ import {
   errorReasonOf,
   handOver,
   isErrorCode,
-  noAnswer,
+  timeoutError,
   toDpsError,
 } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
@@ -39,7 +39,7 @@ import type {
 import {
   type ChangeOptions,
   type ClusterPosition,
-  changedMeanwhile,
+  concurrentChangeError,
   type DiskFile,
   type DownloadSources,
   type LostFile,
@@ -223,7 +223,7 @@ export class ApiRemote implements SyncRemote {
    */
   async #replacedChunks(file: RemoteVersion, options: AbortOptions): Promise<ListedChunk[]> {
     const controller = childController(options.signal)
-    const giveUp = () => controller.abort(noAnswer('the list of chunks', REPLACED_SILENCE_MS))
+    const giveUp = () => controller.abort(timeoutError('the list of chunks', REPLACED_SILENCE_MS))
     const silence = setTimeout(giveUp, REPLACED_SILENCE_MS)
     try {
       const { signal } = controller
@@ -315,7 +315,7 @@ export class ApiRemote implements SyncRemote {
       yield* this.#range(file, { cid, offset: done, length: offset - done }, options)
       options.signal?.throwIfAborted()
       const bytes = await old!.read(here.get(digest)!, sizeBytes)
-      if (digestOfBytes(bytes) !== digest) throw changedMeanwhile()
+      if (digestOfBytes(bytes) !== digest) throw concurrentChangeError()
       yield bytes
       done = offset + sizeBytes
     }
@@ -331,7 +331,7 @@ export class ApiRemote implements SyncRemote {
     const { body } = await this.#client
       .downloadPath(this.#at(path), { ...range, ...callOf(options) })
       .catch((thrown) => {
-        throw toDpsError(thrown).code === 'FAILED_PRECONDITION' ? changedMeanwhile() : thrown
+        throw toDpsError(thrown).code === 'FAILED_PRECONDITION' ? concurrentChangeError() : thrown
       })
     for await (const piece of body) {
       handOver(piece)

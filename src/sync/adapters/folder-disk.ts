@@ -28,7 +28,7 @@ import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import { allMountPoints, readLayoutSync } from '../../filesystem/index.js'
 import { openFiles } from '../../localfs/index.js'
 import {
-  changedMeanwhile,
+  concurrentChangeError,
   type DiskFile,
   type DiskLayout,
   type DiskStat,
@@ -116,7 +116,7 @@ export class FolderDisk implements SyncDisk {
    * Resolves once the disk has responded, even if with an error. If the disk hangs, this may block
    * the whole process.
    */
-  async answers(): Promise<void> {
+  async waitUntilResponsive(): Promise<void> {
     try {
       // Unlike `stat`, this call is not served from a cache.
       this.freeBytes()
@@ -224,7 +224,7 @@ export class FolderDisk implements SyncDisk {
       if (keptBytes !== undefined) await this.#track(ftruncate(fd, keptBytes))
       const watch = new WriteWatch(fd)
       await writePieces(fd, pieces, { offset: keptBytes ?? 0, watch, track: this.#track })
-      if (watch.isDisturbed(this.#at(path)))
+      if (watch.isChangedOrReplaced(this.#at(path)))
         throw new DpsError(
           'ABORTED',
           'another program modified the file while it was being downloaded',
@@ -316,7 +316,7 @@ export class FolderDisk implements SyncDisk {
       beforeRetry: () => {
         for (const { path, before } of checked) {
           const now = this.stat(path)
-          if (now && !(before && isSameStamp(now, before))) throw changedMeanwhile()
+          if (now && !(before && isSameStamp(now, before))) throw concurrentChangeError()
         }
       },
     })
@@ -439,7 +439,9 @@ async function writePieces(
     await writing
     const all = gathered
     const range = { offset: from, sizeBytes: to - from }
-    writing = watch.own(() => track(writeAll(fd, all, range))).then(() => all.forEach(doneWith))
+    writing = watch
+      .runOwnWrite(() => track(writeAll(fd, all, range)))
+      .then(() => all.forEach(doneWith))
     // The next flush throws the error.
     writing.catch(() => {})
     gathered = []

@@ -9,10 +9,10 @@
  * The pair treats those like a restore from a backup.
  */
 import type { MonotonicClock } from '../../base/index.js'
-import { hasLostPart } from '../../filesystem/index.js'
+import { mayHaveLostDisk } from '../../filesystem/index.js'
 import type { SyncDisk } from './ports.js'
+import { mayBeOutdatedCopy } from './restore-detection.js'
 import type { KnownLayout, PairState } from './state.js'
-import { mayBeOutdatedCopy } from './step-back.js'
 
 /**
  * Delay before the second scan after a layout change. FUSE caches entries for one second by
@@ -45,11 +45,11 @@ export class LayoutWatch {
     const { facts, tree } = this.#state
     const now = this.#disk.layout()
     const before: KnownLayout = facts.layout ?? now
-    const hasLost = hasLostPart(before, now, before.fluctuates)
+    const hasLost = mayHaveLostDisk(before, now, before.fluctuates)
     // The order of the branches decides which copy of a file is visible.
     const hasChanged =
       hasLost ||
-      hasLostPart(now, before, before.fluctuates) ||
+      mayHaveLostDisk(now, before, before.fluctuates) ||
       now.branches.some((branch, at) => branch !== before.branches[at])
     const fluctuates = before.fluctuates === true || (!hasChanged && now.blocks !== before.blocks)
     if (!facts.layout || hasChanged || (fluctuates && !before.fluctuates))

@@ -49,7 +49,7 @@ import {
 } from '../plan/index.js'
 import { BatchSize } from './batch-size.js'
 import { LayoutWatch } from './disk-layout.js'
-import { type FolderSelection, IGNORE_FILE, isLitter, patternOfPath } from './filter.js'
+import { type FolderSelection, IGNORE_FILE, isJunkFile, patternOfPath } from './filter.js'
 import { type Exposure, IgnoreRules } from './ignore-rules.js'
 import {
   type DiskClaim,
@@ -59,7 +59,7 @@ import {
   remoteVersionOf,
 } from './local-actions.js'
 import {
-  changedMeanwhile,
+  concurrentChangeError,
   isOutdated,
   isSmallFile,
   LocalFolder,
@@ -89,11 +89,11 @@ import {
   type SyncProblem,
   stepOf,
 } from './report.js'
+import { findRestoredFiles, prepareMerge } from './restore-detection.js'
 import { FolderRevision } from './revision.js'
 import { type BothActions, ROUND_MS, Round } from './round.js'
 import { FileSamples } from './samples.js'
 import { PairState } from './state.js'
-import { findRestoredFiles, prepareMerge } from './step-back.js'
 import { type TransferScope, Transfers } from './transfers.js'
 import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
@@ -168,14 +168,14 @@ export interface PassOptions extends AbortOptions {
    * `minMs` and no later than `maxMs`. The pass then rescans both sides while large transfers
    * continue. Without this callback, changes wait until a transfer has finished.
    */
-  nextLook?(wait: { minMs: number; maxMs: number; signal: AbortSignal }): Promise<Look>
+  nextRescan?(wait: { minMs: number; maxMs: number; signal: AbortSignal }): Promise<RescanOptions>
 }
 
 /**
  * Options for a rescan of both sides that includes all hints received so far, like the scan at the
  * start of a pass.
  */
-export type Look = Pick<PassOptions, 'isFull' | 'answer'>
+export type RescanOptions = Pick<PassOptions, 'isFull' | 'answer'>
 
 /** In-memory data that belongs to one loaded state, and is discarded with it. */
 interface Memory {
@@ -197,7 +197,7 @@ interface Pass extends Memory {
   answer: SyncAnswer | undefined
   progress: PassProgress
   /** Options for the next scan. Undefined if that scan only follows up on a round. */
-  look: Look | undefined
+  look: RescanOptions | undefined
   transfers: Transfers
   /** Large downloads in progress. See `LocalActionsComponents`. */
   downloads: Map<Promise<void>, DiskClaim>
@@ -520,7 +520,7 @@ export class SyncEngine {
       options,
     )
     if (stale.size > 0) {
-      await scan.look(stale)
+      await scan.collect(stale)
       // If the disk was unplugged during the scan, everything on it would appear to be removed.
       if ((await this.#local.marker()) !== facts.marker) return { cause: 'marker-missing' }
       // The scan may have found files that were saved after new patterns that ignore them.
@@ -586,7 +586,7 @@ export class SyncEngine {
       options,
     )
     const { epoch } = state.facts.seen!
-    await scan.look(before)
+    await scan.collect(before)
     if (!scan.isEmpty) {
       // This check ensures that the listings come from the same cluster and are no newer than the
       // position saved with them.
@@ -675,7 +675,7 @@ export class SyncEngine {
     for (;;) {
       pass.untilQuietMs = undefined
       const plan = planSync(tree, this.#rules(pass))
-      if (plan.corrections.length === 0 || pass.transfers.hinders(plan)) return plan
+      if (plan.corrections.length === 0 || pass.transfers.conflictsWith(plan)) return plan
       for (const correction of plan.corrections) correct(tree, correction)
     }
   }
@@ -692,7 +692,7 @@ export class SyncEngine {
       label: () => ({ device, day: localDay(clock.now()) }),
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#ignoreRules.filter.isExcluded(path, isFolder),
-      isLitter,
+      isJunkFile,
       isSidecar,
       mayLackDisk: pass.state.facts.layout?.isSuspect === true,
       nameProblem: (name) => disk.nameProblem(name) ?? symbolProblem(name, pass.state.facts.traits),
@@ -777,14 +777,14 @@ export class SyncEngine {
       ...[...failed.list(), ...busy.list()].map(({ retryInMs }) => retryInMs),
     ]
     const waiting = new AbortController()
-    const onLook = (look: Look) => {
+    const onLook = (look: RescanOptions) => {
       pass.look = look
       if (look.isFull) stale.set(state.tree.root, true)
       round.interrupt()
     }
     const minMs = Math.min(ROUND_MS, plan.pending.items * UNDISTURBED_MS_PER_ITEM)
     const wait = { minMs, maxMs: leastOf(waits) ?? Infinity, signal: waiting.signal }
-    options.nextLook?.(wait).then(onLook, () => {})
+    options.nextRescan?.(wait).then(onLook, () => {})
     try {
       await round.run(actions, plan.unread.filter(isLongRead))
     } finally {
@@ -874,7 +874,7 @@ export class SyncEngine {
   async #expectSamePast({ state: { facts }, options }: Pass, { epoch }: ClusterPosition) {
     if (epoch === facts.seen!.epoch) return
     const { isInPast, position } = await this.#components.remote.check(facts.seen, options)
-    if (!isInPast || position.epoch !== epoch) throw changedMeanwhile()
+    if (!isInPast || position.epoch !== epoch) throw concurrentChangeError()
   }
 
   /** Maps each action of a plan to the files that it removes or replaces. */

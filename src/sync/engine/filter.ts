@@ -21,7 +21,7 @@ const LITTER = /^(?:\.DS_Store|Thumbs\.db|desktop\.ini|~\$.*|\.~lock\..*#|\..+\.
  * Checks whether a name belongs to a temporary or metadata file of an editor or file manager, such
  * as `.DS_Store`.
  */
-export function isLitter(name: string): boolean {
+export function isJunkFile(name: string): boolean {
   return LITTER.test(name)
 }
 
@@ -116,7 +116,7 @@ export class PathFilter {
   /** Checks whether a path is ignored, either by a pattern or by one of the built-in rules. */
   isIgnored(path: string, isFolder: boolean): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
-    if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
+    if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isJunkFile(name))) return true
     if (isUnfinishedMove(name)) return true
     return !isInterimName(name) && this.#lists.some((list) => list.match(path, isFolder))
   }

@@ -23,12 +23,12 @@ const NOISE_BYTES = 256
  * @param isWhole false if either buffer holds only the beginning of its file
  */
 export function harmOf(before: Buffer, after: Buffer, isWhole: boolean): Harm {
-  if (isNoise(after) && !isNoise(before)) return 'encrypted'
+  if (looksEncrypted(after) && !looksEncrypted(before)) return 'encrypted'
   if (after.length === 0 || (before.length > 0 && formatOf(before) !== formatOf(after)))
     return 'lost'
   // Some ransomware leaves the header alone.
   const endOf = (bytes: Buffer) => bytes.subarray(-NOISE_BYTES)
-  if (isWhole && isNoise(endOf(after)) && !isNoise(endOf(before))) return 'lost'
+  if (isWhole && looksEncrypted(endOf(after)) && !looksEncrypted(endOf(before))) return 'lost'
   if (!isWhole || formatOf(after) !== 'text') return 'opaque'
   return keepsLines(before, after) ? 'edited' : 'rewritten'
 }
@@ -42,7 +42,7 @@ export function isDestructive(harm: Harm): boolean {
  * Checks whether the data starts with what looks like ciphertext, either raw or encoded as base64
  * or hexadecimal.
  */
-export function isNoise(bytes: Buffer): boolean {
+export function looksEncrypted(bytes: Buffer): boolean {
   const start = bytes.subarray(0, NOISE_BYTES)
   const format = formatOf(start)
   const expectedValues = 256 * (1 - Math.exp(-start.length / 256))

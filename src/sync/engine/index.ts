@@ -2,11 +2,11 @@
  * Scans both sides of a pair, executes plans and saves the tree. All I/O goes through the
  * interfaces in `ports.ts`.
  */
-export { type Look, type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
+export { type PassOptions, type RescanOptions, SyncEngine, type SyncEngineInit } from './engine.js'
 export { isPattern, PathFilter, STATE_FOLDER } from './filter.js'
 export { FORMER_FILE } from './ignore-rules.js'
 export {
-  changedMeanwhile,
+  concurrentChangeError,
   INCOMING,
   isSameStamp,
   LocalFolder,

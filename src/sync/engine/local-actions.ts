@@ -42,11 +42,11 @@ import {
   wantedEntry,
   withExecutable,
 } from '../plan/index.js'
-import { IGNORE_FILE, isLitter } from './filter.js'
+import { IGNORE_FILE, isJunkFile } from './filter.js'
 import type { IgnoreRules } from './ignore-rules.js'
 import {
-  changedMeanwhile,
   checkSmallFile,
+  concurrentChangeError,
   type DiskTraits,
   isSameStamp,
   type LocalFolder,
@@ -153,7 +153,7 @@ export async function expectContent(
   // Make the next plan hash the file again, because the content just read may not be durable.
   tree.set(item, 'local', changed(item.local!, { content: undefined }))
   tree.setBase(item, undefined)
-  throw changedMeanwhile()
+  throw concurrentChangeError()
 }
 
 /**
@@ -269,10 +269,10 @@ export class LocalActions {
    * Frees space in the local trash until `sizeBytes` fit in addition to the running downloads.
    * @throws RESOURCE_EXHAUSTED if there is still not enough free space
    */
-  async makeRoom(sizeBytes: number): Promise<void> {
+  async freeUpSpace(sizeBytes: number): Promise<void> {
     const { local, trash, downloads } = this.#components
     const granted = () => [...downloads.values()].filter(({ isGranted }) => isGranted)
-    await trash.makeRoom(sizeBytes + reservedBytes(granted()), this.#options)
+    await trash.freeUpSpace(sizeBytes + reservedBytes(granted()), this.#options)
     if (local.disk.freeBytes() >= sizeBytes + reservedBytes(granted())) return
     const message = `not enough free space on this machine: sync always leaves ${humanBytes(RESERVE_BYTES)} free`
     throw new DpsError('RESOURCE_EXHAUSTED', message, {
@@ -362,13 +362,13 @@ export class LocalActions {
     const { tree, local, touched } = this.#components
     const { item, type } = action
     // Removing a child has failed, which was already reported.
-    if (item.folder?.local.size) throw changedMeanwhile()
+    if (item.folder?.local.size) throw concurrentChangeError()
     const path = this.#closedPath(item)
     if (item.folder) {
       const names = local.disk.names(path)
       const isIgnored = (name: string) => item.folder!.skipped?.get(name) === ''
-      if (!names.every((name) => isLitter(name) || (isSidecar(name) && isIgnored(name))))
-        throw changedMeanwhile()
+      if (!names.every((name) => isJunkFile(name) || (isSidecar(name) && isIgnored(name))))
+        throw concurrentChangeError()
       for (const name of names) local.moveAllToTrash(`${path}/${name}`)
       local.disk.rmdir(path)
     } else if (type === 'evict' && isSameContent(item.local!, item.remote!)) local.disk.unlink(path)
@@ -403,7 +403,7 @@ export class LocalActions {
     const allFit = () => local.disk.freeBytes() >= reservedBytes([claim, ...downloads.values()])
     while (downloads.size > 0 && !allFit())
       await raceSignal(Promise.allSettled(downloads.keys()), this.#options.signal)
-    const download = this.makeRoom(missingBytes())
+    const download = this.freeUpSpace(missingBytes())
       .then(() => {
         claim.isGranted = true
         return this.#download(action, path, arrival)
@@ -431,7 +431,7 @@ export class LocalActions {
       throw error
     }
     const written = disk.stat(path)
-    if (written?.sizeBytes !== arrival.sizeBytes) throw changedMeanwhile()
+    if (written?.sizeBytes !== arrival.sizeBytes) throw concurrentChangeError()
     await inTurn?.()
     this.#options.signal?.throwIfAborted()
     local.expect(path, written)
@@ -543,7 +543,7 @@ export class LocalActions {
     }
     const from = this.#checkedPath(replaced.local!)
     const old = disk.stat(from)
-    if (old === undefined) throw changedMeanwhile()
+    if (old === undefined) throw concurrentChangeError()
     const areFiles = old.kind === 'file' && entry.kind === 'file'
     const mode = areFiles ? withModeOf(old.mode, entry.mode) : undefined
     if (disk.copyAccess) disk.copyAccess(from, incoming, mode)

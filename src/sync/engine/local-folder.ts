@@ -143,7 +143,7 @@ export function checkSmallFile(path: string, stat: Pick<DiskStat, 'kind' | 'size
 }
 
 /** Returns the ABORTED error for a file that has changed since it was scanned. */
-export function changedMeanwhile(): DpsError {
+export function concurrentChangeError(): DpsError {
   return new DpsError('ABORTED', 'it keeps changing while it is being synced')
 }
 
@@ -322,7 +322,7 @@ export class LocalFolder {
   expect(path: string, stamp: Stamp | undefined): void {
     const stat = this.disk.stat(path)
     const isAsExpected = stat && stamp ? isSameStamp(stat, stamp) : !stat && !stamp
-    if (!isAsExpected) throw changedMeanwhile()
+    if (!isAsExpected) throw concurrentChangeError()
   }
 
   /**
@@ -332,7 +332,7 @@ export class LocalFolder {
    */
   expectFolder(path: string, inode: InodeNumber): void {
     const stat = this.disk.stat(path)
-    if (stat?.kind !== 'folder' || stat.inode !== inode) throw changedMeanwhile()
+    if (stat?.kind !== 'folder' || stat.inode !== inode) throw concurrentChangeError()
   }
 
   /**
@@ -342,7 +342,7 @@ export class LocalFolder {
   async reading<T>(path: string, stamp: Stamp, use: (file: DiskFile) => Promise<T>): Promise<T> {
     const file = this.disk.open(path)
     const check = () => {
-      if (!isSameStamp(file.stat(), stamp)) throw changedMeanwhile()
+      if (!isSameStamp(file.stat(), stamp)) throw concurrentChangeError()
     }
     const read = async (offset: number, length: number) => {
       const bytes = await file.read(offset, Math.min(length, stamp.sizeBytes - offset))
@@ -417,11 +417,11 @@ export class LocalFolder {
       for (let offset = 0; offset !== stamp.sizeBytes; stamp = file.stat()) {
         options.signal?.throwIfAborted()
         const piece = await file.read(offset, Math.min(PIECE_BYTES, stamp.sizeBytes - offset))
-        if (piece.length === 0) throw changedMeanwhile()
+        if (piece.length === 0) throw concurrentChangeError()
         hash.update(piece)
         offset += piece.length
       }
-      if (stamp.inode !== scanned.inode) throw changedMeanwhile()
+      if (stamp.inode !== scanned.inode) throw concurrentChangeError()
       const snapshot = { stamp: this.stampToKeep(stamp), content: hash.digest('base64') }
       for await (const _ of piecesOfSnapshot(file, snapshot)) options.signal?.throwIfAborted()
       await file.flush()
@@ -581,7 +581,7 @@ async function* piecesOfSnapshot(
     hash.update(piece)
     yield piece
   }
-  if (hash.digest('base64') !== content) throw changedMeanwhile()
+  if (hash.digest('base64') !== content) throw concurrentChangeError()
 }
 
 /**

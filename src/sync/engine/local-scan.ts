@@ -30,9 +30,9 @@ import {
   type SyncTree,
 } from '../plan/index.js'
 import { drain } from './drain.js'
-import { isLitter, type PathFilter, STATE_FOLDER } from './filter.js'
+import { isJunkFile, type PathFilter, STATE_FOLDER } from './filter.js'
 import {
-  changedMeanwhile,
+  concurrentChangeError,
   type DiskTraits,
   isOutdated,
   isSameStamp,
@@ -169,10 +169,10 @@ export class LocalScan {
    * commit the result.
    * @throws ABORTED if the local folder does not exist
    */
-  async look(stale: StaleFolders): Promise<void> {
+  async collect(stale: StaleFolders): Promise<void> {
     const { tree, local } = this.#components
     const root = local.disk.stat('')
-    if (root === undefined) throw changedMeanwhile()
+    if (root === undefined) throw concurrentChangeError()
     this.#device = root.device
     this.#mountPoints = local.disk.mountPoints()
     const starts: StaleFolders = new Map()
@@ -363,7 +363,7 @@ export class LocalScan {
       if (path === '' && name === STATE_FOLDER) continue
       const found = inspect(name)
       if (found !== undefined) yield [name, found]
-      else if (keys.has(tree.localKey(name)) && !isLitter(name)) absent.push(name)
+      else if (keys.has(tree.localKey(name)) && !isJunkFile(name)) absent.push(name)
     }
     const stillListed = new Set(absent.length > 0 ? local.disk.names(path) : [])
     for (const name of absent)
@@ -400,7 +400,7 @@ export class LocalScan {
         ? ''
         : 'it is a mount point, which is never synced: ignore it, or mount it elsewhere'
     const stat = local.disk.stat(path)
-    if (stat === undefined || (stat.kind === 'file' && isLitter(name))) return undefined
+    if (stat === undefined || (stat.kind === 'file' && isJunkFile(name))) return undefined
     if (filter.isIgnored(path, stat.kind === 'folder')) return ''
     if (!isText(name)) return 'its name is not valid UTF-8'
     if (stat.kind === 'other') return 'it is not a regular file, folder or symlink'

@@ -33,7 +33,7 @@ import {
 } from '../plan/index.js'
 import type { PathFilter } from './filter.js'
 import { GitRepository, removalsByRepository, weightOf } from './git.js'
-import { type Harm, harmOf, isDestructive, isNoise } from './harm.js'
+import { type Harm, harmOf, isDestructive, looksEncrypted } from './harm.js'
 import { isOutdated } from './local-folder.js'
 import {
   type CountedLoss,
@@ -395,12 +395,12 @@ export class LossGuard {
    */
   #covers(decision: DecidedChanges, item: SyncItem, loss: AskedLoss, question?: string): boolean {
     const { tree, facts } = this.#components.state
-    if (decision.id !== question && !decision.names(item, loss)) return false
+    if (decision.id !== question && !decision.hasFingerprint(item, loss)) return false
     // A merge loses nothing, and must be repeatable if this review is interrupted.
-    if (decision.choice === 'merge') return decision.shows(tree, item, loss, [])
+    if (decision.choice === 'merge') return decision.fitsShownCounts(tree, item, loss, [])
     const used = facts.decided?.find(([id]) => id === decision.id)
     const counts = used?.[1] ?? []
-    if (!decision.shows(tree, item, loss, counts)) return false
+    if (!decision.fitsShownCounts(tree, item, loss, counts)) return false
     if (!used)
       facts.decided = [...(facts.decided ?? []).slice(-DECISIONS_MAX), [decision.id, counts]]
     return true
@@ -483,7 +483,7 @@ export class LossGuard {
       const bytes = await (file && samples.of(file, 'local', 4096))?.catch((error) => {
         if (!isOutdated(error)) throw error
       })
-      findings.isNoise = !!bytes && isNoise(bytes)
+      findings.isNoise = !!bytes && looksEncrypted(bytes)
     }
   }
 

@@ -309,7 +309,7 @@ export interface SyncTrash {
    * Deletes files, as far as possible, until the trash is within its limit and `neededBytes` are
    * free. Rejects only if it is aborted.
    */
-  makeRoom(neededBytes: number, options: AbortOptions): Promise<void>
+  freeUpSpace(neededBytes: number, options: AbortOptions): Promise<void>
 }
 
 /** A pair's database, as a key-value store of strings. */

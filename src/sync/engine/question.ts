@@ -168,7 +168,7 @@ export class DecidedChanges {
   }
 
   /** Checks whether the decision's fingerprints include this change. */
-  names(item: SyncItem, { side, change }: AskedLoss): boolean {
+  hasFingerprint(item: SyncItem, { side, change }: AskedLoss): boolean {
     const isRemoved = (at: SyncItem) => at.version <= this.#folderVersion && this.#has(at, FOLDER)
     return this.#has(item, change) || (side === 'local' && removedAbove(item, side).some(isRemoved))
   }
@@ -181,7 +181,12 @@ export class DecidedChanges {
    * @param used the number of removals and replacements that the decision has already covered for
    *   each path. It is incremented on a match
    */
-  shows(tree: SyncTree, item: SyncItem, { side, change }: AskedLoss, used: number[]): boolean {
+  fitsShownCounts(
+    tree: SyncTree,
+    item: SyncItem,
+    { side, change }: AskedLoss,
+    used: number[],
+  ): boolean {
     const path = tree.pathOf(item, side)
     const slotOf = (at: number) => 2 * at + Number(change !== '')
     // The paths are sorted, so the last match is the innermost.

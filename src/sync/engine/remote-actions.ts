@@ -15,7 +15,7 @@ import {
 import type { IgnoreRules } from './ignore-rules.js'
 import { expectContent, remoteVersionOf } from './local-actions.js'
 import {
-  changedMeanwhile,
+  concurrentChangeError,
   durablePiecesOf,
   isOutdated,
   type LocalFolder,
@@ -135,7 +135,8 @@ export class RemoteActions {
     const [outcome] = this.#outcomesOf(result)
     if (outcome instanceof DpsError) throw outcome
     // No later scan would correct the tree, so treat this like an upload whose response was lost.
-    if (action.type === 'create' && hasLeftAlready(tree, item, outcome!)) throw changedMeanwhile()
+    if (action.type === 'create' && hasLeftAlready(tree, item, outcome!))
+      throw concurrentChangeError()
     setSnapshot(tree, item, snapshot)
     // The cluster initially has no hash for a file that shares chunks with its previous version.
     tree.set(item, 'local', changed(item.local!, { cid: outcome!.cid }))
@@ -162,7 +163,7 @@ export class RemoteActions {
     // If the file has grown or has coarse timestamps, its content may be newer than both the scan
     // and a pattern that ignores it.
     const checkNotIgnored = async () => {
-      if (await components.ignoreRules.ignoresNow(path)) throw changedMeanwhile()
+      if (await components.ignoreRules.ignoresNow(path)) throw concurrentChangeError()
     }
     async function* hashed(file: DiskFile) {
       const hash = known === undefined ? createHash('sha256') : undefined
@@ -194,7 +195,7 @@ export class RemoteActions {
     const { item } = action
     const bytesMax = item.local!.sizeBytes + GROWN_BYTES_MAX
     const { result, snapshot } = await this.#reading(action, async (pieces, { sizeBytes }) => {
-      if (sizeBytes > bytesMax) throw changedMeanwhile()
+      if (sizeBytes > bytesMax) throw concurrentChangeError()
       const all: Uint8Array[] = []
       for await (const piece of pieces) all.push(piece)
       return all.length === 1 ? all[0]! : Buffer.concat(all)

@@ -61,7 +61,7 @@ export class RemoteScan {
    * Lists every remote folder whose version differs from the one last listed. Call {@link apply} to
    * commit the result.
    */
-  async look(root: RemoteEntry): Promise<void> {
+  async collect(root: RemoteEntry): Promise<void> {
     const { tree } = this.#components
     const { id, version, entries } = root
     if (version !== tree.root.folder!.listedVersion)

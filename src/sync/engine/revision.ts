@@ -9,7 +9,7 @@
  */
 import type { WallClock } from '../../base/index.js'
 import { STATE_FOLDER } from './filter.js'
-import { changedMeanwhile, MARKER, REVISION } from './local-folder.js'
+import { concurrentChangeError, MARKER, REVISION } from './local-folder.js'
 import type { SyncDisk } from './ports.js'
 
 const SAVED = 'saved-'
@@ -86,7 +86,7 @@ export class FolderRevision {
    */
   async renew(saved = 0): Promise<number> {
     const disk = this.#disk
-    if (!disk.stat(MARKER)) throw changedMeanwhile()
+    if (!disk.stat(MARKER)) throw concurrentChangeError()
     const former = this.#numbers()
     const next = Math.max(saved, ...former, ...this.#numbers(SAVED)) + 2
     if (!disk.stat(REVISION)) disk.mkdir(REVISION, 0o700)

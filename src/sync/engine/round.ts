@@ -324,7 +324,7 @@ export class Round {
     )
     await this.#call(batch, async () => {
       const sizeBytes = sizeOfAll(files)
-      if (files.length > 0) await localActions.makeRoom(sizeBytes)
+      if (files.length > 0) await localActions.freeUpSpace(sizeBytes)
       const versions = files.map(({ item }) => remoteVersionOf(tree, item))
       const read = () => remote.read(versions, this.#options)
       const outcomes = files.length === 0 ? [] : await batchSizes.local.measure(sizeBytes, read)

@@ -3,7 +3,7 @@
  * about the pair as a whole.
  */
 import { crc32 } from 'node:zlib'
-import { AssertionError, FORMAT, otherFormat } from '../../base/index.js'
+import { AssertionError, FORMAT, unsupportedFormatError } from '../../base/index.js'
 import {
   type AskedLoss,
   type EarlierState,
@@ -142,7 +142,11 @@ export class PairState {
       if (record.format !== FORMAT) {
         const hint =
           'remove the folder from sync with: dps-node sync rm FOLDER; then add it again, which merges both sides'
-        throw otherFormat('the sync database for this folder', { format: record.format }, hint)
+        throw unsupportedFormatError(
+          'the sync database for this folder',
+          { format: record.format },
+          hint,
+        )
       }
       const { format: _, generation, items, nextKey, ...facts } = record
       const state = new PairState(facts)

@@ -155,7 +155,7 @@ export class Transfers {
    * Checks whether a plan's corrections affect a running transfer. If so, they must wait for
    * {@link endUnplanned}.
    */
-  hinders(plan: SyncPlan): boolean {
+  conflictsWith(plan: SyncPlan): boolean {
     return this.#where((transfer) => isCorrected(transfer, plan)).length > 0
   }
 

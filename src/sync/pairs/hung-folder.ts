@@ -15,7 +15,7 @@ const PROBE = `console.log(); try { require('node:fs').statfsSync(process.argv[1
  *
  * @throws FAILED_PRECONDITION if the file system hangs
  */
-export async function expectAnswer(local: string, { signal }: AbortOptions): Promise<void> {
+export async function checkResponsive(local: string, { signal }: AbortOptions): Promise<void> {
   const child = spawn(process.execPath, [...asNodeFlags(), '-e', PROBE, local], {
     env: {},
     stdio: ['ignore', 'pipe', 'ignore'],

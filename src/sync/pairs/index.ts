@@ -3,7 +3,7 @@
  * and continuous syncing.
  */
 export { ActivityLog, type SyncActivity } from './activity-log.js'
-export { expectAnswer } from './hung-folder.js'
+export { checkResponsive } from './hung-folder.js'
 export { claimFolder, releaseFolder } from './local-state.js'
 export { Messenger } from './messenger.js'
 export { PairFiles, type SyncPair } from './pair-files.js'

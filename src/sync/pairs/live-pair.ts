@@ -8,14 +8,14 @@ import type { Log } from '../../observability/index.js'
 import { FolderDisk, FolderWatcher } from '../adapters/index.js'
 import {
   type DiskLayout,
-  type Look,
   MARKER,
   type PassOptions,
   type PassReport,
+  type RescanOptions,
 } from '../engine/index.js'
 import type { SyncPair } from './pair-files.js'
 import { PairSync, type PairSyncComponents } from './pair-sync.js'
-import { isAtRest, type SyncStatus } from './status.js'
+import { isIdle, type SyncStatus } from './status.js'
 
 /**
  * Delay between a local event and the next pass. It lets the file settle, and batches the events of
@@ -134,7 +134,7 @@ export class LivePair {
    * finished.
    */
   start(): void {
-    this.#sync.doubt()
+    this.#sync.markUnverified()
     this.#worker.start()
     this.#feed.start()
     this.#layoutPoll.start()
@@ -161,10 +161,10 @@ export class LivePair {
    * not resolve while the local folder hangs.
    */
   async check(): Promise<void> {
-    await this.#disk.answers()
+    await this.#disk.waitUntilResponsive()
     this.#layoutPoll.wake()
     if (this.#stampOfMarker() !== this.#markerStamp || this.#untilScanMs() === 0) this.wake()
-    if (!isAtRest(this.#components.files.readStatus(this.pair.id))) return
+    if (!isIdle(this.#components.files.readStatus(this.pair.id))) return
     const endMs = performance.now() + CHECK_MS
     const isConnected = await this.#isConnected()
     // Let the events that are queued in the system be delivered as hints.
@@ -172,7 +172,7 @@ export class LivePair {
     const { given } = this.#hints
     while (this.#hints.done < given && performance.now() < endMs) await delay(REMOTE_WAIT_MS)
     if (isConnected && this.#hints.done >= given) return
-    this.#sync.doubt()
+    this.#sync.markUnverified()
     this.#worker.wakeWithin(REMOTE_WAIT_MS)
   }
 
@@ -205,7 +205,7 @@ export class LivePair {
     this.#isFollowing = false
     if (signal.aborted) return 0
     // The next pass determines whether the pair is now offline.
-    this.#sync.doubt()
+    this.#sync.markUnverified()
     this.wake()
     return 1_000
   }
@@ -234,7 +234,11 @@ export class LivePair {
     this.#worker.wakeWithin(delayMs)
   }
 
-  readonly #nextLook: NonNullable<PassOptions['nextLook']> = async ({ minMs, maxMs, signal }) => {
+  readonly #nextRescan: NonNullable<PassOptions['nextRescan']> = async ({
+    minMs,
+    maxMs,
+    signal,
+  }) => {
     const endMs = performance.now() + maxMs
     await delay(Math.max(minMs, REMOTE_WAIT_MS), { signal })
     while (performance.now() < Math.min(endMs, this.#lookAtMs))
@@ -242,7 +246,7 @@ export class LivePair {
     return this.#beginLook()
   }
 
-  #beginLook(): Look {
+  #beginLook(): RescanOptions {
     this.#lookAtMs = Infinity
     this.#hints.seen = this.#hints.given
     const markerStamp = this.#stampOfMarker()
@@ -260,7 +264,7 @@ export class LivePair {
   async #step(signal: AbortSignal): Promise<number> {
     let report: PassReport
     try {
-      report = await this.#sync.pass({ ...this.#beginLook(), signal, nextLook: this.#nextLook })
+      report = await this.#sync.pass({ ...this.#beginLook(), signal, nextRescan: this.#nextRescan })
     } catch (error) {
       // The pass may have failed before its scan.
       if (!this.#watcher.isWatching) this.#scannedAtMs = 0

@@ -83,7 +83,7 @@ export class LocalTrash implements SyncTrash {
    * Deletes files with receipts, as far as possible, until the trash is within its limit and
    * `neededBytes` are free. Rejects only if it is aborted.
    */
-  async makeRoom(neededBytes: number, options: AbortOptions): Promise<void> {
+  async freeUpSpace(neededBytes: number, options: AbortOptions): Promise<void> {
     const receipts = this.#receipts
     const shrink = async () => {
       if (!receipts.isCounted) await receipts.count(options)
@@ -199,7 +199,7 @@ export class LocalTrash implements SyncTrash {
       return false
     }
     this.#local.expect(path, stat)
-    takeAway(disk, path, () => disk.unlink(path))
+    removeFromTrash(disk, path, () => disk.unlink(path))
     return true
   }
 
@@ -224,7 +224,7 @@ export class LocalTrash implements SyncTrash {
     let to = RESCUED + path.slice(TRASH.length)
     while (disk.stat(to)) to += '~'
     await mkdir(dirname(join(this.#root, to)), { recursive: true, mode: 0o700 })
-    takeAway(disk, path, () => disk.rename(path, to))
+    removeFromTrash(disk, path, () => disk.rename(path, to))
   }
 
   async *#files(top: string, options: AbortOptions) {
@@ -268,7 +268,7 @@ function namesIn(disk: SyncDisk, folder: string): string[] {
  * empty. The remaining folders keep their modification times, which {@link isWrittenInTrash} relies
  * on.
  */
-export function takeAway(disk: SyncDisk, path: string, removeFile: () => void): void {
+export function removeFromTrash(disk: SyncDisk, path: string, removeFile: () => void): void {
   const folders = foldersAbove(path).map((folder) => ({ folder, ...disk.stat(folder)! }))
   removeFile()
   for (const { folder, mtimeMs } of folders) {

@@ -75,7 +75,7 @@ export class Messenger implements Part {
     this.#report = report ?? ((pairs) => reporter!.report(pairs))
     const notifier = new SyncNotifier(notifyDesktop, systemClock)
     const time = { ...systemTime, log: {} }
-    this.#desktop = new PacedWorker(time, (signal) => notifier.look(this.#pairs, { signal }), {
+    this.#desktop = new PacedWorker(time, (signal) => notifier.notifyDue(this.#pairs, { signal }), {
       name: 'sync-notifications',
     })
     this.#questions = new PacedWorker(time, (signal) => this.#exchange({ signal }), {
@@ -92,14 +92,14 @@ export class Messenger implements Part {
     this.#lifecycle = new Lifecycle([...(reporter ? [reporter] : []), ...workers])
     // Load the pairs now, because a first report without them would imply that their problems are
     // resolved.
-    this.look(savedPairs(files))
+    this.update(savedPairs(files))
   }
 
   /**
    * Sends the status report and any open questions to the drive once. This is for computers that do
    * not run the daemon.
    */
-  static async tellOnce(
+  static async reportOnce(
     client: DevicesClient,
     files: PairFiles,
     { version = '', ...options }: AbortOptions & { version?: string },
@@ -126,7 +126,7 @@ export class Messenger implements Part {
    * Updates the status of all pairs. The call is cheap, so make it whenever any status may have
    * changed.
    */
-  look(pairs: readonly PairWithStatus[]): void {
+  update(pairs: readonly PairWithStatus[]): void {
     this.#pairs = pairs
     this.#report(pairs.map(reportOf))
     this.#desktop.wake()

@@ -107,7 +107,7 @@ export class SyncNotifier {
    * Shows all problems that are due in a single notification.
    * @returns milliseconds until the next check, or undefined if no pair has a problem
    */
-  async look(
+  async notifyDue(
     pairs: readonly PairWithStatus[],
     options: AbortOptions = {},
   ): Promise<number | undefined> {

@@ -9,9 +9,9 @@ import {
   type FormatStamp,
   isCorruptionError,
   MirroredFile,
-  otherFormat,
   parseStamp,
   renamePathSync,
+  unsupportedFormatError,
   writeFileDurably,
 } from '../../base/index.js'
 import type { SyncAnswer, SyncEngineInit } from '../engine/index.js'
@@ -60,7 +60,7 @@ export class PairFiles {
     const hint = () => `move it aside with: ${file.setAsideCommand()}; then add the folder again`
     if (isCorrupt) throw file.corruptError(hint())
     if (value === undefined) return undefined
-    if (value.stamp.format !== FORMAT) throw otherFormat(file.path, value.stamp, hint())
+    if (value.stamp.format !== FORMAT) throw unsupportedFormatError(file.path, value.stamp, hint())
     return value.pair
   }
 

@@ -7,7 +7,7 @@ import type { ChildProcess } from 'node:child_process'
 import { MINUTE_MS, plural, raceSignal, systemClock, toDpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
-import { doubted, isAtRest, type SyncStatus } from './status.js'
+import { asUnverified, isIdle, type SyncStatus } from './status.js'
 import { StatusWriter } from './status-writer.js'
 
 /**
@@ -89,7 +89,7 @@ export class PairProcess {
   /** Starts the process, unless it is already running or its restart delay has not elapsed. */
   start(): void {
     if (this.#child || performance.now() < this.#restartAtMs) return
-    this.#setStatus((before) => ({ ...doubted(before), progress: undefined }))
+    this.#setStatus((before) => ({ ...asUnverified(before), progress: undefined }))
     const child = this.#components.spawn(this.#pair.id)
     this.#child = child
     child.on('message', (reply: PairReply) => this.#child === child && this.#onReply(reply))
@@ -146,8 +146,8 @@ export class PairProcess {
         this.#stopWith(HUNG)
       }
       if (++check.seconds < LATE_SECONDS) return
-      if (isAtRest(this.#components.files.readStatus(this.#pair.id)))
-        this.#setStatus((before) => ({ ...doubted(before), message: LATE }))
+      if (isIdle(this.#components.files.readStatus(this.#pair.id)))
+        this.#setStatus((before) => ({ ...asUnverified(before), message: LATE }))
       resolve()
     }, SECOND_MS)
     const end = () => {
@@ -163,7 +163,7 @@ export class PairProcess {
   #onReply(reply: PairReply): void {
     this.#isReady = true
     if (typeof reply !== 'string') {
-      if (isAtRest(reply)) this.#failures = 0
+      if (isIdle(reply)) this.#failures = 0
       this.#components.onStatus(reply)
       return
     }
@@ -181,7 +181,7 @@ export class PairProcess {
     if (this.#child !== child) return
     this.#forget()
     if (failure === undefined) {
-      this.#setStatus(doubted)
+      this.#setStatus(asUnverified)
       return
     }
     const waitMs = RESTART_MS[++this.#failures] ?? RESTART_MS.at(-1)!

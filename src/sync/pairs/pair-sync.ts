@@ -25,8 +25,8 @@ import {
 import { LocalTrash } from './local-trash.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
 import {
-  doubted,
-  isAtRest,
+  asUnverified,
+  isIdle,
   type SyncStatus,
   statusAfter,
   statusAfterError,
@@ -170,7 +170,7 @@ export class PairSync {
    */
   async #prune({ isFull, ...options }: AbortOptions & Pick<PassOptions, 'isFull'>): Promise<void> {
     if (isFull) await this.#trash.prune(this.#clock.now(), options).catch(() => {})
-    await this.#trash.makeRoom(0, options).catch(() => {})
+    await this.#trash.freeUpSpace(0, options).catch(() => {})
   }
 
   #isCurrent(): boolean {
@@ -199,9 +199,9 @@ export class PairSync {
       question = now
     }
     // The user may answer while large files are being transferred.
-    const nextLook: PassOptions['nextLook'] =
-      options.nextLook &&
-      (async (wait) => ({ ...(await options.nextLook!(wait)), answer: files.readAnswer(id) }))
+    const nextRescan: PassOptions['nextRescan'] =
+      options.nextRescan &&
+      (async (wait) => ({ ...(await options.nextRescan!(wait)), answer: files.readAnswer(id) }))
     const timer = setInterval(() => {
       // Keep the status that the daemon wrote when it found the folder hung.
       const { state, progress: last } = files.readStatus(id)
@@ -209,7 +209,7 @@ export class PairSync {
       // A pass that is only waiting for a node leaves the pair offline.
       const isBusy = progress.totalItems + progress.totalBytes > 0
       this.#setStatus((before) =>
-        isBusy || isAtRest(before) ? statusDuring(before, progress, question) : before,
+        isBusy || isIdle(before) ? statusDuring(before, progress, question) : before,
       )
     }, PROGRESS_MS)
     // An answer to adopt the folder is used only once, because next time the folder could be the
@@ -222,7 +222,7 @@ export class PairSync {
         onProgress,
         onStep,
         onQuestion,
-        ...(nextLook && { nextLook }),
+        ...(nextRescan && { nextRescan }),
       })
       isAnswerUsed ||= !report.isSettling
       // After a halt, the trash may hold files that the drive no longer has.
@@ -231,7 +231,7 @@ export class PairSync {
       this.#setStatus((before) => {
         const status = statusAfter(before, report, this.#clock.now())
         const message = warning?.()
-        return message && isAtRest(status) ? { ...status, state: 'incomplete', message } : status
+        return message && isIdle(status) ? { ...status, state: 'incomplete', message } : status
       })
       return report
     } finally {
@@ -246,9 +246,9 @@ export class PairSync {
     this.#setStatus((before) => statusAfterError(before, error))
   }
 
-  /** Reports the pair as `syncing` until the next pass has checked it. See {@link doubted}. */
-  doubt(): void {
-    this.#setStatus(doubted)
+  /** Reports the pair as `syncing` until the next pass has checked it. See {@link asUnverified}. */
+  markUnverified(): void {
+    this.#setStatus(asUnverified)
   }
 
   #setStatus(change: (before: SyncStatus) => SyncStatus): void {

@@ -73,7 +73,7 @@ export const NEW_STATUS: SyncStatus = {
 }
 
 /** Checks whether a pair is idle, which means that its state is `synced` or `incomplete`. */
-export function isAtRest({ state }: SyncStatus): boolean {
+export function isIdle({ state }: SyncStatus): boolean {
   return state === 'synced' || state === 'incomplete'
 }
 
@@ -81,8 +81,8 @@ export function isAtRest({ state }: SyncStatus): boolean {
  * Returns the status with an idle state reset to `syncing`, for use until a pass has checked the
  * pair again.
  */
-export function doubted(status: SyncStatus): SyncStatus {
-  return isAtRest(status) ? { ...status, state: 'syncing' } : status
+export function asUnverified(status: SyncStatus): SyncStatus {
+  return isIdle(status) ? { ...status, state: 'syncing' } : status
 }
 
 /**

@@ -165,6 +165,6 @@ export class SyncDaemon implements Part {
   }
 
   #report(): void {
-    this.#messenger.look([...this.#pairs.values()])
+    this.#messenger.update([...this.#pairs.values()])
   }
 }

@@ -14,7 +14,7 @@ import {
   TRASH,
   trashTimeOf,
 } from '../engine/index.js'
-import { entriesBelow, takeAway } from './local-trash.js'
+import { entriesBelow, removeFromTrash } from './local-trash.js'
 import type { SyncPair } from './pair-files.js'
 import { isRealFolder, TrashReceipts } from './trash-receipts.js'
 
@@ -112,10 +112,10 @@ export class TrashContents {
     } catch {
       if (disk.stat(to)) throw exists()
       // FAT and many network drives have no hard links.
-      return takeAway(disk, place, () => disk.rename(place, to))
+      return removeFromTrash(disk, place, () => disk.rename(place, to))
     }
     await disk.syncFolder(folder)
-    takeAway(disk, place, () => disk.unlink(place))
+    removeFromTrash(disk, place, () => disk.unlink(place))
   }
 
   /**
@@ -164,7 +164,7 @@ export class TrashContents {
       const now = isRealFolder(disk, posix.dirname(place)) ? disk.stat(place) : undefined
       // Ignore ctime, because deleting another hard link to the file changes it.
       if (!now || !isSameStamp(now, { ...stat, ctimeMs: now.ctimeMs })) return false
-      takeAway(disk, place, () => disk.unlink(place))
+      removeFromTrash(disk, place, () => disk.unlink(place))
       return true
     })
   }

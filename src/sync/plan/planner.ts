@@ -96,7 +96,7 @@ export interface PlanRules {
   /**
    * Checks whether a file with this name is disposable, so that it may be deleted with its folder.
    */
-  isLitter(name: string): boolean
+  isJunkFile(name: string): boolean
   /**
    * Checks whether an ignored entry with this name may be moved to the trash with its folder.
    * @default no entry may
@@ -412,7 +412,7 @@ class Planner {
     const { parent, name } = child[side]!
     if (side === 'remote' && this.#isExcluded(child, side) && !child.local) {
       if (this.#rules.isSidecar?.(name, child.folder !== undefined)) return 'removed'
-      return !child.folder && this.#rules.isLitter(name) ? 'removed' : 'kept'
+      return !child.folder && this.#rules.isJunkFile(name) ? 'removed' : 'kept'
     }
     if (child.local && child.remote)
       return this.#targetOf(child).parent === parent ? 'kept' : 'undecided'

@@ -3,7 +3,7 @@
  * last, so everything that it refers to is already in the vault.
  */
 import * as z from 'zod/mini'
-import { newerData } from '../../base/index.js'
+import { newerDataError } from '../../base/index.js'
 import { type Block, parseBlock, parseNote } from '../../chain/index.js'
 import { damagedObject, hashInName } from './envelope.js'
 
@@ -79,8 +79,8 @@ export interface VaultSnapshot extends SnapshotFields {
 /**
  * Parses the decrypted JSON of a snapshot.
  *
- * @throws the error from `newerData` if only a newer version can decode it, or DATA_LOSS if it is
- *   corrupt
+ * @throws the error from `newerDataError` if only a newer version can decode it, or DATA_LOSS if it
+ *   is corrupt
  */
 export function decodeSnapshot(
   { name, storedAtMs }: { name: string; storedAtMs: number },
@@ -99,7 +99,7 @@ export function decodeSnapshot(
       block: parseBlock(parseNote(fields.blocks.at(-1)!).text),
     }
   } catch (cause) {
-    throw newerData('the vault', level) ?? damagedObject(name, cause)
+    throw newerDataError('the vault', level) ?? damagedObject(name, cause)
   }
 }
 

@@ -15,7 +15,7 @@ import {
   firstStoredAs,
   holdersOf,
   isInS3,
-  isVaultSound,
+  isVaultHealthy,
   listVaults,
   type StateReader,
   VAULTS_KEY,
@@ -217,7 +217,7 @@ export class VaultReads {
   ): Promise<Uint8Array> {
     // An unresponsive vault would delay every block, so it is tried last.
     const rank = ({ name }: VaultRecord) =>
-      2 * Number(isVaultSound(view, name)) + Number(name === cold)
+      2 * Number(isVaultHealthy(view, name)) + Number(name === cold)
     const errors = new Map<string | undefined, DpsError>()
     for (const vault of listVaults(view).toSorted((a, b) => rank(b) - rank(a))) {
       try {
@@ -298,12 +298,12 @@ export class VaultReads {
       return repository.read(digest, { signal })
     }
     try {
-      return await repository.store.patience.briefly(read, options)
+      return await repository.store.patience.failFast(read, options)
     } catch (error) {
       const isMissing = toDpsError(error).code === 'DATA_LOSS'
       isAway = !isMissing && !options.signal?.aborted
       const isLockedOut = (own: AbortOptions) => mayNeedOtherKey(repository, vault, own)
-      if (isMissing && (await repository.store.patience.briefly(isLockedOut, options)))
+      if (isMissing && (await repository.store.patience.failFast(isLockedOut, options)))
         throw new DpsError(
           'UNAVAILABLE',
           `the vault '${vault.name}' contains data written by another cluster`,

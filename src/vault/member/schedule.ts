@@ -38,7 +38,7 @@ export function isWriting(task: VaultTask): boolean {
  * Creates the error for an attempt to write to a read-only vault. A vault is read-only after the
  * cluster was rebuilt from it.
  */
-export function onlyReads(name: string): DpsError {
+export function readOnlyError(name: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', `the vault '${name}' is read-only for this cluster`, {
     hint: `if the previous cluster is permanently gone, run: dps-node vault take-over ${name}`,
   })

@@ -37,7 +37,7 @@ import {
 } from '../../base/index.js'
 import { blockHash, HISTORY_KEY_BYTES, HistoryKey, parseNote } from '../../chain/index.js'
 import {
-  applyKeepingRules,
+  applyRetentionSettings,
   blockAt,
   type Cluster,
   type ContentRecord,
@@ -52,7 +52,7 @@ import {
   emptyVaultState,
   hasColdContents,
   isInS3,
-  isVaultSound,
+  isVaultHealthy,
   listNodes,
   listVaults,
   type MemberKeys,
@@ -98,7 +98,7 @@ import { discardSetupObject } from '../tasks/executor.js'
 import { purgesOf } from '../tasks/prune.js'
 import { newKey } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
-import { onlyReads } from './schedule.js'
+import { readOnlyError } from './schedule.js'
 
 export interface VaultSetupComponents {
   metadata: StateClient
@@ -296,7 +296,7 @@ export class VaultSetup {
     if (await takesColdFiles(view, name)) checkTakesColdFiles({ name, settings })
     const { isOverflow, lockMs, location, endpoint, region, ca } = changes
     const ofAccess = [location, endpoint, region, ca, changes.login]
-    if (isOverflow && settings.isReadOnly) throw onlyReads(name)
+    if (isOverflow && settings.isReadOnly) throw readOnlyError(name)
     if (isOverflow === false) await this.#checkRoomToReturn(view, name, options)
     if (lockMs || ofAccess.some((value) => value !== undefined))
       await checkAccess(vault, access, options)
@@ -388,7 +388,7 @@ export class VaultSetup {
    * @throws RESOURCE_EXHAUSTED if the files don't fit
    */
   async #checkRoomToReturn(view: View, name: string, options: AbortOptions): Promise<void> {
-    if (!isVaultSound(view, name)) return
+    if (!isVaultHealthy(view, name)) return
     const freeBytes = await this.#components.usableBytes(options)
     const hasOverflowed = (content: ContentRecord) =>
       content.vault === name && coldRuleOf(view, content)?.afterMs === Number.POSITIVE_INFINITY
@@ -542,7 +542,7 @@ export class VaultSetup {
       )
       // From here on, cancellation is ignored, so that the new cluster is not left without its
       // vault.
-      const refused = await applyKeepingRules(metadata, snapshot.rules)
+      const refused = await applyRetentionSettings(metadata, snapshot.rules)
       const access = {
         login,
         settings: {

@@ -13,7 +13,7 @@ import {
   coversAllFiles,
   type Getter,
   hasColdContents,
-  isFolderAway,
+  isFolderOffline,
   isInS3,
   lastHeight,
   listVaults,
@@ -138,8 +138,8 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
       hasCold && state.failures.some(({ isUnreadable }) => isUnreadable),
     )
   }
-  if (isFolderAway(view, vault)) {
-    const { what, hint } = absenceOfFolder(view, vault)
+  if (isFolderOffline(view, vault)) {
+    const { what, hint } = describeOfflineFolder(view, vault)
     add('writer', `${what}.${cold} ${copy}`, hint, hasCold)
   }
   const { lost } = coldHealthOf(view, [vault])
@@ -341,7 +341,7 @@ export function vaultMetrics(
  * Returns the text and hint for a vault whose folder is on a node that is offline or was removed.
  * `what` completes a sentence that starts with the vault's name.
  */
-export function absenceOfFolder(view: Getter, { name, writer }: VaultRecord) {
+export function describeOfflineFolder(view: Getter, { name, writer }: VaultRecord) {
   const { name: node, state = 'removed' } = readNode(view, writer) ?? {}
   const move = `move the folder to another node and run this there: dps-node vault set ${name} --location FOLDER`
   const [absence, hint] =

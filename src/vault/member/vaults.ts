@@ -37,7 +37,7 @@ import {
 import type { WriterClient } from './calls.js'
 import type { VaultReads } from './reads.js'
 import type { Repositories, SnapshotList } from './repositories.js'
-import { absenceOfFolder, shortcomingOf, vaultAlerts, watchedVault } from './status.js'
+import { describeOfflineFolder, shortcomingOf, vaultAlerts, watchedVault } from './status.js'
 import type { TrafficMeter } from './traffic-meter.js'
 import { notWriter, VaultWriter, type VaultWriterComponents } from './writer.js'
 
@@ -102,7 +102,7 @@ export class Vaults implements Part {
             this.#worker.noteChange()
             for (const writer of this.#writers.values()) writer.noteChange()
           }),
-          components.reads.onFailure(({ name }) => this.#writers.get(name)?.doubt()),
+          components.reads.onFailure(({ name }) => this.#writers.get(name)?.reportReadFailure()),
         ],
         slowsWhenIdle: true,
         retryMaxMs: 15_000,
@@ -283,6 +283,6 @@ export class Vaults implements Part {
 }
 
 function folderIsAway(view: Getter, vault: VaultRecord): DpsError {
-  const { what, hint } = absenceOfFolder(view, vault)
+  const { what, hint } = describeOfflineFolder(view, vault)
   return new DpsError('UNAVAILABLE', `the vault '${vault.name}' ${what}`, { hint })
 }

@@ -60,7 +60,7 @@ import {
 import { findTieringWork, lostContents, mayHaveLost, recall } from '../tasks/tiering.js'
 import { type TurnComponents, VaultTurn } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
-import { dueAtMs, isWriting, onlyReads } from './schedule.js'
+import { dueAtMs, isWriting, readOnlyError } from './schedule.js'
 import { type Contender, Turns } from './turns.js'
 
 export interface VaultWriterComponents extends TurnComponents {
@@ -125,7 +125,7 @@ const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promis
   check,
   // Locks are renewed even after a take-over, so that an intruder can't make them expire by adding
   // a key.
-  lock: (turn) => turn.look({ onlyReads: true, isBrief: true }).then(() => renewLocks(turn)),
+  lock: (turn) => turn.refresh({ onlyReads: true, isBrief: true }).then(() => renewLocks(turn)),
 }
 
 /**
@@ -224,7 +224,7 @@ export class VaultWriter {
    * Reports that a read from the vault failed. This schedules a task, which finds the cause and
    * records it in the cluster.
    */
-  doubt(): void {
+  reportReadFailure(): void {
     this.#isDoubted ||= this.#turns.holder === undefined
     this.#worker.noteChange()
   }
@@ -486,7 +486,7 @@ export class VaultWriter {
     const hint = 'it will resume automatically when the store is reachable again'
     const outage = { task, message, hint, isUnreadable: true, refused: '', isWaiting: true }
     turn
-      .noteFailures((failures) => {
+      .commitFailures((failures) => {
         if (error === undefined) return failures.filter(({ isWaiting }) => !isWaiting)
         return failures.some(({ isWaiting }) => isWaiting) ? failures : [outage, ...failures]
       })
@@ -525,7 +525,7 @@ export class VaultWriter {
       this.#name,
     )
     if (writer !== peerId || this.#isStopped) throw notWriter(name)
-    if (settings.isReadOnly && isWriting(job.task)) throw onlyReads(name)
+    if (settings.isReadOnly && isWriting(job.task)) throw readOnlyError(name)
     // A paused task may resume only if all turns in between belonged to this writer.
     if (turn !== this.#token)
       for (const each of this.#jobs.keys()) if (each.turn) each.ending.abort(settingsChanged())
@@ -553,7 +553,7 @@ export class VaultWriter {
   async #succeeded(task: VaultTask, turn: VaultTurn, before: VaultRecord): Promise<void> {
     const { vault, report, repository } = turn
     const failures = vault.state.failures.filter((each) => each.task !== task && !each.isUnreadable)
-    if (failures.length < vault.state.failures.length) await turn.note({ failures })
+    if (failures.length < vault.state.failures.length) await turn.commit({ failures })
     // The vault is working again, so the other tasks can stop backing off.
     if (failures.length < Math.max(vault.state.failures.length, before.state.failures.length))
       this.#pauses.clear()

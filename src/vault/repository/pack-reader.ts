@@ -298,7 +298,7 @@ export class PackReader {
   }
 
   /** Clears all caches, so that later reads fetch their blobs from the store again. */
-  forget(): void {
+  clearCache(): void {
     this.#cached.clear()
     this.#streaks.clear()
     this.#frames.clear()
@@ -307,7 +307,7 @@ export class PackReader {
   /** Aborts the shared downloads that are in flight, and clears the caches. */
   close(): void {
     this.#closing.abort(new DpsError('UNAVAILABLE', 'the vault was closed', { hint: 'try again' }))
-    this.forget()
+    this.clearCache()
   }
 
   /**

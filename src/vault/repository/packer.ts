@@ -42,8 +42,8 @@ const FRAME_BYTES = 256 * 1024
 const FRAMES_AT_ONCE = 4
 const UPLOADS_AT_ONCE = 2
 /**
- * Upload concurrency of {@link Packer.urgentTwin}: two packs are being sent while the next two are
- * ready.
+ * Upload concurrency of {@link Packer.concurrentPacker}: two packs are being sent while the next
+ * two are ready.
  */
 const URGENT_UPLOADS_AT_ONCE = 4
 const URGENT_PUTS_AT_ONCE = 2
@@ -112,7 +112,7 @@ export class Packer {
    * Creates a second packer with the same key that runs several uploads concurrently. This keeps
    * the connection busy while the store acknowledges an upload.
    */
-  urgentTwin(): Packer {
+  concurrentPacker(): Packer {
     const twin = new Packer(this.#repository, this.#key, this.#putOptions, {
       hasHeads: this.#hasHeads,
     })

@@ -23,7 +23,7 @@
 import {
   type AbortOptions,
   DpsError,
-  newerData,
+  newerDataError,
   readAhead,
   SerialQueue,
   toDpsError,
@@ -418,7 +418,7 @@ export class Repository extends VaultObjects {
    * Returns a sort key that orders blobs by upload time and position in their pack. Blobs that are
    * not in the vault sort first.
    */
-  placeOf(digest: Digest): string {
+  sortKeyOf(digest: Digest): string {
     const [copy] = this.copiesOf(digest)
     const storedAtMs = copy && this.versionsOf(copy.pack.name)[0]?.storedAtMs
     const numbers = [Math.max(0, Math.floor(storedAtMs ?? 0)), copy?.pack.number, copy?.row]
@@ -426,7 +426,7 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * Reads blobs that are sorted by {@link placeOf}, using few requests and downloading each blob
+   * Reads blobs that are sorted by {@link sortKeyOf}, using few requests and downloading each blob
    * about once. See {@link readRuns}. It doesn't record corruption, so retry any blob that it fails
    * to return with {@link read}.
    */
@@ -542,7 +542,7 @@ export class Repository extends VaultObjects {
     })
     if (unreadable.length > 0) await this.index.setNote('reviewed', undefined)
     for (const { level } of snapshots) {
-      const error = newerData('the vault', level)
+      const error = newerDataError('the vault', level)
       if (error !== undefined) onNewer(error)
     }
     return { snapshots: snapshots.sort(compareSnapshots), unreadable }

@@ -3,9 +3,9 @@
 import {
   type AbortOptions,
   DpsError,
-  otherFormat,
   refuseNewerData,
   shellWord,
+  unsupportedFormatError,
 } from '../../base/index.js'
 import { HistoryKey, type PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
@@ -15,7 +15,7 @@ import { hashInName } from '../format/envelope.js'
 import { keyObject, recipientOf, unwrapKey } from '../format/keys.js'
 import { snapshotIdOf, type VaultSnapshot } from '../format/snapshot.js'
 import { openStore } from '../stores/open-store.js'
-import type { LongJob } from '../stores/patience.js'
+import type { LongJob } from '../stores/retry-policy.js'
 import { isRefusal, refusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
 import { BlobIndex } from './blob-index.js'
 import { unlessDamaged, unlessUnreadable } from './pack-reader.js'
@@ -150,7 +150,7 @@ export class UnlockedVault {
       if (wrapped && key instanceof HistoryKey) keys.push({ key, wrapped })
       else foreignKeys.push(name)
       if (key !== undefined && 'format' in key) {
-        this.formatError = otherFormat(`the vault at ${location}`, key, {
+        this.formatError = unsupportedFormatError(`the vault at ${location}`, key, {
           goal: 'restore its files',
           args: `vault restore ${shellWord(location)} --to OUT`,
         })

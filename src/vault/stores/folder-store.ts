@@ -18,8 +18,8 @@ import {
   toDpsError,
   writeFileDurably,
 } from '../../base/index.js'
-import { Patience } from './patience.js'
-import { type Moved, watchSilence } from './silence.js'
+import { idleTimeout, type OnProgress } from './idle-timeout.js'
+import { RetryPolicy } from './retry-policy.js'
 import {
   type DeletingStore,
   isRefusal,
@@ -56,14 +56,14 @@ const AWAY = /^E(NOENT|IO|NODEV|NXIO|NOTCONN|STALE|TIMEDOUT|HOST\w+|NET\w+|CONN\
  * An operation on the folder. It reports progress through `moved`, and `answering` is aborted if
  * the folder hangs in the meantime.
  */
-type Work<T> = (moved: Moved, answering: AbortSignal) => Promise<T>
+type Work<T> = (moved: OnProgress, answering: AbortSignal) => Promise<T>
 
 /**
  * An object store that keeps each object as a file in a local or mounted folder. It supports
  * neither versions nor Object Lock.
  */
 export class FolderStore implements DeletingStore {
-  readonly patience = new Patience()
+  readonly patience = new RetryPolicy()
   readonly #root: string
   #cleared: Promise<void> | undefined
   /** The calls that have exceeded the idle timeout. */
@@ -100,7 +100,11 @@ export class FolderStore implements DeletingStore {
    * times.
    */
   list(folder: string, { signal }: AbortOptions): Promise<StoredVersion[]> {
-    const visit = async (prefix: string, found: StoredVersion[], moved: Moved): Promise<void> => {
+    const visit = async (
+      prefix: string,
+      found: StoredVersion[],
+      moved: OnProgress,
+    ): Promise<void> => {
       signal?.throwIfAborted()
       moved()
       const entries = await readdir(join(this.#root, prefix), { withFileTypes: true }).catch(
@@ -157,7 +161,7 @@ export class FolderStore implements DeletingStore {
         hint: 'check its permissions, the cable and the disk. If only this file stays unreadable, move it out of the vault: the next backup will replace the data that the cluster still has',
       })
     }
-    const read = async (moved: Moved) => {
+    const read = async (moved: OnProgress) => {
       const file = await open(path).catch(unlessMissing).catch(refused)
       if (file === undefined) throw new DpsError('DATA_LOSS', `${name} is missing`)
       try {
@@ -284,7 +288,7 @@ export class FolderStore implements DeletingStore {
   }
 
   async #call<T>(work: Work<T>, answering: AbortSignal): Promise<T> {
-    const silence = watchSilence(() => {
+    const silence = idleTimeout(() => {
       this.#hanging.add(silence)
       this.#answering.abort(
         new DpsError('UNAVAILABLE', `${this.#root} is not responding`, {
@@ -293,7 +297,7 @@ export class FolderStore implements DeletingStore {
         }),
       )
     })
-    const moved: Moved = (sentBytes) => {
+    const moved: OnProgress = (sentBytes) => {
       silence.moved(sentBytes)
       if (this.#hanging.delete(silence) && this.#hanging.size === 0)
         this.#answering = childController()

@@ -45,8 +45,8 @@ import {
   toDpsError,
   yieldEvery,
 } from '../../base/index.js'
-import { Patience } from './patience.js'
-import { type Moved, SILENCE_MS, watchSilence } from './silence.js'
+import { IDLE_TIMEOUT_MS, idleTimeout, type OnProgress } from './idle-timeout.js'
+import { RetryPolicy } from './retry-policy.js'
 import {
   type CountTraffic,
   type DeletingStore,
@@ -72,7 +72,7 @@ export interface S3StoreInit extends VaultAddress {
 
 /**
  * The delays before the quick retries that every request gets. Requests of a long-running job are
- * then retried further by {@link Patience}.
+ * then retried further by {@link RetryPolicy}.
  */
 const RETRIES_MS = [100, 500, 2_000]
 const DEFAULT_REGION = 'us-east-1'
@@ -96,7 +96,7 @@ const FULL_MESSAGE = /quota is reached/
  * Sends one request. It reports progress by calling `moved` with the size of each piece of the
  * request or response body.
  */
-type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: Moved) => Promise<T>
+type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: OnProgress) => Promise<T>
 
 interface SendOptions extends AbortOptions {
   /** True if the request needs the right to write to the vault. See `LongJob.checkMayWrite`. */
@@ -114,7 +114,7 @@ interface SendOptions extends AbortOptions {
  * and Object Lock.
  */
 export class S3Store implements DeletingStore {
-  readonly patience = new Patience()
+  readonly patience = new RetryPolicy()
   hidesVersions = false
   readonly #init: S3StoreInit
   readonly #client: S3Client
@@ -426,7 +426,7 @@ export class S3Store implements DeletingStore {
     } catch (error) {
       if (isGone(error)) return undefined
       const untilMs = (await this.#retention(object, options))?.RetainUntilDate?.getTime()
-      if (untilMs === undefined || untilMs < this.now() - SILENCE_MS) throw error
+      if (untilMs === undefined || untilMs < this.now() - IDLE_TIMEOUT_MS) throw error
       return untilMs
     }
   }
@@ -530,9 +530,9 @@ export class S3Store implements DeletingStore {
   ): Promise<T> {
     for (let failures = 0; ; failures++) {
       const request = childController(signal)
-      const silence = watchSilence(() => request.abort(this.#away('it is not responding')))
+      const silence = idleTimeout(() => request.abort(this.#away('it is not responding')))
       let bytes = 0
-      const moved: Moved = (pieceBytes = 0) => {
+      const moved: OnProgress = (pieceBytes = 0) => {
         bytes += pieceBytes
         silence.moved(isChange ? pieceBytes : 0)
       }
@@ -634,7 +634,7 @@ export class S3Store implements DeletingStore {
  */
 function watched<Command extends ListObjectsV2Command | ListObjectVersionsCommand>(
   command: Command,
-  moved: Moved,
+  moved: OnProgress,
 ): Command {
   async function* pieces(body: Readable) {
     for await (const piece of body) {

@@ -4,7 +4,7 @@
  */
 import { type AbortOptions, type BandwidthLimit, DpsError } from '../../base/index.js'
 import type { StoreTraffic } from '../../metadata/index.js'
-import type { Patience } from './patience.js'
+import type { RetryPolicy } from './retry-policy.js'
 
 export interface VaultAddress {
   /** `s3://bucket/prefix`, or the absolute path of a folder. */
@@ -76,7 +76,7 @@ export interface ObjectPutOptions extends AbortOptions {
  */
 export interface ObjectStore {
   /** The retry policy, which decides how long failed requests are retried. */
-  readonly patience: Patience
+  readonly patience: RetryPolicy
   /**
    * True if the credentials don't allow listing versions. Listings then contain only the latest
    * version of each object.

@@ -37,10 +37,10 @@ import {
   type History,
   isInS3,
   isUploadPath,
-  keepingRulesOf,
   lastHeight,
   noteAt,
   readFeatureLevel,
+  retentionSettingsOf,
   type SignedBlock,
   type SnapshotMark,
   type VaultSettings,
@@ -89,7 +89,7 @@ export async function backup(
   { isAsked, verify = [] }: TaskOptions,
 ): Promise<void> {
   const { member, repository, options } = turn
-  await turn.look({ isBrief: !isAsked })
+  await turn.refresh({ isBrief: !isAsked })
   await renewLocks(turn)
   await noteDisk(turn)
   const { settings, state } = turn.vault
@@ -102,7 +102,7 @@ export async function backup(
       state.damage?.isTreated !== false &&
       repository.names('snapshots').length === state.snapshots &&
       rollbackOf(turn) === undefined
-    if (!isVerified && !repository.isAllListed) await turn.look()
+    if (!isVerified && !repository.isAllListed) await turn.refresh()
     const local: LocalPages = (name) => states.intact(name)
     const found: Found = isVerified
       ? { base: state.newest, sequence: state.newest?.sequence ?? 0 }
@@ -131,12 +131,12 @@ export async function backup(
 async function verifyFiles(turn: VaultTurn, cids: readonly string[]): Promise<void> {
   const { settings } = turn.vault
   const intact: string[] = []
-  turn.repository.reader.forget()
+  turn.repository.reader.clearCache()
   for await (const some of batches(cids, VERIFIED_AT_ONCE)) {
     const files = some.map((cid) => ({ cid, fileId: parseCid(cid).bytes }))
     const failed = await readAllBack(turn, files)
     intact.push(...files.filter((file) => !failed.has(file)).map(({ cid }) => cid))
-    await turn.pass()
+    await turn.yield()
   }
   const location = isInS3(settings)
     ? { machine: `bucket ${settings.location}`, drives: [] }
@@ -191,11 +191,11 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const packer = await turn.packer()
   if (report.findings.length === 0) {
     if (damage !== undefined && isTreated())
-      await turn.note({ damage: { ...damage, isTreated: true, hasLosses: false } })
+      await turn.commit({ damage: { ...damage, isTreated: true, hasLosses: false } })
     const isKnown = sequence === newest?.sequence && snapshots.length === turn.vault.state.snapshots
     return { base: isKnown ? newest : undefined, sequence, snapshots }
   }
-  await turn.note({ damage: damageOf(report.findings, before, false) })
+  await turn.commit({ damage: damageOf(report.findings, before, false) })
   await copyChain(turn, view, lastHeight(view), [])
   for (const digest of [...before.weakBlobs].map(digestOfKey)) {
     const bytes =
@@ -209,7 +209,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   for (const { path } of after.lostFiles.values())
     addProblem(report, path, "it is missing from the vault, and the cluster can't upload it again")
   // Make a prune due, so that it removes the corrupt packs.
-  await turn.note({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
+  await turn.commit({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
   return { base: undefined, sequence, snapshots }
 }
 
@@ -263,7 +263,7 @@ async function copyState(
   const isUnchanged =
     base?.height === block.height && hasSettings(base, settings) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn, { state: { nestedVaults } })
-  const rules = keepingRulesOf(view)
+  const rules = retentionSettingsOf(view)
   // After a take-over, the vault's first backup has already sampled the files. Another sample would
   // queue behind the downloads of a rebuild and delay the snapshot.
   const readsFiles = sequence === 0
@@ -315,7 +315,7 @@ async function copyState(
 async function noteDisk(turn: VaultTurn): Promise<void> {
   const { settings, state } = turn.vault
   const isOnOwnDisk = !isInS3(settings) && (await turn.member.isOnOwnDisk(settings.location))
-  if (isOnOwnDisk !== (state.isOnOwnDisk === true)) await turn.note({ isOnOwnDisk })
+  if (isOnOwnDisk !== (state.isOnOwnDisk === true)) await turn.commit({ isOnOwnDisk })
 }
 
 /**
@@ -339,7 +339,7 @@ async function readBase(
     if (!hasState(states, block))
       for await (const pages of treePages(block.root, load, pagesOfTree(states, newest.root))) {
         await repository.index.keepPages(pages)
-        await turn.pass()
+        await turn.yield()
       }
     return snapshot
   } catch (error) {
@@ -372,7 +372,7 @@ async function changeSince(
     removedBytes: 0,
   }
   for await (const { fileId, sizeBytes } of change.base.since(files, turn.options)) {
-    await turn.pass()
+    await turn.yield()
     change.removedBytes += sizeBytes
     change.removesMissing ||= cids.size > 0 && cids.has(formatCid(cidOfBytes(fileId)))
   }
@@ -475,7 +475,7 @@ async function copyPages(
       await packer.add('tree', { digest, bytes })
       newBytes += bytes.length
     }
-    await turn.pass()
+    await turn.yield()
   }
   return newBytes
 }

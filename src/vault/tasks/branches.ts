@@ -19,7 +19,7 @@ import type { OrphanedFiles } from '../plan/facts.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { foreignCatalogs } from './catalog.js'
 import { readHoldList } from './holds.js'
-import { NAMED_MAX, some } from './report.js'
+import { NAMED_MAX, summarizeNames } from './report.js'
 import type { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -150,7 +150,7 @@ export async function reviewBranches(
   const files = await findBranchFiles(turn, { ends, ignored, catalogs }, () => surveyOwn(kept))
   const branchWarning = warningOf(turn.vault.name, files)
   if (!isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
-    await turn.note({ branchWarning })
+    await turn.commit({ branchWarning })
   await repository.index.setNote('branches', foreignWork(turn))
 }
 
@@ -166,7 +166,7 @@ function warningOf(
   if (count + nameless === 0 && !hidesFiles) return undefined
   const examples = paths.map((path) => path.slice(0, HINTED_CHARS_MAX))
   const what = [
-    count > 0 && `${plural(count, 'file')} (${some(examples, count)})`,
+    count > 0 && `${plural(count, 'file')} (${summarizeNames(examples, count)})`,
     nameless > 0 && namelessText(nameless),
     hidesFiles && HIDDEN_TEXT,
   ]

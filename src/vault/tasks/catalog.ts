@@ -97,7 +97,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
     catalog = object.name
     // Record the name first, so that the catalog is not mistaken for another cluster's after a
     // crash.
-    await turn.note({ pendingCatalogs: [...pendingCatalogs, catalog] })
+    await turn.commit({ pendingCatalogs: [...pendingCatalogs, catalog] })
     await packer.put(object)
     await repository.readCatalog(catalog, options)
   }
@@ -109,7 +109,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
     ...valid.filter(({ holds }) => holds.length > 0).map(({ name }) => name),
     ...unreadable.filter((name) => turn.vault.state.foreignCatalogs.includes(name)),
   ]
-  await turn.note(
+  await turn.commit(
     { ...changes.state, ...undone, catalog, pendingCatalogs, foreignCatalogs: holding },
     replaced,
   )
@@ -135,7 +135,7 @@ export function isCatalogStale({ catalog, pendingCatalogs }: VaultState): boolea
 export async function noteCatalogStale(turn: VaultTurn): Promise<void> {
   const { state } = turn.vault
   if (state.catalog !== '' && !isCatalogStale(state))
-    await turn.note({ pendingCatalogs: [...state.pendingCatalogs, state.catalog] })
+    await turn.commit({ pendingCatalogs: [...state.pendingCatalogs, state.catalog] })
 }
 
 /**

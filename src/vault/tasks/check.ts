@@ -14,7 +14,7 @@ import { treePages } from '../repository/repository.js'
 import { foreignCatalogs } from './catalog.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
-import { addProblem, some, type TaskOptions } from './report.js'
+import { addProblem, summarizeNames, type TaskOptions } from './report.js'
 import { reinstateIfNeeded } from './retired.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
@@ -46,7 +46,7 @@ type StateInScope = Pick<VaultSnapshot, 'block' | 'paths' | 'excludedPaths'>
  */
 export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
-  await turn.look({ isFull: true })
+  await turn.refresh({ isFull: true })
   await turn.checkNothingRefused()
   await checkPacks(turn, all)
   await reinstateIfNeeded(turn)
@@ -73,7 +73,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await reviewColdFiles(turn, survey.lostFiles.values())
   // The review may have paused for a backup, whose findings are newer than the survey's.
   const newer = turn.vault.state.damage?.message === surveyed ? undefined : turn.vault.state.damage
-  await turn.note({
+  await turn.commit({
     checkedAtMs: member.clock.now(),
     // This makes the next offloading task scan all content records, and set any missing last-use
     // times.
@@ -90,7 +90,7 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
     ...(isAll ? packs : await sampleOf(packs, SAMPLE_PACKS)),
   ])
   for (const name of chosen) {
-    await turn.pass({ needsObjects: false })
+    await turn.yield({ needsObjects: false })
     // A prune may have deleted the pack in the meantime. If it was lost instead, the survey detects
     // that.
     if (!repository.isListed(name)) continue
@@ -118,7 +118,7 @@ async function restoreSample(
   async function* fileIds(): AsyncGenerator<FileId> {
     for await (const { fileId } of files.since(undefined, turn.options)) {
       yield fileId
-      await turn.pass()
+      await turn.yield()
     }
   }
   for (const fileId of await sampleOf(fileIds(), SAMPLE_FILES))
@@ -140,7 +140,7 @@ export async function checkRestorable(
 ): Promise<void> {
   const { repository, options } = turn
   const { losses } = repository
-  await turn.look()
+  await turn.refresh()
   repository.checkAllSeen()
   try {
     for (const name of await sampleOf(await repository.packNames(), SAMPLE_FILES)) {
@@ -151,7 +151,7 @@ export async function checkRestorable(
       repository.read(Buffer.from(name, 'hex'), { ...options, keeps: true })
     for await (const pages of treePages(snapshot.block.root, load)) {
       await repository.index.keepPages(pages)
-      await turn.pass()
+      await turn.yield()
     }
     if (readsFiles) await restoreSample(turn, snapshot, FIRST_FILE_BYTES)
     if (repository.losses === losses) return
@@ -198,14 +198,14 @@ export function findingsOf(
   )
   return [
     rollbackOf(turn),
-    damaged.length > 0 && `damaged data in ${some(damaged)}`,
-    unreadable.length > 0 && `${some(unreadable)} can't be read`,
+    damaged.length > 0 && `damaged data in ${summarizeNames(damaged)}`,
+    unreadable.length > 0 && `${summarizeNames(unreadable)} can't be read`,
     lostCatalogs.length > 0 &&
-      `the list of cold files from before a rebuild or rollback is missing or damaged (${some(lostCatalogs)})`,
+      `the list of cold files from before a rebuild or rollback is missing or damaged (${summarizeNames(lostCatalogs)})`,
     brokenSnapshots.size > 0 &&
       `file names are missing from ${plural(brokenSnapshots.size, 'snapshot')}`,
     weakBlobs.size > 0 && brokenSnapshots.size === 0 && 'a spare copy of the file lists is missing',
-    paths.length > 0 && `packs are missing or damaged for ${some(paths)}`,
+    paths.length > 0 && `packs are missing or damaged for ${summarizeNames(paths)}`,
   ].filter((each) => typeof each === 'string')
 }
 

@@ -62,7 +62,7 @@ export async function reviewColdFiles(
   }
   // Commit before pausing. Another task may repair a file or find a loss during the pause, and a
   // stale result must not overwrite that.
-  const pass = () => turn.pass({ beforePause: commit })
+  const pass = () => turn.yield({ beforePause: commit })
   for await (const some of batches(cids, CONTENTS_AT_ONCE)) {
     for (const cid of some) {
       await pass()

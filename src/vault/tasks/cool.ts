@@ -18,11 +18,17 @@ import { planRelease, type ReleaseStep } from '../plan/release.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
 import { hasHolders, type ReleasePlan, release } from './executor.js'
-import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
+import { COOLED_FILES_MAX, type OffloadStep, OverflowSteps } from './overflow.js'
 import { mergeTreePacks } from './repack.js'
 import type { TaskOptions } from './report.js'
 import { deleteRetired } from './retired.js'
-import { date, dateUnlisted, lostTest, UndoneContents, waitingGroups } from './tiering.js'
+import {
+  dateUnlisted,
+  FailedContents,
+  lostTest,
+  setMissingUseTimes,
+  waitingGroups,
+} from './tiering.js'
 import type { VaultTurn } from './turn.js'
 
 /**
@@ -57,9 +63,9 @@ const LOOK_MS = 100
 export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { member, vault, options } = turn
   await dateUnlisted(turn)
-  await turn.look({ isBrief: true })
+  await turn.refresh({ isBrief: true })
   await turn.checkNothingRefused()
-  const failed = new UndoneContents(turn)
+  const failed = new FailedContents(turn)
   const startMs = member.clock.monotonicMs()
   const due = stepsOf((await dueContents(turn, failed)).values())
   // The next task has to sort all due files again. Work for at least as long as the sorting took,
@@ -68,7 +74,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   const isUp = () => turn.isUp && member.clock.monotonicMs() >= mayEndMs
   const overflow = new OverflowSteps(vault.name, member.pressure)
   let overflowSteps = vault.settings.isOverflow ? OVERFLOW_STEPS_MAX : 0
-  const nextStep = async (): Promise<CoolingStep | undefined> => {
+  const nextStep = async (): Promise<OffloadStep | undefined> => {
     const step = overflowSteps > 0 ? await overflow.next(await turn.view(), options) : undefined
     if (step !== undefined) overflowSteps--
     return step ?? (await due.next()).value
@@ -100,7 +106,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
     await stages.settled()
     await due.return(undefined)
   }
-  await turn.note({})
+  await turn.commit({})
   await failed.report(request)
 }
 
@@ -112,7 +118,7 @@ async function replaceTreePacks(turn: VaultTurn): Promise<void> {
 class CoolingStages {
   readonly #turn: VaultTurn
   readonly #steps: OverflowSteps
-  readonly #failed: UndoneContents
+  readonly #failed: FailedContents
   readonly #readBacks = new SerialQueue()
   /**
    * The completion promises of the steps in flight, oldest first. If one step fails, all later ones
@@ -121,7 +127,7 @@ class CoolingStages {
   readonly #running: Promise<void>[] = []
   #mayDelete = true
 
-  constructor(turn: VaultTurn, steps: OverflowSteps, failed: UndoneContents) {
+  constructor(turn: VaultTurn, steps: OverflowSteps, failed: FailedContents) {
     this.#turn = turn
     this.#steps = steps
     this.#failed = failed
@@ -136,7 +142,7 @@ class CoolingStages {
    *
    * @throws the error of any step that has failed
    */
-  async add(step: CoolingStep): Promise<void> {
+  async add(step: OffloadStep): Promise<void> {
     const turn = this.#turn
     const view = await turn.view()
     const files = step.files.filter(({ fileId }) => isWarm(contentOf(view, fileId)))
@@ -156,7 +162,7 @@ class CoolingStages {
       const verified = plan.steps.map(({ fileId }) => fileId)
       if (verified.length > 0) await release(turn, plan)
       this.#steps.end(step, verified)
-      if (verified.length > 0) await turn.noteFailures((all) => all.filter(outlastsStep))
+      if (verified.length > 0) await turn.commitFailures((all) => all.filter(outlastsStep))
       await this.#deleteCatalogs()
       this.#running.shift()
     })
@@ -202,7 +208,7 @@ class CoolingStages {
   ): Promise<ReleasePlan & { steps: ReleaseStep[] }> {
     const turn = this.#turn
     const { losses } = turn.repository
-    turn.repository.reader.forget()
+    turn.repository.reader.clearCache()
     const skipped = new Map<SizedContent, FileId[]>()
     const unreturned = await readAllBack(turn, files, skipped)
     const view = await turn.view()
@@ -252,7 +258,7 @@ function isWarm(content: { vault?: string | undefined } | undefined): boolean {
  */
 async function dueContents(
   turn: VaultTurn,
-  failed: UndoneContents,
+  failed: FailedContents,
 ): Promise<ScratchTable<SizedContent>> {
   const { member, repository, vault, options } = turn
   const view = await turn.view()
@@ -260,7 +266,7 @@ async function dueContents(
   const due = repository.index.scratch.table<SizedContent>()
   for await (const { contents, afterMs } of waitingGroups(view, vault, options)) {
     const unused = () => contents({ fromMs: 1, untilMs: confirmedNow(member.clock) - afterMs + 1 })
-    await date(member, unused(), options)
+    await setMissingUseTimes(member, unused(), options)
     for await (const { fileId, content } of unused()) {
       if (isLost(fileId)) failed.add(fileId, 'no node has it')
       else {
@@ -272,7 +278,7 @@ async function dueContents(
   return due
 }
 
-async function* stepsOf(all: AsyncIterable<SizedContent>): AsyncGenerator<CoolingStep> {
+async function* stepsOf(all: AsyncIterable<SizedContent>): AsyncGenerator<OffloadStep> {
   let files: SizedContent[] = []
   let bytes = 0
   for await (const file of all) {

@@ -89,7 +89,7 @@ export async function copyFiles<T extends File>(
   }
   async function* wanted(): AsyncGenerator<WantedBlob<T>> {
     for await (const { file, cid, load, root } of readAhead(files, open, FILES_AHEAD)) {
-      await turn.pass()
+      await turn.yield()
       if (root === undefined) continue
       const loadOnce: LoadManifest = async (block, where) =>
         block.equals(cid) ? root : load(block, where)
@@ -99,7 +99,7 @@ export async function copyFiles<T extends File>(
         const kind = block.kind === 'chunk' ? 'data' : 'tree'
         if (failed.has(file)) break
         if (packer.has(kind, digest)) {
-          await turn.pass()
+          await turn.yield()
           continue
         }
         isNew = true
@@ -122,7 +122,7 @@ export async function copyFiles<T extends File>(
     if (bytes === undefined) continue
     await packer.add(kind, { digest, bytes })
     turn.doneBytes += bytes.length
-    await turn.pass()
+    await turn.yield()
   }
   return failed
 }
@@ -166,14 +166,14 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
  * tasks between blobs.
  *
  * @param options.bytesMax downloads only the blobs that start within this many bytes
- * @param options.pass called instead of {@link VaultTurn.pass}
+ * @param options.pass called instead of {@link VaultTurn.yield}
  * @returns false if a blob is missing or corrupt
  * @throws any error from the vault's store
  */
 export async function readBack(
   turn: VaultTurn,
   fileId: FileId,
-  { bytesMax = Number.POSITIVE_INFINITY, pass = () => turn.pass() } = {},
+  { bytesMax = Number.POSITIVE_INFINITY, pass = () => turn.yield() } = {},
 ): Promise<boolean> {
   const { repository, options } = turn
   const read = ({ digest }: { digest: Digest }) => repository.read(digest, options)
@@ -226,7 +226,7 @@ export async function readAllBack<T extends File>(
     try {
       for await (const { digest, offset } of blobsInVault(turn, file.fileId))
         if (offset === undefined || !isCold(offset))
-          await blobs.push({ digest, number }, repository.placeOf(digest))
+          await blobs.push({ digest, number }, repository.sortKeyOf(digest))
     } catch (error) {
       unlessDamaged(error)
       failed.add(file)
@@ -290,7 +290,7 @@ export async function isListed(
       // The table of a corrupt pack still lists the blobs that were lost, so read this one.
       if (packs.every((name) => repository.damaged.has(name)))
         await repository.read(digest, turn.options)
-      await turn.pass()
+      await turn.yield()
     }
     return true
   } catch (error) {
@@ -322,11 +322,11 @@ export async function placeOfFile(turn: VaultTurn, fileId: FileId): Promise<stri
   const isThere = repository.copiesOf(root).length > 0
   try {
     for await (const { kind, digest } of isThere ? blobsInVault(turn, fileId) : [])
-      if (kind === 'chunk') return repository.placeOf(digest)
+      if (kind === 'chunk') return repository.sortKeyOf(digest)
   } catch (error) {
     unlessUnreadable(error)
   }
-  return repository.placeOf(root)
+  return repository.sortKeyOf(root)
 }
 
 function weightOf({ sizeBytes }: { sizeBytes: number }): number {

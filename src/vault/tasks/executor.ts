@@ -366,7 +366,7 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
       .filter(({ fileId }) => contentOf(after, fileId)?.vault === name)
       .map(({ fileId, reason }) => ({ name: formatCid(cidOfBytes(fileId)), reason }))
     record(turn, 'released', released)
-    await turn.pass()
+    await turn.yield()
   }
 }
 

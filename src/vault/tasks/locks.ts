@@ -40,12 +40,12 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
   for (let names = await unlocked(); names.length > 0; names = await unlocked()) {
     for await (const some of batches(names, REQUESTS_AT_ONCE)) {
       await Promise.all(some.map(lock))
-      await turn.pass()
+      await turn.yield()
       // Stop if another task has renewed the locks in the meantime.
       if (turn.vault.state.lockedUntilMs > vault.state.lockedUntilMs) return
     }
   }
   // The listing must be complete, because an object that it omitted didn't get a new lock.
   repository.checkListed(['packs', 'snapshots'])
-  await turn.note({ lockedUntilMs })
+  await turn.commit({ lockedUntilMs })
 }

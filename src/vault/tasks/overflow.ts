@@ -29,7 +29,7 @@ export const COOLED_FILES_MAX = 20_000
 const STEP_SHARE_MIN = 0.25
 
 /** A batch of files and segments that are moved to cold storage together. */
-export interface CoolingStep {
+export interface OffloadStep {
   files: SizedContent[]
   /**
    * The number of bytes that the step frees on each node, keyed by peer id. It is set only if the
@@ -50,7 +50,7 @@ export class OverflowSteps {
   readonly #vault: string
   readonly #pressure: () => ReadonlyMap<string, NodePressure>
   /** The steps that are in flight. */
-  readonly #running = new Set<CoolingStep>()
+  readonly #running = new Set<OffloadStep>()
   /** The files in the running steps, and those that failed to move. */
   readonly #taken = new Set<string>()
   /**
@@ -76,7 +76,7 @@ export class OverflowSteps {
   async next(
     view: View,
     { isSmallest = false, ...options }: AbortOptions & { isSmallest?: boolean },
-  ): Promise<CoolingStep | undefined> {
+  ): Promise<OffloadStep | undefined> {
     const pressed = this.#pressed()
     if (pressed.size === 0) return undefined
     const nodes = [...pressed.values()]
@@ -118,7 +118,7 @@ export class OverflowSteps {
    * Marks a step as running, so that later steps don't include its files. {@link next} does this
    * for the steps that it returns.
    */
-  begin(step: CoolingStep): void {
+  begin(step: OffloadStep): void {
     this.#running.add(step)
     for (const { fileId } of step.files) this.#taken.add(keyOf(fileId))
   }
@@ -128,7 +128,7 @@ export class OverflowSteps {
    *
    * @param released the files that were moved. The step's other files are not tried again.
    */
-  end(step: CoolingStep, released: readonly FileId[]): void {
+  end(step: OffloadStep, released: readonly FileId[]): void {
     this.#running.delete(step)
     for (const fileId of released) this.#taken.delete(keyOf(fileId))
   }

@@ -50,9 +50,9 @@ function linesOf(loss: Loss): string | string[] {
     case 'object':
       return unreadableText(loss.object)
     case 'unreplaced-snapshot':
-      return `${described(loss.snapshot)}, which may contain files that are not in later snapshots`
+      return `${describeSnapshot(loss.snapshot)}, which may contain files that are not in later snapshots`
     case 'broken-snapshot':
-      return `the files whose names are missing from ${described(loss.snapshot)}`
+      return `the files whose names are missing from ${describeSnapshot(loss.snapshot)}`
     case 'abandoned-snapshots':
       return `${plural(loss.count, 'earlier snapshot')} from before the drive was rolled back or rebuilt`
     case 'holds':
@@ -91,7 +91,7 @@ function orphanLines({ count, paths, nameless, hidesFiles }: OrphanedFiles): str
 }
 
 /** Describes a snapshot for the user by its id and time. */
-export function described({ id, timeMs }: SnapshotFact): string {
+export function describeSnapshot({ id, timeMs }: SnapshotFact): string {
   return `the snapshot ${id} from ${new Date(timeMs).toISOString()}`
 }
 
@@ -115,7 +115,7 @@ export async function reportedPlan(
   }
   for (const { kind, name, reason } of plan.drops) {
     const snapshot = snapshots.find((each) => each.name === name)
-    const which = snapshot ? described(snapshot) : `the ${kind} ${snapshotIdOf(name)}`
+    const which = snapshot ? describeSnapshot(snapshot) : `the ${kind} ${snapshotIdOf(name)}`
     add('delete', name, `${which}: ${DROP_REASONS[reason]}`)
   }
   for (const { name, reason } of plan.deletions) add('delete', name, DELETE_REASONS[reason])
@@ -137,7 +137,7 @@ export async function reportedPlan(
  */
 export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsError {
   const what = lossLines({ losses: [loss] }).join()
-  if (option === 'force') return uncertain(turn, what)
+  if (option === 'force') return uncertainUsageError(turn, what)
   if (option === 'abandoned') return neededByOthers(turn, what)
   const name = loss.kind === 'object' ? loss.object.name : what
   return new DpsError(
@@ -152,7 +152,7 @@ export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsE
 /**
  * Creates the DATA_LOSS error for a prune that can't determine which data the vault still needs.
  */
-export function uncertain(turn: VaultTurn, why: string): DpsError {
+export function uncertainUsageError(turn: VaultTurn, why: string): DpsError {
   const { vault } = turn
   return new DpsError(
     'DATA_LOSS',

@@ -15,12 +15,12 @@ import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
 import {
   confirmationOf,
   damagedMeanwhile,
-  described,
+  describeSnapshot,
   lossLines,
   neededByOthers,
   obstacleError,
   reportedPlan,
-  uncertain,
+  uncertainUsageError,
 } from './prune-report.js'
 import { PruneSurvey } from './prune-survey.js'
 import { repackAll } from './repack.js'
@@ -51,7 +51,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
     failures.some(({ task, isUnreadable }) => URGENT_AFTER.includes(task) && !isUnreadable) ||
     purges !== (await purgesOf(await turn.view()))
   // This lists all packs, so a lost pack is detected within a day.
-  await turn.look()
+  await turn.refresh()
   await turn.checkNothingRefused()
   await turn.checkNothingNewer()
   const hasReinstated = await reinstateIfNeeded(turn, request)
@@ -61,7 +61,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   }
   await emptyQueue(turn)
   await deleteFormerPointers(turn)
-  await turn.note({ prunedAtMs: turn.member.clock.now() })
+  await turn.commit({ prunedAtMs: turn.member.clock.now() })
 }
 
 async function surveyAndPrune(
@@ -98,7 +98,7 @@ async function surveyAndPrune(
     if (packs.some((name) => !repository.index.pack(name))) await repository.index.sweep()
     report.freedBytes = Math.max(0, storedBytes + turn.grownBytes - repository.storedBytes)
     if (isPurging && !isThorough)
-      throw uncertain(turn, 'damaged packs may still contain purged data')
+      throw uncertainUsageError(turn, 'damaged packs may still contain purged data')
     if (isPurging && facts.usage.holds.hasPurged && !request.abandoned)
       throw neededByOthers(
         turn,
@@ -108,7 +108,7 @@ async function surveyAndPrune(
     survey.close()
   }
   await endSurvey(turn, beganMs)
-  await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
+  await turn.commit({ prunedAtMs: member.clock.now(), purges: purged })
 }
 
 /**
@@ -164,7 +164,7 @@ function reportLosses(
   for (const snapshot of abandoned ? snapshots : []) {
     if (snapshot.isOwn || !usage.roots.has(snapshot.name)) continue
     report.findings.push(
-      `${described(snapshot)} is kept until a later one is complete and undamaged`,
+      `${describeSnapshot(snapshot)} is kept until a later one is complete and undamaged`,
     )
   }
 }

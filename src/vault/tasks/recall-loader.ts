@@ -55,7 +55,7 @@ export function recallLoader(
       // files.
       const isHere = await member.store.has(digests, options)
       for (const digest of digests.filter((_, at) => !isHere[at]))
-        wanted.push({ digest, place: repository.placeOf(digest) })
+        wanted.push({ digest, place: repository.sortKeyOf(digest) })
     }
     wanted.sort((a, b) => (a.place < b.place ? -1 : 1))
     await read(wanted, loaded)

@@ -207,8 +207,8 @@ async function copyNeeded(
       await repository.noteDamaged(name)
     }
     // Each pack is read only once, so caching its parts would just waste memory.
-    repository.reader.forget()
-    await turn.pass()
+    repository.reader.clearCache()
+    await turn.yield()
   }
   await packer.flush()
   for (const name of [...packer.uploaded].filter((each) => !checked.has(each))) {
@@ -219,7 +219,7 @@ async function copyNeeded(
     }
     freeMemory(bytes)
     checked.add(name)
-    await turn.pass()
+    await turn.yield()
   }
   return copied
 }

@@ -142,7 +142,7 @@ export const NAMED_MAX = 3
  *
  * @param count the total number of names, if `names` contains only the first ones
  */
-export function some(names: readonly string[], count = names.length): string {
+export function summarizeNames(names: readonly string[], count = names.length): string {
   const more = count > NAMED_MAX ? ` and ${count - NAMED_MAX} more` : ''
   return names.slice(0, NAMED_MAX).join(', ') + more
 }

@@ -76,11 +76,11 @@ export async function reinstateIfNeeded(
   // Don't report a loss that has already been reported.
   if (review === 'own-loss' && !damage.hasLosses) {
     // Reset the lock time, because the locks of retired objects were not renewed.
-    await turn.note({ damage: { ...damage, isTreated: false }, lockedUntilMs: 0 })
+    await turn.commit({ damage: { ...damage, isTreated: false }, lockedUntilMs: 0 })
     turn.report.findings.push(REINSTATED_TEXT)
   }
   await reinstate(turn)
-  await turn.look()
+  await turn.refresh()
   return true
 }
 
@@ -123,7 +123,7 @@ export async function deleteRetired(
       if (!(await deleteQueued(turn, names))) return
     }
     await dequeue(turn)
-    await turn.pass()
+    await turn.yield()
   }
 }
 
@@ -150,6 +150,6 @@ async function readReplacements(
       if ((await reviewQueue(turn)) !== 'whole') await repository.noteLoss()
     } else if (!(await repository.readWhole(name, options))) await repository.noteDamaged(name)
     proven.add(name)
-    await turn.pass()
+    await turn.yield()
   }
 }

@@ -209,7 +209,7 @@ export class Survey {
       try {
         for await (const { digest } of blobsInVault(this.#turn, fileId)) {
           await this.#pace()
-          await this.#turn.pass()
+          await this.#turn.yield()
           for (const { pack } of repository.copiesOf(digest))
             if (repository.isReliable(pack.name)) this.heldPacks.add(pack.name)
         }
@@ -235,7 +235,7 @@ export class Survey {
         const files = new CoveredFiles(pages, snapshot.block, snapshot)
         for await (const { fileId, path } of files.since(base, options)) {
           const digest = digestOf(cidOfBytes(fileId))
-          await this.#turn.pass()
+          await this.#turn.yield()
           if (contentOf(this.#view, fileId) || this.#has(digest, ANY_CLAIM)) continue
           if (repository.copiesOf(digest).length === 0 || isUploadPath(path())) continue
           if (!files.isPurgedSince(this.#view, fileId)) yield { snapshot, fileId, path: path() }
@@ -257,7 +257,7 @@ export class Survey {
     try {
       for await (const { kind, digest } of blobsInVault(this.#turn, fileId)) {
         await this.#pace()
-        await this.#turn.pass()
+        await this.#turn.yield()
         const isStored = kind === 'chunk' && repository.copiesOf(digest).length > 0
         if (isStored && !this.#has(digest, ANY_CLAIM)) return false
       }
@@ -318,7 +318,7 @@ export class Survey {
       this.#has(Buffer.from(name, 'hex'), asStrongAs(claim), FOLLOWED_AS_PAGE)
     for await (const pages of treePages(snapshot.block.root, load, isKnown)) {
       await repository.index.keepPages(pages.filter(({ name }) => fetched.delete(name)))
-      await this.#turn.pass()
+      await this.#turn.yield()
     }
     return { get: (name) => this.#local?.(name) ?? repository.index.pages.get(name) }
   }
@@ -361,7 +361,7 @@ export class Survey {
       })) {
         if (!(await this.#mark(kind === 'chunk' ? 'data' : 'tree', digest, CLAIMS[claim])))
           isWhole = false
-        await this.#turn.pass()
+        await this.#turn.yield()
       }
     } catch (error) {
       return unlessDamaged(error) ?? 'unknown'

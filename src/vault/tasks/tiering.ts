@@ -44,18 +44,18 @@ import {
   copiesCount,
   EXTENT_BYTES,
   type FileId,
-  hasTimeOfUse,
   isNamed,
   isSegment,
   isSlice,
-  isVaultSound,
-  keepingPolicies,
+  isVaultHealthy,
   listNodes,
   listVaults,
+  needsLastUseTime,
   pathsOf,
   type SizedContent,
   segmentedFiles,
   segmentsOf,
+  storagePolicies,
   storedAs,
   storedPolicies,
   tierGroups,
@@ -125,8 +125,8 @@ export async function findTieringWork(
   const { metadata, clock } = member
   const view = await metadata.read({ ...options, stale: true })
   for await (const { contents } of waitingGroups(view, vault, options)) {
-    await date(member, contents({ untilMs: 1 }), options)
-    await date(member, contents({ fromMs: clock.now() }), options)
+    await setMissingUseTimes(member, contents({ untilMs: 1 }), options)
+    await setMissingUseTimes(member, contents({ fromMs: clock.now() }), options)
   }
   const startMs = clock.monotonicMs()
   const work = { cool: 0, recall: 0, nextMs: Number.POSITIVE_INFINITY }
@@ -199,7 +199,7 @@ async function* unwantedCold(
 ): AsyncGenerator<TieredContent> {
   const sources = listVaults(view)
     .map((vault) => vault.name)
-    .filter((each) => each === name || !isVaultSound(view, each))
+    .filter((each) => each === name || !isVaultHealthy(view, each))
   for await (const { sample, contents } of tierGroups(view, options)) {
     const { vault } = sample
     if (vault === undefined || !sources.includes(vault)) continue
@@ -225,7 +225,7 @@ export async function* waitingGroups(view: View, vault: VaultRecord, options: Ab
 /**
  * Sets the last-use time to now for the given files whose recorded time is missing or implausible.
  */
-export async function date(
+export async function setMissingUseTimes(
   { metadata, clock }: TurnComponents,
   contents: AsyncIterable<Omit<TieredContent, 'sizeBytes'>>,
   options: AbortOptions,
@@ -262,7 +262,9 @@ export async function dateUnlisted(turn: VaultTurn): Promise<void> {
   if (!hasUndated(vault, policies)) return
   const isNew = policies.some((policy) => !state.datedPolicies.includes(policy))
   const isWaiting = (content: ContentRecord) =>
-    settings.isOverflow ? hasTimeOfUse(view, content) : coldRuleOf(view, content)?.vault === name
+    settings.isOverflow
+      ? needsLastUseTime(view, content)
+      : coldRuleOf(view, content)?.vault === name
   let datedUntil: FileId | undefined
   async function* waiting(after: FileId | undefined) {
     let read = 0
@@ -275,10 +277,10 @@ export async function dateUnlisted(turn: VaultTurn): Promise<void> {
     }
   }
   if (isNew || state.datedUntil !== undefined)
-    await date(member, waiting(isNew ? undefined : state.datedUntil), options)
+    await setMissingUseTimes(member, waiting(isNew ? undefined : state.datedUntil), options)
   // Pass the whole state unchanged, because this turn has not listed the vault yet, so the
   // repository's counts may be stale.
-  await turn.note({ ...state, datedPolicies: policies, datedUntil })
+  await turn.commit({ ...state, datedPolicies: policies, datedUntil })
 }
 
 /**
@@ -288,9 +290,9 @@ export async function dateUnlisted(turn: VaultTurn): Promise<void> {
 export async function recall(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { isAsked } = request
   const { member, repository, vault, options } = turn
-  await turn.look({ onlyReads: true, isBrief: !isAsked })
+  await turn.refresh({ onlyReads: true, isBrief: !isAsked })
   const view = await turn.view()
-  const failed = new UndoneContents(turn)
+  const failed = new FailedContents(turn)
   const { scratch } = repository.index
   const { losses } = repository
   const cold = scratch.table<ReleaseStep>()
@@ -337,7 +339,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   for await (const file of wanted()) {
     const { fileId, content, sizeBytes } = file
     await pace()
-    await turn.pass()
+    await turn.yield()
     const problem = await lackOf(turn, fileId)
     const isColdSegment = content.vault !== undefined && isSegment(content)
     const step = problem === undefined ? releaseOf(fileId) : undefined
@@ -347,7 +349,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     else if (content.vault === undefined && (await coolSegments(fileId))) continue
     else if (problem !== undefined) failed.add(fileId, problem)
     else {
-      const key = [Number(content.vault !== undefined), ...keepingPolicies(content)].join()
+      const key = [Number(content.vault !== undefined), ...storagePolicies(content)].join()
       if (!byPolicies.has(key)) byPolicies.set(key, scratch.table())
       await byPolicies.get(key)!.push(file, await placeOfFile(turn, fileId))
     }
@@ -366,8 +368,8 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
       const files = run.map(({ file }) => file)
       const kept = (fileId: FileId) => keptSegments(view, fileId, isLost)
       // Let other tasks run, because the write may be waiting for the space that offloading frees.
-      await turn.passDuring(fetchTogether(turn, files, failed, kept))
-      await turn.pass({ needsObjects: false })
+      await turn.yieldDuring(fetchTogether(turn, files, failed, kept))
+      await turn.yield({ needsObjects: false })
     }
   }
   if (withFiles.size > 0) await recallWithFiles(turn, withFiles, failed)
@@ -407,7 +409,7 @@ function keptSegments(view: View, fileId: FileId, isLost: (fileId: FileId) => bo
 async function recallWithFiles(
   turn: VaultTurn,
   segments: ReadonlyMap<string, { fileId: FileId; isWhole: boolean }>,
-  failed: UndoneContents,
+  failed: FailedContents,
 ): Promise<void> {
   const view = await turn.view()
   const isLost = await lostTest(turn.member, view)
@@ -425,10 +427,10 @@ async function recallWithFiles(
     const earlier = new Set(keys.map((key) => heirs.get(key)).filter((heir) => heir !== undefined))
     const sources = [...keptSegments(view, fileId, isLost), ...earlier]
     const file = { fileId, content, sizeBytes: content.sizeBytes }
-    await turn.passDuring(fetchTogether(turn, [file], failed, () => sources))
+    await turn.yieldDuring(fetchTogether(turn, [file], failed, () => sources))
     if (coldParts(view, fileId).every((part) => !segments.has(keyOf(part.fileId))))
       for (const key of keys) heirs.set(key, fileId)
-    await turn.pass({ needsObjects: false })
+    await turn.yield({ needsObjects: false })
   }
   for await (const file of segmentedFiles(view, turn.options)) {
     const keys = file.segments.map(({ fileId }) => keyOf(fileId)).filter((key) => segments.has(key))
@@ -461,7 +463,7 @@ export function mayHaveLost({ hasUnreadable, reportedLost }: TurnComponents): bo
 async function fetchTogether(
   turn: VaultTurn,
   files: readonly TieredContent[],
-  failed: UndoneContents,
+  failed: FailedContents,
   sourcesOf: (fileId: FileId) => FileId[],
 ): Promise<void> {
   const [{ fileId, content }] = files as [TieredContent]
@@ -510,7 +512,7 @@ async function problemOf({ repository, options }: VaultTurn, error: unknown): Pr
  * Counts the files that a task could not process, and keeps the details of the first ones for its
  * report.
  */
-export class UndoneContents {
+export class FailedContents {
   readonly #turn: VaultTurn
   readonly #first: { cid: CID; reason: string }[] = []
   #others = 0

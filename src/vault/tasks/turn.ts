@@ -8,9 +8,9 @@
  * clusters don't share this state, so they are detected through the store instead: a take-over adds
  * a key, and an unknown key stops this cluster from writing.
  *
- * A long task has several turns. At {@link VaultTurn.pass} it flushes its uploads, pauses for other
- * tasks, and then resumes where it was, with a new token. The vault may have changed during the
- * pause, which the task can detect through `pauses` and `hasNewLosses`.
+ * A long task has several turns. At {@link VaultTurn.yield} it flushes its uploads, pauses for
+ * other tasks, and then resumes where it was, with a new token. The vault may have changed during
+ * the pause, which the task can detect through `pauses` and `hasNewLosses`.
  *
  * State changes are serialized, because each command replaces the vault's whole state. Uploads go
  * through {@link VaultTurn.packer}, which applies the bandwidth limit and Object Lock, and rotates
@@ -147,7 +147,7 @@ export class VaultTurn {
   #sidePacker: Packer | undefined
   readonly #notes = new SerialQueue()
   #isPaused = false
-  /** The name of the cluster's catalog, if {@link look} could not read it. */
+  /** The name of the cluster's catalog, if {@link refresh} could not read it. */
   #unreadCatalog: string | undefined
   #knownLosses = 0
 
@@ -191,7 +191,7 @@ export class VaultTurn {
     return this.#sharing.isShared()
   }
 
-  /** True if any task or reader has detected a loss since the last {@link look}. */
+  /** True if any task or reader has detected a loss since the last {@link refresh}. */
   get hasNewLosses(): boolean {
     return this.repository.losses > this.#knownLosses
   }
@@ -214,7 +214,7 @@ export class VaultTurn {
    * @param options.beforePause called only if the task actually pauses, while it still has the turn
    * @throws ABORTED if the settings or the writer have changed, and any error from the packer
    */
-  async pass({ needsObjects = true, beforePause = async () => {} } = {}): Promise<void> {
+  async yield({ needsObjects = true, beforePause = async () => {} } = {}): Promise<void> {
     const { repository } = this
     if (!this.#sharing.mayPause || !this.#sharing.isUp('pause', needsObjects)) return
     await beforePause()
@@ -234,7 +234,7 @@ export class VaultTurn {
    * Waits for `work`, and periodically lets other tasks run, because `work` may depend on them.
    * `work` must not write to the vault.
    */
-  async passDuring(work: Promise<void>): Promise<void> {
+  async yieldDuring(work: Promise<void>): Promise<void> {
     const ended = new AbortController()
     const settled = work.catch(() => {}).then(() => ended.abort())
     try {
@@ -244,7 +244,7 @@ export class VaultTurn {
           () => false,
         )
       )
-        await this.pass()
+        await this.yield()
     } finally {
       await settled
     }
@@ -271,10 +271,10 @@ export class VaultTurn {
    *   index is stale
    * @throws the same errors as {@link checkOwner}
    */
-  async look({ isFull = false, onlyReads = false, isBrief = false } = {}): Promise<void> {
+  async refresh({ isFull = false, onlyReads = false, isBrief = false } = {}): Promise<void> {
     const { repository, options } = this
     await this.view()
-    repository.reader.forget()
+    repository.reader.clearCache()
     for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
     repository.refused ??= this.#vault.state.failures.find(({ refused }) => refused)?.refused
     await repository.readCatalogs({ ...options, isFull })
@@ -290,7 +290,7 @@ export class VaultTurn {
       isFull,
       isBrief: isBrief && isKnown,
       // Pause only if the index is current. Otherwise the other tasks need this listing too.
-      ...(isKnown && !isBrief && { pass: () => this.pass() }),
+      ...(isKnown && !isBrief && { pass: () => this.yield() }),
     })
     this.#knownLosses = repository.losses
     if (!onlyReads) repository.checkListed()
@@ -399,7 +399,7 @@ export class VaultTurn {
    *
    * @param replacedCatalogs this cluster's earlier catalogs, which the same command retires
    */
-  note(changes: Partial<VaultState>, replacedCatalogs: string[] = []): Promise<void> {
+  commit(changes: Partial<VaultState>, replacedCatalogs: string[] = []): Promise<void> {
     for (const name of replacedCatalogs) {
       const isReplaced = changes.catalog !== undefined && changes.catalog !== name
       assert(isObjectName('catalogs', name) && isReplaced, `V3: ${name} is not a replaced catalog`)
@@ -408,7 +408,7 @@ export class VaultTurn {
   }
 
   /**
-   * Commits changes like {@link note}, and updates the queue of retired objects in the same
+   * Commits changes like {@link commit}, and updates the queue of retired objects in the same
    * command. Only the executor may call this.
    *
    * @param queue.retired the objects to append to the queue as a new batch
@@ -425,7 +425,9 @@ export class VaultTurn {
    * Updates the vault's recorded failures if they have changed, and leaves the rest of its state
    * alone. It is safe to call at any time, and does nothing while the task is paused.
    */
-  noteFailures(change: (before: VaultState['failures']) => VaultState['failures']): Promise<void> {
+  commitFailures(
+    change: (before: VaultState['failures']) => VaultState['failures'],
+  ): Promise<void> {
     return this.#notes.run(async () => {
       const { state } = this.#vault
       const failures = change(state.failures)
@@ -477,7 +479,7 @@ export class VaultTurn {
     // The only member that has the key may be offline.
     const known = await member.memberKeys.find(id, options).catch(() => undefined)
     if (known === undefined || membership !== (await membershipOf(view))) {
-      await this.note({ keys: [...state.keys, await newKey(member.memberKeys, view, settings)] })
+      await this.commit({ keys: [...state.keys, await newKey(member.memberKeys, view, settings)] })
     }
     const { keys } = this.#vault.state
     for (const object of keys.map(keyObject)) {
@@ -494,7 +496,7 @@ export class VaultTurn {
    * Returns a second packer, whose file uploads can continue while {@link packer} writes a catalog.
    */
   async sidePacker(): Promise<Packer> {
-    this.#sidePacker ??= (await this.packer()).urgentTwin()
+    this.#sidePacker ??= (await this.packer()).concurrentPacker()
     return this.#sidePacker
   }
 

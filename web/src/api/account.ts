@@ -1,9 +1,9 @@
 /** API calls that manage the logged-in user's password, passkeys, sessions and tokens. */
-import type { Answer, Question } from './messages'
+import type { RequestOf, ResponseOf } from './messages'
 import { call } from './rpc'
 
-export type AccountFacts = Answer<'AccessService/ShowAccount'>
-export type Token = Answer<'AccessService/ListTokens'>['tokens'][number]
+export type AccountFacts = ResponseOf<'AccessService/ShowAccount'>
+export type Token = ResponseOf<'AccessService/ListTokens'>['tokens'][number]
 
 /** Fetches the logged-in user's passkeys and sessions, and whether the user has a password. */
 export function showAccount(options: { signal: AbortSignal }): Promise<AccountFacts> {
@@ -29,16 +29,16 @@ export async function listTokensOf(
  *
  * @throws ApiError `permission_denied` if the old password is wrong
  */
-export function changePassword(change: Question<'AccessService/ChangePassword'>) {
+export function changePassword(change: RequestOf<'AccessService/ChangePassword'>) {
   return call('AccessService/ChangePassword', change)
 }
 
 /** Logs out one of the current user's sessions. */
-export const endLogin = (id: string) => call('AccessService/EndLogin', { id })
+export const revokeSession = (id: string) => call('AccessService/EndLogin', { id })
 /** Removes one of the current user's passkeys. */
 export const removePasskey = (id: Uint8Array) => call('AccessService/RemovePasskey', { id })
 /** Revokes a token. Guest links and devices are revoked the same way. */
 export const removeToken = (id: string) => call('AccessService/RemoveToken', { id })
 /** Revokes all of a user's tokens and guest links. */
-export const endTokensOf = (name: string) =>
+export const revokeTokensOf = (name: string) =>
   call('AccessService/SetUser', { name, endTokens: true })

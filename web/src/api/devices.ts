@@ -1,10 +1,10 @@
 /** API calls that manage devices. To remove a device, revoke its token with `removeToken`. */
-import type { Answer, Question } from './messages'
+import type { RequestOf, ResponseOf } from './messages'
 import { addressOf } from './people'
 import { call } from './rpc'
 
-export type Device = Answer<'DeviceService/ListDevices'>['devices'][number]
-export type DeviceInvitation = Answer<'DeviceService/InviteDevice'>
+export type Device = ResponseOf<'DeviceService/ListDevices'>['devices'][number]
+export type DeviceInvitation = ResponseOf<'DeviceService/InviteDevice'>
 
 /**
  * Lists devices, including pending invitations. Admins see all devices; other users see only their
@@ -19,7 +19,7 @@ export type AppDevice = Awaited<ReturnType<typeof addAppDevice>>
 /**
  * Registers a Nextcloud app as a device, and returns its credentials and the address to log in at.
  */
-export async function addAppDevice(wanted: Question<'DeviceService/AddAppDevice'>) {
+export async function addAppDevice(wanted: RequestOf<'DeviceService/AddAppDevice'>) {
   const answer = await call('DeviceService/AddAppDevice', wanted)
   return { ...answer, address: addressOf(answer) }
 }
@@ -53,11 +53,11 @@ export function forgetAppTicket(): void {
 }
 
 /** Creates a single-use code that lets a device join the drive. */
-export function inviteDevice(wanted: Question<'DeviceService/InviteDevice'>) {
+export function inviteDevice(wanted: RequestOf<'DeviceService/InviteDevice'>) {
   return call('DeviceService/InviteDevice', wanted)
 }
 
-export type SyncQuestion = Answer<'DeviceService/ListQuestions'>['questions'][number]
+export type SyncQuestion = ResponseOf<'DeviceService/ListQuestions'>['questions'][number]
 
 /** Lists the mass changes that sync is waiting for a user to confirm or reject. */
 export async function listQuestions(options: { signal: AbortSignal }): Promise<SyncQuestion[]> {
@@ -65,6 +65,6 @@ export async function listQuestions(options: { signal: AbortSignal }): Promise<S
 }
 
 /** Confirms or rejects a mass change. The decision applies to all of the drive's computers. */
-export function answerQuestion(answer: Question<'DeviceService/AnswerQuestion'>) {
+export function answerQuestion(answer: RequestOf<'DeviceService/AnswerQuestion'>) {
   return call('DeviceService/AnswerQuestion', answer)
 }

@@ -1,5 +1,5 @@
 /** API calls for files, folders and the node's status. */
-import type { Answer } from './messages'
+import type { ResponseOf } from './messages'
 import { call, stream } from './rpc'
 
 export interface Entry {
@@ -47,7 +47,7 @@ export interface Placement {
   readonly vault?: string | undefined
 }
 
-type WireEntry = Answer<'NamespaceService/ListPath'>['entries'][number]
+type WireEntry = ResponseOf<'NamespaceService/ListPath'>['entries'][number]
 
 function entryOf(wire: WireEntry): Entry {
   const { path, name, sizeBytes, sizeIsPartial, version, cid, entries } = wire
@@ -212,7 +212,7 @@ export function copyPath(from: string, to: string, versionTo = 0): Promise<Chang
   return call('NamespaceService/Copy', { from, to, exactly: true, versionTo })
 }
 
-export type Changes = Answer<'NamespaceService/FollowChanges'>
+export type Changes = ResponseOf<'NamespaceService/FollowChanges'>
 export type Change = Changes['changes'][number]
 
 /** Streams changes to the drive's entries until the signal is aborted. */
@@ -220,14 +220,14 @@ export function followChanges(options: Options): AsyncGenerator<Changes> {
   return stream('NamespaceService/FollowChanges', {}, options)
 }
 
-export type Status = Answer<'NodeService/Status'>
+export type Status = ResponseOf<'NodeService/Status'>
 
 /** Fetches the status of the node that the browser is connected to. */
 export function readStatus(options?: Options): Promise<Status> {
   return call('NodeService/Status', {}, options)
 }
 
-export type Cluster = Answer<'ClusterService/ClusterStatus'>
+export type Cluster = ResponseOf<'ClusterService/ClusterStatus'>
 export type Member = Cluster['members'][number]
 
 /** Fetches the cluster's status, including its members. */
@@ -235,7 +235,7 @@ export function readCluster(options?: Options): Promise<Cluster> {
   return call('ClusterService/ClusterStatus', {}, options)
 }
 
-export type Invitation = Answer<'ClusterService/Invite'>
+export type Invitation = ResponseOf<'ClusterService/Invite'>
 
 /** Creates an invitation that lets one machine join the cluster. It expires after an hour. */
 export function createInvitation(): Promise<Invitation> {

@@ -3,7 +3,7 @@
  * point in time.
  */
 import type { Change } from './drive'
-import type { Answer } from './messages'
+import type { ResponseOf } from './messages'
 import { call, stream } from './rpc'
 
 export interface Block {
@@ -72,7 +72,7 @@ export async function verifyHistory(): Promise<HistoryCheck> {
 /**
  * How long, in milliseconds, the history keeps the last state of each hour, day, week and month.
  */
-export type Retention = Answer<'HistoryService/ShowRetention'>
+export type Retention = ResponseOf<'HistoryService/ShowRetention'>
 
 /** Fetches the history's retention policy. */
 export function readRetention(options: Options): Promise<Retention> {

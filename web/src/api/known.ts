@@ -28,7 +28,7 @@ const HASHED_BYTES_PER_S = 50_000_000
  *
  * @returns true if the file was copied instead of uploaded
  */
-export async function unlessKnown(
+export async function uploadOrCopyExisting(
   file: File,
   path: string,
   options: KnownOptions,

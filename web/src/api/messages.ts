@@ -22,10 +22,10 @@ type OfKind<Kind> = { [M in Method]: ApiMethods[M]['kind'] extends Kind ? M : ne
 export type UnaryMethod = OfKind<'unary'>
 export type StreamMethod = OfKind<'server_streaming'>
 
-export type Answer<M extends Method> = ApiMethods[M]['answer']
+export type ResponseOf<M extends Method> = ApiMethods[M]['answer']
 
 /** The request message of an API method. Omitted fields take their default values. */
-export type Question<M extends Method> = Init<ApiMethods[M]['request']>
+export type RequestOf<M extends Method> = Init<ApiMethods[M]['request']>
 
 /** Returns a method's URL path and the type names of its request and response messages. */
 export function methodOf(method: Method) {

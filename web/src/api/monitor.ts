@@ -1,8 +1,8 @@
 /** API calls that report the state of the whole cluster for dashboards. */
-import type { Answer, Question } from './messages'
+import type { RequestOf, ResponseOf } from './messages'
 import { call, stream } from './rpc'
 
-export type ClusterChanges = Answer<'MonitorService/WatchCluster'>
+export type ClusterChanges = ResponseOf<'MonitorService/WatchCluster'>
 export type ClusterState = NonNullable<ClusterChanges['cluster']>
 export type Alert = ClusterState['alerts'][number]
 export type ClusterFiles = NonNullable<ClusterState['files']>
@@ -20,15 +20,15 @@ export function watchCluster(options: { signal: AbortSignal }) {
 }
 
 /** A set of nodes and disks that are assumed to fail at the same time. */
-export type Failure = Question<'MonitorService/WhatIf'>
-export type FailureOutcome = Answer<'MonitorService/WhatIf'>
+export type Failure = RequestOf<'MonitorService/WhatIf'>
+export type FailureOutcome = ResponseOf<'MonitorService/WhatIf'>
 
 /** Calculates the consequences of a hypothetical failure, without affecting the cluster. */
 export function whatIf(failure: Failure, signal: AbortSignal): Promise<FailureOutcome> {
   return call('MonitorService/WhatIf', failure, { signal })
 }
 
-export type Sample = Answer<'MonitorService/ReadSamples'>['samples'][number]
+export type Sample = ResponseOf<'MonitorService/ReadSamples'>['samples'][number]
 
 /** Fetches the metric samples of the last `rangeMs` milliseconds, oldest first. */
 export function readSamples(rangeMs: number, signal: AbortSignal) {
@@ -45,7 +45,7 @@ export async function runDrill(node: string): Promise<number> {
   return (await call('MonitorService/RunDrill', { node })).untilMs
 }
 
-export type EndangeredFile = Answer<'DurabilityService/ListEndangeredFiles'>['files'][number]
+export type EndangeredFile = ResponseOf<'DurabilityService/ListEndangeredFiles'>['files'][number]
 
 const WORST_FIRST = ['lost', 'unavailable', 'at-risk']
 
@@ -67,7 +67,7 @@ export async function readEndangered(limit: number, signal: AbortSignal) {
   return { worst, total }
 }
 
-export type Worker = Answer<'NodeService/ListWorkers'>['workers'][number]
+export type Worker = ResponseOf<'NodeService/ListWorkers'>['workers'][number]
 
 /**
  * Lists this node's background workers, sorted by name. Requires the admin role.

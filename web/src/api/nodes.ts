@@ -1,5 +1,5 @@
 /** API calls that manage nodes, scrubbing, storage policies and recovery. */
-import type { Answer } from './messages'
+import type { ResponseOf } from './messages'
 import type { NodeState } from './monitor'
 import { call, stream } from './rpc'
 
@@ -48,7 +48,7 @@ export async function setNode(node: string, changes: NodeSettings): Promise<void
   await call('DurabilityService/SetNode', { node, ...changes })
 }
 
-export type ScrubStatus = Answer<'DurabilityService/ScrubStatus'>
+export type ScrubStatus = ResponseOf<'DurabilityService/ScrubStatus'>
 
 /** Fetches the progress of this node's background scrub. */
 export function readScrub(options: Options): Promise<ScrubStatus> {
@@ -87,7 +87,7 @@ export async function* runScrub(options: Options): AsyncGenerator<CheckProgress>
   }
 }
 
-export type Policy = Answer<'DurabilityService/ListPolicies'>['policies'][number]
+export type Policy = ResponseOf<'DurabilityService/ListPolicies'>['policies'][number]
 
 /** Lists the storage policies, both built-in and user-defined. */
 export async function listPolicies(options: Options): Promise<Policy[]> {
@@ -106,7 +106,7 @@ export async function removePolicy(name: string): Promise<void> {
   await call('DurabilityService/RemovePolicy', { name })
 }
 
-export type Recovery = Answer<'ClusterService/Recover'>
+export type Recovery = ResponseOf<'ClusterService/Recover'>
 
 /**
  * Makes the cluster continue without its offline nodes. Without `force`, only reports what would

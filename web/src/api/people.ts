@@ -1,6 +1,6 @@
 /** API calls for users, guest links and the audit log. */
 import type { Folders } from '../../../src/base/write-scope'
-import type { Answer, Question } from './messages'
+import type { RequestOf, ResponseOf } from './messages'
 import { call } from './rpc'
 
 interface Options {
@@ -25,7 +25,7 @@ export async function readPerson(): Promise<Person> {
   return (await call('AccessService/WhoAmI', {})) as Person
 }
 
-export type User = Answer<'AccessService/ListUsers'>['users'][number]
+export type User = ResponseOf<'AccessService/ListUsers'>['users'][number]
 
 /** Lists all user accounts. */
 export async function listUsers(options: Options): Promise<User[]> {
@@ -53,7 +53,7 @@ export function addressOf({
   url,
   ca,
   isPublicUrl,
-}: Pick<Answer<'AccessService/SetUser'>, 'url' | 'ca' | 'isPublicUrl'>): Address {
+}: Pick<ResponseOf<'AccessService/SetUser'>, 'url' | 'ca' | 'isPublicUrl'>): Address {
   // If this browser is on another machine, the address that it used will also work for others.
   const origin = ((isHere || isPublicUrl) && url) || location.origin
   const isSelfSigned =
@@ -72,7 +72,7 @@ export async function setLan(isOn: boolean): Promise<Address> {
   return addressOf(await call('AccessService/SetLan', { isOn }))
 }
 
-export type UserChange = Question<'AccessService/SetUser'> & { name: string }
+export type UserChange = RequestOf<'AccessService/SetUser'> & { name: string }
 
 /**
  * Creates or updates a user account.
@@ -109,7 +109,7 @@ export interface Link {
   usedFiles: number
 }
 
-type Token = Answer<'AccessService/ListTokens'>['tokens'][number]
+type Token = ResponseOf<'AccessService/ListTokens'>['tokens'][number]
 
 function linkOf({ paths, share, ...token }: Token): Link {
   return { ...token, path: paths[0] ?? '/', canAdd: share === 'drop' }
@@ -158,7 +158,7 @@ export async function removeLink(id: string): Promise<void> {
   await call('AccessService/RemoveToken', { id })
 }
 
-export type AuditEntry = Answer<'AccessService/ListAudit'>['entries'][number]
+export type AuditEntry = ResponseOf<'AccessService/ListAudit'>['entries'][number]
 
 export interface AuditFilter {
   who?: string

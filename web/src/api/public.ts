@@ -1,8 +1,8 @@
 /** API calls for public S3 buckets, which anyone can access without a key. */
-import type { Answer } from './messages'
+import type { ResponseOf } from './messages'
 import { call } from './rpc'
 
-export type PublicBucket = Answer<'S3Service/ListPublic'>['buckets'][number]
+export type PublicBucket = ResponseOf<'S3Service/ListPublic'>['buckets'][number]
 
 /**
  * Lists the public buckets.

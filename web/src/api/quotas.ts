@@ -1,8 +1,8 @@
 /** API calls for folder quotas. */
-import type { Answer } from './messages'
+import type { ResponseOf } from './messages'
 import { call } from './rpc'
 
-export type Quota = Answer<'NamespaceService/ListQuotas'>['quotas'][number]
+export type Quota = ResponseOf<'NamespaceService/ListQuotas'>['quotas'][number]
 
 /** Lists the folder quotas with their current usage. */
 export async function listQuotas(options: { signal?: AbortSignal }): Promise<Quota[]> {

@@ -1,10 +1,10 @@
 /** Client for the node's API, which uses ConnectRPC with JSON over HTTP. */
 import { capitalised } from '../system/sentence'
 import {
-  type Answer,
   fromJson,
   methodOf,
-  type Question,
+  type RequestOf,
+  type ResponseOf,
   type StreamMethod,
   toJson,
   type UnaryMethod,
@@ -79,12 +79,12 @@ const STATUS_CODES: Record<number, string> = {
  * Listeners that are called when a node without a quorum serves a stale read from its own replica.
  * They receive the time after which changes may be missing, in milliseconds since the epoch.
  */
-export const staleAnswers = new Set<(sinceMs: number) => void>()
+export const staleReadListeners = new Set<(sinceMs: number) => void>()
 
 /**
  * Listeners that are called when the node rejects a request because the browser is not logged in.
  */
-export const loginRefusals = new Set<() => void>()
+export const unauthenticatedListeners = new Set<() => void>()
 
 /**
  * Sends an HTTP request with `fetch`, and throws an {@link ApiError} if the node is unreachable or
@@ -99,7 +99,7 @@ export async function request(url: string, init: RequestInit): Promise<Response>
     throw Object.assign(new ApiError('offline', 'The drive is not responding.'), { cause })
   }
   const since = response.headers.get('dps-stale-since')
-  if (since !== null) for (const listener of staleAnswers) listener(Date.parse(since))
+  if (since !== null) for (const listener of staleReadListeners) listener(Date.parse(since))
   if (response.ok) return response
   const body = await response.json().catch(() => ({}))
   throw errorOf(body, codeOf(response.status))
@@ -123,7 +123,7 @@ export function errorOf(body: unknown, fallback: string): ApiError {
   const own = reason === 'NODE_STOPPING' ? 'offline' : (code?.toLowerCase() ?? fallback)
   if (own !== 'unauthenticated')
     return new ApiError(own, message ?? 'The drive rejected the request.', hint)
-  for (const listener of loginRefusals) listener()
+  for (const listener of unauthenticatedListeners) listener()
   // Replace the node's message, which talks about tokens and is meant for API clients.
   return ApiError.loginEnded()
 }
@@ -148,9 +148,9 @@ function headersOf(type: string, { isCurrent }: Options) {
  */
 export async function call<M extends UnaryMethod>(
   method: M,
-  message: Question<M>,
+  message: RequestOf<M>,
   options: Options = {},
-): Promise<Answer<M>> {
+): Promise<ResponseOf<M>> {
   const { signal } = options
   const { path, input, output } = methodOf(method)
   const response = await request(`/${path}`, {
@@ -159,7 +159,7 @@ export async function call<M extends UnaryMethod>(
     body: JSON.stringify(toJson(input, message)),
     signal: signal ?? null,
   })
-  return fromJson(output, await response.json()) as Answer<M>
+  return fromJson(output, await response.json()) as ResponseOf<M>
 }
 
 /**
@@ -176,9 +176,9 @@ const HEADER_BYTES = 5
  */
 export async function* stream<M extends StreamMethod>(
   method: M,
-  message: Question<M>,
+  message: RequestOf<M>,
   options: Options = {},
-): AsyncGenerator<Answer<M>> {
+): AsyncGenerator<ResponseOf<M>> {
   const { signal } = options
   const { path, input, output } = methodOf(method)
   const body = new TextEncoder().encode(JSON.stringify(toJson(input, message)))
@@ -193,7 +193,7 @@ export async function* stream<M extends StreamMethod>(
   })
   for await (const { flags, text } of frames(response.body!, signal)) {
     const value = JSON.parse(text)
-    if ((flags & END_FLAG) === 0) yield fromJson(output, value) as Answer<M>
+    if ((flags & END_FLAG) === 0) yield fromJson(output, value) as ResponseOf<M>
     else if (value.error) throw errorOf(value, 'unknown')
   }
 }

@@ -2,10 +2,10 @@
  * API calls for the safeguards that protect files: disk redundancy, vaults and alerts. They all
  * require the admin role and throw an `ApiError` on failure.
  */
-import type { Answer, Question } from './messages'
+import type { RequestOf, ResponseOf } from './messages'
 import { call, stream } from './rpc'
 
-export type Safeguard = Answer<'MonitorService/ListSafeguards'>['safeguards'][number]
+export type Safeguard = ResponseOf<'MonitorService/ListSafeguards'>['safeguards'][number]
 
 /**
  * Lists the recommended safeguards, such as a backup or a second machine, and whether each is in
@@ -23,8 +23,8 @@ export function protectDisks(paths: string[]) {
   return call('DiskService/ProtectDisks', { paths })
 }
 
-export type Vault = Answer<'VaultService/ListVaults'>['vaults'][number]
-export type VaultRequest = Question<'VaultService/AddVault'>
+export type Vault = ResponseOf<'VaultService/ListVaults'>['vaults'][number]
+export type VaultRequest = RequestOf<'VaultService/AddVault'>
 export type VaultOptions = NonNullable<VaultRequest['options']>
 
 /** Lists the cluster's vaults with their status. */
@@ -59,7 +59,7 @@ export async function runVaultTask(name: string, task: 'backup' | 'check') {
   return undefined
 }
 
-export type AlertChannel = Answer<'MonitorService/ListAlertChannels'>['channels'][number]
+export type AlertChannel = ResponseOf<'MonitorService/ListAlertChannels'>['channels'][number]
 
 /** Lists the configured alert channels (email and webhook). */
 export async function listAlertChannels(signal: AbortSignal): Promise<AlertChannel[]> {
@@ -71,7 +71,7 @@ export async function listAlertChannels(signal: AbortSignal): Promise<AlertChann
  * accepted.
  */
 export async function setAlertChannel(
-  addresses: Question<'MonitorService/SetAlertChannel'>,
+  addresses: RequestOf<'MonitorService/SetAlertChannel'>,
 ): Promise<void> {
   await call('MonitorService/SetAlertChannel', addresses)
 }

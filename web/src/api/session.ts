@@ -43,7 +43,7 @@ export async function openWithPassword(user: string, password: string): Promise<
  * Returns the name of the OpenID provider that users can log in with, or an empty string if there
  * is none.
  */
-export async function otherLogin(): Promise<string> {
+export async function readOpenIdProvider(): Promise<string> {
   const answer = await request('/v1/openid', {})
   return ((await answer.json()) as { provider: string }).provider
 }

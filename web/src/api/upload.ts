@@ -5,7 +5,7 @@
  */
 import { fileIdOf } from '../file-id/file-id'
 import { type Entry, fileUrl, mtimeNsOf, statPath } from './drive'
-import { unlessKnown } from './known'
+import { uploadOrCopyExisting } from './known'
 import { ApiError, codeOf, errorOf, request } from './rpc'
 
 export interface UploadOptions {
@@ -118,7 +118,7 @@ async function uploadResumable(file: File, path: string, options: UploadOptions)
     'content-type': 'application/offset+octet-stream',
     'upload-offset': `${offset}`,
   }
-  const isKnown = await unlessKnown(file, path, options, (sending) =>
+  const isKnown = await uploadOrCopyExisting(file, path, options, (sending) =>
     sendBody('PATCH', address, file.slice(offset), headers, {
       signal: sending.signal,
       onProgress: (sentBytes) => sending.onProgress(offset + sentBytes),

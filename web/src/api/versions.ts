@@ -3,7 +3,7 @@
  * deleted.
  */
 import type { Author, Changed } from './drive'
-import type { Answer } from './messages'
+import type { ResponseOf } from './messages'
 import { ApiError, call, stream } from './rpc'
 
 export interface PastVersion {
@@ -22,7 +22,9 @@ export interface PastVersion {
   endedBy: Author
 }
 
-function versionOf(wire: Answer<'VersionsService/ListVersions'>['versions'][number]): PastVersion {
+function versionOf(
+  wire: ResponseOf<'VersionsService/ListVersions'>['versions'][number],
+): PastVersion {
   const { number, path, sizeBytes, cid, endedAtMs: endedAt, keptUntilMs: keptUntil } = wire
   const kind = wire.kind || 'file'
   const changedAt = Number(wire.mtimeNs / 1_000_000n)

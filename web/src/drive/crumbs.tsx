@@ -2,13 +2,13 @@
 import { Fragment } from 'react'
 import { parentOf } from '../api/drive'
 import { nameOf } from '../state/actions'
-import { addressOf, foldersAbove } from '../state/place'
+import { addressOf, pathWithAncestors } from '../state/place'
 import { Icon } from '../ui/icons'
 import { DropLink } from './drop-link'
 
 /** Shows the current folder's name, preceded by links to its ancestors that also accept drops. */
 export function Crumbs({ folder }: { folder: string }) {
-  const above = foldersAbove(folder).slice(0, -1)
+  const above = pathWithAncestors(folder).slice(0, -1)
   const parent = parentOf(folder)
   return (
     <nav className="crumbs" aria-label="Parent folders">

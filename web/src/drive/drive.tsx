@@ -26,10 +26,10 @@ import { download } from '../state/download'
 import { folderStore, readFolder } from '../state/folders'
 import { shareLink } from '../state/links'
 import { mayChange, person } from '../state/person'
-import { foldersAbove, historyOf, openFolder, type Page, page, place } from '../state/place'
+import { historyOf, openFolder, type Page, page, pathWithAncestors, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
 import { useFollowStars } from '../state/stars'
-import { KeptStore, useStore } from '../state/store'
+import { PersistentStore, useStore } from '../state/store'
 import { system } from '../state/system'
 import { useBackCloses } from '../ui/back'
 import { Icon } from '../ui/icons'
@@ -79,8 +79,8 @@ const TITLES: Partial<Record<Page, string>> = {
 }
 
 /** Whether the details pane is open beside the list in wide windows. Persists across reloads. */
-const wideDetails = new KeptStore('details', true)
-const view = new KeptStore<'list' | 'grid'>('view', 'list')
+const wideDetails = new PersistentStore('details', true)
+const view = new PersistentStore<'list' | 'grid'>('view', 'list')
 
 /**
  * Renders the drive's main view, and owns the selection, sort order, search text and open dialogs.
@@ -122,7 +122,7 @@ export function Drive() {
 
   useEffect(() => {
     // After navigating up, select the folder that the user came from.
-    const [, ...above] = foldersAbove(last.current ?? '/')
+    const [, ...above] = pathWithAncestors(last.current ?? '/')
     const before = above.find((path) => parentOf(path) === folder)
     setSelected(before === undefined ? NOTHING : new Set([before]))
     setFocus(last.current !== undefined)

@@ -2,7 +2,7 @@
 import type { Entry } from '../api/drive'
 import { listQuotas } from '../api/quotas'
 import { useIsAdmin } from '../state/person'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { QuotaUse } from '../ui/quota-use'
 import { SizeLimit } from '../ui/size-limit'
 
@@ -11,7 +11,7 @@ export function FolderLimit({ folder }: { folder: Entry }) {
   const { path, version, sizeBytes } = folder
   const isAdmin = useIsAdmin()
   const key = `${path} ${version} ${sizeBytes}`
-  const { value: quotas, read } = useAnswer((signal) => listQuotas({ signal }), key)
+  const { value: quotas, read } = useQuery((signal) => listQuotas({ signal }), key)
   const quota = quotas?.find((each) => each.path === path)
   if (quotas === undefined || (quota === undefined && !isAdmin)) return null
   return (

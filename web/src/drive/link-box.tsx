@@ -5,7 +5,7 @@ import { nameOf } from '../state/actions'
 import { changeShownLink, shownLink } from '../state/links'
 import { mayChange, person } from '../state/person'
 import { useStore } from '../state/store'
-import { CopiedText } from '../ui/copied-text'
+import { CopyableText } from '../ui/copied-text'
 import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
@@ -49,7 +49,7 @@ function Content({ link }: { link: Link | NewLink }) {
   return (
     <ForOthers address={address} code={{ text: url, caption: 'Scan to open on a phone' }}>
       <Settings link={link}>
-        <CopiedText text={url} name="link" />
+        <CopyableText text={url} name="link" />
         <AddressNote
           address={address}
           onChange={(opened) => shownLink.set({ ...link, address: opened })}

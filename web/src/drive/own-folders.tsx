@@ -6,7 +6,7 @@ import { folderStore, readFolder } from '../state/folders'
 import { mayChange, mayUse, person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
 
 async function isFolder(path: string, signal: AbortSignal): Promise<boolean> {
@@ -28,7 +28,7 @@ export function OwnFolders({ folder }: { folder: string }) {
   const isReadOnly = mayUse(who, folder)
   const isBucket = (path: string) =>
     top.buckets?.some(({ name }) => name === `s3://${namesOf(path)[0]}`)
-  const { value: folders = [] } = useAnswer(
+  const { value: folders = [] } = useQuery(
     (signal) =>
       Promise.all(who.paths.map(async (path) => ({ path, isThere: await isFolder(path, signal) }))),
     top.entries.map(({ version }) => version).join(),

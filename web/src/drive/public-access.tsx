@@ -11,7 +11,7 @@ import {
   publicBuckets,
 } from '../state/public'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
 
 /** Returns whether an entry should be marked as publicly accessible through S3. */
@@ -36,7 +36,7 @@ export function PublicAccess({ entry }: { entry: Entry }) {
 
 function InBucket({ entry, bucket }: { entry: Entry; bucket: PublicBucket }) {
   const { path, kind } = entry
-  const { value } = useAnswer((signal) => listPublic(path, { signal }), JSON.stringify(bucket))
+  const { value } = useQuery((signal) => listPublic(path, { signal }), JSON.stringify(bucket))
   return (
     <section>
       <h2>Public through S3</h2>

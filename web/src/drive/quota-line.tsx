@@ -2,7 +2,7 @@
 import type { Entry } from '../api/drive'
 import { listQuotas } from '../api/quotas'
 import { nameOf } from '../state/actions'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { formatBytes } from '../ui/format'
 import { QuotaUse } from '../ui/quota-use'
 
@@ -16,7 +16,7 @@ const EVERY_MS = 15_000
 export function QuotaLine({ folder, entries }: { folder: string; entries: readonly Entry[] }) {
   const bytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   const key = `${folder} ${bytes}`
-  const { value = [], read } = useAnswer((signal) => listQuotas({ signal }), key, EVERY_MS)
+  const { value = [], read } = useQuery((signal) => listQuotas({ signal }), key, EVERY_MS)
   const [quota] = value
     .filter(({ path }) => path === '/' || `${folder}/`.startsWith(`${path}/`))
     .sort((a, b) => a.limitBytes - a.usedBytes - (b.limitBytes - b.usedBytes))

@@ -1,7 +1,7 @@
 /** Displays toasts, one at a time. */
 import { useEffect, useState } from 'react'
 import { useStore } from '../state/store'
-import { endToast, type Toast, toast } from '../state/toasts'
+import { dismissToast, type Toast, toast } from '../state/toasts'
 import { Bar } from '../ui/blocks'
 
 const SHOWN_MS = 10_000
@@ -29,7 +29,7 @@ function ToastBody({ toast: { text, undo } }: { toast: Toast }) {
     return () => clearInterval(timer)
   }, [isHeld])
   useEffect(() => {
-    if (leftMs <= 0) endToast()
+    if (leftMs <= 0) dismissToast()
   }, [leftMs])
   const hold = () => setHeld(true)
   const release = () => setHeld(false)

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'react'
 import type { Entry } from '../api/drive'
 import { listVersions, type PastVersion } from '../api/versions'
-import { bringBack } from '../state/actions'
+import { restoreVersion } from '../state/actions'
 import { download } from '../state/download'
 import { ForWriters } from '../ui/allowed'
 import { formatBytes, formatExactTime, formatTimeInSentence } from '../ui/format'
@@ -101,7 +101,7 @@ function Earlier({
             </>
           )}
           <ForWriters path={entry.path}>
-            <button type="button" className="btn tiny line" onClick={() => bringBack(version)}>
+            <button type="button" className="btn tiny line" onClick={() => restoreVersion(version)}>
               Restore
             </button>
           </ForWriters>

@@ -3,10 +3,10 @@ import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'r
 import {
   type AccountFacts,
   changePassword,
-  endLogin,
   listTokensOf,
   removePasskey,
   removeToken,
+  revokeSession,
   showAccount,
   type Token,
 } from '../api/account'
@@ -17,7 +17,7 @@ import { report } from '../state/actions'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { formatExactTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { CreateOwnerAccount } from './owner-account'
@@ -25,7 +25,7 @@ import { CreateOwnerAccount } from './owner-account'
 /** Lets the logged-in user manage their password, passkeys, sessions and tokens. */
 export function Account() {
   const { user } = useStore(person)
-  const { value, error, read } = useAnswer(
+  const { value, error, read } = useQuery(
     (signal) => Promise.all([showAccount({ signal }), listTokensOf(user, { signal })]),
     user,
   )
@@ -209,7 +209,9 @@ function Logins({ account, after }: { account: AccountFacts; after: After }) {
             name={isCurrent ? `${name} (this browser)` : name}
             timeMs={createdAtMs}
             action={isCurrent ? 'Log out' : 'Revoke'}
-            onAction={() => (isCurrent ? void logOut() : after(endLogin(id), 'Session revoked'))}
+            onAction={() =>
+              isCurrent ? void logOut() : after(revokeSession(id), 'Session revoked')
+            }
           >
             {formatTime(createdAtMs)}, from {from}, via {nodeName}
           </Line>

@@ -3,15 +3,15 @@ import { type FormEvent, useState } from 'react'
 import { addAppDevice, forgetAppTicket, showAppLogin } from '../api/devices'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Mark } from '../ui/mark'
-import { DeviceFields, wantedIn } from './device-fields'
+import { DeviceFields, readDeviceFields } from './device-fields'
 
 /**
  * Asks the user to approve the app behind a login ticket, and registers it as a device if they do.
  */
 export function AppLogin({ ticket }: { ticket: string }) {
-  const { value: asker, error } = useAnswer((signal) => showAppLogin(ticket, { signal }), ticket)
+  const { value: asker, error } = useQuery((signal) => showAppLogin(ticket, { signal }), ticket)
   const { user } = useStore(person)
   const [state, setState] = useState<'asking' | 'granting' | 'granted'>('asking')
   const [problem, setProblem] = useState('')
@@ -36,7 +36,7 @@ export function AppLogin({ ticket }: { ticket: string }) {
   const grant = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
     setState('granting')
-    addAppDevice({ ...wantedIn(event.currentTarget), ticket }).then(
+    addAppDevice({ ...readDeviceFields(event.currentTarget), ticket }).then(
       () => {
         forgetAppTicket()
         setState('granted')

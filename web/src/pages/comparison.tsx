@@ -18,7 +18,7 @@ import { download } from '../state/download'
 import { mayChange, person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { useBackCloses } from '../ui/back'
 import { formatExactTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -45,7 +45,7 @@ export function Comparison({ conflict, onClose }: { conflict: Conflict; onClose(
   const { path } = conflict
   const readAll = async (signal: AbortSignal) =>
     Promise.all((await readSides(conflict, signal)).map((side) => withLines(side, signal)))
-  const { value: sides = [], error, read } = useAnswer(readAll, path)
+  const { value: sides = [], error, read } = useQuery(readAll, path)
   const [refusal, setRefusal] = useState<string>()
   const [isBusy, setBusy] = useState(false)
   const maySettle = mayChange(useStore(person), path)

@@ -7,14 +7,14 @@ import { nameOf } from '../state/actions'
 import { type Conflict, findConflicts } from '../state/conflicts'
 import { folderStore } from '../state/folders'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Comparison } from './comparison'
 
 /** Lists the files for which sync has kept several versions, and opens a comparison for each. */
 export default function Conflicts() {
-  const { value: conflicts, error, read } = useAnswer(findConflicts, '')
+  const { value: conflicts, error, read } = useQuery(findConflicts, '')
   const [compared, setCompared] = useState<Conflict>()
   // The listing of `/` is refreshed after every change, so it serves as a change signal.
   const top = useStore(folderStore('/'))

@@ -2,14 +2,14 @@
 import { listUsers } from '../api/people'
 import { person, useIsAdmin } from '../state/person'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { foldersIn } from '../ui/folder-list'
 
 /** Renders the fields for a new device's name, owner and permissions. */
 export function DeviceFields({ name = '' }: { name?: string }) {
   const own = useStore(person)
   const isAdmin = useIsAdmin()
-  const users = useAnswer(async (signal) => (isAdmin ? listUsers({ signal }) : []), '').value ?? []
+  const users = useQuery(async (signal) => (isAdmin ? listUsers({ signal }) : []), '').value ?? []
   const others = users.filter(({ name }) => name !== own.user)
   return (
     <>
@@ -49,7 +49,7 @@ export function DeviceFields({ name = '' }: { name?: string }) {
 }
 
 /** Reads the new device's settings from a form that contains {@link DeviceFields}. */
-export function wantedIn(form: HTMLFormElement) {
+export function readDeviceFields(form: HTMLFormElement) {
   const fields = new FormData(form)
   const text = (name: string) => `${fields.get(name) ?? ''}`.trim()
   const paths = text('folders') === '' ? [] : foldersIn(text('folders'))

@@ -17,14 +17,14 @@ import { person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { GetProgram } from '../ui/command'
-import { CopiedText } from '../ui/copied-text'
+import { CopyableText } from '../ui/copied-text'
 import { AddressNote, ForOthers, LanLine } from '../ui/for-others'
 import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
-import { DeviceFields, wantedIn } from './device-fields'
+import { DeviceFields, readDeviceFields } from './device-fields'
 
 const READ_EVERY_MS = 3_000
 
@@ -44,7 +44,7 @@ const STATES: Record<string, readonly [text: string, icon: string]> = {
 /** Lists the devices with their sync status, and lets the user add and remove devices. */
 export function Devices() {
   const ask = (signal: AbortSignal) => listDevices({ signal })
-  const { value: devices, error, read } = useAnswer(ask, '', READ_EVERY_MS)
+  const { value: devices, error, read } = useQuery(ask, '', READ_EVERY_MS)
   const [isAdding, setAdding] = useState(false)
   return (
     <>
@@ -183,7 +183,7 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
    * its QR code can be shown.
    */
   const [waiting, setWaiting] = useState<{
-    wanted: ReturnType<typeof wantedIn>
+    wanted: ReturnType<typeof readDeviceFields>
     address: Address
   }>()
   if (app !== undefined) {
@@ -196,7 +196,7 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
     )
     return <Steps invitation={invitation} joinedName={joined?.name} />
   }
-  const addApp = async (wanted: ReturnType<typeof wantedIn>, address: Address) => {
+  const addApp = async (wanted: ReturnType<typeof readDeviceFields>, address: Address) => {
     setWaiting(address.isForOthers ? undefined : { wanted, address })
     if (address.isForOthers) setApp(await addAppDevice(wanted))
   }
@@ -213,7 +213,7 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
   }
   const invite = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
-    const wanted = wantedIn(event.currentTarget)
+    const wanted = readDeviceFields(event.currentTarget)
     const isApp = (event.nativeEvent as SubmitEvent).submitter?.getAttribute('value') === 'app'
     const adding = isApp
       ? readAddress().then((address) => addApp(wanted, address))
@@ -265,7 +265,7 @@ function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | un
         <p className="muted small">
           Other apps can log in at {address.origin} as {loginName}, with this password:
         </p>
-        <CopiedText name="password" text={secret} />
+        <CopyableText name="password" text={secret} />
         <p className="muted small">
           This password works until you remove the device. It won’t be shown again. Keep it secret.
         </p>
@@ -297,7 +297,7 @@ function Steps({ invitation: { code, device, isLocalOnly }, joinedName }: StepsP
   return (
     <div className="link-box add-device">
       <h2>Run this on the other computer{needsClone(form) && ', in a clone of dps-node'}</h2>
-      <CopiedText name="command" text={`${formOfNewMachine(form).program} device join ${code}`} />
+      <CopyableText name="command" text={`${formOfNewMachine(form).program} device join ${code}`} />
       <p className="muted small">
         This command works once, until {formatTimeInSentence(device?.expiresAtMs ?? 0)}. It won’t be
         shown again. Keep it secret.

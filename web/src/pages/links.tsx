@@ -9,7 +9,7 @@ import { person } from '../state/person'
 import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
 
 /** Lists guest links and public buckets, and lets the user change or revoke them. */
@@ -17,7 +17,7 @@ export function Links() {
   // Reload the list whenever a link is changed in its dialog.
   const shown = useStore(shownLink)
   const key = shown === undefined ? '' : JSON.stringify(shown)
-  const { value: links, error, read } = useAnswer((signal) => listLinks({ signal }), key)
+  const { value: links, error, read } = useQuery((signal) => listLinks({ signal }), key)
   const hasPublic = useStore(publicBuckets).length > 0
   const [nowMs] = useState(Date.now)
   const remove = ({ id, path }: Link) =>

@@ -2,10 +2,10 @@
 import { type FormEvent, useEffect, useState } from 'react'
 import { canUsePasskeys, openWithPasskey, PasskeyError } from '../api/passkeys'
 import { ApiError } from '../api/rpc'
-import { openWithPassword, otherLogin } from '../api/session'
-import { learnCommandForm } from '../state/commands'
+import { openWithPassword, readOpenIdProvider } from '../api/session'
+import { loadCommandForm } from '../state/commands'
 import { isBusy as isUploading } from '../state/leaving'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Command } from '../ui/command'
 import { Mark } from '../ui/mark'
 
@@ -21,8 +21,8 @@ interface LoginProps {
 export function Login({ endedFor, onLogin }: LoginProps) {
   const [error, setError] = useState<string>()
   const [isBusy, setBusy] = useState(false)
-  const other = useAnswer(otherLogin, '')
-  useEffect(() => void learnCommandForm(), [])
+  const other = useQuery(readOpenIdProvider, '')
+  useEffect(() => void loadCommandForm(), [])
   const logIn = async (open: () => Promise<void>, whenWrong: string) => {
     setBusy(true)
     try {
@@ -122,7 +122,7 @@ export function loginError(thrown: unknown, whenWrong: string): string {
 }
 
 /** Renders the page shown when the node is not responding or, with `isCutOff`, has no quorum. */
-export function Away({ isCutOff = false }) {
+export function Unreachable({ isCutOff = false }) {
   return (
     <main className="center">
       <Mark state="away" />

@@ -6,14 +6,14 @@ import { useState } from 'react'
 import { listUsers, setUser } from '../api/people'
 import { ApiError } from '../api/rpc'
 import { person } from '../state/person'
-import { KeptStore, useStore } from '../state/store'
+import { PersistentStore, useStore } from '../state/store'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Failure, Field, Submit, useAttempt } from '../system/attempt'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 
-const isPostponed = new KeptStore('account-postponed', false)
+const isPostponed = new PersistentStore('account-postponed', false)
 
 /**
  * Prompts the owner to create an account, unless an admin account exists or the prompt was
@@ -25,7 +25,7 @@ export function OwnerAccountNote() {
 }
 
 function Offer() {
-  const { value: users, read } = useAnswer((signal) => listUsers({ signal }), '')
+  const { value: users, read } = useQuery((signal) => listUsers({ signal }), '')
   if (users === undefined || users.some(({ role }) => role === 'admin')) return null
   return (
     <section className="note offer" aria-label="Your account">

@@ -6,7 +6,7 @@ import { mayChange, person } from '../state/person'
 import { page } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
@@ -24,7 +24,7 @@ const READ_EVERY_MS = 30_000
  */
 export function QuestionNotes() {
   const everyMs = useStore(page) === 'devices' ? WATCHED_EVERY_MS : READ_EVERY_MS
-  const { value: questions = [], read } = useAnswer(
+  const { value: questions = [], read } = useQuery(
     (signal) => listQuestions({ signal }),
     '',
     everyMs,

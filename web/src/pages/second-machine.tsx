@@ -12,7 +12,7 @@ import {
 import { report, sentenceOf } from '../state/actions'
 import { useCommandForm } from '../state/commands'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { GetProgram } from '../ui/command'
 import { copyText } from '../ui/copy-text'
 import { formatTime, plural } from '../ui/format'
@@ -37,7 +37,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
       report(error)
     }
   }
-  const { value: joined } = useAnswer(
+  const { value: joined } = useQuery(
     async () =>
       invitation &&
       (await readCluster()).members.find(({ peerId }) => !invitation.before.includes(peerId)),
@@ -142,7 +142,7 @@ interface OpenInvitationsProps {
  * cluster.
  */
 function OpenInvitations({ shownId, onEnded }: OpenInvitationsProps) {
-  const { value = [], read } = useAnswer((signal) => listInvitations({ signal }), shownId ?? '')
+  const { value = [], read } = useQuery((signal) => listInvitations({ signal }), shownId ?? '')
   const end = (id: string) =>
     removeInvitation(id)
       .then(

@@ -20,7 +20,7 @@ import { useStaleSince } from '../state/stale'
 import { useStore } from '../state/store'
 import { changeTheme } from '../state/theme'
 import { addedByGuest } from '../state/uploads/destination'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { useBackCloses } from '../ui/back'
 import { formatBytes, formatTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
@@ -227,7 +227,7 @@ function Picture({ entry, url }: { entry: Entry; url: string }) {
 }
 
 function Beginning({ url }: { url: string }) {
-  const { value = '' } = useAnswer((signal) => readBeginning(url, signal), url)
+  const { value = '' } = useQuery((signal) => readBeginning(url, signal), url)
   return <span className="paper">{value}</span>
 }
 
@@ -279,7 +279,7 @@ function roomText({ bytes, files }: Shared['room'] = {}): string {
 
 function Drop({ link, room: first }: DropProps) {
   const added = useStore(addedByGuest)
-  const { value: { room } = { room: first } } = useAnswer(
+  const { value: { room } = { room: first } } = useQuery(
     () => readShare(link, ''),
     `${added.length}`,
   )

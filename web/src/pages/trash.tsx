@@ -10,11 +10,11 @@ import {
   sealedInTrash,
 } from '../api/versions'
 import { KindGlyph } from '../drive/row'
-import { bringBack, nameOf, readErrorOf, report } from '../state/actions'
+import { nameOf, readErrorOf, report, restoreVersion } from '../state/actions'
 import { folderStore } from '../state/folders'
 import { mayChangeAll, person } from '../state/person'
 import { useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { ForWriters } from '../ui/allowed'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -104,7 +104,7 @@ export function Trash() {
  */
 function OwnQuotas({ onChanged }: { onChanged(): void }) {
   const mayEmptyAll = mayChangeAll(useStore(person), '/')
-  const { value: quotas = [], read } = useAnswer((signal) => listQuotas({ signal }), '')
+  const { value: quotas = [], read } = useQuery((signal) => listQuotas({ signal }), '')
   const changed = () => {
     read()
     onChanged()
@@ -179,7 +179,7 @@ function Line({ version }: { version: PastVersion }) {
           type="button"
           className="btn tiny line"
           aria-label={`Restore ${name}`}
-          onClick={() => bringBack(version)}
+          onClick={() => restoreVersion(version)}
         >
           Restore
         </button>

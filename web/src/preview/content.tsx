@@ -5,7 +5,7 @@ import { missingDecoder, scaledUrl } from '../api/pictures'
 import { type ApiError, apiErrorOf, request } from '../api/rpc'
 import { readErrorOf } from '../state/actions'
 import { download } from '../state/download'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Icon, kindOfFile } from '../ui/icons'
 import { previewOf, thumbnailOf } from './kinds'
 import { cancelWhenRemoved, useThumbnail } from './use-thumbnail'
@@ -138,7 +138,7 @@ function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
 }
 
 function NoImage({ entry }: { entry: Entry }) {
-  const { value: missing } = useAnswer(
+  const { value: missing } = useQuery(
     async (signal) => isHeic(entry) && (await missingDecoder(entry, signal)),
     entry.path,
   )

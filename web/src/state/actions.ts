@@ -21,7 +21,7 @@ import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { person } from './person'
 import { Store } from './store'
-import { endToast, showToast, toast } from './toasts'
+import { dismissToast, showToast, toast } from './toasts'
 
 /** Paths that are being moved or deleted, and are therefore hidden from listings. */
 export const leaving = new Store<ReadonlySet<string>>(new Set())
@@ -125,7 +125,7 @@ type Move = [from: string, to: string]
 async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   const changes: number[] = []
   // Dismiss the previous toast, whose undo button would now undo the wrong change.
-  endToast()
+  dismissToast()
   for (const [from, to] of moves) moveInListing(from, to)
   const hidden = moves.map(([from]) => from)
   hide(hidden)
@@ -212,7 +212,7 @@ async function removeAll(paths: readonly string[]): Promise<number[]> {
 }
 
 /** Restores an earlier version or a deleted entry, and offers an undo. */
-export async function bringBack(past: PastVersion): Promise<void> {
+export async function restoreVersion(past: PastVersion): Promise<void> {
   try {
     const { path, version } = await restore(past)
     await refreshAround([path])
@@ -248,7 +248,7 @@ export async function duplicate(entries: readonly Entry[]): Promise<void> {
  * name.
  */
 export async function copyInto(paths: readonly string[], folder: string): Promise<void> {
-  endToast()
+  dismissToast()
   const copies: Changed[] = []
   try {
     if (!folderStore(folder).value.isComplete) await readFolder(folder)

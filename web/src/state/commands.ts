@@ -12,7 +12,7 @@ const form = new Store<CommandForm>(PLAIN_FORM)
  * Fetches how `dps-node` is invoked, which depends on who is logged in. Keeps the previous value if
  * the request fails.
  */
-export async function learnCommandForm(): Promise<void> {
+export async function loadCommandForm(): Promise<void> {
   await readCommandForm().then(
     (answer) => form.set(answer),
     () => {},

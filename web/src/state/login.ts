@@ -3,10 +3,10 @@
  * share one session.
  */
 import { readPerson } from '../api/people'
-import { ApiError, loginRefusals } from '../api/rpc'
+import { ApiError, unauthenticatedListeners } from '../api/rpc'
 import { openSession } from '../api/session'
 import { reloadWithoutAsking } from './leaving'
-import { learnPerson, person } from './person'
+import { loadPerson, person } from './person'
 import { Store } from './store'
 
 const CHECK_MS = 2_000
@@ -22,11 +22,11 @@ export const hasLoginEnded = new Store(false)
 export function followLogin(): () => void {
   // The rejected request may predate the current session, so check with the node again.
   const onRefusal = () => void (hasLoginEnded.value || checkSession())
-  loginRefusals.add(onRefusal)
+  unauthenticatedListeners.add(onRefusal)
   // Poll, because the user may log in again in another tab.
   const timer = setInterval(() => hasLoginEnded.value && checkSession(), CHECK_MS)
   return () => {
-    loginRefusals.delete(onRefusal)
+    unauthenticatedListeners.delete(onRefusal)
     clearInterval(timer)
   }
 }
@@ -52,7 +52,7 @@ async function checkSession(): Promise<void> {
  */
 export async function continueAfterLogin(): Promise<void> {
   if (!(await isSamePerson())) return
-  await learnPerson()
+  await loadPerson()
   hasLoginEnded.set(false)
 }
 

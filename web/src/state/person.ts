@@ -4,14 +4,14 @@
  */
 import { WriteScope } from '../../../src/base/write-scope'
 import { type Person, readPerson } from '../api/people'
-import { learnCommandForm } from './commands'
+import { loadCommandForm } from './commands'
 import { Store, useStore } from './store'
 
 export const person = new Store<Person>({ user: '', role: 'reader', paths: [] })
 
 /** Loads the logged-in user into {@link person}. It must complete before the drive is shown. */
-export async function learnPerson(): Promise<void> {
-  const [answer] = await Promise.all([readPerson(), learnCommandForm()])
+export async function loadPerson(): Promise<void> {
+  const [answer] = await Promise.all([readPerson(), loadCommandForm()])
   person.set(answer)
 }
 

@@ -77,7 +77,7 @@ export function openFolder(folder: string): void {
 }
 
 /** Returns a path's ancestors followed by the path itself, starting with `/`. */
-export function foldersAbove(path: string): string[] {
+export function pathWithAncestors(path: string): string[] {
   const folders = ['/']
   for (const name of namesOf(path)) folders.push(joinPath(folders.at(-1)!, name))
   return folders

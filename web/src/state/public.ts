@@ -8,7 +8,7 @@ import { listPublic, type PublicBucket, withdrawPublic } from '../api/public'
 import { report } from './actions'
 import { Store } from './store'
 import { showToast } from './toasts'
-import { useAnswer } from './use-answer'
+import { useQuery } from './use-query'
 
 const EVERY_MS = 30_000
 const PATTERNS_SHOWN = 3
@@ -21,7 +21,7 @@ export const publicBuckets = new Store<readonly PublicBucket[]>([])
  * @param key triggers an immediate refresh when it changes
  */
 export function useFollowPublic(key: string): void {
-  const { value } = useAnswer((signal) => listPublic('', { signal }), key, EVERY_MS)
+  const { value } = useQuery((signal) => listPublic('', { signal }), key, EVERY_MS)
   useEffect(() => publicBuckets.set(value?.buckets ?? []), [value])
 }
 

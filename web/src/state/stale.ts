@@ -1,6 +1,6 @@
 /** Tracks whether the node has lost its quorum, in which case its responses may be stale. */
 import { useEffect } from 'react'
-import { staleAnswers } from '../api/rpc'
+import { staleReadListeners } from '../api/rpc'
 import { Store, useStore } from './store'
 
 const EVERY_MS = 10_000
@@ -12,7 +12,7 @@ const EVERY_MS = 10_000
 const staleSince = new Store<number | undefined>(undefined)
 let answers = 0
 
-staleAnswers.add((sinceMs) => {
+staleReadListeners.add((sinceMs) => {
   answers++
   staleSince.set(sinceMs)
 })

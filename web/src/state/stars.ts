@@ -6,7 +6,7 @@ import { report } from './actions'
 import { type Folder, folderStore } from './folders'
 import { mayUse, person } from './person'
 import type { Page } from './place'
-import { KeptStore, Store, useStore } from './store'
+import { PersistentStore, Store, useStore } from './store'
 
 const UNKNOWN: Folder = { entries: [], isComplete: false }
 
@@ -45,7 +45,7 @@ export function hasStar({ path }: Entry): boolean {
  * users' folders stay in local storage until those users log in.
  */
 async function takeOverStars(): Promise<void> {
-  const kept = new KeptStore<readonly string[]>('stars', [])
+  const kept = new PersistentStore<readonly string[]>('stars', [])
   const own = kept.value.filter((path) => mayUse(person.value, path))
   for (const path of own) {
     const error = await setStars([path], true).catch((thrown: unknown) => thrown)

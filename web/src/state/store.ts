@@ -41,7 +41,7 @@ export function useStore<T>(store: Store<T>): T {
 }
 
 /** A store that persists its value in local storage. Other tabs see changes only after a reload. */
-export class KeptStore<T> extends Store<T> {
+export class PersistentStore<T> extends Store<T> {
   readonly #key: string
 
   constructor(key: string, initial: T) {

@@ -1,9 +1,9 @@
 /** The light or dark theme, which follows the system setting until the user overrides it. */
-import { KeptStore } from './store'
+import { PersistentStore } from './store'
 
 type Theme = 'light' | 'dark' | 'auto'
 
-const theme = new KeptStore<Theme>('theme', 'auto')
+const theme = new PersistentStore<Theme>('theme', 'auto')
 
 /** Toggles between the light and dark themes, and remembers the choice. */
 export function changeTheme(): void {

@@ -25,7 +25,7 @@ export function showToast(text: string, { undo }: Pick<Toast, 'undo'> = {}): voi
 }
 
 /** Dismisses the current toast. */
-export function endToast(): void {
+export function dismissToast(): void {
   toast.set(undefined)
 }
 

@@ -36,8 +36,8 @@ import {
 import {
   addItems,
   attachFiles,
+  canSend,
   identityOf,
-  isAtHand,
   UNREADABLE,
   type Upload,
   type UploadItem,
@@ -271,12 +271,12 @@ function isUnderWay({ state }: Work): boolean {
 }
 
 function hasFilesToSend({ upload }: Work): boolean {
-  return upload.items.some((item) => !item.isDone && isAtHand(item))
+  return upload.items.some((item) => !item.isDone && canSend(item))
 }
 
 /** Returns the files that still need uploading but that the page can no longer read. */
 function lostItems({ upload }: Work): UploadItem[] {
-  return upload.items.filter((item) => item.kind === 'file' && !item.isDone && !isAtHand(item))
+  return upload.items.filter((item) => item.kind === 'file' && !item.isDone && !canSend(item))
 }
 
 function resume(work: Work): void {
@@ -322,7 +322,7 @@ async function prepare(work: Work): Promise<void> {
       work.canReopen = false
     }
     const queue = upload.items.filter(
-      (item) => !item.isDone && isAtHand(item) && !work.conflicts.has(item),
+      (item) => !item.isDone && canSend(item) && !work.conflicts.has(item),
     )
     // Queue previously failed files last, so that an oversized file doesn't block the others.
     const rank = ({ kind, problem }: UploadItem) => (kind === 'folder' ? 0 : problem ? 2 : 1)

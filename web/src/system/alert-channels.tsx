@@ -8,7 +8,7 @@ import {
   testAlertChannel,
 } from '../api/safeguards'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
 import { Choice, Failure, Field, type FieldText, Submit, useAttempt } from './attempt'
 import type { PageProps } from './pages'
@@ -22,7 +22,7 @@ const KINDS = [
 
 /** Lists the email and webhook alert channels, and lets an admin add, test and remove them. */
 export function AlertChannels({ watched: { nodes } }: PageProps) {
-  const { value: channels, error, read } = useAnswer(listAlertChannels, '', EVERY_MS)
+  const { value: channels, error, read } = useQuery(listAlertChannels, '', EVERY_MS)
   const [isAdding, setAdding] = useState(false)
   const saved = () => {
     showToast('Saved. Check that you received the test message')

@@ -3,7 +3,7 @@ import { useState } from 'react'
 import { type AuditEntry, listAudit } from '../api/people'
 import { nameOf, report } from '../state/actions'
 import { titleOf } from '../state/cluster'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { formatExactTime, formatTime, plural } from '../ui/format'
 import type { PageProps } from './pages'
 
@@ -16,7 +16,7 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
   const [refusedOnly, setRefusedOnly] = useState(false)
   const filter = { ...(who !== '' && { who }), refusedOnly }
   const key = JSON.stringify(filter)
-  const { value: newest, error } = useAnswer((signal) => listAudit(filter, { signal }), key)
+  const { value: newest, error } = useQuery((signal) => listAudit(filter, { signal }), key)
   const [older, setOlder] = useState<{ key: string; entries: AuditEntry[]; isEnd: boolean }>()
   const more = older?.key === key ? older : undefined
   const entries = [...(newest ?? []), ...(more?.entries ?? [])]

@@ -12,7 +12,7 @@ import {
 } from '../api/safeguards'
 import { useCommandForm } from '../state/commands'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Command } from '../ui/command'
 import { formatBytes, formatTime, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -57,7 +57,7 @@ export function Backup({ watched, subject }: PageProps) {
 }
 
 function VaultList() {
-  const { value: vaults, error, read } = useAnswer(listVaults, '', EVERY_MS)
+  const { value: vaults, error, read } = useQuery(listVaults, '', EVERY_MS)
   return (
     <>
       {error && <p className="warn">{error}</p>}
@@ -153,7 +153,7 @@ function Snapshots({ vault }: { vault: Vault }) {
   const { name } = vault.summary!
   const form = useCommandForm()
   const [isAll, setAll] = useState(false)
-  const { value, error, read } = useAnswer(
+  const { value, error, read } = useQuery(
     (signal) =>
       // Drop the error code, because a failure of the store has the same code as a lost quorum and
       // would get the wrong message.

@@ -10,7 +10,7 @@ import {
 } from '../api/history'
 import { report } from '../state/actions'
 import { historyOf } from '../state/place'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { ForAdmins, ForWriters } from '../ui/allowed'
 import { formatTime, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -21,8 +21,8 @@ const SHOWN_MAX = 100
  * Lists the history's signed blocks and its retention policy, and lets admins verify the blocks.
  */
 export function Blocks() {
-  const { value: blocks, error, read } = useAnswer((signal) => listBlocks({ signal }), '')
-  const { value: retention } = useAnswer((signal) => readRetention({ signal }), '')
+  const { value: blocks, error, read } = useQuery((signal) => listBlocks({ signal }), '')
+  const { value: retention } = useQuery((signal) => readRetention({ signal }), '')
   const [check, setCheck] = useState<HistoryCheck | 'running'>()
   const verify = () => {
     setCheck('running')

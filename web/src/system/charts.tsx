@@ -1,8 +1,8 @@
 /** Time series charts that share one time range and one crosshair. */
 import { type ReactNode, useState } from 'react'
 import { readSamples, type Sample } from '../api/monitor'
-import { KeptStore, useStore } from '../state/store'
-import { useAnswer } from '../state/use-answer'
+import { PersistentStore, useStore } from '../state/store'
+import { useQuery } from '../state/use-query'
 import { formatBytes, formatTick, formatTime } from '../ui/format'
 
 const HOUR_MS = 3_600_000
@@ -13,7 +13,7 @@ const RANGES = [
   ['30 days', 30 * 24 * HOUR_MS],
 ] as const
 
-const range = new KeptStore<number>('chart-range', HOUR_MS)
+const range = new PersistentStore<number>('chart-range', HOUR_MS)
 /** Minimum polling interval, which matches the sampling interval of the shortest range. */
 const READ_EVERY_MS = 10_000
 const RANGE_STEPS = 360
@@ -27,7 +27,7 @@ export function Charts({ children }: { children: ReactNode }) {
   const rangeMs = useStore(range)
   const [cursorMs, setCursor] = useState<number>()
   const everyMs = Math.max(READ_EVERY_MS, rangeMs / RANGE_STEPS)
-  const { value } = useAnswer((signal) => readSamples(rangeMs, signal), `${rangeMs}`, everyMs)
+  const { value } = useQuery((signal) => readSamples(rangeMs, signal), `${rangeMs}`, everyMs)
   const shared = {
     samples: value?.samples ?? [],
     stepMs: value?.stepMs ?? 0,

@@ -3,7 +3,7 @@ import { useState } from 'react'
 import { listSafeguards, type Safeguard } from '../api/safeguards'
 import { SecondMachine } from '../pages/second-machine'
 import type { Watched } from '../state/cluster'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { ProtectDisks } from './protect-disks'
@@ -23,7 +23,7 @@ const STATES: Record<string, string> = { missing: 'missing', weak: 'needs attent
  * Lists the recommended safeguards with their status, and a button to set up or review each one.
  */
 export function Checklist({ watched: { nodes } }: { watched: Watched }) {
-  const { value: safeguards } = useAnswer(listSafeguards, '', EVERY_MS)
+  const { value: safeguards } = useQuery(listSafeguards, '', EVERY_MS)
   const [isInviting, setInviting] = useState(false)
   const [isProtecting, setProtecting] = useState(false)
   if (safeguards === undefined) return null

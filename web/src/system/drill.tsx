@@ -9,7 +9,7 @@ import { titleOf } from '../state/cluster'
 import { Store, useStore } from '../state/store'
 import { formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
-import { absenceOf } from './node-card'
+import { offlineTextOf } from './node-card'
 
 interface Drill {
   peerId: string
@@ -71,7 +71,7 @@ export function DrillNote({ node }: { node: NodeState }) {
   const running = useStore(drill)
   if (running?.peerId !== node.peerId) return null
   const name = titleOf(node)
-  const isAway = absenceOf(node) !== undefined
+  const isAway = offlineTextOf(node) !== undefined
   const isOver = !isAway && node.stateSinceMs !== running.onlineSinceMs
   return (
     <div className="note" role="status">

@@ -1,6 +1,6 @@
 /** Lists the files that are lost, are currently unreadable, or have no redundancy. */
 import { type EndangeredFile, readEndangered } from '../api/monitor'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { ForAdmins } from '../ui/allowed'
 import { Command } from '../ui/command'
 import { formatBytes, plural } from '../ui/format'
@@ -19,7 +19,7 @@ const STATES = {
  * only every five minutes or when `situation` changes.
  */
 export function Endangered({ situation }: { situation: string }) {
-  const { value } = useAnswer(
+  const { value } = useQuery(
     (signal) => readEndangered(SHOWN_MAX, signal),
     situation,
     READ_EVERY_MS,

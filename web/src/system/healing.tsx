@@ -8,7 +8,7 @@ import { type CheckProgress, pauseScrub, readScrub, runScrub } from '../api/node
 import { report } from '../state/actions'
 import { titleOf, type Watched } from '../state/cluster'
 import { useIsAdmin } from '../state/person'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -88,7 +88,7 @@ const SCRUB_EVERY_MS = 60_000
 
 /** Shows and controls the scrub of the node that the browser is connected to. */
 function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
-  const { value: scrub, read } = useAnswer((signal) => readScrub({ signal }), '', SCRUB_EVERY_MS)
+  const { value: scrub, read } = useQuery((signal) => readScrub({ signal }), '', SCRUB_EVERY_MS)
   const [running, setRunning] = useState<CheckProgress>()
   const isAdmin = useIsAdmin()
   const own = nodes.find(({ peerId }) => peerId === cluster.peerId)
@@ -158,7 +158,7 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
 function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
   const states = nodes.map(({ peerId, state, role }) => `${peerId} ${state} ${role}`).join()
   const key = `${cluster.term} ${cluster.leader} ${states}`
-  const { value: raft } = useAnswer((signal) => readCluster({ signal }), key)
+  const { value: raft } = useQuery((signal) => readCluster({ signal }), key)
   if (!raft) return null
   const { term, commitIndex, members } = raft
   const voters = members.filter(({ role }) => role === 'voter').length

@@ -11,7 +11,7 @@ const ICONS = { 'full-time': 'node', 'part-time': 'laptop', witness: 'vote' }
  * Describes why a node is unavailable, such as `joining` or `offline since Wed, 18:40`. Returns
  * undefined if it is online.
  */
-export function absenceOf({ state, stateSinceMs }: NodeState): string | undefined {
+export function offlineTextOf({ state, stateSinceMs }: NodeState): string | undefined {
   if (state === 'joining') return 'joining'
   if (state !== 'offline' && state !== 'suspect') return undefined
   return `offline since ${formatTimeInSentence(stateSinceMs)}`
@@ -20,7 +20,7 @@ export function absenceOf({ state, stateSinceMs }: NodeState): string | undefine
 /** Renders a card with a node's name, status and disk usage, which links to the node's page. */
 export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolean }) {
   const { kind, state, usedBytes = 0, capacityBytes = 0, disks } = node
-  const absence = absenceOf(node)
+  const absence = offlineTextOf(node)
   const space = formatSpace(usedBytes, capacityBytes)
   return (
     <a className="panel node" href={`#system/nodes/${node.peerId}`} data-away={!!absence}>

@@ -5,14 +5,14 @@ import { drainNode, onlyCopiesOn, removeNode, undrainNode } from '../api/nodes'
 import { report } from '../state/actions'
 import { titleOf, type Watched } from '../state/cluster'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { ForAdmins } from '../ui/allowed'
 import { Command } from '../ui/command'
 import { formatBytes, formatDuration, formatSpace, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { DrillNote } from './drill'
-import { absenceOf, DiskBar, NodeTags } from './node-card'
+import { DiskBar, NodeTags, offlineTextOf } from './node-card'
 import { NodeSettingsForm } from './node-settings'
 import { capitalised } from './sentence'
 import { Space } from './space'
@@ -54,7 +54,7 @@ export function NodePage({ node, watched }: { node: NodeState; watched: Watched 
 function factsOf(node: NodeState, ownId: string): string[] {
   const { links, startedMs, version, clientInRate, clientOutRate, zone } = node
   const latency = links.find(({ peerId }) => peerId === ownId)?.latencyMs
-  const isAway = absenceOf(node)
+  const isAway = offlineTextOf(node)
   const facts = [
     isAway && capitalised(isAway),
     !isAway && latency !== undefined && `Responds in ${latency < 1 ? 'less than 1' : latency} ms`,
@@ -94,7 +94,7 @@ function Actions({ node, isOwn }: { node: NodeState; isOwn: boolean }) {
   const undrain = () =>
     undrainNode(node.peerId).then(() => showToast(`${name} is accepting files again`), report)
   const isDraining = node.state === 'draining'
-  const hasFiles = node.placedBytes > 0 && absenceOf(node) === undefined
+  const hasFiles = node.placedBytes > 0 && offlineTextOf(node) === undefined
   return (
     <>
       {node.kind !== 'witness' && (
@@ -171,7 +171,7 @@ const NAMED_MAX = 10
 
 function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose'>) {
   const name = titleOf(node)
-  const { value, error } = useAnswer((signal) => onlyCopiesOn(node.peerId, { signal }), node.peerId)
+  const { value, error } = useQuery((signal) => onlyCopiesOn(node.peerId, { signal }), node.peerId)
   const { onlyCopies = 0, names = [], revoked = [], folderVaults = [] } = value ?? {}
   const remove = () => {
     onClose()

@@ -3,7 +3,7 @@ import { isOlderVersion, newestVersion } from '../../../src/base/versions'
 import { titleOf } from '../state/cluster'
 import { Bar } from '../ui/blocks'
 import { formatSpace } from '../ui/format'
-import { absenceOf, NodeTags } from './node-card'
+import { NodeTags, offlineTextOf } from './node-card'
 import { NodePage } from './node-page'
 import type { PageProps } from './pages'
 
@@ -52,7 +52,7 @@ export function Nodes({ watched, subject }: PageProps) {
                       </>
                     )}
                   </td>
-                  <td className="hide-phone">{absenceOf(node) ?? 'now'}</td>
+                  <td className="hide-phone">{offlineTextOf(node) ?? 'now'}</td>
                   <td className="num hide-phone">
                     {isOlderVersion(node.version, newestVersion(nodes)) && (
                       <span className="warn">Needs an update: </span>

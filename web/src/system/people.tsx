@@ -1,7 +1,7 @@
 /** The People page, available only to admins. */
 import { type FormEvent, type ReactNode, useState } from 'react'
 import { ownFolderOf, writablePaths } from '../../../src/base/write-scope'
-import { endTokensOf, listTokensOf } from '../api/account'
+import { listTokensOf, revokeTokensOf } from '../api/account'
 import {
   type Address,
   listUsers,
@@ -16,9 +16,9 @@ import { listQuotas, type Quota } from '../api/quotas'
 import { report } from '../state/actions'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
-import { endToast, showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
-import { CopiedText } from '../ui/copied-text'
+import { dismissToast, showToast } from '../state/toasts'
+import { useQuery } from '../state/use-query'
+import { CopyableText } from '../ui/copied-text'
 import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -47,13 +47,13 @@ interface Chosen {
  * them.
  */
 export function People() {
-  const { value: users, error, read } = useAnswer((signal) => listUsers({ signal }), '')
-  const quotas = useAnswer((signal) => listQuotas({ signal }), '')
+  const { value: users, error, read } = useQuery((signal) => listUsers({ signal }), '')
+  const quotas = useQuery((signal) => listQuotas({ signal }), '')
   const [chosen, setChosen] = useState<Chosen>()
   const change = async (wanted: UserChange) => {
     try {
       const { password, address, createdFolders } = await setUser(wanted)
-      endToast()
+      dismissToast()
       if (password !== '') setChosen({ name: wanted.name, password, address })
       else if (createdFolders.length === 0) showToast('Saved')
       else showToast(`Saved, and created the folder ${createdFolders.join(', ')}`)
@@ -325,10 +325,10 @@ function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: reado
  * password may have created one.
  */
 function OldTokens({ name }: { name: string }) {
-  const { value: tokens = [], read } = useAnswer((signal) => listTokensOf(name, { signal }), name)
+  const { value: tokens = [], read } = useQuery((signal) => listTokensOf(name, { signal }), name)
   if (tokens.length === 0) return null
   const end = () =>
-    endTokensOf(name).then(() => {
+    revokeTokensOf(name).then(() => {
       showToast(`Revoked ${name}’s tokens and links`)
       read()
     }, report)
@@ -349,7 +349,7 @@ function NewPassword({ name, password, address: first }: Chosen) {
     <ForOthers address={address} code={{ text: origin, caption: 'Scan to open on a phone' }}>
       <div className="link-box">
         <h2>Send this to {name}</h2>
-        <CopiedText
+        <CopyableText
           name="invitation"
           text={`Open ${origin} and log in as ${name} with the password ${password}`}
         />

@@ -3,7 +3,7 @@ import { useId, useState } from 'react'
 import type { Folders } from '../../../src/base/write-scope'
 import { listFolder, parentOf } from '../api/drive'
 import type { Role } from '../api/people'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { folderIn } from '../ui/folder-list'
 import { Icon } from '../ui/icons'
 
@@ -145,7 +145,7 @@ function Line({ line, number, isReader, isNew, onChange, onRemove }: LineProps) 
 }
 
 function Existence({ path }: { path: string }) {
-  const { value: siblings } = useAnswer(() => firstFoldersIn(parentOf(path)), parentOf(path))
+  const { value: siblings } = useQuery(() => firstFoldersIn(parentOf(path)), parentOf(path))
   if (siblings === undefined || path === '/') return null
   const similar = siblings.find((each) => each.toLowerCase() === path.toLowerCase())
   if (siblings.includes(path))
@@ -160,7 +160,7 @@ function Existence({ path }: { path: string }) {
 /** Suggests the existing siblings of the path being typed, as autocomplete options. */
 function Suggestions({ typed }: { typed: string }) {
   const parent = typed.endsWith('/') ? folderIn(typed) : parentOf(folderIn(typed))
-  const { value: paths = [] } = useAnswer(() => firstFoldersIn(parent), parent)
+  const { value: paths = [] } = useQuery(() => firstFoldersIn(parent), parent)
   return paths.map((path) => <option key={path} value={path} />)
 }
 

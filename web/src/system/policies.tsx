@@ -3,7 +3,7 @@ import { useState } from 'react'
 import { listPolicies, type Policy, removePolicy, setPolicy } from '../api/nodes'
 import { report } from '../state/actions'
 import { useIsAdmin } from '../state/person'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { ForAdmins } from '../ui/allowed'
 import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -20,7 +20,7 @@ function schemeOf({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): string
  */
 export function Policies({ watched }: PageProps) {
   const key = watched.nodes.map(({ peerId, state }) => `${peerId} ${state}`).join()
-  const { value: policies, error, read } = useAnswer((signal) => listPolicies({ signal }), key)
+  const { value: policies, error, read } = useQuery((signal) => listPolicies({ signal }), key)
   const hasOwn = policies?.some(({ isBuiltIn }) => !isBuiltIn)
   return (
     <>

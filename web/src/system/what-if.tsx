@@ -2,7 +2,7 @@
 import { useState } from 'react'
 import { type Failure, type FailureOutcome, type NodeState, whatIf } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { ForAdmins } from '../ui/allowed'
 import { formatBytes, formatDuration, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -52,7 +52,7 @@ export function WhatIf({ node, watched }: { node: NodeState; watched: Watched })
   const states = nodes.map(({ peerId, state }) => `${peerId} ${state}`)
   const { underReplicated, leftBytes } = cluster.files ?? {}
   const key = JSON.stringify([failure, states, cluster.leader, underReplicated, leftBytes])
-  const { value, error } = useAnswer((signal) => whatIf(failure, signal), key)
+  const { value, error } = useQuery((signal) => whatIf(failure, signal), key)
   return (
     <section className="panel what-if" aria-label="What if it fails?">
       <div className="ask">

@@ -2,7 +2,7 @@
 import { useState } from 'react'
 import { listWorkers, type Worker } from '../api/monitor'
 import { titleOf } from '../state/cluster'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { formatDuration } from '../ui/format'
 import type { PageProps } from './pages'
 
@@ -10,7 +10,7 @@ const READ_EVERY_MS = 2_000
 
 /** Lists this node's background workers with their state and last error, failing workers first. */
 export function Workers({ watched: { cluster, nodes } }: PageProps) {
-  const { value: workers, error } = useAnswer(listWorkers, 'workers', READ_EVERY_MS)
+  const { value: workers, error } = useQuery(listWorkers, 'workers', READ_EVERY_MS)
   const [errorsOnly, setErrorsOnly] = useState(false)
   const shown = failingFirst(workers ?? []).filter(({ lastError }) => !errorsOnly || lastError)
   const own = nodes.find(({ peerId }) => peerId === cluster.peerId)

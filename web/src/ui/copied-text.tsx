@@ -9,7 +9,7 @@ import { Icon } from './icons'
  *
  * @param name what the text is, such as `link`, for the button's label and the toast
  */
-export function CopiedText({ text, name }: { text: string; name: string }) {
+export function CopyableText({ text, name }: { text: string; name: string }) {
   const copy = async () => {
     await copyText(text)
     showToast(`Copied the ${name}`)

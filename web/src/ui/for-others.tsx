@@ -8,7 +8,7 @@ import { report } from '../state/actions'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
-import { useAnswer } from '../state/use-answer'
+import { useQuery } from '../state/use-query'
 import { Failure, useAttempt } from '../system/attempt'
 import { ForAdmins } from './allowed'
 import { Command } from './command'
@@ -97,7 +97,7 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
 /** Tells the owner when local network access is on, and offers to turn it off. */
 export function LanLine() {
   const isOwner = useStore(person).user === ''
-  const { value: address, read } = useAnswer((signal) => readAddress({ signal }), '')
+  const { value: address, read } = useQuery((signal) => readAddress({ signal }), '')
   const [isAsking, setAsking] = useState(false)
   if (!isOwner || !address?.isLan) return null
   const close = () =>

@@ -3,7 +3,7 @@
  * as their holder. This is how the state learns where the data is after a rebuild.
  */
 import * as wire from '../../../wire/state/messages.js'
-import { keepingPolicies } from '../extents.js'
+import { storagePolicies } from '../extents.js'
 import { COMMAND_EXTENTS_MAX } from '../limits.js'
 import { copiesWanted, policiesOf } from '../policies.js'
 import { isSlice } from '../reads.js'
@@ -30,7 +30,7 @@ export const claimContents = contentCommand({
         written: { holders: [{ peerId, state: 'confirmed' }] },
         putter: peerId,
         isRescue: true,
-        copies: copiesWanted(keepingPolicies(content), policiesOf(draft.view)),
+        copies: copiesWanted(storagePolicies(content), policiesOf(draft.view)),
       })
     }
     return { looked }

@@ -10,7 +10,7 @@ import { isReadableFrom, newHolders } from '../extents.js'
 import { copiesCount } from '../reads.js'
 import { contentCommand } from './define.js'
 import { checkHolders } from './holders.js'
-import { storeAnew } from './refer.js'
+import { replaceStorage } from './refer.js'
 
 export const claimSlices = contentCommand({
   type: 'claimSlices',
@@ -25,7 +25,7 @@ export const claimSlices = contentCommand({
       throw new DpsError('INVALID_ARGUMENT', 'too few slices of the file have a holder')
     }
     if (draft.content(fileId) !== undefined && copiesCount(draft.view, fileId) === 0)
-      storeAnew(draft, fileId, written, holders[0]!.peerId)
+      replaceStorage(draft, fileId, written, holders[0]!.peerId)
     return {}
   },
 })

@@ -11,18 +11,18 @@ import type {
   Policy,
   Segment,
 } from '../../../wire/state/types.js'
-import type { ApplyContext, Draft, KeyText, RecordDraft } from '../../machine/index.js'
+import type { ApplyContext, KeyText, RecordDraft, StateTransaction } from '../../machine/index.js'
 import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
-import { COLD_TOTALS, coldTotalsKey, countCold, hasTimeOfUse } from '../cold.js'
+import { COLD_TOTALS, coldTotalsKey, countCold, needsLastUseTime } from '../cold.js'
 import {
   areSamePolicies,
   isPinPolicy,
   joinedPages,
   mustConfirm,
   plainPolicy,
-  recalled,
   verifyingHolder,
+  withLeavingCancelled,
 } from '../extents.js'
 import {
   contentKey,
@@ -52,7 +52,7 @@ import type { ExtentNumber, FileId } from '../types.js'
  */
 export class LedgerDraft {
   readonly records: RecordDraft
-  readonly view: Draft
+  readonly view: StateTransaction
   /** Number of extent changes so far. Commands with many steps use it to stop early. */
   extentChanges = 0
   /** The log index of the command. */
@@ -104,7 +104,9 @@ export class LedgerDraft {
   #tiered(fileId: FileId, before: ContentRecord | undefined, record: ContentRecord | undefined) {
     const isUnlisted = record && record.vault === undefined && record.usedAtMs === undefined
     const after =
-      isUnlisted && hasTimeOfUse(this.view, record) ? { ...record, usedAtMs: this.#timeMs } : record
+      isUnlisted && needsLastUseTime(this.view, record)
+        ? { ...record, usedAtMs: this.#timeMs }
+        : record
     const [former, key] = [tierKey(fileId, before), tierKey(fileId, after)]
     if (former !== key && former !== undefined) this.records.flag(former, false)
     if (former !== key && key !== undefined) this.records.flag(key, true)
@@ -203,7 +205,9 @@ export class LedgerDraft {
 
   /** Updates an extent's record, and notifies the holders that were added, changed or removed. */
   setExtent(extent: ExtentNumber, record: Omit<ExtentRecord, 'version'>): void {
-    const holders = this.#outgrowsPlan(extent, record) ? recalled(record.holders) : record.holders
+    const holders = this.#outgrowsPlan(extent, record)
+      ? withLeavingCancelled(record.holders)
+      : record.holders
     this.#setExtent(extent, { ...record, holders, version: this.#version })
   }
 

@@ -11,12 +11,12 @@ import type {
   WrittenExtent,
 } from '../../../wire/state/types.js'
 import { NEXT_EXTENT } from '../codec.js'
-import { counted, isSameFile, keepingPolicies, newHolders } from '../extents.js'
+import { isSameFile, newHolders, storagePolicies, withReferenceCount } from '../extents.js'
 import { NEXT_EXTENT_KEY } from '../keys.js'
 import { PURGES, purgeKey } from '../purges.js'
 import type { ExtentNumber, FileId } from '../types.js'
 import type { LedgerDraft } from './draft.js'
-import { findRoom, rememberOpen } from './room.js'
+import { findOpenExtent, rememberOpen } from './open-extents.js'
 
 /**
  * Assigns a file to an extent and returns the extent's number. A file stored as full copies joins
@@ -34,7 +34,7 @@ export function placeContent(
   const policies = countContent([], content, 1)
   const isWhole = written.coding === undefined
   const room = isWhole
-    ? findRoom(draft, { sizeBytes, policies }, written.holders, putter)
+    ? findOpenExtent(draft, { sizeBytes, policies }, written.holders, putter)
     : undefined
   if (room !== undefined) {
     join(draft, room, fileId, content, written.holders)
@@ -115,7 +115,7 @@ function join(
 }
 
 /** Removes a file from its extent, and deletes the extent if it is now empty. */
-export function takeOut(
+export function removeFromExtent(
   draft: LedgerDraft,
   extent: ExtentNumber,
   fileId: FileId,
@@ -182,6 +182,6 @@ export function countContent(
   by: 1 | -1,
 ): readonly PolicyReferences[] {
   let sum = policies
-  for (const policy of keepingPolicies(content)) sum = counted(sum, policy, by)
+  for (const policy of storagePolicies(content)) sum = withReferenceCount(sum, policy, by)
   return sum
 }

@@ -12,20 +12,20 @@ import { readNode } from '../../members/index.js'
 import {
   areSamePolicies,
   copiesOn,
-  counted,
   hasBytes,
   isSameFile,
   isSegment,
   isSegmentPolicy,
-  keepingPolicies,
   newHolders,
   segmentPolicy,
+  storagePolicies,
+  withReferenceCount,
 } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
 import { SLICE_POLICY } from '../policies.js'
 import type { ExtentNumber, FileId } from '../types.js'
 import { checkSize, type LedgerDraft } from './draft.js'
-import { countContent, placeContent, takeOut, withoutMissing } from './placement.js'
+import { countContent, placeContent, removeFromExtent, withoutMissing } from './placement.js'
 
 export interface NewReference {
   sizeBytes: number
@@ -75,7 +75,7 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
     })
   }
   const isNeededAsSegment = isSegmentPolicy(policy) && found.extent === undefined
-  if (isNeededAsSegment && written !== undefined) storeAnew(draft, fileId, written, putter)
+  if (isNeededAsSegment && written !== undefined) replaceStorage(draft, fileId, written, putter)
   else if (written !== undefined) addWritten(draft, fileId, found, { ...reference, written })
   referCopy(draft, fileId, policy)
 }
@@ -126,7 +126,7 @@ function store(
  *   segmented
  * @throws UNAVAILABLE (CONTENT_GONE) if one of the new segments no longer exists
  */
-export function storeAnew(
+export function replaceStorage(
   draft: LedgerDraft,
   fileId: FileId,
   written: WrittenContent,
@@ -136,7 +136,7 @@ export function storeAnew(
   if ('segments' in written && isSegment(content)) return false
   const former = content.extent === undefined ? draft.segments(fileId) : undefined
   if (content.extent === undefined) draft.setSegments(fileId, undefined)
-  else takeOut(draft, content.extent, fileId, content)
+  else removeFromExtent(draft, content.extent, fileId, content)
   // Reference the new segments before releasing the old ones, because the two sets may overlap.
   store(draft, fileId, content, written, putter)
   if (former !== undefined) passOn(draft, former, namesOf(content), [])
@@ -146,7 +146,7 @@ export function storeAnew(
 /**
  * Marks content as cold and releases its extent or segments, because `vault` now stores its data.
  */
-export function cool(draft: LedgerDraft, fileId: FileId, vault: string): void {
+export function markCold(draft: LedgerDraft, fileId: FileId, vault: string): void {
   const { usedAtMs: _, ...content } = existing(draft, fileId)
   draft.setContent(fileId, { ...content, extent: undefined, vault })
   release(draft, fileId, content)
@@ -154,7 +154,7 @@ export function cool(draft: LedgerDraft, fileId: FileId, vault: string): void {
 
 function release(draft: LedgerDraft, fileId: FileId, content: ContentRecord): void {
   if (content.extent !== undefined) {
-    takeOut(draft, content.extent, fileId, content)
+    removeFromExtent(draft, content.extent, fileId, content)
     return
   }
   passOn(draft, draft.segments(fileId) ?? [], namesOf(content), [])
@@ -196,7 +196,7 @@ export function addWritten(
       : copiesOn(written, newHolders(written.holders, { isCoded: written.coding !== undefined }))
   // Offline holders may come back, so they are only given up for at least as many new copies.
   const isBetter = made > online && online < copy.copies && made >= fewestCopies(draft, stored)
-  if (online === 0 || isBetter) storeAnew(draft, fileId, written, putter)
+  if (online === 0 || isBetter) replaceStorage(draft, fileId, written, putter)
 }
 
 /**
@@ -205,7 +205,7 @@ export function addWritten(
  */
 export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): void {
   const before = existing(draft, fileId)
-  const policies = counted(before.policies, policy, -1)
+  const policies = withReferenceCount(before.policies, policy, -1)
   draft.countUse(policy, -1)
   if (policies.length > 0) {
     setPolicies(draft, fileId, before, { ...before, policies })
@@ -219,7 +219,10 @@ export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): voi
 export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string): void {
   const before = existing(draft, fileId)
   draft.countUse(policy, 1)
-  setPolicies(draft, fileId, before, { ...before, policies: counted(before.policies, policy, 1) })
+  setPolicies(draft, fileId, before, {
+    ...before,
+    policies: withReferenceCount(before.policies, policy, 1),
+  })
 }
 
 /** Moves one reference to a content record from the policy `from` to the policy `to`. */
@@ -230,7 +233,7 @@ export function changeReference(
   to: string,
 ): void {
   const before = existing(draft, fileId)
-  const policies = counted(counted(before.policies, from, -1), to, 1)
+  const policies = withReferenceCount(withReferenceCount(before.policies, from, -1), to, 1)
   draft.countUse(from, -1)
   draft.countUse(to, 1)
   setPolicies(draft, fileId, before, { ...before, policies })
@@ -264,7 +267,7 @@ function setPolicies(
     return
   }
   draft.setExtentContent(extent, fileId, true)
-  if (keepingPolicies(before).join('\0') === keepingPolicies(after).join('\0')) return
+  if (storagePolicies(before).join('\0') === storagePolicies(after).join('\0')) return
   const record = draft.extent(extent)
   const policies = countContent(countContent(record.policies, after, 1), before, -1)
   draft.setExtent(extent, { ...record, policies })
@@ -342,7 +345,7 @@ function addCopy(
       state: hasBytes(each, fileId) ? 'confirmed' : 'pending',
     }),
   )
-  storeAnew(draft, fileId, { holders }, putter)
+  replaceStorage(draft, fileId, { holders }, putter)
 }
 
 /**

@@ -137,7 +137,7 @@ export class LocksDraft {
 }
 
 /** Returns the FAILED_PRECONDITION error for a lock session that has expired or was closed. */
-export function sessionOver(): DpsError {
+export function sessionExpired(): DpsError {
   return new DpsError('FAILED_PRECONDITION', "this node's file locks have expired", {
     hint: 'open the file again',
   })

@@ -3,7 +3,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import { defineCommand } from '../../machine/index.js'
-import { LocksDraft, sessionOver } from './draft.js'
+import { LocksDraft, sessionExpired } from './draft.js'
 
 const HOLDER_CHARS_MAX = 128
 export const LOCK_SESSION_TTL_MS_MAX = 3_600_000
@@ -35,7 +35,7 @@ export const renewLockSession = defineCommand({
   apply: (context, { session: id, ttlMs, transactions }) => {
     const draft = new LocksDraft(context)
     const session = draft.session(id)
-    if (session === undefined) throw sessionOver()
+    if (session === undefined) throw sessionExpired()
     const expiresAtMs = Math.max(session.expiresAtMs, context.timeMs + checkTtl(ttlMs))
     draft.setSession(id, { ...session, expiresAtMs, transactions })
     draft.save()

@@ -5,7 +5,7 @@ import * as wire from '../../../wire/state/messages.js'
 import type { SetLock, SetLockResult } from '../../../wire/state/types.js'
 import { defineCommand } from '../../machine/index.js'
 import { conflictOf, isSameOwner, locked, unlocked } from '../rules.js'
-import { LocksDraft, sessionOver } from './draft.js'
+import { LocksDraft, sessionExpired } from './draft.js'
 
 const OWNER_CHARS_MAX = 128
 /** Maximum number of locks on one file. This bounds the size of the record that holds them. */
@@ -30,10 +30,10 @@ function apply(draft: LocksDraft, command: SetLock): SetLockResult {
   if (!(lock.start < lock.end) || lock.owner.length > OWNER_CHARS_MAX) {
     throw new DpsError('INVALID_ARGUMENT', 'a lock needs a range and an owner')
   }
-  if (draft.session(lock.session) === undefined) throw sessionOver()
+  if (draft.session(lock.session) === undefined) throw sessionExpired()
   const { held, waiting } = draft.locks(file)
   // Reading the locks may have closed this session, if it had expired.
-  if (draft.session(lock.session) === undefined) throw sessionOver()
+  if (draft.session(lock.session) === undefined) throw sessionExpired()
   const id = draft.index
   if (action === 'cancel' || action === 'unlock') {
     const left = waiting.filter((each) => {

@@ -10,7 +10,7 @@ import {
   checkExpected,
   checkNames,
   checkTarget,
-  isDirectory,
+  isDirectoryError,
   notDirectory,
   pathOf,
   spotAt,
@@ -19,7 +19,7 @@ import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
 import { applyItems } from './items.js'
-import { checkAuthor, endEntry, originOf } from './past.js'
+import { checkAuthor, disposeEntry, originOf } from './past.js'
 
 export const bringBack = namespaceCommand({
   type: 'bringBack',
@@ -49,7 +49,7 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
     const id = entry?.directoryId ?? makeDirectory(draft, directoryId, name, attributes)
     return { version, directoryId: id, replaced }
   }
-  if (entry?.kind === 'directory') throw isDirectory(draft, place)
+  if (entry?.kind === 'directory') throw isDirectoryError(draft, place)
   const common = { ...draft.identityFor(content.kind, entry), attributes, ctimeNs, version }
   if (content.kind === 'symlink') {
     checkTarget(content.target)
@@ -69,6 +69,6 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
       origin: originOf(draft, by),
     })
   }
-  endEntry(draft, spot, { by, isReplaced: true })
+  disposeEntry(draft, spot, { by, isReplaced: true })
   return { version, replaced }
 }

@@ -12,7 +12,7 @@ import { type Author, ROOT_DIRECTORY } from '../types.js'
 import {
   checkExpected,
   checkNames,
-  isDirectory,
+  isDirectoryError,
   isWithin,
   notFile,
   notFound,
@@ -23,7 +23,7 @@ import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
 import { applyItems } from './items.js'
-import { checkAuthor, endEntry, originOf, withIdentity, withoutExpiry } from './past.js'
+import { checkAuthor, disposeEntry, originOf, withIdentity, withoutExpiry } from './past.js'
 
 export const copy = namespaceCommand({
   type: 'copy',
@@ -89,7 +89,7 @@ function copyItem(
     const directoryId = makeDirectory(draft, target.directoryId, target.name, attributes)
     return { version, directoryId, replaced }
   }
-  if (target.entry?.kind === 'directory') throw isDirectory(draft, to)
+  if (target.entry?.kind === 'directory') throw isDirectoryError(draft, to)
   // Add the new reference before removing the old one, because both may refer to the same content.
   const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry
   const copied = withIdentity(shared, draft.identityFor(entry.kind, target.entry))
@@ -106,6 +106,6 @@ function copyItem(
     version,
   }
   draft.setEntry(target.directoryId, target.name, added)
-  endEntry(draft, target, { by, isReplaced: true })
+  disposeEntry(draft, target, { by, isReplaced: true })
   return { version, replaced }
 }

@@ -31,7 +31,7 @@ export function namespaceCommand<const T extends string, C extends object, R = N
       const draft = new NamespaceDraft(context)
       const result = definition.apply(draft, withAuthor(command, context), context)
       draft.quotas.check()
-      draft.note()
+      draft.writeChangeNote()
       draft.save()
       for (const change of changesOf(draft)) context.view.changes.push(change)
       return result

@@ -66,7 +66,7 @@ import {
   type Span,
   sealedStates,
 } from '../../seals/index.js'
-import { bucketIsNoFolder, isBucketName, s3BucketName } from '../bucket-names.js'
+import { bucketIsNotFolder, isBucketName, s3BucketName } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {
   DIRECTORIES,
@@ -79,6 +79,7 @@ import {
   UNDO_WINDOW,
 } from '../codec.js'
 import {
+  detachedKey,
   directoryKey,
   entryKey,
   expiryKey,
@@ -90,7 +91,6 @@ import {
   positionKey,
   TOTALS_KEY,
   transactionKey,
-  trashKey,
   UNDO_WINDOW_KEY,
 } from '../keys.js'
 import {
@@ -322,7 +322,7 @@ export class NamespaceDraft implements NamespaceTree {
     assert(record !== undefined, `directory ${id} is detached and does not exist`)
     this.usage.move(id, { countedAs: 'nothing' })
     this.setDirectory(id, { ...record, parentId: DETACHED })
-    this.#records.flag(trashKey(id), true)
+    this.#records.flag(detachedKey(id), true)
   }
 
   /**
@@ -357,7 +357,7 @@ export class NamespaceDraft implements NamespaceTree {
   /** Deletes the record of a detached directory once its last entry has been pruned. */
   dropDetached(id: DirectoryId): void {
     this.dropDirectory(id)
-    this.#records.flag(trashKey(id), false)
+    this.#records.flag(detachedKey(id), false)
   }
 
   #directory(id: DirectoryId): Slot<DirectoryRecord> {
@@ -454,7 +454,7 @@ export class NamespaceDraft implements NamespaceTree {
   #checkNoBucket(directory: DirectoryId, name: string): void {
     if (directory !== ROOT_DIRECTORY || this.isRestoring) return
     if (this.entry(directory, s3BucketName(name)))
-      throw bucketIsNoFolder('FAILED_PRECONDITION', name)
+      throw bucketIsNotFolder('FAILED_PRECONDITION', name)
   }
 
   /** Updates an existing entry without changing its directory's timestamps. */
@@ -571,7 +571,7 @@ export class NamespaceDraft implements NamespaceTree {
    * True if the command has used up its work budget, so that a command that can stop early must do
    * so now. The budget covers extent changes (for large files) and lookups (for deep folders).
    */
-  get isSpent(): boolean {
+  get isBudgetExhausted(): boolean {
     return this.ledger.extentChanges >= COMMAND_EXTENTS_MAX || !this.hasLookupsLeft
   }
 
@@ -766,7 +766,7 @@ export class NamespaceDraft implements NamespaceTree {
    * Returns the record of a write transaction that must still be open.
    * @throws FAILED_PRECONDITION if it is closed
    */
-  openTransaction(id: number): TransactionRecord {
+  requireOpenTransaction(id: number): TransactionRecord {
     const transaction = this.transaction(id)
     if (transaction !== undefined) return transaction
     throw new DpsError('FAILED_PRECONDITION', `write transaction ${id} is no longer open`, {
@@ -819,7 +819,7 @@ export class NamespaceDraft implements NamespaceTree {
    * Writes a change note that lists the entries this command has added or moved, so that the
    * command can be undone.
    */
-  note(): void {
+  writeChangeNote(): void {
     const { author, move } = this
     if (author === undefined) return
     const { windows } = this

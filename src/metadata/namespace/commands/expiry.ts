@@ -13,7 +13,7 @@ import type { Expected } from '../types.js'
 import { checkExpected, checkNames, isAttached, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { endEntry, withoutExpiry } from './past.js'
+import { disposeEntry, withoutExpiry } from './past.js'
 
 export const setExpiry = namespaceCommand({
   type: 'setExpiry',
@@ -81,7 +81,7 @@ export const expire = namespaceCommand({
   apply: (draft, { entries }) => {
     let expired = 0
     for (const { directoryId, name } of entries) {
-      if (draft.isSpent) break
+      if (draft.isBudgetExhausted) break
       const entry = draft.entry(directoryId, name)
       if (entry?.expiresAtMs === undefined || entry.expiresAtMs > draft.nowMs) continue
       expired++
@@ -96,7 +96,7 @@ export const expire = namespaceCommand({
       // there.
       const isUpload = isUploadPath(pathOf(draft, { directoryId, names: [name] }))
       const by = isUpload ? undefined : EXPIRY_AUTHOR
-      endEntry(draft, { directoryId, name, entry }, { by, isReplaced: false })
+      disposeEntry(draft, { directoryId, name, entry }, { by, isReplaced: false })
     }
     return { expired }
   },

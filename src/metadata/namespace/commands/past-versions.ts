@@ -27,7 +27,7 @@ export const dropVersions = namespaceCommand({
     let dropped = 0
     for (const number of versions) {
       // The remaining versions are left for the next command.
-      if (draft.isSpent) break
+      if (draft.isBudgetExhausted) break
       const past = draft.pastVersion(number)
       if (past === undefined || (keepsHistory && past.isHistoryOnly)) continue
       if (expiredOnly && draft.windows.keptUntilMs(past) > draft.nowMs) continue

@@ -57,7 +57,7 @@ export interface Ending {
  * author, the entry becomes a past version, unless its folder keeps none. Locked entries always
  * become past versions.
  */
-export function endEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): void {
+export function disposeEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): void {
   const { directoryId, name, entry } = spot
   if (entry === undefined) return
   if (isLockedBucket(draft, entry) && !ending.isEmptyBucket) throw lockedBucket(name)
@@ -165,7 +165,7 @@ function addPast(
 }
 
 /** The retention guarantees that an entry had at its previous location. */
-export interface Promised {
+export interface RetentionGuarantee {
   /** The undo window set on the folder or an ancestor, or 0 if the cluster-wide window applied. */
   windowMs: number
   heldUntilMs: number
@@ -176,7 +176,11 @@ export interface Promised {
  * honor the guarantees of its previous location. Returns 0 if the destination retains it at least
  * as long anyway.
  */
-export function owedUntilMs(draft: NamespaceDraft, promised: Promised, to: DirectoryId): number {
+export function requiredRetentionUntilMs(
+  draft: NamespaceDraft,
+  promised: RetentionGuarantee,
+  to: DirectoryId,
+): number {
   const { windows, nowMs } = draft
   const byWindowMs = promised.windowMs > windows.windowMs(to) ? nowMs + promised.windowMs : 0
   const untilMs = Math.max(byWindowMs, promised.heldUntilMs)

@@ -84,7 +84,7 @@ export const inheritPolicy = namespaceCommand({
     let done = 0
     for (const name of names) {
       // The leader sends the remaining names in another command.
-      if (draft.isSpent) return { done }
+      if (draft.isBudgetExhausted) return { done }
       const entry = draft.entry(directoryId, name)
       if (entry?.kind === 'directory') draft.policies.markBelow(entry.directoryId)
       if (entry?.kind === 'file') draft.inheritPolicy(directoryId, name, entry)

@@ -40,7 +40,7 @@ export const purge = namespaceCommand({
     const stored = ledger.segments(fileId)?.map((each) => each.fileId) ?? [fileId]
     const extents = stored.map((id) => ledger.content(id)?.extent)
     for (const { directoryId, name } of entries) {
-      if (draft.isSpent) break
+      if (draft.isBudgetExhausted) break
       const entry = draft.entry(directoryId, name)
       if (entry?.kind !== 'file' || !isSameFile(entry.fileId, fileId)) continue
       checkLock(draft, entry, spanOfEntry(entry))
@@ -48,7 +48,7 @@ export const purge = namespaceCommand({
       draft.unrefer(entry)
     }
     for (const number of versions) {
-      if (draft.isSpent) break
+      if (draft.isBudgetExhausted) break
       const past = draft.pastVersion(number)
       if (past?.entry.kind !== 'file' || !isSameFile(past.entry.fileId, fileId)) continue
       checkLock(draft, past.entry, spanOf(past))

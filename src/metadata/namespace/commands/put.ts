@@ -26,7 +26,7 @@ import {
   checkNames,
   checkTarget,
   directoryAt,
-  isDirectory,
+  isDirectoryError,
   notDirectory,
   pathOf,
   spotAt,
@@ -37,7 +37,7 @@ import type { NamespaceDraft } from './draft.js'
 import { checkMayExpire, expireAfter } from './expiry.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 import { applyItems } from './items.js'
-import { checkAuthor, endEntry, originOf } from './past.js'
+import { checkAuthor, disposeEntry, originOf } from './past.js'
 import { checkNotWeaker } from './policies.js'
 import { open } from './transactions.js'
 
@@ -58,7 +58,8 @@ export const put = namespaceCommand({
 function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   const { transactionId, items, closes, nextTtlMs, by } = command
   checkAuthor(by)
-  const transaction = transactionId === undefined ? undefined : draft.openTransaction(transactionId)
+  const transaction =
+    transactionId === undefined ? undefined : draft.requireOpenTransaction(transactionId)
   const change = (command.change ?? transaction?.change) || draft.version
   draft.author = { by: by ?? '', change }
   const target = transaction && targetOf(draft, command, transaction.holder)
@@ -74,7 +75,7 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
     return { ...made, id: made.directoryId ?? idOf(spotAt(draft, item.place).entry!) }
   })
   if (transactionId === undefined) return result
-  const { holder, ...rest } = draft.openTransaction(transactionId)
+  const { holder, ...rest } = draft.requireOpenTransaction(transactionId)
   if (closes) draft.setTransaction(transactionId, undefined)
   else if (rest.change === undefined)
     draft.setTransaction(transactionId, { holder, ...rest, change })
@@ -153,7 +154,7 @@ function putItem(
     const version = versionOf(draft, { kind: 'directory', directoryId: id })
     return { version, directoryId: id, replaced }
   }
-  if (entry?.kind === 'directory') throw isDirectory(draft, place)
+  if (entry?.kind === 'directory') throw isDirectoryError(draft, place)
   const folder = draft.directory(directoryId)!.attributes
   const kept = entry?.kind === content.kind ? entry.attributes : undefined
   const attributes = resolveAttributes(content.kind, given, folder, kept)
@@ -225,7 +226,7 @@ function putItem(
   }
   // A replaced S3 upload part bypasses the trash, because its sender could not find it there.
   const endedBy = replaced && isUploadPath(pathOf(draft, place)) ? undefined : by
-  endEntry(draft, spot, { by: endedBy, isReplaced: true, change })
+  disposeEntry(draft, spot, { by: endedBy, isReplaced: true, change })
   return { version: common.version, replaced }
 }
 

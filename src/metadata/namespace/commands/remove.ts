@@ -13,7 +13,7 @@ import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { removeImplicit } from './implicit-directories.js'
-import { checkAuthor, endEntry } from './past.js'
+import { checkAuthor, disposeEntry } from './past.js'
 
 export const remove = namespaceCommand({
   type: 'remove',
@@ -48,7 +48,7 @@ export function applyRemove(
   }
   const isEmptyBucket = folder?.entries === 0 && folder.ctimeNs === emptySinceNs
   draft.setEntry(directoryId, name, undefined)
-  endEntry(draft, spot, { by, isReplaced: false, isEmptyBucket, change })
+  disposeEntry(draft, spot, { by, isReplaced: false, isEmptyBucket, change })
   if (parents) removeImplicit(draft, directoryId)
   return { change }
 }
@@ -67,7 +67,7 @@ function applyPrune(draft: NamespaceDraft, { directoryId, names }: Prune): { lef
   if (!draft.isDetached(directoryId)) return { left: 0 }
   for (const name of names) {
     // The leader prunes the remaining names with its next command.
-    if (draft.isSpent) break
+    if (draft.isBudgetExhausted) break
     const entry = draft.entry(directoryId, name)
     if (entry === undefined) continue
     draft.setEntry(directoryId, name, undefined)

@@ -10,7 +10,7 @@ import {
   checkExpected,
   checkNames,
   directoryAt,
-  isDirectory,
+  isDirectoryError,
   isWithin,
   notDirectory,
   notFound,
@@ -26,9 +26,9 @@ import { makeExplicit } from './implicit-directories.js'
 import {
   checkAuthor,
   checkMoveTo,
-  endEntry,
+  disposeEntry,
   holdFolder,
-  owedUntilMs,
+  requiredRetentionUntilMs,
   withIdentity,
 } from './past.js'
 
@@ -77,7 +77,7 @@ export function applyRename(draft: NamespaceDraft, command: Rename): EntryChange
     }
     if (target.entry !== undefined) checkEmpty(draft, to, target.entry)
   } else if (target.entry?.kind === 'directory') {
-    throw isDirectory(draft, to)
+    throw isDirectoryError(draft, to)
   }
   const version = move(draft, source, target, { by, change })
   const replaced = target.entry !== undefined
@@ -121,7 +121,7 @@ function move(
     windowMs: windows.ownMs(source.directoryId),
     heldUntilMs: windows.heldUntilMs(source.directoryId, draft.nowMs),
   }
-  const owedMs = hasOwnWindow ? 0 : owedUntilMs(draft, promised, target.directoryId)
+  const owedMs = hasOwnWindow ? 0 : requiredRetentionUntilMs(draft, promised, target.directoryId)
   if (owedMs > 0 && entry.kind !== 'directory') leaveVersion(draft, source, by)
   // `undo` needs the source directory in order to move the entry back.
   makeExplicit(draft, source.directoryId)
@@ -143,7 +143,7 @@ function move(
   }
   // A directory can replace only an empty directory, so there is nothing to keep.
   if (target.entry?.kind === 'directory') draft.dropDirectory(target.entry.directoryId)
-  else endEntry(draft, target, { by, isReplaced: true, change })
+  else disposeEntry(draft, target, { by, isReplaced: true, change })
   return version
 }
 
@@ -155,7 +155,7 @@ function leaveVersion(draft: NamespaceDraft, source: Spot, by: Author): void {
   const entry = source.entry as FileEntry | SymlinkEntry
   const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry
   const copy = withIdentity(shared, draft.identityFor(entry.kind))
-  endEntry(draft, { ...source, entry: copy }, { by, isReplaced: false, isUndone: true })
+  disposeEntry(draft, { ...source, entry: copy }, { by, isReplaced: false, isUndone: true })
 }
 
 function directoryOf(entry: NamespaceEntry): { directoryId?: number } {

@@ -18,7 +18,7 @@ import {
   checkExpected,
   checkNames,
   isAttached,
-  isDirectory,
+  isDirectoryError,
   notFound,
   pathOf,
   spotAt,
@@ -30,9 +30,9 @@ import { applyItems } from './items.js'
 import {
   checkAuthor,
   checkMoveTo,
-  endEntry,
+  disposeEntry,
   holdFolder,
-  owedUntilMs,
+  requiredRetentionUntilMs,
   withIdentity,
 } from './past.js'
 
@@ -82,7 +82,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
       hint: `rename it first: dps-node mv ${posixWord(path)} ${posixWord(`${path} (new)`)}`,
     })
   }
-  if (spot.entry?.kind === 'directory') throw isDirectory(draft, place)
+  if (spot.entry?.kind === 'directory') throw isDirectoryError(draft, place)
   const { windows } = draft
   const promised = {
     windowMs: Math.max(past.windowMs ?? 0, windows.ownMs(past.directoryId)),
@@ -91,7 +91,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
       windows.heldUntilMs(past.directoryId, draft.nowMs),
     ),
   }
-  const owedMs = isElsewhere ? owedUntilMs(draft, promised, spot.directoryId) : 0
+  const owedMs = isElsewhere ? requiredRetentionUntilMs(draft, promised, spot.directoryId) : 0
   if (past.entry.kind === 'file') draft.referAgain(past.entry)
   // When restoring into a folder with a shorter undo window, the past version must be kept as well.
   if (owedMs === 0 || past.entry.kind === 'directory') draft.takePastVersion(item.past)
@@ -101,7 +101,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
     draft.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
     holdFolder(draft, past.entry.directoryId, owedMs)
   }
-  endEntry(draft, spot, { by, isReplaced, isUndone: true })
+  disposeEntry(draft, spot, { by, isReplaced, isUndone: true })
   draft.noteMoveInto(spot.directoryId)
   const names = namesInPath(pathOf(draft, place))
   return { version: draft.version, replaced: isReplaced, names }
@@ -142,6 +142,6 @@ function removeAdded(draft: NamespaceDraft, item: RestoreItem, by: Author): Entr
   if (spot.entry === undefined) throw notFound(draft, place)
   checkExpected(draft, place, spot.entry, expected)
   draft.setEntry(spot.directoryId, spot.name, undefined)
-  endEntry(draft, spot, { by, isReplaced: false, isUndone: true })
+  disposeEntry(draft, spot, { by, isReplaced: false, isUndone: true })
   return { version: 0, replaced: true }
 }

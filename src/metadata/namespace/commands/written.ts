@@ -8,12 +8,12 @@ import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import {
   checkWritten,
-  keepingPolicies,
   refer,
   replaceHolders,
+  replaceStorage,
   SEGMENTS_MAX,
   segmentPolicy,
-  storeAnew,
+  storagePolicies,
 } from '../../contents/index.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { namespaceCommand } from './define.js'
@@ -28,7 +28,7 @@ export const addSegments = namespaceCommand({
   result: wire.RewriteResult,
   audit: null,
   apply: (draft, { transactionId, policy: named, copies, segments }) => {
-    const transaction = draft.openTransaction(transactionId)
+    const transaction = draft.requireOpenTransaction(transactionId)
     const { policy = named, segments: before = [] } = transaction.held ?? {}
     if (Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', 'the policy name is too long')
@@ -57,7 +57,7 @@ export const rewriteExtent = namespaceCommand({
   result: wire.RewriteResult,
   audit: null,
   apply: (draft, { transactionId, extent, version, written }) => {
-    draft.openTransaction(transactionId)
+    draft.requireOpenTransaction(transactionId)
     checkWritten(draft.ledger.view, written)
     if (draft.ledger.findExtent(extent)?.version !== version) return { isChanged: false }
     replaceHolders(draft.ledger, extent, written)
@@ -72,12 +72,12 @@ export const rewriteContent = namespaceCommand({
   result: wire.RewriteResult,
   audit: null,
   apply: (draft, { transactionId, fileId, policies, written }) => {
-    const { holder } = draft.openTransaction(transactionId)
+    const { holder } = draft.requireOpenTransaction(transactionId)
     if ('holders' in written) checkWritten(draft.ledger.view, written)
     const content = draft.ledger.content(fileId)
-    if (content === undefined || keepingPolicies(content).join('\0') !== policies.join('\0')) {
+    if (content === undefined || storagePolicies(content).join('\0') !== policies.join('\0')) {
       return { isChanged: false }
     }
-    return { isChanged: storeAnew(draft.ledger, fileId, written, holder) }
+    return { isChanged: replaceStorage(draft.ledger, fileId, written, holder) }
   },
 })

@@ -1,5 +1,5 @@
 /** Summarizes an upload for the transfer panel. */
-import { groupBy, isAtHand, type Upload, type UploadItem } from './upload'
+import { canSend, groupBy, type Upload, type UploadItem } from './upload'
 
 /**
  * State of a transfer. `offline` resumes automatically, while `exists` (a name conflict) and
@@ -51,7 +51,7 @@ export function progressOf({ items }: Upload, partial: ReadonlyMap<UploadItem, n
  */
 export function missingOf({ items }: Upload, stoppedBy: string): MissingItems[] {
   const missing = items.filter(({ isDone }) => !isDone)
-  const reasonOf = (item: UploadItem) => item.problem ?? (isAtHand(item) ? stoppedBy : INTERRUPTED)
+  const reasonOf = (item: UploadItem) => item.problem ?? (canSend(item) ? stoppedBy : INTERRUPTED)
   return [...groupBy(missing, reasonOf)].map(([reason, group]) => ({
     reason,
     paths: group.map(({ path, kind }) => (kind === 'file' ? path : `${path}/`)).sort(),

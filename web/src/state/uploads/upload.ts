@@ -70,7 +70,7 @@ export function unreadableItem(path: string, kind: 'file' | 'unlisted'): UploadI
  * Returns whether an item can be sent now, because it is a folder or the page has access to its
  * file.
  */
-export function isAtHand({ kind, file }: UploadItem): boolean {
+export function canSend({ kind, file }: UploadItem): boolean {
   return kind === 'folder' || file !== undefined
 }
 

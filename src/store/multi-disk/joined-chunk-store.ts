@@ -58,7 +58,7 @@ export interface JoinedDisk {
 }
 
 /** Queues puts while disk space is being freed. */
-export interface RoomQueue {
+export interface FreeSpaceQueue {
   /** True while any put is waiting for free space. */
   readonly isWaiting: boolean
   /**
@@ -107,7 +107,7 @@ export class JoinedChunkStore implements ChunkStore {
    * The queue in which puts wait for free space. If it is not set, a put to a full disk fails
    * immediately.
    */
-  room: RoomQueue | undefined
+  room: FreeSpaceQueue | undefined
   #run: { member: Member; leftBytes: number } | undefined
   /**
    * Chunks that were not durable yet when their disk was removed. The next barrier stores them
@@ -158,7 +158,7 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /** Whether at least one disk is healthy and accepts new chunks. That disk may still be full. */
-  get takesNew(): boolean {
+  get acceptsNewChunks(): boolean {
     return this.#members.some(canTake)
   }
 
@@ -328,7 +328,7 @@ export class JoinedChunkStore implements ChunkStore {
     signal?.throwIfAborted()
     lease?.protect(digests)
     const places = await this.#placesOf(digests)
-    lease?.unprotect(digests.filter((_, i) => places[i] === undefined))
+    lease?.markNew(digests.filter((_, i) => places[i] === undefined))
     return places.map((place) => place !== undefined)
   }
 

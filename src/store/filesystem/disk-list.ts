@@ -16,10 +16,10 @@ import {
   type ListedDisk,
   MirroredFile,
   OWN_STAMP,
-  otherFormat,
   parseStamp,
   readDiskList,
   shellWord,
+  unsupportedFormatError,
   writeCommand,
 } from '../../base/index.js'
 import { PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
@@ -90,7 +90,7 @@ export class DiskList {
    */
   async save(): Promise<void> {
     const [first, second] = this.disks
-    if (first !== undefined && isOwn(first) && second === undefined) {
+    if (first !== undefined && isInDataDir(first) && second === undefined) {
       this.#file.remove()
       return
     }
@@ -119,7 +119,7 @@ export class DiskList {
  * Checks whether a disk is the one inside the data directory. That disk is recreated if its folder
  * is empty.
  */
-export function isOwn({ path }: ListedDisk): boolean {
+export function isInDataDir({ path }: ListedDisk): boolean {
   return !isAbsolute(path)
 }
 
@@ -178,7 +178,7 @@ export function lostMarkerError(folder: string, marker: DiskMarker): DpsError {
 export async function checkDiskFormat(folder: string): Promise<void> {
   const stamp = await readMarker(folder)
   if (stamp === undefined || stamp.format === FORMAT) return
-  throw otherFormat(`the disk ${folder}`, stamp, {
+  throw unsupportedFormatError(`the disk ${folder}`, stamp, {
     goal: 'get its files',
     args: `salvage DATA_DIR ${shellWord(folder)} --to OUT`,
   })

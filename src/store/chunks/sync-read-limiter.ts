@@ -18,7 +18,7 @@ const SLOW_MS = 1
 const WAITING_SHARE = 0.05
 
 /** Rate-limits synchronous reads, and suspends them for a while after a slow one. */
-export class QuickReads {
+export class SyncReadLimiter {
   readonly #now: () => number
   #inTurn = 0
   /** Monotonic time until which reads go to the thread pool. */

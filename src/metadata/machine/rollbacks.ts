@@ -6,9 +6,9 @@
 import * as wire from '../../wire/state/messages.js'
 import type { SetBack } from '../../wire/state/types.js'
 import { defineCommand } from './command.js'
-import type { Draft } from './draft.js'
 import { keyOf, PREFIX } from './keys.js'
 import { recordCodec } from './state-codec.js'
+import type { StateTransaction } from './state-transaction.js'
 import type { Getter } from './view.js'
 
 const KEY = keyOf(PREFIX.meta, 'set-back')
@@ -19,12 +19,12 @@ const SET_BACKS = recordCodec('a rollback', wire.SetBack)
  * Returns the cluster's latest rollback. All its fields are 0 or empty if the cluster has never
  * been rolled back.
  */
-export function latestSetBack(state: Getter): SetBack {
+export function latestRollback(state: Getter): SetBack {
   return state.get(KEY)?.record(SET_BACKS) ?? { generation: 0, id: '', index: 0 }
 }
 
 /** Stores a rollback as the cluster's latest one, replacing the previous record. */
-export function putSetBack(draft: Pick<Draft, 'putRecord'>, setBack: SetBack): void {
+export function putRollback(draft: Pick<StateTransaction, 'putRecord'>, setBack: SetBack): void {
   draft.putRecord(KEY, setBack, SET_BACKS)
 }
 
@@ -34,7 +34,7 @@ export const noteSetBack = defineCommand({
   request: wire.NoteSetBack,
   audit: () => ({ subject: 'the drive' }),
   apply: ({ view, index }, { generation, id }) => {
-    if (generation > latestSetBack(view).generation) putSetBack(view, { generation, id, index })
+    if (generation > latestRollback(view).generation) putRollback(view, { generation, id, index })
     return {}
   },
 })

@@ -172,7 +172,7 @@ export class DiskSpace {
     }
     const aged = performance.now() - this.#checkedAtMs > CHECK_EVERY_MS
     if (aged || this.#sinceCheckBytes > CHECK_EVERY_BYTES) await this.freeBytes()
-    if (this.isUnmeasured) {
+    if (this.hasUnknownSize) {
       throw new DiskFullError(`the free space in ${this.#init.path} is unknown`, {
         hint: 'to see how to set its capacity, run: dps-node status',
       })
@@ -195,7 +195,7 @@ export class DiskSpace {
    * True if the file system doesn't report its size and no capacity is configured, as of the last
    * call of {@link freeBytes}.
    */
-  get isUnmeasured(): boolean {
+  get hasUnknownSize(): boolean {
     return !this.#isSizeKnown && this.#init.capacityBytes === 0
   }
 
@@ -265,10 +265,10 @@ export class DiskSpace {
    * Checks whether there is enough free space to reopen the databases at these paths, shrinking the
    * ballast file first if necessary.
    */
-  async makeRoomToReopen(paths: readonly string[]): Promise<boolean> {
+  async ensureSpaceToReopen(paths: readonly string[]): Promise<boolean> {
     let bytes = OPENING_BYTES
     for (const path of paths) bytes += await fileBytes(path, (name) => name.endsWith('.log'))
-    await this.makeRoom(bytes + TIGHT_BYTES)
+    await this.freeUpSpace(bytes + TIGHT_BYTES)
     return (await this.freeBytes()) >= bytes
   }
 
@@ -293,13 +293,13 @@ export class DiskSpace {
    * Runs work that depends on the current free space. The ballast file is not refilled while it
    * runs, so `work` must not wait for a refill.
    *
-   * @param work receives a function that acts like {@link makeRoom} and also reserves that much
-   *   space from puts until its next call
+   * @param work receives a function that acts like {@link releaseBallast} and also reserves that
+   *   much space from puts until its next call
    */
   withoutRefill<T>(work: (hold: (bytes: number) => Promise<unknown>) => Promise<T>): Promise<T> {
     const hold = (bytes: number) => {
       this.#heldBytes = bytes
-      return this.makeRoom(bytes)
+      return this.freeUpSpace(bytes)
     }
     const done = this.#writing
       .then(() => work(hold))
@@ -353,9 +353,9 @@ export class DiskSpace {
    *
    * @returns whether any space was freed
    */
-  async makeRoom(neededBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
+  async freeUpSpace(neededBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
-    return makeRoom(this.#init.path, neededBytes)
+    return releaseBallast(this.#init.path, neededBytes)
   }
 
   /** Stops maintaining the ballast file, and waits for any write in progress. */
@@ -381,7 +381,10 @@ function ballastOf(diskPath: string): string {
  * @param neededBytes defaults to enough space to take the lock and open `meta/` and the store
  * @returns whether any space was freed
  */
-export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): Promise<boolean> {
+export async function releaseBallast(
+  diskPath: string,
+  neededBytes = BALLAST_BYTES,
+): Promise<boolean> {
   const path = ballastOf(diskPath)
   const [space, stats] = await Promise.all([fileSystemSpace(diskPath), stat(path)]).catch(() => [])
   if (space === undefined || stats === undefined) return false

@@ -46,25 +46,25 @@ import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { VolumeSizes } from '../chunks/volumes.js'
-import type { DataDirPaths } from '../disk/data-dir.js'
+import type { DataDirPaths } from '../filesystem/data-dir.js'
 import {
   checkDiskFormat,
   DiskList,
   type DiskMarker,
   diskIdOf,
   eraseDisk,
-  isOwn,
+  isInDataDir,
   lostMarkerError,
   markDisk,
   markerFileOf,
   readMarker,
-} from '../disk/disk-list.js'
-import { makeRoom, unknownSizeError } from '../disk/disk-space.js'
-import { type ProbeResult, probeFileSystem } from '../disk/file-system-probe.js'
-import { DISK } from '../disk/missing-files.js'
-import { PoolGuard } from '../disk/pool-guard.js'
-import { makePrivate } from '../disk/private-folder.js'
-import { StallWatch } from '../disk/stall-watch.js'
+} from '../filesystem/disk-list.js'
+import { releaseBallast, unknownSizeError } from '../filesystem/disk-space.js'
+import { type ProbeResult, probeFileSystem } from '../filesystem/file-system-probe.js'
+import { DISK } from '../filesystem/missing-files.js'
+import { PoolGuard } from '../filesystem/pool-guard.js'
+import { makePrivate } from '../filesystem/private-folder.js'
+import { StallWatch } from '../filesystem/stall-watch.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
 
@@ -276,7 +276,9 @@ export class Disks implements Part {
       return stalls.problem() ?? opened?.store.problem() ?? problem ?? []
     })
     // The data directory is usually on one of the disks, so avoid reporting the same hang twice.
-    const isNamed = this.#disks.some(({ listed, stalls }) => isOwn(listed) && stalls.problem())
+    const isNamed = this.#disks.some(
+      ({ listed, stalls }) => isInDataDir(listed) && stalls.problem(),
+    )
     const ofRoot = isNamed ? undefined : this.#rootStalls.problem()
     return ofRoot === undefined ? found : [ofRoot, ...found]
   }
@@ -303,7 +305,7 @@ export class Disks implements Part {
   #unknownSizeOf({ listed, opened }: Disk): DpsError | undefined {
     if (!opened?.store.isUnmeasured) return undefined
     const path = this.#list.pathOf(listed)
-    const hint = isOwn(listed)
+    const hint = isInDataDir(listed)
       ? 'set how much space it may use: dps-node config set store.capacity SIZE'
       : `retire it: dps-node disk retire ${shellWord(path)}; then ${addWithCapacity(path)}`
     return unknownSizeError(path, hint)
@@ -433,7 +435,7 @@ export class Disks implements Part {
       // doesn't know about.
       this.#disks.push(disk)
       try {
-        await makeRoom(this.#init.paths.disk)
+        await releaseBallast(this.#init.paths.disk)
         await this.#save()
         await this.#open(disk)
         if (disk.opened === undefined) throw disk.problem
@@ -505,7 +507,7 @@ export class Disks implements Part {
           yield { path, movedBytes, isEmpty: true }
           return
         }
-        if (!this.chunks.takesNew) break
+        if (!this.chunks.acceptsNewChunks) break
       }
       const why =
         disk.opened === opened
@@ -687,7 +689,7 @@ export class Disks implements Part {
    * @throws NOT_FOUND unless exactly one disk matches, or FAILED_PRECONDITION if a disk is being
    *   retired
    */
-  async lackingBytes(name: string, options: AbortOptions = {}): Promise<number> {
+  async spaceShortfallBytes(name: string, options: AbortOptions = {}): Promise<number> {
     const disk = this.#find(name)
     const room = disk.opened && (await this.#roomWithout(disk, disk.opened, options))
     return room === undefined || room.others === 0 ? 0 : Math.max(0, room.bytes - room.leftBytes)
@@ -739,7 +741,7 @@ export class Disks implements Part {
     let pool: PoolGuard | undefined
     try {
       pool = await this.#inspectPool(path, acceptsLoss)
-      if (!isOwn(listed) && (await readMarker(path))?.id !== listed.id) {
+      if (!isInDataDir(listed) && (await readMarker(path))?.id !== listed.id) {
         const marker = await markerFileOf(path)
           .read()
           .catch(() => undefined)
@@ -757,9 +759,11 @@ export class Disks implements Part {
           reserveBytes,
           repair,
           layout,
-          ...(!isOwn(listed) && { scratch: join(this.#init.paths.root, `read-only-${listed.id}`) }),
-          capacityBytes: isOwn(listed) ? capacityBytes : (listed.capacityBytes ?? 0),
-          isOwn: isOwn(listed),
+          ...(!isInDataDir(listed) && {
+            scratch: join(this.#init.paths.root, `read-only-${listed.id}`),
+          }),
+          capacityBytes: isInDataDir(listed) ? capacityBytes : (listed.capacityBytes ?? 0),
+          isOwn: isInDataDir(listed),
           sequence: this.#sequence,
         },
       )
@@ -819,11 +823,11 @@ export class Disks implements Part {
     // The data directory was probed when it was locked, but its `disk` folder may be a mount point
     // or a link to another file system.
     const isProbed =
-      isOwn(listed) && (await deviceOf(path)) === (await deviceOf(this.#init.paths.root))
+      isInDataDir(listed) && (await deviceOf(path)) === (await deviceOf(this.#init.paths.root))
     if (isProbed) return { exposure: undefined }
     // Opening the store does both of these anyway. Doing them first lets the probe produce a result
     // on a full disk.
-    if (!(await isReadOnly(path))) await makeRoom(path)
+    if (!(await isReadOnly(path))) await releaseBallast(path)
     await makePrivate(path)
     return await probeFileSystem(path)
   }

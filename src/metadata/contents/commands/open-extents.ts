@@ -11,7 +11,7 @@ import type { LedgerDraft } from './draft.js'
  * Returns the writing node's newest open extent that has the same policies and holders and enough
  * space for the file, or undefined if there is none.
  */
-export function findRoom(
+export function findOpenExtent(
   draft: LedgerDraft,
   { sizeBytes, policies }: { sizeBytes: number; policies: readonly PolicyReferences[] },
   placed: readonly PlacedHolder[],
@@ -21,7 +21,7 @@ export function findRoom(
     const record = draft.findExtent(extent)
     return (
       record !== undefined &&
-      hasRoom(record, sizeBytes) &&
+      hasCapacity(record, sizeBytes) &&
       areSamePolicies(record.policies, policies) &&
       canHold(record, placed)
     )
@@ -33,7 +33,7 @@ export function rememberOpen(draft: LedgerDraft, putter: string, extent: ExtentN
   const slot = openExtents(draft, putter)
   const others = (slot.now ?? []).filter((each) => {
     const record = draft.findExtent(each)
-    return each !== extent && record !== undefined && hasRoom(record, 0)
+    return each !== extent && record !== undefined && hasCapacity(record, 0)
   })
   draft.records.set(slot, [...others, extent].slice(-OPEN_EXTENTS_MAX))
 }
@@ -42,7 +42,7 @@ function openExtents({ records }: LedgerDraft, putter: string) {
   return records.slot(openExtentsKey(putter), OPEN_EXTENTS)
 }
 
-function hasRoom({ contents, sizeBytes, coding }: ExtentRecord, moreBytes: number): boolean {
+function hasCapacity({ contents, sizeBytes, coding }: ExtentRecord, moreBytes: number): boolean {
   const isOpen = coding === undefined && contents < EXTENT_CONTENTS_MAX
   return isOpen && sizeBytes + moreBytes <= EXTENT_BYTES
 }

@@ -9,7 +9,7 @@ import type { CommandContext } from '../api/context.js'
  * @param login returns the URL fragment of a new login, such as `#login=…`. If omitted, the lines
  *   contain no secrets
  */
-export async function linesForOthers(
+export async function remoteAccessLines(
   context: Pick<CommandContext, 'bold'>,
   { url, ca, otherUrls }: DriveAddress,
   login?: () => string | Promise<string>,

@@ -37,7 +37,7 @@ export function connectRequest(
  * Decodes the messages of a streaming response. Throws the error that ended the stream, or
  * UNAVAILABLE if the stream was truncated.
  */
-export async function* answersOf(
+export async function* responsesOf(
   { output }: Method,
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ApiMessage, void, void> {
@@ -68,11 +68,11 @@ export async function* answersOf(
     held = [bytes.subarray(at)]
     heldBytes = bytes.byteLength - at
   }
-  if (!isComplete) throw brokenOff()
+  if (!isComplete) throw truncatedResponseError()
 }
 
 /** Creates the error for a connection that closed in the middle of a response. */
-export function brokenOff(cause?: unknown): DpsError {
+export function truncatedResponseError(cause?: unknown): DpsError {
   return connectionClosed('before the response was complete', cause)
 }
 

@@ -5,7 +5,7 @@
  */
 import { DiskFullError, DpsError, PacedWorker, type Part } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
-import type { ChunkPutOptions, NewChunk, RoomQueue } from '../../store/index.js'
+import type { ChunkPutOptions, FreeSpaceQueue, NewChunk } from '../../store/index.js'
 
 export interface OverflowOutlook {
   /** Name of the overflow vault. */
@@ -88,7 +88,7 @@ interface Waiter {
 }
 
 /** Queues the puts that hit a full disk, and retries them in order as space is freed. */
-export class WaitingPuts implements Part, RoomQueue {
+export class WaitingPuts implements Part, FreeSpaceQueue {
   readonly serviceId = 'room'
   readonly #components: WaitingPutsComponents
   readonly #worker: PacedWorker

@@ -22,8 +22,8 @@ import { DpsError, SerialQueue, shellWord, syncFolder, writeFileDurably } from '
 import {
   branchPathsOf,
   type DiskLayout,
-  hasLostPart,
-  mayHaveParts,
+  mayHaveLostDisk,
+  maySpanDisks,
   readLayout,
 } from '../../filesystem/index.js'
 import { guardDatabases } from '../../leveldb/index.js'
@@ -187,7 +187,7 @@ export class PoolGuard {
     // Return early, because a disk that stays missing is checked every few seconds and the check
     // must be cheap.
     if (witnesses.length > 0 && !this.#init.acceptsLoss) return witnesses
-    const hasShrunk = record !== undefined && hasLostPart(record.layout, layout)
+    const hasShrunk = record !== undefined && mayHaveLostDisk(record.layout, layout)
     if (!hasShrunk && !isSuspect) return witnesses
     const expected = hasShrunk ? record.entries : []
     return [...witnesses, ...(await missingFiles(folder, kind, expected))]
@@ -208,8 +208,8 @@ export class PoolGuard {
     const before = this.#record
     const isCurrent =
       before !== undefined &&
-      !hasLostPart(before.layout, layout) &&
-      !hasLostPart(layout, before.layout) &&
+      !mayHaveLostDisk(before.layout, layout) &&
+      !mayHaveLostDisk(layout, before.layout) &&
       String([before.entries, before.accepted]) === String([entries, this.#accepted])
     if (isCurrent && !force) return
     const branches = (await branchPathsOf(folder)).map((branch) => join(branch, POOL_FOLDER))
@@ -250,7 +250,7 @@ export class PoolGuard {
 
 async function isLocal(folder: string): Promise<boolean> {
   // `fuseblk` is FUSE on a single disk, such as exFAT or NTFS.
-  return !mayHaveParts(await readLayout(folder)) || (await mountTypeOf(folder)) === 'fuseblk'
+  return !maySpanDisks(await readLayout(folder)) || (await mountTypeOf(folder)) === 'fuseblk'
 }
 
 async function mountTypeOf(folder: string): Promise<string> {

@@ -27,7 +27,7 @@ import {
   writeCommand,
 } from '../../base/index.js'
 import { checkDiskFormat, diskIdOf, eraseDisk } from './disk-list.js'
-import { makeRoom } from './disk-space.js'
+import { releaseBallast } from './disk-space.js'
 import { exposureByOwner, PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { LockFile } from './lock-file.js'
 import { DATA_DIRECTORY } from './missing-files.js'
@@ -172,7 +172,7 @@ export class DataDir {
     }
     const lock = await takeLock(paths)
     try {
-      await makeRoom(paths.disk)
+      await releaseBallast(paths.disk)
       await makePrivate(paths.root)
       const probed = await probeFileSystem(paths.root)
       const exposure = probed.exposure ?? (await exposureByOwner(paths.root))
@@ -394,7 +394,7 @@ async function takeLock(paths: DataDirPaths): Promise<LockFile> {
       })
     }
     if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
-    if (await makeRoom(paths.disk)) return await LockFile.take(paths.lock, paths.root)
+    if (await releaseBallast(paths.disk)) return await LockFile.take(paths.lock, paths.root)
     throw new DpsError('RESOURCE_EXHAUSTED', `the disk holding ${paths.root} is full`, {
       cause: error,
       hint: 'free up space on that disk, then try again',

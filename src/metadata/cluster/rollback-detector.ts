@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto'
 import { type AbortOptions, DpsError, PacedWorker, type Part } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
-import { type EpochPosition, generationOf, latestSetBack, type SetBack } from '../machine/index.js'
+import { type EpochPosition, generationOf, latestRollback, type SetBack } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
 import { originOfDirectory, renewStamp } from './directory-stamp.js'
 
@@ -49,7 +49,7 @@ export interface SetBackDetectorInit {
  * cluster. A restored member causes a rollback only if it is the leader, because a follower gets
  * the missing changes from its leader.
  */
-export class SetBackDetector implements Part {
+export class RollbackDetector implements Part {
   readonly serviceId = 'set-back-detector'
   readonly #components: SetBackDetectorComponents
   readonly #init: SetBackDetectorInit
@@ -102,7 +102,7 @@ export class SetBackDetector implements Part {
    */
   async latest(options: AbortOptions = {}): Promise<SetBack> {
     await this.#actOnCopy(options)
-    if (!this.#copy) return latestSetBack(await this.#components.metadata.read(options))
+    if (!this.#copy) return latestRollback(await this.#components.metadata.read(options))
     const why = this.#copy.isCertain
       ? 'was restored from a backup'
       : "can't tell whether its data is current"
@@ -113,7 +113,7 @@ export class SetBackDetector implements Part {
 
   /** Records a rollback that an admin has reported. */
   async record(options: AbortOptions = {}): Promise<void> {
-    const { generation } = latestSetBack(await this.#components.metadata.read(options))
+    const { generation } = latestRollback(await this.#components.metadata.read(options))
     await this.#recordAfter(generation, options)
   }
 
@@ -154,7 +154,7 @@ export class SetBackDetector implements Part {
     if (copy === undefined) return
     // Don't pass on the caller, who may not be allowed to change anything.
     const own = options.signal ? { signal: options.signal } : {}
-    const { generation } = latestSetBack(await metadata.read(own))
+    const { generation } = latestRollback(await metadata.read(own))
     copy.generation ??= generation
     copy.followsSinceMs ??= clock.monotonicMs()
     if (isLeading(metadata))

@@ -5,7 +5,7 @@
 import { batches, DAY_MS, DpsError, isInVaultScope, toDpsError } from '../../base/index.js'
 import { READ_BACK_FILES_MAX } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
-import type { LastingNode } from '../api/lasting-node.js'
+import type { RetryingNode } from '../api/retrying-node.js'
 import { runTask } from '../vault/tasks.js'
 
 /** A file in the drive, identified by its path and CID. */
@@ -24,17 +24,17 @@ const WAYS_OUT =
  * Verifies that moved files have two independent copies, by reading them back from two disks, or
  * from a disk and a vault.
  */
-export class MoveProof {
+export class CopyVerifier {
   readonly #context: CommandContext
-  readonly #node: LastingNode
+  readonly #node: RetryingNode
   readonly #allowsOneDisk: boolean
   /**
-   * One predicate per successful verification since {@link forgetNames}. Each returns true for the
-   * paths whose metadata that verification also covered.
+   * One predicate per successful verification since {@link resetMetadataCoverage}. Each returns
+   * true for the paths whose metadata that verification also covered.
    */
   #savedNames: ((path: string) => boolean)[] = []
 
-  constructor(context: CommandContext, node: LastingNode, allowsOneDisk: boolean) {
+  constructor(context: CommandContext, node: RetryingNode, allowsOneDisk: boolean) {
     this.#context = context
     this.#node = node
     this.#allowsOneDisk = allowsOneDisk
@@ -73,7 +73,7 @@ export class MoveProof {
    * Returns the files that could be read back just now from two disks, or from a disk and a vault.
    * Runs a backup first where one is needed. With `--force`, one disk is enough.
    */
-  async proven<F extends StoredFile>(files: readonly F[]): Promise<Set<F>> {
+  async verify<F extends StoredFile>(files: readonly F[]): Promise<Set<F>> {
     const proven = new Set(await this.#readBack(files))
     if (proven.size > 0) this.#savedNames.push(() => true)
     if (this.#allowsOneDisk || proven.size === files.length) return proven
@@ -94,10 +94,10 @@ export class MoveProof {
   }
 
   /**
-   * Resets {@link hasSavedName}. Call this before storing new symlinks or folders, because earlier
-   * verifications don't cover them.
+   * Resets {@link isMetadataReplicated}. Call this before storing new symlinks or folders, because
+   * earlier verifications don't cover them.
    */
-  forgetNames(): void {
+  resetMetadataCoverage(): void {
     this.#savedNames = []
   }
 
@@ -108,7 +108,7 @@ export class MoveProof {
    * verified file also have all metadata written before it, and so does the file's backup unless it
    * excludes the path.
    */
-  hasSavedName(path: string): boolean {
+  isMetadataReplicated(path: string): boolean {
     return this.#allowsOneDisk || this.#savedNames.some((includes) => includes(path))
   }
 

@@ -23,7 +23,7 @@ const BLOCK_BYTES = 4096
  * Encodes the header of a reply (`fuse_out_header`). A notice uses the same header, with `id` 0 and
  * its notification code in `error`.
  */
-export function encodeHead(
+export function encodeHeader(
   { id, isResent }: { id: number; isResent: boolean },
   error: number,
   bodyBytes: number,
@@ -44,7 +44,7 @@ export function encodeAttributes(attributes: InodeAttributes, ttlMs: number): Bu
   return bytes
 }
 
-export interface EntryAnswer {
+export interface EntryReply {
   /**
    * The FUSE node ID. 0 means that the name doesn't exist, which the kernel caches as a negative
    * entry.
@@ -57,13 +57,13 @@ export interface EntryAnswer {
 const ENTRY_BYTES = 40 + ATTRIBUTE_BYTES
 
 /** Encodes the reply to `lookup` and to all operations that create an entry. */
-export function encodeEntry(entry: EntryAnswer): Buffer {
+export function encodeEntry(entry: EntryReply): Buffer {
   const bytes = Buffer.alloc(ENTRY_BYTES)
   writeEntry(bytes, 0, entry)
   return bytes
 }
 
-function writeEntry(bytes: Buffer, at: number, { node, attributes, ttlMs }: EntryAnswer): void {
+function writeEntry(bytes: Buffer, at: number, { node, attributes, ttlMs }: EntryReply): void {
   writeU64(bytes, node, at)
   writeTtl(bytes, ttlMs, at + 16, at + 32)
   writeTtl(bytes, ttlMs, at + 24, at + 36)
@@ -122,7 +122,7 @@ export interface DirentFields {
  */
 export function encodeDirent(
   { name, ino, mode, offset }: DirentFields,
-  plus: EntryAnswer | undefined,
+  plus: EntryReply | undefined,
   room: number,
 ): Buffer | undefined {
   const nameBytes = Buffer.byteLength(name)
@@ -165,7 +165,7 @@ export function encodeSpace({
   return bytes
 }
 
-export interface InitAnswer {
+export interface InitReply {
   minor: number
   maxReadahead: number
   features: bigint
@@ -173,7 +173,7 @@ export interface InitAnswer {
 }
 
 /** Encodes the reply to `init`, with the negotiated protocol version, features and limits. */
-export function encodeInit({ minor, maxReadahead, features, maxWriteBytes }: InitAnswer): Buffer {
+export function encodeInit({ minor, maxReadahead, features, maxWriteBytes }: InitReply): Buffer {
   const bytes = Buffer.alloc(64)
   writeU32(bytes, 7, 0)
   writeU32(bytes, minor, 4)
@@ -238,7 +238,7 @@ export type KernelNotice =
 /** Encodes a notice, including its header, for writing to `/dev/fuse`. */
 export function encodeNotice(notice: KernelNotice): Buffer {
   const [code, body] = noticeBody(notice)
-  return Buffer.concat([encodeHead({ id: 0, isResent: false }, code, body.length), body])
+  return Buffer.concat([encodeHeader({ id: 0, isResent: false }, code, body.length), body])
 }
 
 function noticeBody(notice: KernelNotice): [code: number, body: Buffer] {

@@ -13,7 +13,7 @@ const RETRY_MINUTES = 10
  * Wraps a node's API client and retries calls after a lost connection. Calls must be idempotent.
  * Create it only after the node has responded once, so that a wrong address fails immediately.
  */
-export class LastingNode {
+export class RetryingNode {
   readonly #context: CommandContext
   readonly #retries: Retries
   #client: ApiClient
@@ -99,15 +99,15 @@ export class LastingNode {
     // token.
     const isStarting =
       code === 'UNAVAILABLE' || (code === 'UNAUTHENTICATED' && !this.#context.isRemote)
-    if (!isCut(error) && !(isRepeated && isStarting)) throw error
+    if (!isInterruption(error) && !(isRepeated && isStarting)) throw error
     this.since = this.#position
-    await this.#retries.after(error)
+    await this.#retries.waitBeforeRetry(error)
     this.#client = await this.#context.reconnect()
   }
 }
 
 /** Checks whether a call was interrupted by a lost connection, a node shutdown or Ctrl-C. */
-export function isCut(error: unknown): boolean {
+export function isInterruption(error: unknown): boolean {
   const { code, reason } = toDpsError(error)
   return code === 'CANCELLED' || reason === 'NODE_UNREACHABLE' || reason === 'NODE_STOPPING'
 }

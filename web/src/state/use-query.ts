@@ -3,7 +3,7 @@ import { useEffect, useState } from 'react'
 import { ApiError } from '../api/rpc'
 import { readErrorOf } from './actions'
 
-export interface Answer<T> {
+export interface QueryResult<T> {
   value?: T
   /** User-facing error message, if the last request failed. */
   error?: string
@@ -18,12 +18,12 @@ export interface Answer<T> {
  * @param key triggers a new request when it changes
  * @param everyMs the polling interval, or 0 to disable polling
  */
-export function useAnswer<T>(
+export function useQuery<T>(
   ask: (signal: AbortSignal) => Promise<T>,
   key: string,
   everyMs = 0,
-): Answer<T> {
-  const [answer, setAnswer] = useState<Omit<Answer<T>, 'read'>>({})
+): QueryResult<T> {
+  const [answer, setAnswer] = useState<Omit<QueryResult<T>, 'read'>>({})
   const [count, setCount] = useState(0)
   // biome-ignore lint/correctness/useExhaustiveDependencies: `ask` is a new function each time; `key` says what it asks
   useEffect(() => {

@@ -27,7 +27,7 @@ export interface RowWrite {
  * Buffers uncommitted writes on top of a state. The writes are visible only through this object,
  * and their values are not copied.
  */
-export class Draft implements Getter {
+export class StateTransaction implements Getter {
   readonly #base: Getter
   /** The buffered writes, in the order in which their keys were first written. */
   readonly writes = new Map<KeyText, RowWrite>()

@@ -45,7 +45,7 @@ export interface LongJob {
   checkMayWrite?(): Promise<void>
 }
 
-export interface PatientRequest extends AbortOptions {
+export interface RetriedRequest extends AbortOptions {
   isWrite?: boolean
   /**
    * Classifies an error: `busy` if the store was reached but failed temporarily, `away` if it is
@@ -64,7 +64,7 @@ interface RunningJob extends LongJob {
 }
 
 /** Retries a store's failed requests for several minutes while a long-running job is active. */
-export class Patience {
+export class RetryPolicy {
   #job: RunningJob | undefined
   readonly #readers = new Set<(error: DpsError) => void>()
 
@@ -103,7 +103,7 @@ export class Patience {
    */
   async run<T>(
     attempt: () => Promise<T>,
-    { signal, isWrite = false, outageOf }: PatientRequest,
+    { signal, isWrite = false, outageOf }: RetriedRequest,
   ): Promise<T> {
     const job = this.#job
     if (job === undefined) return attempt()
@@ -135,7 +135,7 @@ export class Patience {
           if (!isWrite) for (const giveUp of this.#readers) giveUp(error)
           isLong = isWaiting && systemClock.monotonicMs() - startMs >= OUTAGE_MS
           if (isLong) job.onLongWait?.(error)
-          await retries.after(thrown).catch((last) => {
+          await retries.waitBeforeRetry(thrown).catch((last) => {
             if (!signal?.aborted) this.end()
             throw last
           })
@@ -152,7 +152,10 @@ export class Patience {
    * Runs an interactive read that must not wait out an outage. Where a job would keep retrying, the
    * read's signal is aborted with the store's error instead.
    */
-  async briefly<T>(read: (options: AbortOptions) => Promise<T>, options: AbortOptions): Promise<T> {
+  async failFast<T>(
+    read: (options: AbortOptions) => Promise<T>,
+    options: AbortOptions,
+  ): Promise<T> {
     const ending = childController(options.signal)
     const startMs = systemClock.monotonicMs()
     const giveUp = (error: DpsError) => {

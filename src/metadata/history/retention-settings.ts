@@ -18,7 +18,7 @@ interface KeepingRules {
 }
 
 /** Returns the history retention, the undo windows, and the policies and quotas of folders. */
-export function keepingRulesOf(state: Getter): KeepingRules {
+export function retentionSettingsOf(state: Getter): KeepingRules {
   const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs } = retentionOf(state)
   const { clusterMs, folders } = undoWindows(state)
   return {
@@ -36,7 +36,7 @@ export function keepingRulesOf(state: Getter): KeepingRules {
  *
  * @returns a message for each of the remaining settings that was rejected
  */
-export async function applyKeepingRules(
+export async function applyRetentionSettings(
   metadata: Pick<Metadata, 'execute'>,
   rules: KeepingRules,
 ): Promise<string[]> {

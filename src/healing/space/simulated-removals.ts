@@ -24,7 +24,7 @@ export interface ImaginedRemovalsInit {
  * Simulates a sequence of deletions. Shared data counts as freed only when its last reference is
  * removed.
  */
-export class ImaginedRemovals {
+export class SimulatedRemovals {
   readonly #init: ImaginedRemovalsInit
   readonly #unplace: ReturnType<References['simulateUnplace']>
   /**
