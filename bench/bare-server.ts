@@ -1,7 +1,10 @@
 /** The baseline of transfers over HTTP. */
 import { spawn } from 'node:child_process'
 
-/** Serves a folder with nothing but Node.js. @param readBytes of the stream. @default that of Node.js, 64 KiB */
+/**
+ * Serves a folder with nothing but Node.js. @param readBytes of the stream. @default that of
+ * Node.js, 64 KiB
+ */
 export async function bareServer(
   folder: string,
   readBytes?: number,

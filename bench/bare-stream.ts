@@ -1,8 +1,13 @@
-/** The baseline of transfers: one libp2p stream (noise, yamux) of 1 MiB messages between two processes. */
+/**
+ * The baseline of transfers: one libp2p stream (noise, yamux) of 1 MiB messages between two
+ * processes.
+ */
 import { spawn } from 'node:child_process'
 import { MIB, rate } from './harness.js'
 
-/** MB/s of one bare stream; the other end is `sink()` of the same bundle, in a process of its own. */
+/**
+ * MB/s of one bare stream; the other end is `sink()` of the same bundle, in a process of its own.
+ */
 export async function bareStream(bytes: number): Promise<number> {
   const code = `(await import(${JSON.stringify(import.meta.filename)})).sink()`
   const child = spawn(process.execPath, ['--input-type=module', '-e', code], {

@@ -1,4 +1,7 @@
-/** What the nodes of a cluster send, store and write. The kernel counts the bytes that are sent and written. */
+/**
+ * What the nodes of a cluster send, store and write. The kernel counts the bytes that are sent and
+ * written.
+ */
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -60,7 +63,10 @@ export async function storedBytes(nodes: readonly BenchNode[]): Promise<number> 
   return sum(await Promise.all(stored))
 }
 
-/** The bytes that the nodes have written to disks since their start: chunks, indexes, logs, and LevelDB's compactions. */
+/**
+ * The bytes that the nodes have written to disks since their start: chunks, indexes, logs, and
+ * LevelDB's compactions.
+ */
 export function writtenBytes(nodes: readonly BenchNode[]): number {
   const counters = nodes.map(({ pid }) => fs.readFileSync(`/proc/${pid}/io`, 'utf8'))
   return sum(counters.map((text) => Number(/^write_bytes: (\d+)$/m.exec(text)![1])))

@@ -1,11 +1,17 @@
-/** A cluster of nodes on loopback, four if nothing else is said, and puts as the command line makes them. */
+/**
+ * A cluster of nodes on loopback, four if nothing else is said, and puts as the command line makes
+ * them.
+ */
 import fs from 'node:fs'
 import { basename } from 'node:path'
 import { until } from './cluster-meter.js'
 import { type BenchNode, type NodeOptions, startNode } from './harness.js'
 
 const NODES = 4
-/** Sent before a measurement, so that V8 has compiled the code. Otherwise the first of two ways would look slower. */
+/**
+ * Sent before a measurement, so that V8 has compiled the code. Otherwise the first of two ways
+ * would look slower.
+ */
 export const WARM_UP_BYTES = 128 * 1024 * 1024
 /** The number of nodes that should have each file. */
 export const COPIES = 3
@@ -56,7 +62,10 @@ export async function destroy(nodes: readonly BenchNode[]): Promise<void> {
   for (const { dataDir } of nodes) fs.rmSync(dataDir, { recursive: true, force: true })
 }
 
-/** Waits until six nodes have a slice each of a file that was put at 4+2, and no whole copies are placed. */
+/**
+ * Waits until six nodes have a slice each of a file that was put at 4+2, and no whole copies are
+ * placed.
+ */
 export async function untilCoded({ client }: BenchNode, file: string): Promise<void> {
   await until(`${file} is erasure coded`, async () => {
     const stat = await client.namespace.statPath({ path: `/${basename(file)}` })

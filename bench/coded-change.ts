@@ -1,6 +1,7 @@
 /**
- * The bytes that six nodes write to their disks when 4 KiB change in a file of 10 GiB at 4+2, beside an earlier commit.
- * They are counted until the nodes rest. The earlier commit needs 45 GB in `BENCH_DIR`, this one 27 GB.
+ * The bytes that six nodes write to their disks when 4 KiB change in a file of 10 GiB at 4+2,
+ * beside an earlier commit. They are counted until the nodes rest. The earlier commit needs 45 GB
+ * in `BENCH_DIR`, this one 27 GB.
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import fs from 'node:fs'
@@ -12,7 +13,10 @@ import { type BenchNode, GIB, MIB, note, randomFile, report } from './harness.js
 
 const SIZE = Number(process.env.BENCH_CHANGED_FILE_BYTES ?? 10 * GIB)
 const CHANGED_BYTES = 4096
-/** LevelDB writes each byte a second time when its log is full. Only an average of many changes includes that. */
+/**
+ * LevelDB writes each byte a second time when its log is full. Only an average of many changes
+ * includes that.
+ */
 const CHANGES = Number(process.env.BENCH_CHANGES ?? 100)
 
 export async function run(): Promise<void> {
@@ -51,7 +55,10 @@ async function writtenMib(bin?: string): Promise<{ first: number; average: numbe
   return found
 }
 
-/** Opens, writes and closes, as a mount does. The change is in the second half, which has the largest chunks. */
+/**
+ * Opens, writes and closes, as a mount does. The change is in the second half, which has the
+ * largest chunks.
+ */
 async function change({ client }: BenchNode, path: string): Promise<void> {
   const blocks = Math.floor(SIZE / CHANGED_BYTES)
   const offset = randomInt(Math.floor(blocks / 2), blocks) * CHANGED_BYTES

@@ -1,6 +1,7 @@
 /**
- * What a put of 1 GiB at 4+2 costs on six nodes, beside an earlier commit: bytes between the nodes, the peak of the stored
- * bytes, and the time until any two nodes may fail. The bytes are counted until the nodes rest.
+ * What a put of 1 GiB at 4+2 costs on six nodes, beside an earlier commit: bytes between the nodes,
+ * the peak of the stored bytes, and the time until any two nodes may fail. The bytes are counted
+ * until the nodes rest.
  */
 import { basename } from 'node:path'
 import { destroy, put, SLICES, startCluster, untilCoded } from './cluster.js'

@@ -1,6 +1,7 @@
 /**
- * Erasure coded files in a cluster of eight on loopback: a put at 4+2 against one with three copies, and gets with all
- * shards and with one of each stripe missing, against a get of a file with one copy.
+ * Erasure coded files in a cluster of eight on loopback: a put at 4+2 against one with three
+ * copies, and gets with all shards and with one of each stripe missing, against a get of a file
+ * with one copy.
  */
 import fs from 'node:fs'
 import { basename } from 'node:path'

@@ -20,7 +20,10 @@ export interface Targets {
 /** The figures of one measure: by program, one for each round. */
 export type Rounds = ReadonlyMap<string, readonly number[]>
 
-/** Prints one line for each target. A ratio is the median of the rounds' ratios. A program that didn't run gives none. */
+/**
+ * Prints one line for each target. A ratio is the median of the rounds' ratios. A program that
+ * didn't run gives none.
+ */
 export function reportComparison(
   bench: string,
   rounds: Rounds,

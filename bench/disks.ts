@@ -1,6 +1,7 @@
 /**
- * What `disk protect` costs: the memory of each disk at rest, and the time of a large put and of many small ones. The
- * baseline is a node that has the same three disks from `disk add`. Needs root on Linux, because the disks are tmpfs.
+ * What `disk protect` costs: the memory of each disk at rest, and the time of a large put and of
+ * many small ones. The baseline is a node that has the same three disks from `disk add`. Needs root
+ * on Linux, because the disks are tmpfs.
  */
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

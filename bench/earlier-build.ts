@@ -1,4 +1,6 @@
-/** Builds an earlier commit from the history of this clone as a baseline, and builds executables. */
+/**
+ * Builds an earlier commit from the history of this clone as a baseline, and builds executables.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
@@ -6,7 +8,9 @@ import { BIN, note, ROOT, tempPath } from './harness.js'
 
 /** The last commit whose holders kept whole files. `BENCH_COMMIT` names another one, or `none`. */
 export const EARLIER_COMMIT = process.env.BENCH_COMMIT ?? '5ca7d905'
-/** The same for small requests, sync and restores: the last commit before their steps were counted. */
+/**
+ * The same for small requests, sync and restores: the last commit before their steps were counted.
+ */
 export const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? 'bb18ac4f'
 
 /**
@@ -36,7 +40,8 @@ export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
 }
 
 /**
- * Builds the executable of a clone. For this clone, `BENCH_EXECUTABLE` can name one that exists already.
+ * Builds the executable of a clone. For this clone, `BENCH_EXECUTABLE` can name one that exists
+ * already.
  *
  * @param bin the clone's program, as {@link buildEarlier} returns it
  * @returns the path of the executable, which is deleted when the benchmark ends

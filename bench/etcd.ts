@@ -1,7 +1,7 @@
 /**
- * The baseline of the metadata client: etcd as Debian ships it, three members on loopback, fsync on,
- * and the smallest gRPC client that Node can have: HTTP/2 and hand-made messages, so that the client
- * takes as little of the machine as it can.
+ * The baseline of the metadata client: etcd as Debian ships it, three members on loopback, fsync
+ * on, and the smallest gRPC client that Node can have: HTTP/2 and hand-made messages, so that the
+ * client takes as little of the machine as it can.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

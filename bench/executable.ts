@@ -1,6 +1,7 @@
 /**
- * The start of the single executable to `Daemon is ready`, against that of the package on the Node.js that runs this.
- * The first start is that of a new user: no data, no compiled code, and nothing unpacked. CPU time is only known on Linux.
+ * The start of the single executable to `Daemon is ready`, against that of the package on the
+ * Node.js that runs this. The first start is that of a new user: no data, no compiled code, and
+ * nothing unpacked. CPU time is only known on Linux.
  */
 import fs from 'node:fs'
 import path from 'node:path'

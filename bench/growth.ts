@@ -1,13 +1,16 @@
 /**
  * The same jobs on a large store and on a nearly empty one. Their costs should not differ much.
  *
- * The large store has the counts of a real one: 16 chunks for each file, about 100 in a table, and 128 volumes or more.
- * It is filled by puts, in a copy of the program whose chunks, tables and volumes are smaller. The jobs run with the
- * real sizes. As in a household, most files are small, and most chunks belong to large ones.
+ * The large store has the counts of a real one: 16 chunks for each file, about 100 in a table, and
+ * 128 volumes or more. It is filled by puts, in a copy of the program whose chunks, tables and
+ * volumes are smaller. The jobs run with the real sizes. As in a household, most files are small,
+ * and most chunks belong to large ones.
  *
  * - `BENCH_CHUNKS`: the number of chunks, each of 512 bytes. 4 TB have 16000000
- * - `BENCH_REAL_GB`: instead, so many gigabytes in real chunks and tables, of which every second file is then deleted
- * - `BENCH_KEEP`: a folder that keeps both stores. The next run with the same size continues with them
+ * - `BENCH_REAL_GB`: instead, so many gigabytes in real chunks and tables, of which every second
+ *   file is then deleted
+ * - `BENCH_KEEP`: a folder that keeps both stores. The next run with the same size continues with
+ *   them
  */
 import { spawnSync } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
@@ -88,7 +91,9 @@ const FEW_FLUSHES: SourceChange[] = [
   [BUDGET, 'metadataWrites: [2, 8]', 'metadataWrites: [64, 64]'],
 ]
 
-/** Files that are deleted in turn are equal, so that each part of the log loses half of its bytes. */
+/**
+ * Files that are deleted in turn are equal, so that each part of the log loses half of its bytes.
+ */
 function chunksOf(file: number): number {
   if (IS_REAL) return FILE_CHUNKS
   return file % 20 === 0 ? 20 * FILE_CHUNKS - 19 : 1
@@ -131,7 +136,9 @@ async function seal(node: BenchNode): Promise<void> {
   })
 }
 
-/** Waits until the node has used at most a twentieth of a core for two seconds, or for two minutes. */
+/**
+ * Waits until the node has used at most a twentieth of a core for two seconds, or for two minutes.
+ */
 async function rest({ pid }: BenchNode): Promise<void> {
   for (let waits = 0; waits < 60; waits++) {
     const before = processorSeconds(pid)

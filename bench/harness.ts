@@ -287,7 +287,9 @@ export function note(text: string): void {
   process.stderr.write(`${text}\n`)
 }
 
-/** Processor time that a process has used, in seconds. Other work on the machine hardly changes it. */
+/**
+ * Processor time that a process has used, in seconds. Other work on the machine hardly changes it.
+ */
 export function processorSeconds(pid: number): number {
   return sumWithChildren(pid, ownProcessorSeconds)
 }

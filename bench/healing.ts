@@ -1,6 +1,7 @@
 /**
- * A node of a cluster of four is lost, and the others make new copies of its files: the speed in an idle cluster,
- * against that of a get into one node's store, and the latency of users' requests while it happens.
+ * A node of a cluster of four is lost, and the others make new copies of its files: the speed in an
+ * idle cluster, against that of a get into one node's store, and the latency of users' requests
+ * while it happens.
  */
 import fs from 'node:fs'
 import { destroy, put, startCluster } from './cluster.js'
@@ -42,7 +43,8 @@ export async function run(): Promise<void> {
 
     let quietMs = 0
     const busy = await loseNode(file, async (first) => {
-      // The first requests are slow, because V8 compiles their code. They would make the comparison too easy.
+      // The first requests are slow, because V8 compiles their code. They would make the comparison
+      // too easy.
       for (const _ of ['warm up', 'measure']) {
         const endMs = performance.now() + QUIET_MS
         quietMs = await usersP99(first, () => performance.now() > endMs)
@@ -93,8 +95,8 @@ async function getSpeed(): Promise<number> {
 }
 
 /**
- * Puts the file on four nodes and kills one of them. Resolves when the others begin to make the new copies. The
- * time before, in which the cluster waits for the lost node, doesn't count.
+ * Puts the file on four nodes and kills one of them. Resolves when the others begin to make the new
+ * copies. The time before, in which the cluster waits for the lost node, doesn't count.
  *
  * @param before runs before the node is killed, when all copies are complete
  */
@@ -134,7 +136,10 @@ async function until(test: () => Promise<boolean>): Promise<void> {
   }
 }
 
-/** Some users put small files and read them again. Returns the p99 of all these requests, in milliseconds. */
+/**
+ * Some users put small files and read them again. Returns the p99 of all these requests, in
+ * milliseconds.
+ */
 async function usersP99({ api }: BenchNode, isOver: () => boolean): Promise<number> {
   const latencies: number[] = []
   const headers = { authorization: `Bearer ${api.token}` }

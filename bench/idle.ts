@@ -1,6 +1,7 @@
 /**
- * What idle nodes cost: CPU time, and bytes read from and written to disks. A single node and a cluster of three hold
- * some files, and no client is connected. The same nodes of an earlier commit run at the same time. Needs Linux.
+ * What idle nodes cost: CPU time, and bytes read from and written to disks. A single node and a
+ * cluster of three hold some files, and no client is connected. The same nodes of an earlier commit
+ * run at the same time. Needs Linux.
  *
  * `BENCH_IDLE_SECONDS` is the measured time, ten minutes by default.
  */

@@ -35,7 +35,9 @@ export async function load(
   }
 }
 
-/** Calls an exported function of a bundled measure in a process of its own; resolves to its result. */
+/**
+ * Calls an exported function of a bundled measure in a process of its own; resolves to its result.
+ */
 export async function inProcess<T>(file: string, name: string, ...args: unknown[]): Promise<T> {
   const call = `(await import(${JSON.stringify(file)})).${name}(...${JSON.stringify(args)})`
   const code = `process.stdout.write(JSON.stringify(await ${call})); process.exit(0)`

@@ -3,7 +3,8 @@
  * in the same run. One JSON line for each measure on stdout, notes on stderr.
  *
  * A measure is a file here with an exported `run()`; it is bundled on the fly and run in a process
- * of its own, so that none leaves memory or timers to the next. All processes run on the Node.js of the executable.
+ * of its own, so that none leaves memory or timers to the next. All processes run on the Node.js of
+ * the executable.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,9 +1,9 @@
 /**
- * One node with very many files: its memory, the size of its state, and the time to start, to list a folder, to show the
- * status and to add a second node.
+ * One node with very many files: its memory, the size of its state, and the time to start, to list
+ * a folder, to show the status and to add a second node.
  *
- * - `BENCH_FILES`: the numbers of files at which to measure, for example `100000,1000000,10000000`. The CPU time of
- *   a join is compared with that at the number before
+ * - `BENCH_FILES`: the numbers of files at which to measure, for example `100000,1000000,10000000`.
+ *   The CPU time of a join is compared with that at the number before
  * - `BENCH_CONTENTS`: how many of the 1,000 files of each folder have a content of their own
  * - `BENCH_KEEP`: a folder that keeps the node's data. The next run continues with them
  */
@@ -132,7 +132,10 @@ async function seal(node: BenchNode): Promise<void> {
   })
 }
 
-/** Ends the node with `kill -9` in the middle of a write, after others whose changes no seal has yet. */
+/**
+ * Ends the node with `kill -9` in the middle of a write, after others whose changes no seal has
+ * yet.
+ */
 async function killWhileWriting(node: BenchNode, path: string): Promise<void> {
   const { namespace, edit } = node.client
   await namespace.mkdir({ path, parents: true })
@@ -147,7 +150,10 @@ async function killWhileWriting(node: BenchNode, path: string): Promise<void> {
   await cutOff
 }
 
-/** Milliseconds from a start to the answer of the first read: the first time, after a stop and after `kill -9`. */
+/**
+ * Milliseconds from a start to the answer of the first read: the first time, after a stop and after
+ * `kill -9`.
+ */
 async function startMs(dataDir: string): Promise<Record<'first' | 'stopped' | 'killed', number>> {
   const times = { first: [] as number[], stopped: [] as number[], killed: [] as number[] }
   const start = async (after: keyof typeof times) => {
@@ -168,8 +174,9 @@ async function startMs(dataDir: string): Promise<Record<'first' | 'stopped' | 'k
 }
 
 /**
- * The steps of a join. They overlap, and each ends when the second node has all of its part. Without the last one, the
- * result would contain as much of the work on the history as happens to be done meanwhile.
+ * The steps of a join. They overlap, and each ends when the second node has all of its part.
+ * Without the last one, the result would contain as much of the work on the history as happens to
+ * be done meanwhile.
  */
 function joinSteps(first: BenchNode, second: BenchNode): Record<string, () => Promise<unknown>> {
   const path = `${folderPath(0)}/photo-0000.jpg`

@@ -1,10 +1,11 @@
 /**
- * The memory of the executable with default settings, beside that of version 0.2.0 in the same run: after small S3
- * objects on three nodes, after a fetch, and after a minute of rest. See `small-container.ts` for a limit of 256 MB.
- * Memory is `RssAnon` of all processes of a node,
- * and each figure is the median of three rounds. SeaweedFS runs too if it is installed. Needs Linux.
+ * The memory of the executable with default settings, beside that of version 0.2.0 in the same run:
+ * after small S3 objects on three nodes, after a fetch, and after a minute of rest. See
+ * `small-container.ts` for a limit of 256 MB. Memory is `RssAnon` of all processes of a node, and
+ * each figure is the median of three rounds. SeaweedFS runs too if it is installed. Needs Linux.
  *
- * `BENCH_JOBS=fetch` or `s3` selects one job, and `BENCH_ROUNDS` sets the rounds. A round takes about five minutes.
+ * `BENCH_JOBS=fetch` or `s3` selects one job, and `BENCH_ROUNDS` sets the rounds. A round takes
+ * about five minutes.
  */
 import fs from 'node:fs'
 import path from 'node:path'
@@ -107,7 +108,10 @@ function smallObjects(starting: Promise<S3Server>): Promise<Results> {
   })
 }
 
-/** Runs `publish` on one node and `get` on another. Memory is measured as soon as the last `get` has ended. */
+/**
+ * Runs `publish` on one node and `get` on another. Memory is measured as soon as the last `get` has
+ * ended.
+ */
 async function fetchFiles(build: Build, files: Files): Promise<Results> {
   const publisher = await startNode(build)
   const fetcher = await startNode({ ...build, bootstrap: [publisher.addrs[0]!] })

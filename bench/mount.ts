@@ -1,6 +1,6 @@
 /**
- * The mounted folder beside the commands that do the same, and beside the local disk. Each cold measure begins with a
- * new mount, so that the kernel has nothing in its cache.
+ * The mounted folder beside the commands that do the same, and beside the local disk. Each cold
+ * measure begins with a new mount, so that the kernel has nothing in its cache.
  */
 import { spawnSync } from 'node:child_process'
 import { randomFillSync } from 'node:crypto'

@@ -1,10 +1,12 @@
 /**
- * A vault as the overflow of one node with a disk of 512 MiB, behind a line of 100 Mbit/s in each direction with a round
- * trip of 30 ms. The baseline is rclone, straight to the same store over the same line. Each measure has a new node.
+ * A vault as the overflow of one node with a disk of 512 MiB, behind a line of 100 Mbit/s in each
+ * direction with a round trip of 30 ms. The baseline is rclone, straight to the same store over the
+ * same line. Each measure has a new node.
  *
- * `BENCH_OVERFLOW=write,read,small,change` selects the measures, and `BENCH_STORES=minio,garage` the stores.
- * `BENCH_SCALE=0.125` takes an eighth of the disk and of all sizes. `BENCH_DISK_MIB` sets only the disk, and `BENCH_MBIT` the line.
- * It needs root, to mount. conda-forge has the programs: `micromamba create -p DIR -c conda-forge minio-server garage rclone`.
+ * `BENCH_OVERFLOW=write,read,small,change` selects the measures, and `BENCH_STORES=minio,garage`
+ * the stores. `BENCH_SCALE=0.125` takes an eighth of the disk and of all sizes. `BENCH_DISK_MIB`
+ * sets only the disk, and `BENCH_MBIT` the line. It needs root, to mount. conda-forge has the
+ * programs: `micromamba create -p DIR -c conda-forge minio-server garage rclone`.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -35,7 +37,10 @@ const LINE: LineShape = {
   bitsPerSecond: 1e6 * Number(process.env.BENCH_MBIT ?? 100),
   roundTripMs: 30,
 }
-/** Composed files are hashed ten minutes after their last change. S3 stores accept clocks that are 15 minutes off. */
+/**
+ * Composed files are hashed ten minutes after their last change. S3 stores accept clocks that are
+ * 15 minutes off.
+ */
 const LATER_MS = 11 * 60_000
 /** The node has no work left if its vault is idle, and the line nearly silent, for this long. */
 const QUIET_MS = 3_000
@@ -47,7 +52,10 @@ const STORES = {
 }
 
 const MEASURES: Record<string, (trial: Trial) => Promise<void>> = {
-  /** Four times the disk. The clock stops when the last byte is in the store, not when the node has taken it. */
+  /**
+   * Four times the disk. The clock stops when the last byte is in the store, not when the node has
+   * taken it.
+   */
   async write(trial) {
     const folder = folderOf(32, () => randomFile(DISK_BYTES / 8))
     const bytes = 4 * DISK_BYTES
@@ -159,7 +167,9 @@ export async function run(): Promise<void> {
   process.exit(0)
 }
 
-/** A node on a small disk, with its overflow behind a line. The line is fast until {@link slowDown}. */
+/**
+ * A node on a small disk, with its overflow behind a line. The line is fast until {@link slowDown}.
+ */
 class Trial {
   readonly #store: string
   readonly #storeAccess: S3Access
@@ -256,7 +266,9 @@ class Trial {
     await this.dps('gc', '--all')
   }
 
-  /** Cooling, backup, and hashing. For the last, the node starts again with a clock that is ahead. */
+  /**
+   * Cooling, backup, and hashing. For the last, the node starts again with a clock that is ahead.
+   */
   async finishDelayedWork(): Promise<void> {
     await this.#quiet()
     await this.#stopNode()

@@ -1,6 +1,7 @@
 /**
- * `node bench/phone-photo.mjs FILE` writes a JPEG of 12 megapixels with detail and noise. It has a Display P3 profile, as
- * those of phones do. This is a script of its own because libvips can't start its threads with the flags of a measure.
+ * `node bench/phone-photo.mjs FILE` writes a JPEG of 12 megapixels with detail and noise. It has a
+ * Display P3 profile, as those of phones do. This is a script of its own because libvips can't
+ * start its threads with the flags of a measure.
  */
 import loadVips from 'wasm-vips'
 

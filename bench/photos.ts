@@ -1,4 +1,7 @@
-/** The CPU time of a thumbnail of 12 megapixels, and the time for the capture times of a folder of 20,000 photos. */
+/**
+ * The CPU time of a thumbnail of 12 megapixels, and the time for the capture times of a folder of
+ * 20,000 photos.
+ */
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
@@ -44,7 +47,10 @@ async function phonePhoto(): Promise<Uint8Array> {
   return fs.readFileSync(file)
 }
 
-/** Returns the CPU seconds of the node and its children, and the memory that the node keeps afterwards. */
+/**
+ * Returns the CPU seconds of the node and its children, and the memory that the node keeps
+ * afterwards.
+ */
 async function makeThumbnails(bin: string | undefined, photo: Uint8Array) {
   const node = await startNode({ bin })
   for (let index = 0; index < THUMBNAILS; index++) {
@@ -128,7 +134,10 @@ async function untilIndexed(node: BenchNode): Promise<void> {
   while (!(await isIdle())) await sleep(200)
 }
 
-/** Measures the first opening of a folder after its upload. Each build is asked as its own web app asks. */
+/**
+ * Measures the first opening of a folder after its upload. Each build is asked as its own web app
+ * asks.
+ */
 async function measureFolder(earlier: string): Promise<void> {
   const folder = cameraFolder()
   const name = `/${path.basename(folder)}`

@@ -1,9 +1,11 @@
 /**
- * The memory and the requests of `vault prune`, beside version 0.2.0 in the same run, on one MinIO on loopback.
+ * The memory and the requests of `vault prune`, beside version 0.2.0 in the same run, on one MinIO
+ * on loopback.
  *
- * The vault has five snapshots, of which four have expired. Half of the files were removed, so the prune deletes some
- * packs and repacks others. Each node restarts before the prune, so that the backups don't count towards its memory.
- * `BENCH_ROUNDS` sets the rounds (3), and `BENCH_FILES` the number of small files (20,000).
+ * The vault has five snapshots, of which four have expired. Half of the files were removed, so the
+ * prune deletes some packs and repacks others. Each node restarts before the prune, so that the
+ * backups don't count towards its memory. `BENCH_ROUNDS` sets the rounds (3), and `BENCH_FILES` the
+ * number of small files (20,000).
  */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'

@@ -1,6 +1,6 @@
 /**
- * Put a folder of 10,000 files of 4 KiB with three copies in a cluster of four on loopback. The measured folder is the
- * second one, because V8 compiles the code during the first.
+ * Put a folder of 10,000 files of 4 KiB with three copies in a cluster of four on loopback. The
+ * measured folder is the second one, because V8 compiles the code during the first.
  */
 import { COPIES, destroy, put, startCluster } from './cluster.js'
 import { median, note, processorSeconds, ROUNDS, report } from './harness.js'

@@ -1,4 +1,7 @@
-/** Fail-over: `kill -9` of the leader of three nodes under load, until the next write is acknowledged. */
+/**
+ * Fail-over: `kill -9` of the leader of three nodes under load, until the next write is
+ * acknowledged.
+ */
 import { type BenchNode, note, percentile, report, startNode } from './harness.js'
 import { folderName } from './members.js'
 import { prepare, startCluster } from './raft.js'
@@ -42,8 +45,8 @@ export class Writers {
         continue
       }
       this.#acknowledged++
-      // Ignores changes that began before the old leader was killed, because it may have committed them
-      // itself.
+      // Ignores changes that began before the old leader was killed, because it may have committed
+      // them itself.
       if (begunAt >= this.#killedAt) this.#onAcknowledged(performance.now())
     }
   }

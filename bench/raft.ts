@@ -16,7 +16,10 @@ import { type BenchMember, FOLDERS, folderName, startMembers } from './members.j
 export { serveMember } from './members.js'
 
 const SECONDS = Number(process.env.BENCH_SECONDS ?? 3)
-/** Of each load before the first round: V8 compiles what runs often, and these are services that run for weeks. */
+/**
+ * Of each load before the first round: V8 compiles what runs often, and these are services that run
+ * for weeks.
+ */
 const WARM_SECONDS = 5
 const VALUE_BYTES = 256
 const AGAINST = 'etcd, 3 members, Node gRPC client'

@@ -1,8 +1,10 @@
 /**
- * One S3 load against clusters of three, in turns: ours, that of an earlier commit, and SeaweedFS, MinIO and Garage
- * where their commands are installed. Figures are medians of three rounds, and ratios the medians of the rounds' ratios.
+ * One S3 load against clusters of three, in turns: ours, that of an earlier commit, and SeaweedFS,
+ * MinIO and Garage where their commands are installed. Figures are medians of three rounds, and
+ * ratios the medians of the rounds' ratios.
  *
- * `BENCH_RIVALS=seaweedfs,minio` selects the others, and `BENCH_ROUNDS` sets the rounds. A round takes about four minutes.
+ * `BENCH_RIVALS=seaweedfs,minio` selects the others, and `BENCH_ROUNDS` sets the rounds. A round
+ * takes about four minutes.
  */
 import { COPIES, startCluster } from './cluster.js'
 import { until } from './cluster-meter.js'

@@ -1,6 +1,6 @@
 /**
- * A small S3 client on bare sockets. The client of the tests, with `fetch`, takes more processor time for a small PUT
- * than a node does, and both share the cores.
+ * A small S3 client on bare sockets. The client of the tests, with `fetch`, takes more processor
+ * time for a small PUT than a node does, and both share the cores.
  */
 import { createHash } from 'node:crypto'
 import net from 'node:net'

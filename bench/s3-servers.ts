@@ -1,6 +1,7 @@
 /**
- * S3 servers on loopback, ours and those of others. Each has the bucket `bench`, and syncs a write before it answers.
- * conda-forge has the others: `micromamba create -p DIR -c conda-forge seaweedfs minio-server garage`.
+ * S3 servers on loopback, ours and those of others. Each has the bucket `bench`, and syncs a write
+ * before it answers. conda-forge has the others: `micromamba create -p DIR -c conda-forge seaweedfs
+ * minio-server garage`.
  */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -54,7 +55,9 @@ export async function using<T>(
   }
 }
 
-/** Three copies of the bytes. It has one master and one filer, so its metadata is not replicated. */
+/**
+ * Three copies of the bytes. It has one master and one filer, so its metadata is not replicated.
+ */
 export const seaweedfs: Rival = {
   version: () => versionOf('weed', 'version', /\d+\.\d+/),
   async start() {
@@ -88,8 +91,9 @@ export const seaweedfs: Rival = {
 }
 
 /**
- * Two data shards and one of parity. In a container, MinIO 2025-01 refuses peers at 127.0.0.1. Give the loopback interface
- * a second address then: `unshare -n sh -c 'ip link set lo up; ip addr add 10.99.0.1/32 dev lo; npm run bench -- rivals'`.
+ * Two data shards and one of parity. In a container, MinIO 2025-01 refuses peers at 127.0.0.1. Give
+ * the loopback interface a second address then: `unshare -n sh -c 'ip link set lo up; ip addr add
+ * 10.99.0.1/32 dev lo; npm run bench -- rivals'`.
  */
 export const minio: Rival = {
   version: () => versionOf('minio', '--version', /\d{4}-\d\d-\d\d/),
@@ -216,7 +220,10 @@ class ProcessGroup {
     }
   }
 
-  /** Resolves when the bucket takes objects. SeaweedFS creates volumes for the first ones that have some size. */
+  /**
+   * Resolves when the bucket takes objects. SeaweedFS creates volumes for the first ones that have
+   * some size.
+   */
   async serving(port: number, host = '127.0.0.1'): Promise<S3Server> {
     const access = { endpoint: `http://${host}:${port}`, ...KEY }
     const body = Buffer.alloc(64 * 1024, 'ready')

@@ -1,6 +1,6 @@
 /**
- * The S3 service of one node: large files with curl, listings, and the end of an upload. `BENCH_S3=list,complete,large`
- * selects measures. `rivals.ts` has clusters.
+ * The S3 service of one node: large files with curl, listings, and the end of an upload.
+ * `BENCH_S3=list,complete,large` selects measures. `rivals.ts` has clusters.
  */
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
@@ -114,8 +114,8 @@ async function list(): Promise<void> {
 }
 
 /**
- * All parts are copies of one object, because different ones would take 50 GB. The node handles each part by itself all
- * the same.
+ * All parts are copies of one object, because different ones would take 50 GB. The node handles
+ * each part by itself all the same.
  */
 async function completionMs({ access }: S3Server): Promise<number> {
   const s3 = new LightClient(access)

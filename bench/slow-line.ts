@@ -1,6 +1,7 @@
 /**
- * A proxy that behaves like a slow line, and counts its bytes. All connections share the rate of each direction.
- * Many kernels lack `netem`, so `tc` can't add the delay. Unlike a real line, it has no slow start and loses no packets.
+ * A proxy that behaves like a slow line, and counts its bytes. All connections share the rate of
+ * each direction. Many kernels lack `netem`, so `tc` can't add the delay. Unlike a real line, it
+ * has no slow start and loses no packets.
  */
 import { once } from 'node:events'
 import net from 'node:net'

@@ -1,6 +1,7 @@
 /**
- * Whether the executable with default settings survives in a cgroup of 256 MB: it takes a put of 2 GB, backs it up, syncs
- * 20,000 files, and backs those up too. The node, its sync process and the commands share that limit. Needs root on Linux.
+ * Whether the executable with default settings survives in a cgroup of 256 MB: it takes a put of 2
+ * GB, backs it up, syncs 20,000 files, and backs those up too. The node, its sync process and the
+ * commands share that limit. Needs root on Linux.
  */
 import fs from 'node:fs'
 import path from 'node:path'

@@ -1,4 +1,7 @@
-/** The processor time that a single node needs for a small S3 PUT, beside an earlier commit. `BENCH_COMMIT` names that commit. */
+/**
+ * The processor time that a single node needs for a small S3 PUT, beside an earlier commit.
+ * `BENCH_COMMIT` names that commit.
+ */
 import { startCluster } from './cluster.js'
 import { Figures, OWN, reportComparison } from './comparison.js'
 import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'

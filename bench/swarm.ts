@@ -1,7 +1,8 @@
 /**
- * Publishing and fetching as people do it: a classroom that fetches at once, temporary peers beside Kubo, and folders between
- * nodes. Each command is a process of its own and is timed to its end. The classroom needs root, and the comparisons need
- * `ipfs`. BENCH_SWARM selects parts: `classroom`, `large`, `folder` or `ticket`.
+ * Publishing and fetching as people do it: a classroom that fetches at once, temporary peers beside
+ * Kubo, and folders between nodes. Each command is a process of its own and is timed to its end.
+ * The classroom needs root, and the comparisons need `ipfs`. BENCH_SWARM selects parts:
+ * `classroom`, `large`, `folder` or `ticket`.
  */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -36,7 +37,10 @@ const KUBO = 'Kubo'
 const NODE_START = "a node's start"
 const LOOPBACK = ['--listen', '/ip4/127.0.0.1/tcp/0', '--no-mdns']
 
-/** The limits of each measure. They apply to its ratio if it has a baseline, and otherwise to the figure itself. */
+/**
+ * The limits of each measure. They apply to its ratio if it has a baseline, and otherwise to the
+ * figure itself.
+ */
 const TARGETS = {
   'classroom-6-sent': { unit: 'copies', must: 2, aim: 1.3 },
   'classroom-6-received': { unit: 'copies', must: 1.15, aim: 1.05 },
@@ -92,7 +96,10 @@ async function publishTemporarily(file: string, prefix: readonly string[], flags
   throw new Error('publish has ended without a ticket')
 }
 
-/** @returns the copies that the publisher has sent, and the most that a fetcher has received, including packet headers */
+/**
+ * @returns the copies that the publisher has sent, and the most that a fetcher has received,
+ *   including packet headers
+ */
 async function classroom(fetchers: number, sizeBytes: number) {
   const file = randomFile(sizeBytes)
   const lan = new Lan()
@@ -183,7 +190,10 @@ async function temporaryPair(): Promise<Pair> {
   }
 }
 
-/** Runs each program once in each round. They take turns in being the first, which finds the disk idle. */
+/**
+ * Runs each program once in each round. They take turns in being the first, which finds the disk
+ * idle.
+ */
 async function inRounds(
   programs: Record<string, (() => Promise<Pair>) | undefined>,
   measure: (program: string, pair: Pair) => Promise<void>,

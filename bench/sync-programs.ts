@@ -1,6 +1,7 @@
 /**
- * Two computers that sync a folder on loopback: ours through one node, or Syncthing directly. Both have their defaults,
- * except that nothing is discovered or reported. conda-forge has Syncthing: `micromamba create -p DIR -c conda-forge syncthing`.
+ * Two computers that sync a folder on loopback: ours through one node, or Syncthing directly. Both
+ * have their defaults, except that nothing is discovered or reported. conda-forge has Syncthing:
+ * `micromamba create -p DIR -c conda-forge syncthing`.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,8 +1,10 @@
 /**
- * Two-way sync beside an earlier commit and Syncthing 2, in turns: from the folder of one computer to that of another, ours through one node.
+ * Two-way sync beside an earlier commit and Syncthing 2, in turns: from the folder of one computer
+ * to that of another, ours through one node.
  *
- * `BENCH_ROUNDS` sets the rounds (3), `BENCH_SYNC=small,large,edit,busy,insert,many` selects the measures, and `BENCH_RIVALS=`
- * leaves out Syncthing. A round takes about a quarter of an hour, most of it for Syncthing.
+ * `BENCH_ROUNDS` sets the rounds (3),
+ * `BENCH_SYNC=small,large,edit,busy,insert,many` selects the measures, and `BENCH_RIVALS=` leaves
+ * out Syncthing. A round takes about a quarter of an hour, most of it for Syncthing.
  */
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -168,7 +170,10 @@ function writeSmallFiles(root: string, count: number, sizeBytes: number): string
   return names
 }
 
-/** Seconds from adding the folder with the files until the other computer has all of them. Both give a file its name last. */
+/**
+ * Seconds from adding the folder with the files until the other computer has all of them. Both give
+ * a file its name last.
+ */
 async function firstSync(setup: SyncSetup, names: readonly string[]): Promise<number> {
   const [from, to] = setup.computers
   const addedAtMs = Date.now()
@@ -190,7 +195,10 @@ async function firstSync(setup: SyncSetup, names: readonly string[]): Promise<nu
   return seconds
 }
 
-/** Syncs a small file. @returns a function that saves a text in it, and gives the seconds until that has arrived */
+/**
+ * Syncs a small file. @returns a function that saves a text in it, and gives the seconds until that
+ * has arrived
+ */
 async function editedFile(setup: SyncSetup): Promise<(text: string) => Promise<number>> {
   const [from, to] = setup.computers.map(({ folder }) => path.join(folder, 'notes.txt'))
   fs.writeFileSync(from!, 'first')

@@ -1,9 +1,11 @@
 /**
- * Backup and restore beside an earlier commit, and restic with its defaults, in turns: the same files, and the same MinIO on loopback.
- * Our files are in one node before the clock starts, so it has already chunked and hashed them.
+ * Backup and restore beside an earlier commit, and restic with its defaults, in turns: the same
+ * files, and the same MinIO on loopback. Our files are in one node before the clock starts, so it
+ * has already chunked and hashed them.
  *
- * `BENCH_ROUNDS` sets the rounds (3), `BENCH_VAULT=mixed,incremental` selects the measures, and `BENCH_SCALE=0.1` takes a
- * tenth of the files. conda-forge has the programs: `micromamba create -p DIR -c conda-forge minio-server restic`.
+ * `BENCH_ROUNDS` sets the rounds (3), `BENCH_VAULT=mixed,incremental` selects the measures, and
+ * `BENCH_SCALE=0.1` takes a tenth of the files. conda-forge has the programs: `micromamba create -p
+ * DIR -c conda-forge minio-server restic`.
  */
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
@@ -194,7 +196,9 @@ async function resticProgram(access: S3Access, folder: string): Promise<BackupPr
   }
 }
 
-/** Seconds of the restore alone. The files stay: ext4 creates files slowly after many were deleted. */
+/**
+ * Seconds of the restore alone. The files stay: ext4 creates files slowly after many were deleted.
+ */
 async function verifiedRestore(program: BackupProgram, folder: string): Promise<number> {
   let restored = ''
   const duration = await seconds(async () => {

@@ -1,6 +1,6 @@
 // Loads the bundles in `dist/` using a cache of the code that V8 compiled in an earlier run,
 // because compiling the code of a node takes a third of a second. See
-// docs/decisions/0066-compiled-code-is-kept.md.
+// docs/internals/modules.md#the-code-cache.
 'use strict'
 
 const fs = require('node:fs')

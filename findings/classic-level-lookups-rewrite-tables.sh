@@ -7,7 +7,7 @@
 #            of the write buffer makes such a table, and so does opening. No option turns this off (google/leveldb, issue 229).
 # Seen:      200 keys were added to 500000; after lookups, tables that are left: 0
 # For us:    the chunk index was flushed every 8,192 chunks, and LevelDB wrote 9.8 GB for an index of 0.1 GB.
-#            See docs/decisions/0134-few-flushes-of-hashed-keys.md.
+#            See docs/internals/store.md#flushing-databases-with-hashed-keys.
 #
 # Needs npm. Exits with 1 if the behaviour has changed.
 set -euo pipefail

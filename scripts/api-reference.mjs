@@ -1,4 +1,7 @@
-/** Makes the generated part of `docs/reference/api.md` from the comments in `protos/dps/api`. See `reference.mjs`. */
+/**
+ * Makes the generated part of `docs/reference/api.md` from the comments in `protos/dps/api`. See
+ * `reference.mjs`.
+ */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -6,7 +9,10 @@ import { fileURLToPath } from 'node:url'
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const FOLDER = 'protos/dps/api/v1'
 
-/** For each service a method that can be tried without changing anything, its request, and a field of its answer. */
+/**
+ * For each service a method that can be tried without changing anything, its request, and a field
+ * of its answer.
+ */
 const EXAMPLES = {
   AccessService: ['WhoAmI', {}, 'role'],
   BytesService: ['ReadBytes', { path: '/photo.jpg' }],
@@ -51,12 +57,12 @@ export function apiReference() {
 function sectionOf(file, { name, about, methods }, messages) {
   const rows = methods.map(({ name, about, request, streams }) => {
     const fields = (messages.get(request) ?? []).map((field) => `\`${field}\``).join(', ')
-    const text = [streams, about].filter((part) => part !== '').join(' ')
+    const text = [about, streams].filter((part) => part !== '').join(' ')
     return `| \`${name}\` | ${text.replaceAll('|', '\\|')} | ${fields} |`
   })
   const table = ['| method | what it does | request |', '|---|---|---|', ...rows].join('\n')
   const head = `## ${name}\n\n${about}${about === '' ? '' : '\n\n'}`
-  return `${head}${examplesOf(name, methods)}${table}\n\nTypes and answers: \`${FOLDER}/${file}\`\n`
+  return `${head}${examplesOf(name, methods)}${table}\n\nThe request and response types are defined in \`${FOLDER}/${file}\`.\n`
 }
 
 function examplesOf(service, methods) {
@@ -99,7 +105,7 @@ function servicesOf(text) {
     const method = /^ {2}rpc (\w+)\((stream )?(\w+)\) returns \((stream )?/.exec(line)
     if (method === null) continue
     const [, name, sends, request, answers] = method
-    const streams = `${sends ? 'Takes a stream. ' : ''}${answers ? 'Answers with a stream.' : ''}`
+    const streams = `${sends ? 'The request is a stream. ' : ''}${answers ? 'The response is a stream.' : ''}`
     const about = commentAbove(lines, at).replaceAll('\n\n', ' ')
     services.at(-1).methods.push({ name, request, about, streams: streams.trim() })
   }

@@ -1,6 +1,7 @@
 /**
- * Lists the methods, messages and enums of the API with no more than names, types and numbers. `protoc-gen-es` makes
- * complete descriptors, and reading those takes longer than a whole command. `src/contract/schema-codec.ts` reads the lists.
+ * Lists the methods, messages and enums of the API with no more than names, types and numbers.
+ * `protoc-gen-es` makes complete descriptors, and reading those takes longer than a whole command.
+ * `src/contract/schema-codec.ts` reads the lists.
  */
 import { createFileRegistry, fromBinary, ScalarType } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
@@ -13,8 +14,9 @@ export const METHODS = `
 const MESSAGES = `
 
 /**
- * Fields by message: "name type number". "[]" means repeated, "?" that the field may be absent, and "!" that the message
- * is a wrapper of this field. "event.added" is the field \`added\` of the oneof \`event\`.
+ * Fields by message: "name type number". "[]" means repeated, "?" that the field may be absent, and
+ * "!" that the message is a wrapper of this field. "event.added" is the field \`added\` of the
+ * oneof \`event\`.
  */
 export const MESSAGES: Readonly<Record<string, string>> = `
 const ENUMS = `
@@ -22,7 +24,10 @@ const ENUMS = `
 /** The values of each enum, in the order of their numbers. The first one is empty. */
 export const ENUMS: Readonly<Record<string, string>> = `
 
-/** Returns the services, messages and enums of the API. @param descriptors a serialized `FileDescriptorSet` */
+/**
+ * Returns the services, messages and enums of the API. @param descriptors a serialized
+ * `FileDescriptorSet`
+ */
 export function apiTypesOf(descriptors) {
   const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, descriptors))
   return [...registry].filter(({ typeName }) => typeName.startsWith(PACKAGE))
@@ -58,7 +63,10 @@ function methodOf({ name, localName, methodKind }) {
 /** Enums whose values are also those of a setting, and so keep their underscores. */
 const SETTINGS = ['NodeMode']
 
-/** The values as TypeScript has them: `NODE_KIND_PART_TIME` is `part-time`, and `NODE_KIND_UNSPECIFIED` is empty. */
+/**
+ * The values as TypeScript has them: `NODE_KIND_PART_TIME` is `part-time`, and
+ * `NODE_KIND_UNSPECIFIED` is empty.
+ */
 export function valuesOf(type) {
   return type.values.map(({ localName, number }, index) => {
     if (number !== index) throw new Error(`${type}: the values must be numbered without gaps`)

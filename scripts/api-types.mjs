@@ -1,6 +1,7 @@
 /**
- * Writes the API's messages as plain types: 64-bit integers are numbers, enums are unions of strings, and a wrapper is
- * the message inside. The types of `protoc-gen-es` describe the wire, and only `src/contract/mapping.ts` needs that form.
+ * Writes the API's messages as plain types: 64-bit integers are numbers, enums are unions of
+ * strings, and a wrapper is the message inside. The types of `protoc-gen-es` describe the wire, and
+ * only `src/contract/mapping.ts` needs that form.
  */
 import { ScalarType } from '@bufbuild/protobuf'
 import { calledMethods, commentOf, isOptional, isWrapper, nameOf, valuesOf } from './api-schema.mjs'
@@ -12,17 +13,24 @@ const HEAD = `${GENERATED}
 export interface ApiCallOptions {
   /** Ends the call. It then rejects with the signal's reason. */
   signal?: AbortSignal | undefined
-  /** The call fails with DEADLINE_EXCEEDED after this time. @default the node's own limit for the method */
+  /**
+   * The call fails with DEADLINE_EXCEEDED after this time. @default the node's own limit for the
+   * method
+   */
   timeoutMs?: number | undefined
-  /** \`x-request-id\` and \`traceparent\` (W3C Trace Context), to find the call in logs and traces. */
+  /**
+   * \`x-request-id\` and \`traceparent\` (W3C Trace Context), to find the call in logs and traces.
+   */
   headers?: Record<string, string> | undefined
 }
 
 /**
- * The messages with which a method answers. The call begins when it is awaited or iterated over. \`for await\` yields each
- * message as it arrives, and leaving the loop ends the call. \`await\` runs the call to its end, and gives all messages.
+ * The messages with which a method answers. The call begins when it is awaited or iterated over.
+ * \`for await\` yields each message as it arrives, and leaving the loop ends the call. \`await\`
+ * runs the call to its end, and gives all messages.
  *
- * \`followChanges\`, \`watchCluster\` and \`webLogin\` don't end by themselves. Awaiting them rejects with INVALID_ARGUMENT.
+ * \`followChanges\`, \`watchCluster\` and \`webLogin\` don't end by themselves. Awaiting them
+ * rejects with INVALID_ARGUMENT.
  */
 export interface Answers<T> extends AsyncIterable<T>, Pick<Promise<T[]>, 'then' | 'catch' | 'finally'> {}
 

@@ -1,5 +1,6 @@
 /**
- * Builds the web app into `dist/web`, if one of its sources or the lock file has changed since the last time.
+ * Builds the web app into `dist/web`, if one of its sources or the lock file has changed since the
+ * last time.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -26,8 +27,8 @@ function hashOf(root) {
 }
 
 /**
- * @returns one file of each npm package that the app contains; `undefined` if the packages that it is
- * made of are not installed
+ * @returns one file of each npm package that the app contains; `undefined` if the packages that it
+ *   is made of are not installed
  */
 export async function buildWeb(root, out) {
   const stamp = join(out, WEB_STAMP)

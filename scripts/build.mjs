@@ -9,8 +9,8 @@
  * With `DPS_BUILD_HEIC=off` in the environment, the build has no decoder for HEIC.
  *
  * Bundled because start-up pays for every module that is looked up on disk: the libp2p stack takes
- * 139 ms bundled and 501 ms as separate files. See docs/decisions/0030-short-list-of-dependencies.md.
- * `bundle.mjs` explains how the code is divided.
+ * 139 ms bundled and 501 ms as separate files. See
+ * docs/decisions/0030-short-list-of-dependencies.md. `bundle.mjs` explains how the code is divided.
  */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -37,7 +37,10 @@ const outFlag = args.indexOf('--out')
 const OUT = outFlag === -1 ? join(ROOT, 'dist') : resolve(args[outFlag + 1])
 const STAMP = join(OUT, '.stamp')
 
-/** The commit of the sources, with `-dirty` if they have changes. Undefined without git, or without a clone. */
+/**
+ * The commit of the sources, with `-dirty` if they have changes. Undefined without git, or without
+ * a clone.
+ */
 function commitOfSources() {
   // Otherwise git would answer for a repository above this folder.
   if (!existsSync(join(ROOT, '.git'))) return undefined
@@ -51,7 +54,10 @@ function commitOfSources() {
 }
 const COMMIT = commitOfSources()
 
-/** A hash over everything the bundle is made from; the lock file and the patches stand for node_modules. */
+/**
+ * A hash over everything the bundle is made from; the lock file and the patches stand for
+ * node_modules.
+ */
 function sourceHash() {
   const hash = createHash('sha256')
   const add = (path) => hash.update(`${relative(ROOT, path)}\0`).update(readFileSync(path))

@@ -1,11 +1,14 @@
 /**
- * Bundles the program and the library, so that a thread loads each module at most once. A second copy of a module would
- * have its own classes and state: `instanceof` would fail across the copies, and each would have its own caches and limits.
- * See docs/decisions/0039-commands-have-their-own-bundle.md.
+ * Bundles the program and the library, so that a thread loads each module at most once. A second
+ * copy of a module would have its own classes and state: `instanceof` would fail across the copies,
+ * and each would have its own caches and limits. See
+ * docs/decisions/0039-commands-have-their-own-bundle.md.
  *
- * 1. Rolldown splits the whole program at its dynamic imports into a few hundred chunks. Each module is in exactly one.
- * 2. esbuild joins the chunks into a few files, because each file costs time at the start. A chunk still runs only when it
- *    is first required. This step affects only speed and memory, not behaviour.
+ * 1. Rolldown splits the whole program at its dynamic imports into a few hundred chunks. Each
+ *    module is in exactly one.
+ * 2. esbuild joins the chunks into a few files, because each file costs time at the start. A chunk
+ *    still runs only when it is first required. This step affects only speed and memory, not
+ *    behaviour.
  *
  * Worker threads share nothing with the main thread, so each of them gets one complete bundle.
  */
@@ -14,18 +17,24 @@ import { join, posix, relative, sep } from 'node:path'
 import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
 
-/** The compiled parts of other packages. The JavaScript of `classic-level` is bundled, because it has many files. */
+/**
+ * The compiled parts of other packages. The JavaScript of `classic-level` is bundled, because it
+ * has many files.
+ */
 const EXTERNAL = ['@node-rs/crc32', 'classic-level/binding.js']
 
-/** The modules that are loaded from outside. A bundle exports each as a function of that name, which runs the module. */
+/**
+ * The modules that are loaded from outside. A bundle exports each as a function of that name, which
+ * runs the module.
+ */
 const ENTRIES = { main: 'src/cli/main.ts', commands: 'src/cli/run.ts', library: 'src/index.ts' }
 
 const indexesOf = (...modules) => modules.map((module) => `src/${module}/index.ts`)
 
 /**
- * The parts of the program. Each begins at dynamically imported `sources`, and is loaded only by a process that has
- * already loaded its `parent`. A process keeps the text of a bundle in memory, so a large library that few nodes use is a
- * part of its own.
+ * The parts of the program. Each begins at dynamically imported `sources`, and is loaded only by a
+ * process that has already loaded its `parent`. A process keeps the text of a bundle in memory, so
+ * a large library that few nodes use is a part of its own.
  */
 const PARTS = {
   cli: { sources: [ENTRIES.main, ENTRIES.commands] },
@@ -57,20 +66,26 @@ const WORKERS = {
 const REPLACEMENTS = [
   // Zod has its messages in 60 languages, which we don't use.
   [/zod[/\\]v4[/\\]locales[/\\]index\.js$/, 'export {}'],
-  // `classic-level` finds its compiled module beside `binding.js`, so this file must stay in its package.
+  // `classic-level` finds its compiled module beside `binding.js`, so this file must stay in its
+  // package.
   [/classic-level[/\\]binding\.js$/, "module.exports = require('classic-level/binding.js')"],
-  // Its loader would also look for the compiled module in folders above the bundle, where other users may put code.
+  // Its loader would also look for the compiled module in folders above the bundle, where other
+  // users may put code.
   [
     /koffi[/\\]index\.js$/,
     "export const { load } = require('@koromix/koffi-linux-'.concat(process.arch))",
   ],
-  // A lock of libp2p looks for other processes of `node:cluster`, which takes 10 ms to load. There are none.
+  // A lock of libp2p looks for other processes of `node:cluster`, which takes 10 ms to load. There
+  // are none.
   [/^\0node:cluster$/, 'export default { isPrimary: true, on() {} }'],
   // Commander starts other programs for subcommands that are files. There are none here.
   [/^\0node:child_process$/, 'module.exports = {}'],
 ]
 
-/** Precedes the path of an `index.ts` in the id of the module that re-exports it for dynamic imports. */
+/**
+ * Precedes the path of an `index.ts` in the id of the module that re-exports it for dynamic
+ * imports.
+ */
 const FACADE = '\0facade:'
 
 /** The only files of ours that are imported for their side effects. */
@@ -125,7 +140,9 @@ export async function bundle({ root, out, commit }) {
   }
 }
 
-/** Returns CommonJS chunks, because Node's loader for ES modules would add 40 ms to each command. */
+/**
+ * Returns CommonJS chunks, because Node's loader for ES modules would add 40 ms to each command.
+ */
 async function splitIntoChunks({ root, out, define }) {
   const isOwn = (id) => id.startsWith(join(root, 'src') + sep)
   const pathOf = (id) => relative(root, id.replace(FACADE, '')).replaceAll(sep, '/')
@@ -192,7 +209,10 @@ const refuseSideEffectImports = (isOwn) => ({
   },
 })
 
-/** If an `index.ts` were itself imported dynamically, each static import of one of its exports would run all its files. */
+/**
+ * If an `index.ts` were itself imported dynamically, each static import of one of its exports would
+ * run all its files.
+ */
 const importIndexesThroughFacades = (isOwn) => ({
   name: 'facades',
   resolveId: {
@@ -209,8 +229,9 @@ const importIndexesThroughFacades = (isOwn) => ({
 })
 
 /**
- * Returns the name of each chunk's bundle, by the name of the chunk. A bundle is named after the parts that use its
- * chunks, such as `node-device`. A part doesn't count as a user of a chunk that its parent uses too.
+ * Returns the name of each chunk's bundle, by the name of the chunk. A bundle is named after the
+ * parts that use its chunks, such as `node-device`. A part doesn't count as a user of a chunk that
+ * its parent uses too.
  */
 function assignToBundles(chunks) {
   const byName = new Map(chunks.map((chunk) => [chunk.name, chunk]))
@@ -274,7 +295,10 @@ async function joinChunks(chunks, homes, out) {
     .map(({ path, text }) => ({ path, contents: path.endsWith('.cjs') ? forLoader(text) : text }))
 }
 
-/** `bin/load.cjs` reads a bundle as latin1, and finds its compiled code by the hash in its last line. */
+/**
+ * `bin/load.cjs` reads a bundle as latin1, and finds its compiled code by the hash in its last
+ * line.
+ */
 function forLoader(text) {
   // esbuild escapes other characters in strings, but not in regular expressions.
   const [unescaped] = /[^\0-\x7f].{0,40}/.exec(text) ?? []
@@ -282,7 +306,10 @@ function forLoader(text) {
   return `${text}//${hashOf(text)}\n`
 }
 
-/** The code with which a bundle exports its chunks. The chunks of different builds don't fit together. */
+/**
+ * The code with which a bundle exports its chunks. The chunks of different builds don't fit
+ * together.
+ */
 function exportsOf(chunks, buildId) {
   const loaders = chunks.map(({ name }) => `'${name}': () => require('./${name}')`)
   const entries = Object.entries(ENTRIES).flatMap(([key, path]) =>

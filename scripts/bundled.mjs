@@ -6,8 +6,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /**
- * Packages that the bundle loads at run time: they find their compiled code beside their own
- * files, or replace such code where it doesn't load. They are the `dependencies` of the published package.
+ * Packages that the bundle loads at run time: they find their compiled code beside their own files,
+ * or replace such code where it doesn't load. They are the `dependencies` of the published package.
  */
 export const EXTERNAL = ['@napi-rs/xattr', '@node-rs/crc32', 'classic-level', 'crc-32']
 

@@ -1,6 +1,6 @@
 /**
- * Runs the tests and prints the share of lines that they run, for each module of `src/`. Exits with 1 if a test fails
- * or a module is below its minimum. Arguments are passed to vitest.
+ * Runs the tests and prints the share of lines that they run, for each module of `src/`. Exits with
+ * 1 if a test fails or a module is below its minimum. Arguments are passed to vitest.
  *
  * Lines count whether they ran in the process of a test, or in a program that a test has started.
  */
@@ -107,7 +107,10 @@ function countsOf(functions) {
   return counts
 }
 
-/** Decodes a source map: which source line each offset of a built file comes from, in the order of the offsets. */
+/**
+ * Decodes a source map: which source line each offset of a built file comes from, in the order of
+ * the offsets.
+ */
 function mappingsOf(path) {
   const { sources, mappings } = read(`${path}.map`)
   const paths = sources.map((source) => resolve(path, '..', source))

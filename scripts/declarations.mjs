@@ -1,4 +1,7 @@
-/** Writes `dist/index.d.ts`: the types of the public API in one file. They need only those of Node.js. */
+/**
+ * Writes `dist/index.d.ts`: the types of the public API in one file. They need only those of
+ * Node.js.
+ */
 import { rollup } from 'rollup'
 import { dts } from 'rollup-plugin-dts'
 

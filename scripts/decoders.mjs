@@ -1,7 +1,7 @@
 /**
- * The libraries that read pictures and videos. They are copied unchanged into `dist/decoders/`, not bundled, because the
- * LGPL requires that users can replace them. `DPS_BUILD_HEIC=off` leaves out libheif and its decoder for HEVC.
- * See docs/decisions/0119-photos-and-videos.md.
+ * The libraries that read pictures and videos. They are copied unchanged into `dist/decoders/`, not
+ * bundled, because the LGPL requires that users can replace them. `DPS_BUILD_HEIC=off` leaves out
+ * libheif and its decoder for HEVC. See docs/internals/gateway.md#photos-and-videos.
  */
 import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -47,7 +47,10 @@ export function hasHeic({ DPS_BUILD_HEIC = 'on' } = process.env) {
   throw new Error(`DPS_BUILD_HEIC must be on or off, not ${DPS_BUILD_HEIC}`)
 }
 
-/** Returns the `files` of the folder `out`, each as `{ path, contents }`, and the `packages` that they come from. */
+/**
+ * Returns the `files` of the folder `out`, each as `{ path, contents }`, and the `packages` that
+ * they come from.
+ */
 export function decoders({ root, out }) {
   // The package's own scripts are ES modules, and those of the libraries are not.
   const files = [{ path: join(out, 'package.json'), contents: '{ "type": "commonjs" }\n' }]

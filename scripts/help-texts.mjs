@@ -1,4 +1,6 @@
-/** Reads the help of all commands from the sources, for the page for `man` and for the reference. */
+/**
+ * Reads the help of all commands from the sources, for the page for `man` and for the reference.
+ */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -10,7 +12,10 @@ export { HELP_NOTES } from './src/cli/program/help-notes.ts'
 export { buildProgram } from './src/cli/program/program.ts'
 export { settingsMarkdown } from './src/config/config.ts'`
 
-/** Compiles the definitions of commands and settings. The code that runs them is imported dynamically, and isn't needed. */
+/**
+ * Compiles the definitions of commands and settings. The code that runs them is imported
+ * dynamically, and isn't needed.
+ */
 export async function loadDefinitions(root) {
   const outfile = join(root, 'dist', `.program-${process.pid}.mjs`)
   const setup = ({ onResolve }) =>
@@ -31,8 +36,8 @@ export async function loadDefinitions(root) {
 }
 
 /**
- * The texts of all commands, as `[words, help, command]`, in the order of `help all`. The first two are `--help` and
- * `help all`. Only that one has the options that all commands share.
+ * The texts of all commands, as `[words, help, command]`, in the order of `help all`. The first two
+ * are `--help` and `help all`. Only that one has the options that all commands share.
  */
 export function helpTexts({ allHelp, buildProgram, HELP_NOTES }, columns) {
   const written = []

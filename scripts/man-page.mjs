@@ -25,9 +25,9 @@ export async function manPage(root) {
     '.SH FILES',
     '.TP',
     '.I ~/.dps',
-    'The data directory. It contains the settings in config.toml.',
+    'The data directory. Settings are stored in its config.toml file.',
     '.SH SEE ALSO',
-    'The folder docs of the package.',
+    'The full documentation is in the docs folder of the package.',
     '',
   ].join('\n')
 }

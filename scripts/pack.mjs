@@ -4,8 +4,8 @@
  *   node scripts/pack.mjs [FOLDER]   writes the tarball and the executables there, or into the current folder
  *   … --no-executable                only the tarball, which needs no download
  *
- * The program is bundled, so the package needs a shorter `package.json` than the repository. npm packs a staging
- * folder that has one. See docs/decisions/0030-short-list-of-dependencies.md.
+ * The program is bundled, so the package needs a shorter `package.json` than the repository. npm
+ * packs a staging folder that has one. See docs/decisions/0030-short-list-of-dependencies.md.
  */
 import { execSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -47,7 +47,8 @@ const staging = mkdtempSync(join(tmpdir(), 'dps-staging-'))
 try {
   const manifest = publishedManifest()
   writeFileSync(join(staging, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`)
-  // npm applies the exclusions. Simulations that run meanwhile replace their files, so those can't even be copied.
+  // npm applies the exclusions. Simulations that run meanwhile replace their files, so those can't
+  // even be copied.
   const filter = (path) => path !== join(ROOT, 'dist', 'sim')
   for (const name of manifest.files.filter((name) => !name.startsWith('!'))) {
     cpSync(join(ROOT, name), join(staging, name), { recursive: true, filter })

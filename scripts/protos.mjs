@@ -5,9 +5,10 @@
  *   node scripts/protos.mjs --if-stale  only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
- * `src/wire/api/`. There, `schema.ts` is a short list of them, and `plain.ts` and `types.ts` have their plain types.
- * `protos/dps/state/**` becomes the types and codecs in `src/wire/state/`. Every other
- * `protos/dps/<package>/v1/<name>.proto` becomes a protons codec in `src/wire/<package>/<name>.ts`.
+ * `src/wire/api/`. There, `schema.ts` is a short list of them, and `plain.ts` and `types.ts` have
+ * their plain types. `protos/dps/state/**` becomes the types and codecs in `src/wire/state/`. Every
+ * other `protos/dps/<package>/v1/<name>.proto` becomes a protons codec in
+ * `src/wire/<package>/<name>.ts`.
  */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'

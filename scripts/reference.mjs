@@ -1,5 +1,6 @@
 /**
- * Writes the generated part of each page in `docs/reference/`: everything below its marker. People write the text above it.
+ * Writes the generated part of each page in `docs/reference/`: everything below its marker. People
+ * write the text above it.
  *
  *   node scripts/reference.mjs          writes the pages
  *   node scripts/reference.mjs --check  writes nothing, and fails if a page is out of date
@@ -14,7 +15,10 @@ import { generateWire } from './protos.mjs'
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const MARKER = '<!-- Generated from here on by `npm run reference`. -->\n'
 
-/** An index by subject, the shared options, and the help of each command under a heading with its words. */
+/**
+ * An index by subject, the shared options, and the help of each command under a heading with its
+ * words.
+ */
 function commandReference(definitions) {
   const [, [, all], ...commands] = helpTexts(definitions, 100)
   const block = (text) => `\`\`\`text\n${text}\n\`\`\`\n`
@@ -30,7 +34,7 @@ function commandReference(definitions) {
   const index = [...subjects].map(([subject, links]) => `| ${subject} | ${links.join(', ')} |\n`)
   return [
     `## All commands\n\n| subject | commands |\n|---|---|\n${index.join('')}`,
-    block(/^Options:(\n.+)+/m.exec(all)[0].replace('Options', 'Options of all commands')),
+    block(/^Options:(\n.+)+/m.exec(all)[0].replace('Options', 'Options for all commands')),
     ...sections,
   ].join('\n')
 }

@@ -1,6 +1,6 @@
 /**
- * Takes pictures of every page of the web app, at desktop, tablet and phone width and in both themes. Three nodes
- * with some files run behind it.
+ * Takes pictures of every page of the web app, at desktop, tablet and phone width and in both
+ * themes. Three nodes with some files run behind it.
  *
  *   npm run screenshots                  writes them to coverage/screenshots/
  *   npm run screenshots -- DIR [NAMES…]  writes those scenes to DIR

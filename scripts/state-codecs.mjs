@@ -1,9 +1,9 @@
 /**
  * Generates the types and codecs of the replicated state from `protos/dps/state/v1/`.
  *
- * protons writes the code that encodes and decodes each field. Its own frame around that code can't express what
- * `options.proto` describes (required messages, unions, limits), so this file writes the frame. It uses classes that
- * protons doesn't export, so the version of protons is pinned.
+ * protons writes the code that encodes and decodes each field. Its own frame around that code can't
+ * express what `options.proto` describes (required messages, unions, limits), so this file writes
+ * the frame. It uses classes that protons doesn't export, so the version of protons is pinned.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -40,7 +40,10 @@ export function stateTypes(folder) {
   return root.resolveAll().lookup('dps.state.v1').nestedArray
 }
 
-/** The words of an enum in TypeScript, with their numbers. 0, which protobuf reserves for "not set", has none. */
+/**
+ * The words of an enum in TypeScript, with their numbers. 0, which protobuf reserves for "not set",
+ * has none.
+ */
 export function wordsOf(type) {
   const [unspecified, ...names] = Object.keys(type.values)
   return names.map((name) => {
@@ -82,7 +85,10 @@ function declaration(type) {
   return `${docstring(type)}export interface ${type.name} {\n${lines.join('')}}\n`
 }
 
-/** The fields of all messages as objects of protons, by the name of the message. To them, an enum is a `uint32`. */
+/**
+ * The fields of all messages as objects of protons, by the name of the message. To them, an enum is
+ * a `uint32`.
+ */
 function protonsFields(types) {
   const nested = {}
   for (const type of types.filter((each) => !isEnum(each))) {
@@ -101,7 +107,10 @@ function protonsFields(types) {
   return new Map(messages.map((message) => [message.pbType, message]))
 }
 
-/** The conditions under which a decoded field is refused. `max` limits a number, a size in bytes, or a count. */
+/**
+ * The conditions under which a decoded field is refused. `max` limits a number, a size in bytes, or
+ * a count.
+ */
 function violations(field) {
   const value = `obj.${field.name}`
   const [min, max, length, pattern] = ['min', 'max', 'length', 'pattern'].map((name) =>
@@ -129,7 +138,9 @@ function isMember(field) {
   return `typeof obj === 'object' && '${type.fieldsArray[0].name}' in obj`
 }
 
-/** Code that turns `obj`, the value in TypeScript, into an object with the fields of the message. */
+/**
+ * Code that turns `obj`, the value in TypeScript, into an object with the fields of the message.
+ */
 function toFields(type) {
   const fields = type.fieldsArray
   if (option(type, 'unwrap')) return `obj = { ${fields[0].name}: obj }`
@@ -154,7 +165,10 @@ function itemsOf(field) {
   return `Array.from<any, any>(obj.${field.name}, ([${names}]) => ({ ${names} }))`
 }
 
-/** The parts of a codec that concern one field. `generated` is the field as protons has it, in `message`. */
+/**
+ * The parts of a codec that concern one field. `generated` is the field as protons has it, in
+ * `message`.
+ */
 function fieldCode(field, generated, message) {
   const { name, resolvedType: type } = field
   const value = `obj.${name}`

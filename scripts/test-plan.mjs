@@ -16,8 +16,8 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url))
 export const TIERS = { quick: 'not slow and not full', slow: 'slow', full: 'full' }
 
 /**
- * The projects run one after the other, and a file belongs to the first whose pattern matches its path. They only say
- * how many files run at once on two cores.
+ * The projects run one after the other, and a file belongs to the first whose pattern matches its
+ * path. They only say how many files run at once on two cores.
  */
 export const PROJECTS = [
   // Each of these files keeps all cores busy by itself.
@@ -28,8 +28,8 @@ export const PROJECTS = [
     pattern: /^test\/(smoke|integration|interop|clients|corruption)\/|^test\/web\/household/,
     workers: 2,
   },
-  // Chromium aborts its requests when a test adds network interfaces. `web/household` does that, so it runs with the
-  // processes above.
+  // Chromium aborts its requests when a test adds network interfaces. `web/household` does that, so
+  // it runs with the processes above.
   { name: 'browsers', pattern: /^test\/web\//, workers: 2 },
   // One for each core, and one for the time in which the others wait for a timer or the disk.
   { name: 'modules', pattern: /^/, workers: 3 },
@@ -41,7 +41,10 @@ export const DURATIONS = join(ROOT, 'test', 'durations.json')
 const NEW_FILE_SECONDS = 60
 /** When the average shard would take longer than this, shards are added. */
 const SHARD_SECONDS_MAX = 600
-/** How long the shards of a plain `.ci/run` may take together. It runs at least a third of them anyway. */
+/**
+ * How long the shards of a plain `.ci/run` may take together. It runs at least a third of them
+ * anyway.
+ */
 const BUDGET_SECONDS = 1500
 
 /**
@@ -70,8 +73,9 @@ export function testFiles() {
 }
 
 /**
- * Divides the full tier into shards of similar duration, each as `{ paths, seconds }`. A shard has neighbouring files,
- * so that few projects, with the idle time at their ends, are in each. The number of shards is a multiple of three.
+ * Divides the full tier into shards of similar duration, each as `{ paths, seconds }`. A shard has
+ * neighbouring files, so that few projects, with the idle time at their ends, are in each. The
+ * number of shards is a multiple of three.
  *
  * @param {Record<string, number>} durations seconds by path
  */
@@ -101,8 +105,9 @@ export function shards(
 }
 
 /**
- * Returns the numbers, from 1, of the shards that a plain `.ci/run` runs. They are evenly spaced, so that each run has
- * tests of several kinds, and any three successive commits together run all shard numbers.
+ * Returns the numbers, from 1, of the shards that a plain `.ci/run` runs. They are evenly spaced,
+ * so that each run has tests of several kinds, and any three successive commits together run all
+ * shard numbers.
  *
  * @param {number} commits how many commits lead to the one under test
  */

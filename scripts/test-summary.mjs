@@ -1,8 +1,10 @@
 /**
- * A reporter for vitest. After a run it lists the skipped tests, and what this machine is missing for them.
+ * A reporter for vitest. After a run it lists the skipped tests, and what this machine is missing
+ * for them.
  *
- * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes them into that file,
- * after the line `passed failed skipped`. If `DPS_TEST_RECORD` is set, it records how long the files of the full tier took.
+ * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes
+ * them into that file, after the line `passed failed skipped`. If `DPS_TEST_RECORD` is set, it
+ * records how long the files of the full tier took.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { missingNeeds } from './test-needs.mjs'
@@ -46,12 +48,17 @@ export default class TestSummary {
   }
 }
 
-/** Knows the filters of the tiers. Any other expression matches, so that no skipped test is hidden. */
+/**
+ * Knows the filters of the tiers. Any other expression matches, so that no skipped test is hidden.
+ */
 function matches(filter, tags) {
   return !Object.values(TIERS).includes(filter) || filter === TIERS[tags[0] ?? 'quick']
 }
 
-/** Returns the tests that would run in no tier or in two, because their tags differ from what the test plan has read. */
+/**
+ * Returns the tests that would run in no tier or in two, because their tags differ from what the
+ * test plan has read.
+ */
 function misplacedTests(files) {
   const planned = new Map(testFiles().map(({ path, tiers }) => [path, tiers]))
   return files.flatMap((file) =>
@@ -62,7 +69,10 @@ function misplacedTests(files) {
   )
 }
 
-/** Updates `test/durations.json`, from which the shards are planned. A file that failed keeps its earlier duration. */
+/**
+ * Updates `test/durations.json`, from which the shards are planned. A file that failed keeps its
+ * earlier duration.
+ */
 function recordDurations(files) {
   const durations = JSON.parse(readFileSync(DURATIONS, 'utf8'))
   for (const file of files.filter((each) => each.ok())) {

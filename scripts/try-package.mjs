@@ -141,7 +141,8 @@ function checkTypes(home) {
 async function checkHeic(cli) {
   cli('put', join(ROOT, 'test', 'fixtures', 'photos', '12mp-turned.heic'), '/photo.heic')
   const [, origin, secret] = /(http\S+)\/#share=(\S+)/.exec(cli('share', '/photo.heic').toString())
-  // Commands block this process, so it would not notice that the node has closed an idle connection.
+  // Commands block this process, so it would not notice that the node has closed an idle
+  // connection.
   const headers = { connection: 'close' }
   const { status } = await fetch(`${origin}/v1/shared/${secret}?preview`, {
     method: 'HEAD',

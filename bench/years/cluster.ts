@@ -1,4 +1,7 @@
-/** Whole nodes in this process, with real connections and databases, and their background work under the fast clock. */
+/**
+ * Whole nodes in this process, with real connections and databases, and their background work under
+ * the fast clock.
+ */
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:tls'
@@ -83,7 +86,10 @@ async function until(what: string, isDone: () => Promise<boolean>): Promise<void
     if (realMs() > endMs) throw new Error(`waited in vain until ${what}`)
 }
 
-/** The steps of all nodes, by the name of the worker. @param before an earlier result, which is subtracted */
+/**
+ * The steps of all nodes, by the name of the worker. @param before an earlier result, which is
+ * subtracted
+ */
 export function workerSteps(before: Record<string, number> = {}): Record<string, number> {
   const totals: Record<string, number> = {}
   for (const { name, steps } of [...workers].map((each) => each.status()))
@@ -98,7 +104,10 @@ export function failingWorkers(): string[] {
   return failing.map(({ name, lastError }) => `${name}: ${lastError!.message}`)
 }
 
-/** The certificate that the node shows now. OpenSSL has the real time, so the caller checks its dates. */
+/**
+ * The certificate that the node shows now. OpenSSL has the real time, so the caller checks its
+ * dates.
+ */
 export async function certificateOf({ node }: Member) {
   const port = Number(new URL(node.api.url).port)
   const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false })

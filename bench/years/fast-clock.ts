@@ -1,6 +1,7 @@
 /**
- * Lets the time of this process skip ahead. The date, the monotonic clock and the uptime move together, so a node sees no
- * jump of its clock that it would doubt. Each timer that has become due runs once, as after a long pause of the process.
+ * Lets the time of this process skip ahead. The date, the monotonic clock and the uptime move
+ * together, so a node sees no jump of its clock that it would doubt. Each timer that has become due
+ * runs once, as after a long pause of the process.
  */
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
@@ -64,7 +65,10 @@ class Timer {
     this.#disarm()
   }
 
-  /** Node.js keeps the list of an unreferenced timer until that is due, which would look like a leak. */
+  /**
+   * Node.js keeps the list of an unreferenced timer until that is due, which would look like a
+   * leak.
+   */
   #disarm(): void {
     real.clearTimeout(this.#real?.ref())
   }

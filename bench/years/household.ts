@@ -1,4 +1,7 @@
-/** Two computers that sync a folder, and a program that puts files. The number and the size of the files stay the same. */
+/**
+ * Two computers that sync a folder, and a program that puts files. The number and the size of the
+ * files stay the same.
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -54,7 +57,10 @@ export class Household {
     return household
   }
 
-  /** One of the computers edits, moves, removes and adds files. @returns the {@link digestOf} the synced folder afterwards */
+  /**
+   * One of the computers edits, moves, removes and adds files. @returns the {@link digestOf} the
+   * synced folder afterwards
+   */
   async work(day: number): Promise<string> {
     const [own, other] = day % 2 === 0 ? this.computers : this.computers.toReversed()
     const at = (name: string) => join(own!.local, name)

@@ -8,7 +8,10 @@ import { switchToShippedNode } from '../../scripts/executable/node.mjs'
 await switchToShippedNode()
 const at = (path) => fileURLToPath(new URL(path, import.meta.url))
 const outfile = at('../../dist/bench/years.mjs')
-/** With its real size, the Raft log would be compacted once in the run, and its growth would hide any other in the heap. */
+/**
+ * With its real size, the Raft log would be compacted once in the run, and its growth would hide
+ * any other in the heap.
+ */
 const smallRaftLog = {
   name: 'small-raft-log',
   setup: (bundler) =>

@@ -45,7 +45,10 @@ export interface TableSize {
   bytes: number
 }
 
-/** The tables of a node, like `state e/` and `meta refs`. Its other databases count as one table each, without the chunks. */
+/**
+ * The tables of a node, like `state e/` and `meta refs`. Its other databases count as one table
+ * each, without the chunks.
+ */
 export async function tablesOf(dataDir: string): Promise<Record<string, TableSize>> {
   const tables: Record<string, TableSize> = {}
   for (const database of [...databases]) {
@@ -72,7 +75,9 @@ export async function tablesOf(dataDir: string): Promise<Record<string, TableSiz
   return tables
 }
 
-/** The bytes of all files below a folder, by the group that `groupOf` gives to their relative paths. */
+/**
+ * The bytes of all files below a folder, by the group that `groupOf` gives to their relative paths.
+ */
 export function fileBytes(top: string, groupOf: (path: string) => string): Record<string, number> {
   const groups: Record<string, number> = {}
   const folders = ['']

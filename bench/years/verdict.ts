@@ -1,7 +1,10 @@
 /** Decides from the record of the days whether each figure has levelled off. */
 import type { TableSize } from './meter.js'
 
-/** Sizes are those of the first node and the first computer. Memory and costs are those of the whole process. */
+/**
+ * Sizes are those of the first node and the first computer. Memory and costs are those of the whole
+ * process.
+ */
 export interface Day {
   day: number
   /** Of the synced folder, and when it got these files. */
@@ -31,7 +34,10 @@ export type Figure = (day: Day) => number
 
 const KIB = 2 ** 10
 const MIB = 2 ** 20
-/** The last quarter may exceed the one before by this factor. What grows evenly from nothing exceeds it by a third. */
+/**
+ * The last quarter may exceed the one before by this factor. What grows evenly from nothing exceeds
+ * it by a third.
+ */
 const GROWTH_MAX = 1.1
 /** CPU time also depends on what else the machine does. */
 const CPU_GROWTH_MAX = 1.25

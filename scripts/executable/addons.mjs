@@ -1,4 +1,7 @@
-/** The packages that contain the native addons of one system. The clone has only those of its own system. */
+/**
+ * The packages that contain the native addons of one system. The clone has only those of its own
+ * system.
+ */
 import fs from 'node:fs'
 import { installLocked } from './install.mjs'
 

@@ -1,12 +1,14 @@
 /**
- * Builds the executable for this operating system from what is in `dist/` now: Node.js, `launcher.cjs`, and the files that an
- * installed package runs. See docs/decisions/0158-one-executable-file.md.
+ * Builds the executable for this operating system from what is in `dist/` now: Node.js,
+ * `launcher.cjs`, and the files that an installed package runs. See
+ * docs/decisions/0158-one-executable-file.md.
  *
  *   node scripts/executable/build.mjs [FOLDER]   writes it there, and prints its path. `npm run package` does so too
  *   … --arch arm64                               for that architecture instead of this machine's
  *
- * A build for another architecture runs none of its code: this machine's Node.js makes the blob, which holds neither a
- * snapshot nor a code cache, and it is injected into the other binary of the same version.
+ * A build for another architecture runs none of its code: this machine's Node.js makes the blob,
+ * which holds neither a snapshot nor a code cache, and it is injected into the other binary of the
+ * same version.
  */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -82,7 +84,10 @@ function assetsFor(arch) {
   }
 }
 
-/** What `launcher.cjs` knows of the files. Licences are not unpacked, except those beside the decoders. */
+/**
+ * What `launcher.cjs` knows of the files. Licences are not unpacked, except those beside the
+ * decoders.
+ */
 function indexOf(assets) {
   const hash = createHash('sha256')
   const sizes = {}
@@ -97,7 +102,10 @@ function indexOf(assets) {
   return { id, sizes, licenses }
 }
 
-/** The architectures for which `npm run package` builds on this machine. Empty if npm has no Node.js for it. */
+/**
+ * The architectures for which `npm run package` builds on this machine. Empty if npm has no Node.js
+ * for it.
+ */
 export function packagedArchitectures() {
   if (nodePackage() === undefined) return []
   return platform === 'linux' && process.arch === 'x64' ? ['x64', 'arm64'] : [process.arch]

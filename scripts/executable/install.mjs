@@ -8,13 +8,15 @@ import { fileURLToPath } from 'node:url'
 const CACHE = fileURLToPath(new URL('../../node_modules/.cache', import.meta.url))
 
 /**
- * Installs the packages of a lock file that fit a system, unless that is done. npm checks their hashes.
+ * Installs the packages of a lock file that fit a system, unless that is done. npm checks their
+ * hashes.
  *
  * @param name begins the name of the folder
  * @param lock the text of a `package-lock.json`
  * @param os a value of `process.platform`
  * @param cpu a value of `process.arch`
- * @param required paths in the lock file. npm silently skips an optional package that it can't download
+ * @param required paths in the lock file. npm silently skips an optional package that it can't
+ *   download
  * @returns the folder that contains `node_modules`
  * @throws if a required package could not be installed
  */

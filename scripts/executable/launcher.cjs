@@ -1,5 +1,5 @@
-// The first script of the executable. It unpacks the files of the package, and starts `bin/dps-node.cjs` among them.
-// See docs/decisions/0158-one-executable-file.md.
+// The first script of the executable. It unpacks the files of the package, and starts
+// `bin/dps-node.cjs` among them. See docs/decisions/0158-one-executable-file.md.
 'use strict'
 
 const fs = require('node:fs')
@@ -22,7 +22,10 @@ const BUILD_ID = /^\d.*-[0-9a-f]{16}$/
 /** Undefined on Windows, where the profile of a user is private. */
 const uid = process.geteuid?.()
 
-/** The folders that may hold the builds, best first. No cache, because a running node needs its files. */
+/**
+ * The folders that may hold the builds, best first. No cache, because a running node needs its
+ * files.
+ */
 function* roots() {
   const { XDG_DATA_HOME, LOCALAPPDATA, HOME, TMPDIR } = process.env
   const data = XDG_DATA_HOME || LOCALAPPDATA || join(HOME || homeOfAccount(), '.local', 'share')
@@ -41,7 +44,10 @@ function homeOfAccount() {
   }
 }
 
-/** Creates the folder, and throws if another user could put code there. Root with the `HOME` of a user creates nothing. */
+/**
+ * Creates the folder, and throws if another user could put code there. Root with the `HOME` of a
+ * user creates nothing.
+ */
 function claim(root) {
   if (uid !== undefined) {
     let above = dirname(root)
@@ -80,7 +86,10 @@ function unpackFile(folder, name) {
   }
 }
 
-/** Writes the files that are missing or changed. Needs no room and no right to write if there are none. */
+/**
+ * Writes the files that are missing or changed. Needs no room and no right to write if there are
+ * none.
+ */
 function unpack(root) {
   claim(root)
   const folder = join(root, id)
@@ -133,7 +142,8 @@ function start() {
       // The part that needs a missing file reports it.
     }
   }, CHECK_MS).unref()
-  // Node.js would look for optional packages in all folders above, and anybody may create `/tmp/node_modules`.
+  // Node.js would look for optional packages in all folders above, and anybody may create
+  // `/tmp/node_modules`.
   const lookupPaths = Module._resolveLookupPaths
   Module._resolveLookupPaths = (...args) =>
     lookupPaths(...args)?.filter((path) => path.startsWith(root + sep)) ?? null

@@ -1,6 +1,7 @@
 /**
- * Mutation testing of the code that decides who gets in: makes small mistakes in it, one at a time, and lists those that no
- * test notices. All mutants run in one process, each only with the tests that reach it. See docs/internals/hacking.md.
+ * Mutation testing of the code that decides who gets in: makes small mistakes in it, one at a time,
+ * and lists those that no test notices. All mutants run in one process, each only with the tests
+ * that reach it. See docs/internals/hacking.md.
  *
  *   npm run mutate                 all groups
  *   npm run mutate -- s3           one group
@@ -15,7 +16,10 @@ import { withMutants } from './mutants.mjs'
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const RESULTS = join(ROOT, 'coverage/mutants.json')
 
-/** Tests are named without `test/` and `.test.ts`, the fastest first: they kill most mutants before slower ones run. */
+/**
+ * Tests are named without `test/` and `.test.ts`, the fastest first: they kill most mutants before
+ * slower ones run.
+ */
 const GROUPS = [
   {
     folder: 'src/gateway/s3',

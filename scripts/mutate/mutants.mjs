@@ -1,4 +1,7 @@
-/** Writes all mutants of a source file into it at once. At run time, `__isMutant(id)` chooses which one is active. */
+/**
+ * Writes all mutants of a source file into it at once. At run time, `__isMutant(id)` chooses which
+ * one is active.
+ */
 import ts from 'typescript'
 
 const Kind = ts.SyntaxKind
@@ -16,9 +19,11 @@ const REFINING_METHODS =
   /^(filter|sort|slice|trim|normalize|toLowerCase|replace|replaceAll|update)$/
 
 /**
- * @param mutants the new ones are appended, each as `{ file, line, original, replacement }`. Its place is its id
+ * @param mutants the new ones are appended, each as `{ file, line, original, replacement }`. Its
+ *   place is its id
  * @param functions the names of the only functions that get mutants. Undefined: all
- * @returns the source with its mutants. Code that runs while the module is loaded and `new` of errors and promises have none
+ * @returns the source with its mutants. Code that runs while the module is loaded and `new` of
+ *   errors and promises have none
  */
 export function withMutants(file, text, mutants, functions) {
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true)
@@ -66,7 +71,9 @@ function replacementsOf(node) {
   return [...constantsFor(node), ...variantsOf(node)]
 }
 
-/** A part of `a && b` only becomes true: as false, it would be the same mutant as that of the whole. */
+/**
+ * A part of `a && b` only becomes true: as false, it would be the same mutant as that of the whole.
+ */
 function constantsFor(node) {
   const { parent } = node
   if (!ts.isExpression(node)) return []

@@ -35,7 +35,8 @@ export default class MutantRunner extends TestRunner {
       )
     const living = [...usual.keys()].filter((mutant) => !killed.has(mutant))
     for (const mutant of usual.keys()) reachedByAny.add(mutant)
-    // A test that can't be repeated fails with every mutant, and so does one whose shared state a mutant has damaged.
+    // A test that can't be repeated fails with every mutant, and so does one whose shared state a
+    // mutant has damaged.
     if (living.length === 0 || !(await passes(undefined))) return
     const noticed = []
     for (const mutant of living) if (!(await passes(mutant))) noticed.push(mutant)

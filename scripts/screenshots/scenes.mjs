@@ -85,7 +85,7 @@ export const SCENES = [
       await open(page, HOUSE, 'Drawings')
       await row(page, 'View from').click()
       if (!isWide) await page.keyboard.press('Control+i')
-      await page.getByText('Where the copies are').waitFor()
+      await page.getByRole('heading', { name: 'Stored on' }).waitFor()
     },
   },
   {
@@ -113,7 +113,7 @@ export const SCENES = [
       await open(page, HOUSE, 'Drawings')
       for (const name of ['Drawings', 'Site meeting']) {
         await row(page, name).click({ button: 'right' })
-        await page.getByRole('menuitem', { name: 'Add a star' }).click()
+        await page.getByRole('menuitem', { name: 'Add to Starred' }).click()
       }
       await open(page, '#starred', 'Drawings')
     },
@@ -152,7 +152,7 @@ export const SCENES = [
       await page.evaluate(() => {
         location.hash = '#trash'
       })
-      await page.getByRole('button', { name: 'Bring back' }).first().waitFor()
+      await page.getByRole('button', { name: 'Restore' }).first().waitFor()
       await page.evaluate(() => document.activeElement?.blur())
     },
   },
@@ -188,7 +188,7 @@ export const SCENES = [
     name: 'system',
     show: async (page) => {
       await openSystem(page, '')
-      await page.getByText('Between the nodes').waitFor()
+      await page.getByRole('heading', { name: 'Connections', exact: true }).waitFor()
     },
   },
   {
@@ -196,7 +196,7 @@ export const SCENES = [
     show: async (page) => {
       await openSystem(page, '/nodes')
       await page.getByRole('link', { name: 'studio' }).click()
-      await page.getByText('To be copied again').waitFor()
+      await page.getByText('Data to copy again').waitFor()
     },
   },
   {
@@ -211,7 +211,7 @@ export const SCENES = [
     show: async (page) => {
       await openSystem(page, '/history')
       await page.getByRole('button', { name: 'Verify' }).click()
-      await page.getByText(/as (it was|they were) signed/).waitFor()
+      await page.getByText(/(block is|blocks are) intact/).waitFor()
     },
   },
   {
@@ -236,7 +236,7 @@ export const SCENES = [
       await page.evaluate(() => {
         location.hash = '#links'
       })
-      await page.getByText('guests can read').first().waitFor()
+      await page.getByText('guests can view and download').first().waitFor()
     },
   },
   {

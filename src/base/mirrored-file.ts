@@ -1,6 +1,6 @@
 /**
  * Stores small files with a checksummed second copy, so that they survive a bad sector. See
- * docs/decisions/0161-small-files-have-a-copy.md.
+ * docs/internals/store.md#small-files.
  */
 // Avoid importing `node:fs/promises` or `node:crypto`: every command loads this module, and most
 // need neither.

@@ -1,6 +1,6 @@
 /**
  * Sends the client's unary calls. They share one connection, which avoids an HTTP request per call
- * (docs/decisions/0027). The first call opens the connection, and a later call reopens it if it was
+ * (docs/decisions/0027-unary-calls-share-a-connection.md). The first call opens the connection, and a later call reopens it if it was
  * closed. A reverse proxy rejects this kind of connection, in which case all calls fall back to
  * HTTP.
  */

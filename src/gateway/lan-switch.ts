@@ -1,4 +1,4 @@
-/** Opens and closes the API port to the local network while the node is running (decision 149). */
+/** Opens and closes the API port to the local network while the node is running (see docs/internals/gateway.md#other-machines). */
 import { type AbortOptions, DpsError, SerialQueue, toDpsError } from '../base/index.js'
 import { isReachableRemotely } from './http/addresses.js'
 import { isOnLink } from './http/interfaces.js'

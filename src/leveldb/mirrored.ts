@@ -4,7 +4,7 @@
  *
  * classic-level doesn't enable LevelDB's checksum verification. A corrupt table can therefore hide
  * or alter a row without an error, and compaction rewrites it into a table that looks intact. See
- * docs/decisions/0131-damaged-rows.md.
+ * docs/internals/store.md#corrupt-rows.
  */
 import type { AbstractBatchOperation } from 'abstract-level'
 import { batches } from '../base/index.js'

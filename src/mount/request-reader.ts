@@ -38,7 +38,7 @@ export interface RequestReaderInit {
 /**
  * Starts reading requests. Reads on the event loop if this version of Node.js allows it, because
  * waking a thread for each request costs more than handling most of them. See
- * docs/decisions/0064-the-event-loop-reads-requests.md.
+ * docs/internals/clients.md#reading-requests.
  */
 export function readRequests(init: RequestReaderInit): void {
   const handle = streamHandleOf(init.fd)

@@ -1,7 +1,7 @@
 /**
  * Detects when user requests are slower than usual, and throttles background work until they
  * recover. Otherwise background work runs at full speed. See
- * docs/decisions/0068-healing-yields-to-users.md.
+ * docs/internals/healing.md#throttling.
  */
 import { type AbortOptions, type MonotonicClock, raceSignal, type Timers } from '../base/index.js'
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Batcher } from '../../src/base/batcher.js'
 
-test('items of one turn share a batch, and so do those that arrive while it is handled', async () => {
+test('items from one tick share a batch, as do those that arrive while it is being handled', async () => {
   const sizes: number[] = []
   const ends: (() => void)[] = []
   const items = new Batcher<object, number>({

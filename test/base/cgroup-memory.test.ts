@@ -8,7 +8,7 @@ const memory = (memberships: string, files: Record<string, string>) =>
   cgroupMemory((path) => (path === '/proc/self/cgroup' ? memberships : (files[path] ?? '')))
 const freeBytes = (...given: Parameters<typeof memory>) => memory(...given).freeBytes
 
-test('cgroup v1: the page cache is free, even in a container that sees only its own group', () => {
+test('cgroup v1: the page cache counts as free, even in a container that sees only its own group', () => {
   const files = {
     [`${V1}/memory.limit_in_bytes`]: '1000\n',
     [`${V1}/memory.stat`]:
@@ -17,7 +17,7 @@ test('cgroup v1: the page cache is free, even in a container that sees only its 
   expect(freeBytes('5:cpu:/\n4:memory:/docker/abc\n0::/\n', files)).toBe(937)
 })
 
-test('cgroup v2: the tightest group counts, with the memory of all its processes', () => {
+test('cgroup v2: the most restrictive group applies, including the memory of all its processes', () => {
   const files = {
     [`${V2}/pod/node/memory.max`]: 'max\n',
     [`${V2}/pod/node/memory.stat`]: 'anon 60\nfile 300\n',

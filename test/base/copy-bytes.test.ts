@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { copyBytes, copyOf } from '../../src/base/index.js'
 
-test('copy bytes: to any position of shared memory, and nowhere else', () => {
+test('copy bytes: writes to any offset in shared memory, and nowhere else', () => {
   const from = randomBytes(100)
   const into = new Uint8Array(new SharedArrayBuffer(200)).fill(7)
   copyBytes(into, from.subarray(3, 53), 11)

@@ -14,7 +14,7 @@ const fallback = loadCrcs((name) => {
 test.each([
   ['crc32', 0xcbf43926],
   ['crc32c', 0xe3069283],
-] as const)('%s: gives the same results where the compiled module does not load', (name, check) => {
+] as const)('%s: gives the same results if the native module fails to load', (name, check) => {
   expect(fallback[name](Buffer.from('123456789'))).toBe(check)
   expect(fallback[name](new Uint8Array(new ArrayBuffer(0)), 5)).toBe(5)
   const befores = fc.option(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { nil: undefined })

@@ -13,7 +13,7 @@ function codeOf(deadline: { check(): void }): string | undefined {
   }
 }
 
-test('deadlines: each wait ends in time, and leaves no timer', () => {
+test('deadlines: each wait ends on time, and leaks no timer', () => {
   const time = new ManualTime()
   const begin = () => new Deadline(100, late, { time })
   const first = begin()
@@ -38,7 +38,7 @@ test('deadlines: each wait ends in time, and leaves no timer', () => {
   expect(codeOf(again)).toBe('DEADLINE_EXCEEDED')
 })
 
-test('deadlines: one may be longer than a timer can be', () => {
+test('deadlines: can exceed the maximum timer duration', () => {
   const time = new ManualTime()
   const deadline = new Deadline(TIMER_MS_MAX + 5, late, { time })
   time.goTo(TIMER_MS_MAX)
@@ -47,23 +47,23 @@ test('deadlines: one may be longer than a timer can be', () => {
   expect(codeOf(deadline)).toBe('DEADLINE_EXCEEDED')
 })
 
-test('deadlines: a wait ends with the reason of the deadline or the abort', () => {
+test("deadlines: a wait rejects with the deadline's or the abort's reason", () => {
   const time = new ManualTime()
   const reasons: unknown[] = []
   const abort = new AbortController()
   const deadline = new Deadline(100, late, { time, signal: abort.signal })
-  deadline.onPassed((reason) => reasons.push(reason))
+  deadline.onExpired((reason) => reasons.push(reason))
   expect(reasons).toEqual([])
   const reason = new DpsError('CANCELLED', 'enough')
   abort.abort(reason)
   time.goTo(200)
   expect(reasons).toEqual([reason])
-  deadline.onPassed((other) => reasons.push(other))
+  deadline.onExpired((other) => reasons.push(other))
   expect(reasons).toEqual([reason, reason])
   deadline.clear()
   const lost = new Deadline(100, late, { time })
   lost.lastError = new DpsError('UNAVAILABLE', 'nobody is there')
-  lost.onPassed((error) => reasons.push(error))
+  lost.onExpired((error) => reasons.push(error))
   time.goTo(300)
   expect(reasons.at(-1)).toMatchObject({ code: 'DEADLINE_EXCEEDED', cause: lost.lastError })
 })

@@ -14,12 +14,12 @@ test('each party gets half of what the others leave, and the owner keeps an eigh
   expect(fill(limit, OWNER_PARTY)).toBe(128)
 })
 
-test('the owner leaves room for others', () => {
+test('the owner leaves capacity for others', () => {
   const limit = new FairLimit(1024)
   expect([fill(limit, OWNER_PARTY), fill(limit, { name: 'a' })]).toEqual([768, 128])
 })
 
-test('members divide the share of their name, however many they are', () => {
+test("any number of members of one party split that party's share", () => {
   const limit = new FairLimit(1024)
   const shares = Array.from({ length: 1000 }, (_, i) => fill(limit, { name: 'a', member: `${i}` }))
   expect(shares.slice(0, 3)).toEqual([224, 112, 56])
@@ -35,7 +35,7 @@ test('strangers and guests together leave three eighths to users', () => {
   expect(fill(limit, visitors[0]!)).toBe(256)
 })
 
-test('a party waits in order and only for itself, and one that gives up lets the next one in', async () => {
+test('each party queues in order and independently, and a cancelled waiter unblocks the next', async () => {
   const limit = new FairLimit(1024)
   const entered: string[] = []
   const ask = (label: string, amount: number, options = {}) => {

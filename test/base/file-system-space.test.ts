@@ -15,13 +15,13 @@ function measure(stats: object, path = tempDir()) {
 
 const MEASURED = { totalBytes: 4_096_000, freeBytes: 40_960, isKnown: true }
 
-test('blocks are counted in the fragment size, not in the size of a transfer', async () => {
+test('blocks are counted using the fragment size, not the transfer size', async () => {
   expect(await measure({ type: FUSE, bsize: 2 ** 20, frsize: 4096 })).toEqual(MEASURED)
   expect(await measure({})).toEqual(MEASURED)
 })
 
 test.runIf(process.platform === 'linux')(
-  'if Node.js reports no fragment size on FUSE, stat(1) is asked once, and without it the size is not known',
+  'if Node.js reports no fragment size on FUSE, stat(1) is run once, and without it the size is unknown',
   async () => {
     const bin = tempDir()
     vi.stubEnv('PATH', bin)
@@ -58,6 +58,6 @@ test.each([
   expect(await measure(stats)).toEqual({ totalBytes: bytes, freeBytes: bytes, isKnown: true })
 })
 
-test('a negative count of free blocks means that the disk is full', async () => {
+test('a negative free block count means that the disk is full', async () => {
   expect(await measure({ bavail: 2 ** 64 - 4096 })).toEqual({ ...MEASURED, freeBytes: 0 })
 })

@@ -18,13 +18,13 @@ test('freeMemory: a large buffer is empty afterwards, and may be freed again', (
   freeMemory(bytes)
 })
 
-test('freeMemory: small buffers and shared memory stay', () => {
+test('freeMemory: small buffers and shared memory are left intact', () => {
   const all = [Buffer.from('in a pool'), new Uint8Array(new SharedArrayBuffer(MIB))]
   for (const bytes of all) freeMemory(bytes)
   expect(all.map(({ length }) => length)).toEqual([9, MIB])
 })
 
-test('memory budget: shares grow with it, and beyond 1.5 GiB only those of the API', () => {
+test("memory budget: shares scale with it, and above 1.5 GiB only the API's shares do", () => {
   onTestFinished(() => setMemoryBudget(0))
   const MIB = 2 ** 20
   const sharesAt = (bytes: number) => {

@@ -42,7 +42,7 @@ describe.each(['path', 'copyPath'] as const)('in the file at `%s`', (which) => {
     expect(await file.readSync().repair()).toBeUndefined()
   })
 
-  test('no flipped bit and no truncation changes the value', async () => {
+  test('bit flips and truncation never change the value', async () => {
     const { file } = await written()
     const good = readFileSync(file[which])
     for (let at = 0; at < good.length; at++) {
@@ -73,7 +73,7 @@ test.each([
   expect(file.readSync().value).toBe(text)
 })
 
-test('an invalid file without an intact copy is corrupt, and gets no copy', async () => {
+test('an invalid file without an intact copy is corrupt, and is not copied', async () => {
   const { folder, file } = await written()
   writeFileSync(file.path, '\0')
   for (const lose of [flipBit, rmSync]) {
@@ -86,14 +86,14 @@ test('an invalid file without an intact copy is corrupt, and gets no copy', asyn
   }
 })
 
-test('a repair that can not write still returns, and says so', async () => {
+test('a repair that cannot write still returns, and reports the failure', async () => {
   const { file } = await written()
   flipBit(file.path)
   mkdirSync(`${file.path}.${process.pid}.new`)
   expect(await file.readSync().repair()).toContain('its copy is used instead')
 })
 
-test('a copy that can not be updated does not undo the write', async () => {
+test('a failure to update the copy does not undo the write', async () => {
   const { file } = await written()
   mkdirSync(`${file.copyPath}.${process.pid}.new`)
   await file.write(TEXT.replace('6', '7'))

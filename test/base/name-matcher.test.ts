@@ -25,7 +25,7 @@ test.each([
   ['Tax/*.pdf', 'old/Tax/bill.pdf', 'Tax/2025/bill.pdf'],
   ['2025/tax', '2025/Tax', 'Tax/2025'],
   ['tax/2025 bill', 'Tax/2025/q1/bill.pdf', '2025/Tax/bill.pdf'],
-])('%s finds %s, and not %s', (text, found, other) => {
+])('%s matches %s, but not %s', (text, found, other) => {
   const matches = searchMatcher(text)
   const isFound = (path: string) => matches(posix.basename(path), () => posix.dirname(`/${path}`))
   expect([found, other].map(isFound)).toEqual([true, false])

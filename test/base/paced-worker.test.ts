@@ -32,7 +32,7 @@ function recurring(step: Step) {
   return { timers, work: new PacedWorker(components, step, { name: 'test' }) }
 }
 
-test('paced worker: looks at the start, then as often as the last look said', async () => {
+test('paced worker: polls at startup, then at the interval the last poll returned', async () => {
   let looks = 0
   const { timers, work } = recurring(async () => (++looks < 3 ? 100 * looks : undefined))
   work.start()
@@ -49,7 +49,7 @@ test('paced worker: looks at the start, then as often as the last look said', as
   expect(looks).toBe(4)
 })
 
-test('paced worker: woken while it looks, also by itself, it looks once more and never twice at once', async () => {
+test('paced worker: if woken during a poll, even by itself, it polls once more and never concurrently', async () => {
   let looks = 0
   let atOnce = 0
   const { timers, work } = recurring(async () => {
@@ -64,7 +64,7 @@ test('paced worker: woken while it looks, also by itself, it looks once more and
   expect([looks, timers.waiting.size]).toEqual([3, 1])
 })
 
-test('paced worker: a wake replaces the look that was due', async () => {
+test('paced worker: a wake replaces the scheduled poll', async () => {
   let looks = 0
   const { timers, work } = recurring(async () => {
     looks++
@@ -77,7 +77,7 @@ test('paced worker: a wake replaces the look that was due', async () => {
   expect([looks, ...timers.waiting.values()]).toEqual([1, 100])
 })
 
-test('paced worker: a wake with a delay only ever brings the next look forward, also during a look', async () => {
+test('paced worker: a delayed wake only ever brings the next poll forward, even during a poll', async () => {
   let during = () => {}
   const { timers, work } = recurring(async () => {
     during()
@@ -92,7 +92,7 @@ test('paced worker: a wake with a delay only ever brings the next look forward, 
   expect([...timers.waiting.values()]).toEqual([50])
 })
 
-test('paced worker: a stop ends the look, waits for it, and can be followed by a start', async () => {
+test('paced worker: stopping aborts the poll, waits for it, and allows a restart', async () => {
   let looks = 0
   let ended = 0
   const { timers, work } = recurring(async (signal) => {
@@ -124,7 +124,7 @@ function inManualTime(step: Step, init: Partial<PacedWorkerInit>) {
 /** Lets all promises continue that wait for nothing else. */
 const turn = () => new Promise(setImmediate)
 
-test('paced worker: waits longer after each failure, and from the start after a success', async () => {
+test('paced worker: backs off after each failure, and resets after a success', async () => {
   const failing = new Set([1, 2, 3, 4, 6])
   const reported: unknown[] = []
   let steps = 0
@@ -159,7 +159,7 @@ test('paced worker: waits longer after each failure, and from the start after a 
   expect(time.pending).toBe(0)
 })
 
-test('paced worker: with a share of a quarter it rests three times as long as it worked', async () => {
+test('paced worker: with a 25 percent duty cycle, it sleeps three times as long as it worked', async () => {
   const startedMs: number[] = []
   const step = async () => {
     startedMs.push(time.nowMs)
@@ -188,7 +188,7 @@ test('paced worker: with a share of a quarter it rests three times as long as it
   expect([startedMs, isSettled]).toEqual([[0, 80, 160], true])
 })
 
-test('paced worker: a stop ends the rest after a step', async () => {
+test('paced worker: stopping interrupts the sleep after a step', async () => {
   const step = async () => {
     time.nowMs += 1000
     return 0
@@ -201,7 +201,7 @@ test('paced worker: a stop ends the rest after a step', async () => {
   expect(time.pending).toBe(0)
 })
 
-test('paced worker: the registry has its state, its totals and its last error, until it stops', async () => {
+test('paced worker: the registry shows its state, totals and last error until it stops', async () => {
   let succeed!: (delayMs: undefined) => void
   let fail!: (error: Error) => void
   const step: Step = () =>

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { startTimeOf } from '../../src/base/index.js'
 
-test('on macOS, ps tells the start time, whatever the time zone of the caller', ({ skip }) => {
+test("on macOS, ps reports the start time regardless of the caller's time zone", ({ skip }) => {
   if (!existsSync('/bin/ps')) skip('ps is missing')
   const platform = vi.spyOn(process, 'platform', 'get').mockReturnValue('darwin')
   vi.stubEnv('TZ', 'JST-9')

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { MINUTE_MS, Retries } from '../../src/base/index.js'
 
-test('retries: attempts that each fail slowly end too, and progress begins anew', async () => {
+test('retries: slowly failing attempts are also limited, and progress resets the limit', async () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const onOutage = vi.fn()
@@ -10,7 +10,7 @@ test('retries: attempts that each fail slowly end too, and progress begins anew'
     let hasEnded = false
     let attempts = 0
     for (; !hasEnded && attempts < 100; attempts++) {
-      retries.after(new Error('away')).catch(() => {
+      retries.waitBeforeRetry(new Error('away')).catch(() => {
         hasEnded = true
       })
       await vi.advanceTimersByTimeAsync(2 * MINUTE_MS)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { RoundRobinQueue } from '../../src/base/index.js'
 
-test('parties take turns, also after a task has failed', async () => {
+test('parties take turns, even after a task fails', async () => {
   const queue = new RoundRobinQueue()
   const order: string[] = []
   const run = (name: string) =>

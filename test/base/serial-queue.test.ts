@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { DpsError, SerialQueue } from '../../src/base/index.js'
 
-test('serial queue: one task at a time, in order, also after one that failed', async () => {
+test('serial queue: runs one task at a time, in order, even after a failure', async () => {
   const queue = new SerialQueue()
   const events: string[] = []
   const task = (name: string, error?: Error) =>
@@ -22,7 +22,7 @@ test('serial queue: one task at a time, in order, also after one that failed', a
   ])
 })
 
-test('serial queue: a close waits for the tasks that were added, and refuses others', async () => {
+test('serial queue: closing waits for queued tasks, and rejects new ones', async () => {
   const queue = new SerialQueue()
   let done = 0
   const task = async () => {

@@ -2,7 +2,7 @@ import { promises as fs } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { syncFolder } from '../../src/base/index.js'
 
-test('a folder that its system cannot sync is no error, but a failing disk is', async () => {
+test('a folder that the system cannot sync is not an error, but a failing disk is', async () => {
   const open = vi.spyOn(fs, 'open')
   onTestFinished(() => open.mockRestore())
   const close = vi.fn()

@@ -22,7 +22,7 @@ test.each([
   ['s3://notes/a', true, true, true],
   ['/family/kid/.dpsignore', false, false, false],
   ['/notes/.dpsignore', true, true, true],
-])('the innermost folder decides about %s', (path, ...expected) => {
+])('the innermost folder takes precedence for %s', (path, ...expected) => {
   expect([scope.has(path), scope.hasTree(path), scope.leadsTo(path)]).toEqual(expected)
 })
 

@@ -35,7 +35,7 @@ function chainProblem(notes: readonly string[]): string | undefined {
   return undefined
 }
 
-test('blocks: a block is a text that people can read', () => {
+test('blocks: a block is human-readable text', () => {
   expect(formatBlock(first)).toBe(`dps-node block 1
 cluster c1
 height 1
@@ -58,7 +58,7 @@ voter ${SIGNERS[2]!.peerId}
   )
 })
 
-test('blocks: a note and the key of its signer keep their form', () => {
+test("blocks: the formats of a note and its signer's key are stable", () => {
   const { peerId } = newSigner(1)
   expect(formatVerifier(peerId)).toBe(
     '12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5+61b053d5+AYqI4910CfGV/VLbLTy6XXLKZwm/HZQSG/N0iAG0D29c',
@@ -69,7 +69,7 @@ test('blocks: a note and the key of its signer keep their form', () => {
 `)
 })
 
-describe('blocks: a block has only one text', () => {
+describe('blocks: a block has exactly one text encoding', () => {
   const text = formatBlock(first)
   const cases: [string, string][] = [
     ['another title', text.replace('block 1', 'block 2')],
@@ -86,13 +86,13 @@ describe('blocks: a block has only one text', () => {
     ['a space at the end of a line', text.replace('files 12', 'files 12 ')],
     ['too much text', `${text}${'voter x\n'.repeat(10_000)}`],
   ]
-  test.each(cases)('%s is refused', (_what, changed) => {
+  test.each(cases)('%s is rejected', (_what, changed) => {
     expect(changed).not.toBe(text)
     expect(() => parseBlock(changed)).toThrow('not a block')
   })
 })
 
-test('blocks: every flipped byte is noticed', () => {
+test('blocks: every flipped byte is detected', () => {
   const [one, two] = chainOf(2) as [string, string]
   const previous = check(one, undefined) as Block
   expect(check(two, previous)).toEqual(blockAfter(previous))
@@ -105,7 +105,7 @@ test('blocks: every flipped byte is noticed', () => {
   expect(accepted).toEqual([])
 })
 
-describe('blocks: a changed chain is noticed', () => {
+describe('blocks: a modified chain is detected', () => {
   const notes = chainOf(4)
   const [one, two, three, four] = notes as [string, string, string, string]
   const second = parseBlock(parseNote(two).text)
@@ -119,13 +119,13 @@ describe('blocks: a changed chain is noticed', () => {
     [
       'a suffix was written again',
       [one, sealed({ files: 13 }), three],
-      '3: it names another block',
+      '3: it does not link to the previous block',
     ],
     ['an older state', [one, sealed({ index: 100 })], '2: it is older than'],
-    ['one of three signatures', [one, sealed({}, [a])], '2: 1 of 3 voters signed it, and 2 are'],
-    ['one signature twice', [one, sealed({}, [a, a])], '2: 1 of 3 voters signed it, and 2 are'],
-    ['a stranger signed', [one, sealed({}, [a, newSigner(9)])], 'signed it and is not a voter'],
-    ['a signature of another text', [one, two.replace('files 12', 'files 13')], 'is wrong'],
+    ['one of three signatures', [one, sealed({}, [a])], '2: 1 of 3 voters signed it, but 2 are'],
+    ['one signature twice', [one, sealed({}, [a, a])], '2: 1 of 3 voters signed it, but 2 are'],
+    ['a stranger signed', [one, sealed({}, [a, newSigner(9)])], 'signed it but is not a voter'],
+    ['a signature of another text', [one, two.replace('files 12', 'files 13')], 'is invalid'],
   ]
   test.each(cases)('%s', (_what, chain, problem) => {
     expect(chainProblem(chain)).toContain(problem)

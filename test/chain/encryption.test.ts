@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { HistoryKey, HistoryKeys } from '../../src/chain/index.js'
 import { tempDir } from '../support/temp.js'
 
-test('keys that are added at the same time are all stored', async () => {
+test('keys that are added concurrently are all stored', async () => {
   const path = join(tempDir(), 'keys')
   const keys = new HistoryKeys(path)
   const added = [1, 2, 3].map((seed) => new HistoryKey(new Uint8Array(32).fill(seed)))

@@ -48,7 +48,9 @@ async function problemOf(path: string, bytes: Uint8Array): Promise<string | unde
   }
 }
 
-test('an exported history: every flipped byte is found and named', { tags: 'slow' }, async () => {
+test('an exported history: every flipped byte is detected and reported', {
+  tags: 'slow',
+}, async () => {
   const path = join(await tempDir(), 'history.jsonl')
   const bytes = Buffer.from(exported())
   expect(await problemOf(path, bytes)).toBeUndefined()
@@ -64,7 +66,7 @@ test('an exported history: every flipped byte is found and named', { tags: 'slow
   expect(unnamed).toEqual([expect.stringMatching(/^23: this exported history has format/)])
 })
 
-test('an exported history: missing, exchanged and repeated lines are found', async () => {
+test('an exported history: missing, swapped and duplicate lines are detected', async () => {
   const path = join(await tempDir(), 'history.jsonl')
   const lines = exported().split(/(?<=\n)/)
   const problem = (changed: string[]) => problemOf(path, Buffer.from(changed.join('')))

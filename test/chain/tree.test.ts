@@ -49,7 +49,10 @@ function randomState(random: Random, space: number): State {
   return state
 }
 
-/** Single changes, many, everything removed, a range removed, the ends changed, and the ends of pages removed. */
+/**
+ * Single changes, many, everything removed, a range removed, the ends changed, and the ends of
+ * pages removed.
+ */
 function randomChanges(random: Random, state: State, space: number, root: Page) {
   const changes = new Map<string, string | undefined>()
   const keys = [...state.keys()].sort()
@@ -135,7 +138,7 @@ describe('tree: random trees and changes', () => {
     expect(seen.shrank).toBeGreaterThan(3)
   })
 
-  test('tree: single rows and ranges are those of the state', () => {
+  test('tree: single-row and range reads match the state', () => {
     for (const seed of seeds(20)) {
       const random = generator(seed)
       const space = SPACES[random(SPACES.length)]!
@@ -201,7 +204,7 @@ test('tree: a small change reads and writes few pages', () => {
   expect(all.reads).toBeLessThan(30)
 })
 
-test('tree: pages are named by a hash that depends on the rows and the secret only', () => {
+test('tree: pages are named by a hash that depends only on the rows and the secret', () => {
   const rows = [...manyRows()].slice(0, 300)
   expect(buildTree(cutRule(SECRET), rows).root).toBe(
     'a7efa05e9e736a5c54c0edcaf5e7358be9b13fda5b9dd2123934d783f0927c0a',
@@ -213,8 +216,9 @@ test('tree: pages are named by a hash that depends on the rows and the secret on
   expect(other.root).not.toBe(buildTree(cutRule(SECRET), rows).root)
 })
 
-test('tree: the keyed hash has the published results', () => {
-  // vectors_hsip32 of the reference implementation: key 00…07, messages 00, 01, … of growing length.
+test('tree: the keyed hash matches the published test vectors', () => {
+  // vectors_hsip32 of the reference implementation: key 00…07, messages 00, 01, … of growing
+  // length.
   const results = [0, 1, 2, 3, 4, 5, 6, 7].map((length) =>
     halfSipHash(
       0x03020100,
@@ -227,7 +231,7 @@ test('tree: the keyed hash has the published results', () => {
   ])
 })
 
-test('tree: even the worst rows fit into a page', () => {
+test('tree: even worst-case rows fit in a page', () => {
   // The shortest possible keys, no values, and a rule that ends pages only where it must.
   const certain = cutRule(SECRET)
   const late: typeof certain = (level, rows, size, key, rowBytes) =>
@@ -244,7 +248,8 @@ test('tree: even the worst rows fit into a page', () => {
   const builder = new TreeBuilder(late, ({ name, bytes }) =>
     counts.push(new Page(name, bytes).rows),
   )
-  // As many rows of two bytes as a page can have, and then those of one byte, which end it even later.
+  // As many rows of two bytes as a page can have, and then those of one byte, which end it even
+  // later.
   const small = [
     ...keys.slice(0, 6527),
     ...Array.from({ length: 230 }, (_, at) => Uint8Array.of(26 + at)),
@@ -256,7 +261,7 @@ test('tree: even the worst rows fit into a page', () => {
   expect(() => builder.add([Uint8Array.of(255, 255, 255), largest])).toThrow('too large')
 })
 
-test('tree: an update with many new rows is made in small steps', () => {
+test('tree: an update with many new rows is applied in small steps', () => {
   const cut = cutRule(SECRET, 256)
   const { root, pages } = buildTree(cut, [])
   const steps = updateTree(pages, cut, root, [...manyRows()])
@@ -268,7 +273,7 @@ test('tree: an update with many new rows is made in small steps', () => {
   expect(count).toBeGreaterThanOrEqual(leaves.length)
 })
 
-test('tree: every flipped byte of a page is noticed', () => {
+test('tree: every flipped byte in a page is detected', () => {
   const { root, pages } = buildTree(cutRule(SECRET, 256), [...manyRows()].slice(0, 20))
   expect(new Page(root, pages.get(root)!).level).toBeGreaterThan(0)
   const problemOf = (read: () => unknown) => {
@@ -289,9 +294,7 @@ test('tree: every flipped byte of a page is noticed', () => {
         getRow(new TreeCursor(both(pages, new Map([[name, changed]])), root), key),
       )
     })
-    expect(new Set(problems)).toEqual(
-      new Set([`page ${name} is damaged: its bytes have another hash`]),
-    )
+    expect(new Set(problems)).toEqual(new Set([`page ${name} is damaged: its hash does not match`]))
   }
   pages.delete([...pages.keys()][0]!)
   expect(() => [...rowsOf(new TreeCursor(pages, root))]).toThrow('is missing')

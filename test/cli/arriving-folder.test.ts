@@ -67,7 +67,7 @@ test('arriving folder: a fetch that fails after the last file still fails the li
   await expect(done).rejects.toThrow('refused')
 })
 
-test('arriving folder: a listing is also repeated if its failure is noticed after the fetch', async () => {
+test('arriving folder: a listing is retried even if its failure is noticed after the fetch', async () => {
   const arrival = new FolderArrival()
   const { names, done } = walk(arrival.of(folderOf('root', 1)))
   arrival.end()

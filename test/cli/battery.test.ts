@@ -4,22 +4,25 @@ import { expect, test } from 'vitest'
 import { hasBattery } from '../../src/cli/output/battery.js'
 import { fakeNode, tempDir } from './support.js'
 
-test.runIf(process.platform === 'linux')('a UPS or a mouse does not make a laptop', async () => {
-  const supplies = await tempDir()
-  const add = (name: string, files: Record<string, string>) => {
-    mkdirSync(join(supplies, name))
-    for (const [file, text] of Object.entries(files))
-      writeFileSync(join(supplies, name, file), `${text}\n`)
-  }
-  add('ups', { type: 'UPS' })
-  add('mouse', { type: 'Battery', scope: 'Device' })
-  expect(await hasBattery(supplies)).toBe(false)
-  expect(await hasBattery(join(supplies, 'missing'))).toBe(false)
-  add('BAT0', { type: 'Battery' })
-  expect(await hasBattery(supplies)).toBe(true)
-})
+test.runIf(process.platform === 'linux')(
+  'a UPS or mouse battery is not mistaken for a laptop battery',
+  async () => {
+    const supplies = await tempDir()
+    const add = (name: string, files: Record<string, string>) => {
+      mkdirSync(join(supplies, name))
+      for (const [file, text] of Object.entries(files))
+        writeFileSync(join(supplies, name, file), `${text}\n`)
+    }
+    add('ups', { type: 'UPS' })
+    add('mouse', { type: 'Battery', scope: 'Device' })
+    expect(await hasBattery(supplies)).toBe(false)
+    expect(await hasBattery(join(supplies, 'missing'))).toBe(false)
+    add('BAT0', { type: 'Battery' })
+    expect(await hasBattery(supplies)).toBe(true)
+  },
+)
 
-test('cluster join: a laptop becomes a part-time node only if a person accepts it', async () => {
+test('cluster join: a laptop becomes a part-time node only if the user confirms', async () => {
   const kinds: unknown[] = []
   const node = await fakeNode({
     cluster: {

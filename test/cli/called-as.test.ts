@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { calledAs, needsFolder } from '../../src/cli/output/called-as.js'
-import { withoutEchoes } from '../../src/cli/output/io.js'
+import { withoutDuplicateSignals } from '../../src/cli/output/io.js'
 import { tempDir } from './support.js'
 
 const SCRIPT = '/home/a/clone/bin/dps-node.cjs'
@@ -30,7 +30,7 @@ test.each([
   expect(needsFolder(expected)).toBe(isLocal)
 })
 
-test('called as: a service names the installed command, or else the whole path', async () => {
+test('called as: a service uses the installed command, or falls back to the full path', async () => {
   const PATH = await tempDir()
   const script = '/usr/lib/node_modules/dps-node/bin/dps-node.cjs'
   expect(calledAs({ script, cwd: '/', env: { PATH } })).toBe(`node ${script}`)
@@ -38,16 +38,16 @@ test('called as: a service names the installed command, or else the whole path',
   expect(calledAs({ script, cwd: '/', env: { PATH } })).toBe('dps-node')
 })
 
-test('called as: the executable is named as it was typed, and never after `node`', () => {
+test('called as: the executable is shown as it was typed, and never prefixed with `node`', () => {
   const launch = { script: '/opt/dps/dps-node', cwd: '/opt/dps', env: { PATH: '/usr/bin' } }
   expect(calledAs({ ...launch, typed: './dps-node' })).toBe('./dps-node')
   expect(calledAs({ ...launch, typed: launch.script })).toBe(launch.script)
   expect(calledAs({ ...launch, typed: launch.script, env: { PATH: '/opt/dps' } })).toBe('dps-node')
 })
 
-test("signals: npm's copy of a Ctrl-C is no second one", () => {
+test('signals: a Ctrl-C forwarded by npm does not count as a second one', () => {
   let [nowMs, heard] = [0, 0]
-  const listener = withoutEchoes(
+  const listener = withoutDuplicateSignals(
     () => heard++,
     () => nowMs,
   )

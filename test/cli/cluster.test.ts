@@ -56,7 +56,7 @@ describe('cluster status', () => {
         'Leader     peerA (nas)',
         'Term       3',
         'Committed  20',
-        'Applied    19 here, as voter',
+        'Applied    19 on this node (voter)',
         'Members    3',
         '    peerA  nas  leader   online   up to date   heard 0s ago',
         '  * peerB  -    voter    online   1 behind     heard 0s ago',
@@ -91,7 +91,7 @@ describe('cluster status', () => {
     expect(piped.stdout).toContain('heard 0s ago')
   })
 
-  test('cluster status --json: the names that scripts rely on', async () => {
+  test('cluster status --json: keeps the field names that scripts rely on', async () => {
     const node = await fakeNode({
       cluster: { status: async () => ({ ...STATUS, leader: undefined }) },
     })
@@ -111,7 +111,7 @@ describe('cluster status', () => {
     })
   })
 
-  test("cluster status: names of members can't control the terminal", async () => {
+  test("cluster status: member names can't inject terminal control sequences", async () => {
     const members = [member('peerA', { name: '\x1b[2J' })]
     const node = await fakeNode({ cluster: { status: async () => ({ ...STATUS, members }) } })
     expect((await node.cli(['cluster', 'status'])).stdout).not.toContain('\x1b')
@@ -171,7 +171,7 @@ test('cluster join: reports the cluster, the kept directory, and an unfinished c
   expect(plain.stderr).toContain('with this node, the cluster can store 1.0 GiB more')
 })
 
-test('cluster join -: the token comes from stdin, where no other user sees it', async () => {
+test("cluster join -: reads the token from stdin, where other users can't see it", async () => {
   const tokens: string[] = []
   const node = await fakeNode({
     cluster: {
@@ -193,9 +193,9 @@ test.each([
   ['promote', 'promoted', 'voter', 'promoted peerA\n'],
   ['demote', 'demoted', 'learner', 'demoted peerA\n'],
   ['remove', 'removed', '', 'removed peerA\n'],
-  ['transfer', 'transferred', 'voter', 'peerA leads\n'],
+  ['transfer', 'transferred', 'voter', 'peerA is now the leader\n'],
 ] as const)(
-  'cluster %s: passes the name on and says what was done',
+  'cluster %s: forwards the name and reports the result',
   async (verb, event, role, line) => {
     const change = async (peer: string) => {
       expect(peer).toBe('nas')
@@ -218,15 +218,15 @@ describe('cluster leave', () => {
     const node = await fakeNode({ cluster: { leave } })
     const { stdout, stderr } = await node.cli(['cluster', 'leave'])
     expect(stderr).toContain('the only copies of 7 files are on that node')
-    expect(stderr).toContain('stay on the disk')
-    expect(stderr).toContain('free their space with: dps-node gc --former')
-    expect(stdout).toBe('left c1; this node is now c2, a cluster of one\n')
+    expect(stderr).toContain('remain on disk')
+    expect(stderr).toContain('free the space with: dps-node gc --former')
+    expect(stdout).toBe('left c1; this node is now c2, a single-node cluster\n')
     expect(jsonLines((await node.cli(['cluster', 'leave', '--json'])).stdout)).toEqual([
       { event: 'left', ...left },
     ])
   })
 
-  test('cluster leave: a node with the only copies of files asks first', async () => {
+  test('cluster leave: asks for confirmation if the node holds the only copies of files', async () => {
     const asked: boolean[] = []
     const leave = async ({ force }: { force: boolean }) => {
       asked.push(force)
@@ -278,7 +278,7 @@ describe('cluster recover', () => {
     ])
   })
 
-  test('cluster recover --force: names the lost members, the kept directory and the next step', async () => {
+  test('cluster recover --force: reports the lost members, the kept directory and the next step', async () => {
     const node = await fakeNode({ cluster: { recover: async () => outcome } })
     const { code, stdout, stderr } = await node.cli(['cluster', 'recover', '--force'])
     expect(code).toBe(0)
@@ -291,7 +291,7 @@ describe('cluster recover', () => {
   })
 })
 
-test('cluster: a refused call has exit code 12 and a hint', async () => {
+test('cluster: a rejected call exits with code 12 and a hint', async () => {
   const node = await fakeNode({
     cluster: {
       join: async () => {

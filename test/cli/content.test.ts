@@ -124,15 +124,15 @@ describe('get', () => {
     },
   )
 
-  test('get: links out of the folder are left out and listed, with exit code 3', async () => {
+  test('get: skips and lists symlinks that escape the folder, with exit code 3', async () => {
     const { cli } = await fakeNode({
       files: treeFiles({ good: { to: 'a' }, bad: { to: '../x' }, sub: { worse: { to: '/etc' } } }),
     })
     const cwd = await tempDir()
     const { code, stderr } = await cli(['get', DIR, '-o', 'out'], { cwd })
     expect(code).toBe(3)
-    expect(stderr).toContain('note: bad left out: the symlink may lead out of the folder: ../x\n')
-    expect(stderr).toContain('note: sub/worse left out')
+    expect(stderr).toContain('note: skipped bad: the symlink may point outside the folder: ../x\n')
+    expect(stderr).toContain('note: skipped sub/worse')
     expect((await readdir(join(cwd, 'out'))).sort()).toEqual(['good', 'sub'])
     expect(await readdir(join(cwd, 'out', 'sub'))).toEqual([])
   })
@@ -205,17 +205,18 @@ describe('get', () => {
     expect(await readdir(elsewhere)).toEqual(['file'])
   })
 
-  test("get --force: the links of several gets together can't lead out of the folder", async () => {
+  test("get --force: symlinks from several gets can't combine to escape the folder", async () => {
     const cwd = await tempDir()
     const get = async (tree: Tree) => {
       const { cli } = await fakeNode({ files: treeFiles(tree) })
       return cli(['get', DIR, '-o', 'out', '--force'], { cwd })
     }
-    // Each tree keeps inside the folder by itself. The second one's link goes up through the first's.
+    // Each tree keeps inside the folder by itself. The second one's link goes up through the
+    // first's.
     expect((await get({ deep: { er: { top: { to: '../..' } } } })).code).toBe(0)
     const second = await get({ deep: { er: { out: { to: 'top/../secret' } } } })
-    expect(second).toMatchObject({ code: 3, stdout: 'saved out (0 B), without 1 entry\n' })
-    expect(second.stderr).toContain('note: deep/er/out left out')
+    expect(second).toMatchObject({ code: 3, stdout: 'saved out (0 B), skipped 1 entry\n' })
+    expect(second.stderr).toContain('note: skipped deep/er/out')
     // A link that was harmless while its way was a folder, or was not there.
     expect((await get({ late: { to: 'way/../../secret' } })).code).toBe(3)
     // Through a link that the person made.
@@ -227,7 +228,7 @@ describe('get', () => {
     expect(await readdir(join(cwd, 'out', 'deep', 'er'))).toEqual(['top'])
   })
 
-  test('get: many small files share calls, and a file that such a call cannot read is downloaded', {
+  test('get: batches small files, and downloads a file separately if the batch cannot read it', {
     tags: 'slow',
   }, async () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`f${i}`, `text ${i}`]))
@@ -269,7 +270,7 @@ describe('get', () => {
     }
   })
 
-  test('get: names that the file system refuses or confuses are left out, and the others are saved', async () => {
+  test('get: skips names that the file system rejects or conflates, and saves the rest', async () => {
     const files = treeFiles({ a: 'first', ['n'.repeat(300)]: 'long', z: 'last' })
     const { list } = files
     // A name that comes twice is to Linux what `a` and `A` are to Windows.
@@ -281,15 +282,15 @@ describe('get', () => {
     for (const flags of [[], ['--force']]) {
       const { code, stderr } = await cli(['get', DIR, '-o', 'out', ...flags], { cwd })
       expect(code).toBe(3)
-      expect(stderr).toContain("note: a left out: this file system doesn't tell its name")
-      expect(stderr).toContain('nnn left out: ENAMETOOLONG')
+      expect(stderr).toContain("note: skipped a: its name collides with another entry's name")
+      expect(stderr).toContain('nnn: ENAMETOOLONG')
       expect(await readdir(join(cwd, 'out'))).toEqual(['a', 'z'])
       expect(await readFile(join(cwd, 'out', 'a'), 'utf8')).toBe('first')
     }
   })
 
   test.skipIf(process.platform !== 'linux')(
-    'get --force: names that differ in case are both saved where they can be',
+    'get --force: saves both names that differ only in case, where possible',
     async () => {
       const { cli } = await fakeNode({ files: treeFiles({ A: 'upper', a: 'lower' }) })
       const cwd = await tempDir()
@@ -300,7 +301,7 @@ describe('get', () => {
     },
   )
 
-  test('get: without a provider, the exit code is 4, also with --json', async () => {
+  test('get: exits with code 4 if there is no provider, even with --json', async () => {
     const hint = 'is a node that has it connected?'
     const files: Partial<ContentFiles> = {
       // biome-ignore lint/correctness/useYield: it fails before the first event
@@ -319,7 +320,7 @@ describe('get', () => {
     })
   })
 
-  test('interrupt: Ctrl-C cancels the call and leaves no partial file; the second one ends the process', async () => {
+  test('interrupt: Ctrl-C cancels the call and leaves no partial file; a second one kills the process', async () => {
     const fetching = deferred()
     const files: Partial<ContentFiles> = {
       async *fetch(_cid, _options, call) {
@@ -345,7 +346,7 @@ describe('get', () => {
     expect(await readdir(cwd)).toEqual([])
   })
 
-  test('get: shows a progress bar on a terminal, unless it is switched off', async () => {
+  test('get: shows a progress bar on a terminal, unless it is disabled', async () => {
     const { cli } = await fakeNode({ files: treeFiles({ a: FILE.toString() }) })
     const shown = async (argv: string[], env = {}) =>
       (await cli(['get', CID, '--force', ...argv], { cwd: await tempDir(), tty: true, env })).stderr
@@ -379,12 +380,12 @@ describe('cat', () => {
     const { code, stderr } = await cli(['get', CID, '-o', 'no/x'], { cwd })
     expect(code).toBe(1)
     expect(stderr).toBe(
-      `error: there is no folder ${join(cwd, 'no')}\n` +
-        'hint: make it first, or write to another name with: -o OUT\n',
+      `error: the folder ${join(cwd, 'no')} does not exist\n` +
+        'hint: create it first, or choose another path with: -o OUT\n',
     )
   })
 
-  test('cat: ends without an error when the reader stops reading', async () => {
+  test('cat: exits without an error when the reader stops reading', async () => {
     const bytes = bytesOf(8 * 1024 * 1024)
     let stopped = false
     const files: Partial<ContentFiles> = {
@@ -409,7 +410,7 @@ describe('cat', () => {
   })
 
   test.each([0, 100_000])(
-    'cat: a full disk behind stdout is an error (after %i bytes)',
+    'cat: fails if stdout is redirected to a full disk (after %i bytes)',
     async (n) => {
       const files: Partial<ContentFiles> = {
         open: async () => ({
@@ -428,11 +429,11 @@ describe('cat', () => {
         stdoutError: 'ENOSPC',
       })
       expect(code).toBe(1)
-      expect(stderr).toBe('error: the output cannot be written: ENOSPC: write\n')
+      expect(stderr).toBe('error: cannot write the output: ENOSPC: write\n')
     },
   )
 
-  test('ls: ends when the reader stops reading an endless list', async () => {
+  test('ls: exits when the reader stops reading an endless list', async () => {
     let stopped = false
     const files: Partial<ContentFiles> = {
       async *list() {
@@ -566,19 +567,24 @@ describe('publish', () => {
     expect(options[1]?.replicate ?? 0).toBe(0)
   })
 
-  test('publish: counts entries that were left out, with exit code 3; a terminal gets a summary', async () => {
+  test('publish: counts skipped entries, exits with code 3, and prints a summary on a terminal', async () => {
     const notice = { type: 'notice', code: 'PERMISSION_DENIED', message: 'd/x: no', path: 'd/x' }
     const events = [notice as PublishEvent, added('d', 'directory'), summary({ failed: 1 })]
     const { cli } = await fakeNode({ files: publishing(events).files })
     const cwd = await tempDir()
     await mkdir(join(cwd, 'd'))
     const piped = await cli(['publish', '-r', 'd'], { cwd })
-    expect(piped).toMatchObject({ code: 3, stderr: 'note: d/x: no\n1 entry left out\n' })
+    expect(piped).toMatchObject({
+      code: 3,
+      stderr: 'note: d/x: no\n1 entry could not be published\n',
+    })
     const shown = await cli(['publish', '-r', 'd'], { cwd, tty: true })
-    expect(shown.stderr).toMatch(/published 2 files, 6 B \(4 B new\) in \d+s\n1 entry left out\n$/)
+    expect(shown.stderr).toMatch(
+      /published 2 files, 6 B \(4 B new\) in \d+s\n1 entry could not be published\n$/,
+    )
   })
 
-  test('publish --only-hash: the same CIDs without a node and without a data directory', async () => {
+  test('publish --only-hash: computes the same CIDs without a node or a data directory', async () => {
     const cwd = await tempDir()
     await mkdir(join(cwd, 'd'))
     await writeFile(join(cwd, 'd', 'f'), FILE)
@@ -615,7 +621,7 @@ describe('publish', () => {
     expect((await cli(['publish', '-'], { stdin: [bytes] })).stdout).toBe(`added ${CID} -\n`)
   })
 
-  test('publish: a missing path, or a folder without -r, is refused before anything is published', async () => {
+  test('publish: rejects a missing path, or a folder without -r, before publishing anything', async () => {
     const { files, calls } = publishing([summary()])
     const { cli } = await fakeNode({ files })
     const cwd = await tempDir()
@@ -658,7 +664,7 @@ describe('publish', () => {
       stdout: `added ${CID} f\n`,
       stderr:
         'copied to p1 (alpha)\nno copy on p2: not allowed\n' +
-        'hint: a peer takes copies from the peer ids in its setting exchange.allow\n' +
+        'hint: a peer accepts copies only from the peer ids in its exchange.allow setting\n' +
         'only 1 of 2 copies made\n',
     })
     const json = await cli(['publish', 'f', '--replicate', '2', '--json'], { cwd })
@@ -689,7 +695,7 @@ describe('publish', () => {
     await writeFile(join(cwd, 'f'), 'x')
     const { code, stderr } = await cli(['publish', 'f'], { cwd })
     expect(code).toBe(1)
-    expect(stderr).toContain('the node ended the call before it was done')
+    expect(stderr).toContain('the node closed the request before it was complete')
   })
 
   test("publish: uploads files that the node can't read, and creates their folders", async () => {
@@ -752,7 +758,7 @@ describe('publish', () => {
 
   // Other systems allow only shorter targets.
   test.runIf(process.platform === 'linux')(
-    'publish: a folder that is too large for one request is refused before any upload',
+    'publish: rejects a folder that is too large for one request before uploading anything',
     { tags: 'slow' },
     async () => {
       const files: Partial<ContentFiles> = {
@@ -770,7 +776,7 @@ describe('publish', () => {
       await Promise.all(Array.from({ length: 4200 }, (_, n) => link(n)))
       expect(await cli(['publish', '-r', 'd'], { cwd })).toMatchObject({
         code: 1,
-        stderr: expect.stringContaining("sub can't be uploaded: the list of its entries exceeds"),
+        stderr: expect.stringContaining("sub can't be uploaded: its listing exceeds"),
       })
     },
   )
@@ -793,11 +799,11 @@ describe('publish', () => {
 })
 
 describe('ls, stat, pin, gc, verify', () => {
-  test('verify: a path is refused with a hint how to get its CID', async () => {
+  test('verify: rejects a path, with a hint on how to get its CID', async () => {
     const { cli } = await fakeNode()
     const { code, stderr } = await cli(['verify', '/a b'])
     expect(code).toBe(2)
-    expect(stderr).toContain('error: /a b is a path of the cluster, but this command takes a CID\n')
+    expect(stderr).toContain('error: /a b is a path on the drive, but this command takes a CID\n')
     expect(stderr).toContain("dps-node stat '/a b' --data-dir")
   })
 
@@ -815,7 +821,7 @@ describe('ls, stat, pin, gc, verify', () => {
     })
     expect(await cli(['pin', 'add', '/photos'])).toMatchObject({
       stdout: 'pinned /photos: 3 files on this node\n',
-      stderr: expect.stringContaining("1 file can't be fetched now"),
+      stderr: expect.stringContaining("1 file can't be fetched right now"),
     })
     expect((await cli(['pin', 'ls'])).stdout).toBe(
       '/photos  (3 files, 1 of them missing, 1.9 MiB)\n',
@@ -848,7 +854,7 @@ describe('ls, stat, pin, gc, verify', () => {
     entries: 0,
   }
 
-  test('ls: entries and pins, for people and for programs', async () => {
+  test('ls: lists entries and pins in human- and machine-readable form', async () => {
     const createdAt = Date.UTC(2026, 10, 20)
     const files = treeFiles({ a: 'x', l: { to: 'a' }, sub: {} })
     files.pins = async function* () {
@@ -924,7 +930,7 @@ describe('ls, stat, pin, gc, verify', () => {
     expect(removed).toEqual([DIR])
   })
 
-  test('gc: reports the freed chunks and the regained space', async () => {
+  test('gc: reports the freed chunks and the reclaimed space', async () => {
     const asked: unknown[] = []
     let leased: LeasedSpace[] = []
     const { cli } = await fakeNode({
@@ -936,7 +942,9 @@ describe('ls, stat, pin, gc, verify', () => {
         },
       },
     })
-    expect((await cli(['gc'])).stdout).toBe('freed 2 chunks, 2.0 KiB (1.0 KiB back on the disk)\n')
+    expect((await cli(['gc'])).stdout).toBe(
+      'freed 2 chunks, 2.0 KiB (1.0 KiB of disk space reclaimed)\n',
+    )
     expect((await cli(['gc', '--dry-run'])).stdout).toBe('would free 2 chunks, 2.0 KiB\n')
     await cli(['gc', '--former', '--force'])
     expect(asked, 'with --force, no dry run can fail first').toEqual([false, true, false])
@@ -960,7 +968,7 @@ describe('ls, stat, pin, gc, verify', () => {
     [2, 1, 3],
     [2, 2, 0],
   ])(
-    'verify: %d damaged and %d repaired chunks give exit code %d',
+    'verify: %d corrupt and %d repaired chunks give exit code %d',
     async (damaged, repaired, exit) => {
       const { cli } = await fakeNode({
         copies: { health: () => ({ failuresTolerated: 0 }) as never },
@@ -994,7 +1002,7 @@ describe('ls, stat, pin, gc, verify', () => {
       expect((await cli(['verify', '--repair'])).stderr).toBe(
         exit === 0
           ? ''
-          : 'hint: run it again when a peer that has the missing chunks is connected, or put these files again from a copy\n',
+          : 'hint: try again when a peer that has the missing chunks is connected, or upload these files again from another copy\n',
       )
     },
   )

@@ -19,7 +19,7 @@ const HEALTH = {
 const run = async (copies: Partial<CopiesControl>, ...argv: string[]) =>
   (await fakeNode({ copies })).cli(argv)
 
-test('repair status: begins like status, then says how much is left', async () => {
+test('repair status: starts like status, then reports the remaining work', async () => {
   const { stdout } = await run({ health: () => HEALTH }, 'repair', 'status')
   expect(stdout.split('\n')).toEqual([
     'Any 1 node may fail (2 again in about 12 min)',
@@ -43,7 +43,7 @@ const BALANCE = {
   nodes: [{ peerId: 'p1', load: 0.25 }],
 }
 
-test('rebalance: shows what still moves, and how full the nodes are', async () => {
+test('rebalance: shows pending moves and how full the nodes are', async () => {
   const space = { capacityBytes: 4096, usedBytes: 2048, freeBytes: 1024 }
   const node = { peerId: 'p1', name: 'nas', zone: '', state: 'online', role: 'voter' } as const
   const more = { servedBytes: 0, provenRanges: 0, placedBytes: 1024, kind: 'full-time' as const }
@@ -61,17 +61,19 @@ test('rebalance: shows what still moves, and how full the nodes are', async () =
     },
   })
   expect((await cli(['rebalance', 'status'])).stdout).toBe(
-    '1.0 GiB still move to other nodes, at 64.0 MiB/s, about 16s left\n' +
+    '1.0 GiB left to move to other nodes, at 64.0 MiB/s, about 16s left\n' +
       'p1  nas  1.0 KiB of files, 25 % of its space\n',
   )
   expect(JSON.parse((await cli(['rebalance', 'status', '--json'])).stdout)).toEqual(BALANCE)
-  expect((await cli(['repair', 'status'])).stdout).toContain('Moving     1.0 GiB to emptier nodes')
+  expect((await cli(['repair', 'status'])).stdout).toContain(
+    'Moving     1.0 GiB to nodes with more free space',
+  )
   expect((await cli(['rebalance', 'run'])).stdout).toBe(
     'the files are spread as evenly as their policies allow\n',
   )
 })
 
-test('node ls: nodes with their space, as far as they have reported', async () => {
+test('node ls: lists nodes with their capacity, if they have reported it', async () => {
   const node = {
     name: 'nas',
     zone: 'attic',
@@ -129,7 +131,7 @@ test('node drain and remove: wait until nothing is left on the node', async () =
   const node = { id: async () => ({ ...id, version: '1', instanceId: 'i', nodeVersion: 'v20' }) }
   const { cli } = await fakeNode({ drains, cluster, node })
   expect((await cli(['node', 'drain', 'nas'])).stdout).toBe('nothing is left on nas\n')
-  expect((await cli(['node', 'undrain', 'nas'])).stdout).toBe('nas gets files again\n')
+  expect((await cli(['node', 'undrain', 'nas'])).stdout).toBe('nas will receive files again\n')
   expect(removed).toEqual([])
   const json = await cli(['node', 'remove', 'nas', '--json'])
   expect(json.stdout).toBe(
@@ -138,10 +140,10 @@ test('node drain and remove: wait until nothing is left on the node', async () =
   expect(removed).toEqual(['p2'])
   const self = await cli(['node', 'remove', 'desk'])
   expect(self).toMatchObject({ code: 1, stdout: '' })
-  expect(self.stderr).toContain('hint: use: dps-node cluster leave')
+  expect(self.stderr).toContain('hint: to leave the cluster, run: dps-node cluster leave')
 })
 
-test('node remove: names the files that cannot be moved and exist nowhere else, and asks', async () => {
+test('node remove: lists files that cannot be moved and have no other copy, and asks for confirmation', async () => {
   const stuck = new DpsError('RESOURCE_EXHAUSTED', 'nobody can send them')
   let names: string[] = []
   const forced: boolean[] = []
@@ -172,7 +174,7 @@ test('node remove: names the files that cannot be moved and exist nowhere else, 
   expect(forced).toEqual([true])
 })
 
-test('node remove --lost: moves no files, asks a person, and says what has ended and what is left to do', async () => {
+test('node remove --lost: moves no files, asks for confirmation, and reports what was revoked and what remains to do', async () => {
   const done: unknown[] = []
   const revoked = [{ kind: 's3-key' as const, id: 'KEY', description: 'writer, /' }]
   const { cli } = await fakeNode({
@@ -203,6 +205,6 @@ test('node remove --lost: moves no files, asks a person, and says what has ended
   expect(stdout).toContain(
     'current authority "new", SHA-256 bb\nformer authority "old", SHA-256 aa\n',
   )
-  expect(stdout).toMatch(/A thief can still read.*start attic soon.*dps-node s3 key create/s)
+  expect(stdout).toMatch(/a thief can still read.*start attic soon.*dps-node s3 key create/s)
   expect(stdout).toMatch(/What to do now.*dps-node vault set NAME --login/s)
 })

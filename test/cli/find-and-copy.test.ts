@@ -24,14 +24,14 @@ test('find lists all matches below a folder', { tags: 'slow' }, async () => {
     { path: '/docs/old/c.pdf', kind: 'file' },
   ])
   expect(await cli(['find', '*.png'])).toMatchObject({ code: 0, stderr: 'nothing found\n' })
-  expect((await cli(['find', '/docs'])).stderr).toContain('a pattern for names first')
+  expect((await cli(['find', '/docs'])).stderr).toContain('a name pattern first')
   expect((await cli(['find', 'a', '/missing'])).code).toBe(4)
   expect((await cli(['find', 'a'.repeat(256)])).stderr).toContain('at most 255 characters')
   for (let n = 0; n < 1001; n++) await namespace.mkdir(`/many${n}`)
   expect(jsonLines(await output('find', 'many*', '--json'))).toHaveLength(1001)
 })
 
-test('cp copies files and folders, and undo takes a copy back', async () => {
+test('cp copies files and folders, and undo reverts a copy', async () => {
   const { cli, output } = await drive()
   expect(await output('cp', '-r', '/docs', '/new')).toBe('copied /docs to /new (1 file)\n')
   expect(await output('cat', '/new/old/c.pdf')).toBe('/docs/old/c.pdf')
@@ -53,7 +53,7 @@ test.each([
   ['/a.pdf /b.txt --if-target-version 0', 'exists'],
   ['/a.pdf /new --if-version 999', 'version'],
   ['./a.pdf /docs', 'use put or get'],
-])('cp %s is refused, and changes nothing', async (args, reason) => {
+])('cp %s is rejected and changes nothing', async (args, reason) => {
   const { cli, output } = await drive()
   const before = await output('find', '*', '--json')
   expect((await cli(['cp', ...args.split(' ')])).stderr).toContain(reason)

@@ -109,18 +109,18 @@ test("get --force: lists the local entries that the new version doesn't have, an
   for (const name of ['sub/gone', 'old']) rmSync(join(cwd, 'from', name), { recursive: true })
   expect(await update()).toMatchObject({
     code: 0,
-    stderr: "note: kept 2 entries that this version doesn't have:\n  old/\n  sub/gone\n",
+    stderr: 'note: kept 2 entries not present in the downloaded version:\n  old/\n  sub/gone\n',
   })
   expect(readFileSync(join(cwd, 'to/old/file'), 'utf8')).toBe('3')
   for (let i = 0; i < 50; i++) write({ [`to/mine${i}`]: '' })
   expect((await update()).stderr.split('\n').slice(21)).toEqual([
-    '  and 32 more; --json lists all',
+    '  and 32 more; use --json to list them all',
     '',
   ])
   expect(jsonLines((await update('--json')).stdout).at(-1)!.extra).toHaveLength(52)
 })
 
-test('get --force: replaces symlinks without following them, and never a folder or by a folder', async () => {
+test('get --force: replaces symlinks without following them, but never a folder with a file or vice versa', async () => {
   const { cwd, write, update } = await setUp()
   write({
     'from/was-link': 'same',

@@ -56,16 +56,16 @@ async function remote(token = tokens.owner) {
 }
 
 describe.each(['owner', 'a limited user'] as const)('for %s', (who) => {
-  test('a file that is cut ten times arrives with at most a fifth more bytes', async () => {
+  test('a download that is interrupted ten times transfers at most 20% extra bytes', async () => {
     const { line, cwd, get } = await remote(tokens[who])
     line.cutEvery(1.8 * MIB, 10)
     const { code, stderr } = await get(['/in/film'])
-    expect([code, stderr.match(/trying again for 10 minutes/g)?.length]).toEqual([0, 10])
+    expect([code, stderr.match(/retrying for up to 10 minutes/g)?.length]).toEqual([0, 10])
     expect(localTree(cwd)).toEqual({ film: contentOf(film) })
     expect(line.traffic.received).toBeLessThan(1.2 * film.length)
   })
 
-  test('the next command goes on with the part, up to its first damage', async () => {
+  test('the next command resumes the partial file from its first corrupt byte', async () => {
     const { line, cwd, get } = await remote(tokens[who])
     const stopped = await get(['/in/film'], 16 * MIB)
     expect(stopped).toMatchObject({ code: 130, stderr: expect.stringContaining('.dps-part') })
@@ -78,25 +78,28 @@ describe.each(['owner', 'a limited user'] as const)('for %s', (who) => {
   })
 })
 
-test.each([[[]], [['--force']]])('a folder goes on after cuts and commands: %j', async (flags) => {
-  const { line, cwd, get } = await remote()
-  if (flags.length > 0) fs.mkdirSync(join(cwd, 'in'))
-  expect((await get(['/in', ...flags], 20 * MIB)).code).toBe(130)
-  const keptBytes = fs
-    .readdirSync(cwd, { recursive: true, encoding: 'utf8' })
-    .reduce((sum, name) => sum + fs.statSync(join(cwd, name)).size, 0)
-  expect(keptBytes).toBeGreaterThan(4 * MIB)
-  line.traffic.received = 0
-  line.cutEvery(MIB, 3)
-  expect((await get(['/in', ...flags])).code).toBe(0)
-  expect(fs.readdirSync(cwd)).toEqual(['in'])
-  expect(fs.readdirSync(join(cwd, 'in'))).toEqual(['clips', 'film'])
-  expect(localTree(join(cwd, 'in/clips'))).toEqual(CLIPS)
-  expect(fs.readFileSync(join(cwd, 'in/film')).equals(film)).toBe(true)
-  expect(line.traffic.received).toBeLessThan(27 * MIB - keptBytes)
-})
+test.each([[[]], [['--force']]])(
+  'a folder download resumes across disconnects and commands: %j',
+  async (flags) => {
+    const { line, cwd, get } = await remote()
+    if (flags.length > 0) fs.mkdirSync(join(cwd, 'in'))
+    expect((await get(['/in', ...flags], 20 * MIB)).code).toBe(130)
+    const keptBytes = fs
+      .readdirSync(cwd, { recursive: true, encoding: 'utf8' })
+      .reduce((sum, name) => sum + fs.statSync(join(cwd, name)).size, 0)
+    expect(keptBytes).toBeGreaterThan(4 * MIB)
+    line.traffic.received = 0
+    line.cutEvery(MIB, 3)
+    expect((await get(['/in', ...flags])).code).toBe(0)
+    expect(fs.readdirSync(cwd)).toEqual(['in'])
+    expect(fs.readdirSync(join(cwd, 'in'))).toEqual(['clips', 'film'])
+    expect(localTree(join(cwd, 'in/clips'))).toEqual(CLIPS)
+    expect(fs.readFileSync(join(cwd, 'in/film')).equals(film)).toBe(true)
+    expect(line.traffic.received).toBeLessThan(27 * MIB - keptBytes)
+  },
+)
 
-test('the part of an earlier version is deleted, and so is an old one of another file', async () => {
+test('deletes the partial file of an earlier version, and a stale one of another file', async () => {
   const { cwd, get } = await remote()
   await put('/changing', film)
   await get(['/changing'], 16 * MIB)
@@ -111,18 +114,18 @@ test('the part of an earlier version is deleted, and so is an old one of another
   expect(fs.readdirSync(cwd)).toEqual(['changing', 'note'])
 })
 
-test.each(['path', 'CID'])('cat of a range by its %s goes on after cuts', async (by) => {
+test.each(['path', 'CID'])('cat of a range by its %s resumes after disconnects', async (by) => {
   const { line, cat } = await remote(by === 'path' ? tokens['a limited user'] : tokens.owner)
   const { entry } = await peer.client.namespace.statPath({ path: '/in/film' })
   line.cutEvery(MIB, 3)
   const range = ['--offset', '7', '--length', `${6 * MIB}`]
   const { code, bytes, stderr } = await cat(by === 'path' ? '/in/film' : entry!.cid, ...range)
-  expect([code, stderr.match(/trying again/g)?.length]).toEqual([0, 3])
+  expect([code, stderr.match(/retrying/g)?.length]).toEqual([0, 3])
   expect(bytes.equals(film.subarray(7, 7 + 6 * MIB))).toBe(true)
   expect(line.traffic.received).toBeLessThan(1.2 * bytes.length)
 })
 
-test('cat never joins two versions of a file', async () => {
+test('cat never mixes two versions of a file', async () => {
   const { line, cat } = await remote()
   await put('/replaced', clips.b)
   const { downloadPath } = ApiClient.prototype
@@ -135,11 +138,14 @@ test('cat never joins two versions of a file', async () => {
     }),
   )
   const { code, bytes, stderr } = await cat('/replaced')
-  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('another content') })
+  expect({ code, stderr }).toEqual({
+    code: 1,
+    stderr: expect.stringContaining('the file has changed'),
+  })
   expect(bytes.equals(clips.b.subarray(0, bytes.length))).toBe(true)
 })
 
-test('it finds the node of this machine again after a restart', async () => {
+test('it reconnects to the local node after a restart', async () => {
   const first = await startPeer('restarting')
   await put('/clip', clips.a, first)
   const { download } = ApiClient.prototype
@@ -154,7 +160,7 @@ test('it finds the node of this machine again after a restart', async () => {
   })
   const cwd = tempDir()
   const { code, stderr } = await cli(['get', '/clip', '--data-dir', first.dataDir], { cwd })
-  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining('trying again') })
+  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining('retrying') })
   expect(localTree(cwd)).toEqual({ clip: CLIPS.a })
 })
 
@@ -187,34 +193,40 @@ test('it fails if a proxy answers a range with the whole file', async () => {
   onTestFinished(() => spy.mockRestore())
   line.cutEvery(MIB, 1)
   const { code, stderr } = await get(['/in/clips/a', '-o', '-'])
-  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('ignores ranges') })
+  expect({ code, stderr }).toEqual({
+    code: 1,
+    stderr: expect.stringContaining('ignores range requests'),
+  })
 })
 
 test.each([
   ['overwritten', 1, (part: string) => fs.writeFileSync(part, 'other', { flag: 'r+' })],
   ['only touched', 0, () => {}],
-])('a part that is %s while it arrives gives the exit code %i', async (_, expected, change) => {
-  const { line, cwd, get } = await remote()
-  const { download } = ApiClient.prototype
-  const spy = vi.spyOn(ApiClient.prototype, 'download').mockImplementation(function (
-    this: ApiClient,
-    cid,
-    options,
-  ) {
-    if (options?.offset) {
-      const part = join(cwd, fs.readdirSync(cwd)[0]!)
-      change(part)
-      fs.utimesSync(part, 1, 1)
-    }
-    return download.call(this, cid, options)
-  })
-  onTestFinished(() => spy.mockRestore())
-  line.cutEvery(3.5 * MIB, 1)
-  expect((await get(['/in/clips/b'])).code).toBe(expected)
-  expect(localTree(cwd)).toEqual(expected === 0 ? { b: CLIPS.b } : {})
-})
+])(
+  'a partial file that is %s during the download gives exit code %i',
+  async (_, expected, change) => {
+    const { line, cwd, get } = await remote()
+    const { download } = ApiClient.prototype
+    const spy = vi.spyOn(ApiClient.prototype, 'download').mockImplementation(function (
+      this: ApiClient,
+      cid,
+      options,
+    ) {
+      if (options?.offset) {
+        const part = join(cwd, fs.readdirSync(cwd)[0]!)
+        change(part)
+        fs.utimesSync(part, 1, 1)
+      }
+      return download.call(this, cid, options)
+    })
+    onTestFinished(() => spy.mockRestore())
+    line.cutEvery(3.5 * MIB, 1)
+    expect((await get(['/in/clips/b'])).code).toBe(expected)
+    expect(localTree(cwd)).toEqual(expected === 0 ? { b: CLIPS.b } : {})
+  },
+)
 
-test('a symlink in the part of a folder is not followed', async () => {
+test('a symlink in a partially downloaded folder is not followed', async () => {
   const { cwd, get } = await remote()
   const elsewhere = tempDir()
   fs.writeFileSync(join(elsewhere, 'a'), 'mine')
@@ -225,7 +237,7 @@ test('a symlink in the part of a folder is not followed', async () => {
   expect([fs.readdirSync(cwd), localTree(elsewhere)]).toEqual([['in'], { a: 'mine' }])
 })
 
-test('a part that is taken over loses its name, so that its command can’t save it', async () => {
+test('a partial file is renamed on takeover, so that the original command can’t save it', async () => {
   const target = join(tempDir(), 'in')
   const { path } = await new DownloadParts().begin(target, '/in')
   fs.mkdirSync(path)

@@ -49,7 +49,7 @@ test.each([
   expect(completeHint(hint, HERE)).toBe(expected)
 })
 
-test('hints: commands use the node on another machine that failed', () => {
+test('hints: commands target the remote node that failed', () => {
   const remote = { ...HERE, nodeFlag: ' --node https://nas:4180' }
   expect(completeHint('see: dps-node id', remote)).toBe('see: dps-node id --node https://nas:4180')
   const argv = ['--node', 'https://nas:4180', 'rm', '/a']
@@ -58,7 +58,7 @@ test('hints: commands use the node on another machine that failed', () => {
   )
 })
 
-test('hints: commands begin with the words of the caller, also those for another machine', () => {
+test("hints: commands start with the caller's invocation, even those for another machine", () => {
   const npx = { ...HERE, program: 'npx dps-node' }
   expect(completeHint('start: dps-node', npx)).toBe('start: npx dps-node --data-dir /srv/a')
   expect(completeHint('ask a member: dps-node id', npx)).toBe('ask a member: npx dps-node id')
@@ -110,7 +110,7 @@ test('hints: every command and option in the source code exists', async () => {
   expect(commands).toBeGreaterThan(30)
 })
 
-test('hints: wrong commands, and commands in the wrong place, are found', async () => {
+test('hints: invalid and misplaced commands are detected', async () => {
   expect(await brokenCommands('see: dps-node cluster stauts')).toHaveLength(1)
   expect(await brokenCommands('see: dps-node get')).toHaveLength(1)
   expect(await brokenCommands('see: dps-node gc --stale')).toHaveLength(1)
@@ -119,7 +119,7 @@ test('hints: wrong commands, and commands in the wrong place, are found', async 
   expect(await brokenCommands('see: dps-node gc; a dps-node version that works')).toEqual([])
 })
 
-describe('hints that are followed', () => {
+describe('following hints', () => {
   /** Runs a command that fails, then what its hint says. Resolves to the second one's output. */
   async function follow(argv: string[], dataDir: string, cwd: string): Promise<string> {
     const all = [...argv, '--data-dir', dataDir]
@@ -160,7 +160,7 @@ describe('hints that are followed', () => {
     // It starts a whole node, which takes long on a busy machine.
   })
 
-  test('hints: a data directory that is a file is an error, and the file stays', async () => {
+  test('hints: a data directory that is a file is an error, and the file is kept', async () => {
     const path = join(await tempDir(), 'file')
     await writeFile(path, '')
     for (const argv of [['ls'], ['stop'], ['config', 'check']]) {

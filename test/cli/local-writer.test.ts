@@ -46,7 +46,7 @@ test('every file is synced before the writer finishes', async () => {
   expect(synced).toBe(100)
 })
 
-test('a file is replaced only after the new one is on the disk', async () => {
+test('a file is replaced only after the new one is on disk', async () => {
   const folder = tempDir()
   const path = join(folder, 'a')
   writeFileSync(path, 'old')
@@ -55,12 +55,12 @@ test('a file is replaced only after the new one is on the disk', async () => {
   expect([readdirSync(folder), readFileSync(path, 'utf8')]).toEqual([['a'], 'old'])
 })
 
-test('a new file that the disk has refused is not called saved', async () => {
+test('a new file that the disk rejected is not reported as saved', async () => {
   onSync(() => failure('EIO'))
   await expect(saveFile(join(tempDir(), 'a'), { force: false }, writeNew)).rejects.toThrow('EIO')
 })
 
-test("a file system that can't sync gets its files", async () => {
+test("files are saved even on a file system that can't sync", async () => {
   onSync(() => failure('EINVAL'))
   const path = join(tempDir(), 'a')
   await saveFile(path, { force: false }, writeNew)

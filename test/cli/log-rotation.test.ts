@@ -6,7 +6,7 @@ import { MINUTE_MS } from '../../src/base/index.js'
 import { rotateLog } from '../../src/cli/output/log-rotation.js'
 import { tempDir } from '../support/temp.js'
 
-test('a log of 10 MB moves to a second file, at the start and later, while its writer goes on', () => {
+test('a 10 MB log is rotated, at startup and later, while its writer continues', () => {
   vi.useFakeTimers()
   const path = join(tempDir(), 'log')
   const writer = fs.openSync(path, 'a')

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { type CliOptions, cli, fakeNode, jsonLines, tempDir } from './support.js'
 
 test.each([['reset'], ['cluster', 'join', '-']])(
-  '%s: Ctrl-C ends the wait for an answer',
+  '%s: Ctrl-C stops waiting for a response',
   async (...argv) => {
     const node = await fakeNode({})
     const dataDir = await tempDir()
@@ -25,7 +25,7 @@ test.each([['reset'], ['cluster', 'join', '-']])(
   },
 )
 
-test('reset: names what exists only here, and deletes nothing without a confirmation', async () => {
+test('reset: lists what exists only on this node, and deletes nothing without confirmation', async () => {
   const dataDir = await tempDir()
   const run = (argv: string[], options = {}) => cli([...argv, '--data-dir', dataDir], options)
   const file = join(await tempDir(), 'diary.txt')
@@ -37,8 +37,8 @@ test('reset: names what exists only here, and deletes nothing without a confirma
 
   const refused = await run(['reset'])
   expect(refused.code).toBe(1)
-  expect(refused.stderr).toContain('1 pin here may have no copy elsewhere: diary.txt')
-  expect(refused.stderr).toMatch(/error: this deletes all data.*nothing was changed/s)
+  expect(refused.stderr).toContain('1 pin on this node may have no copy elsewhere: diary.txt')
+  expect(refused.stderr).toMatch(/error: this will delete all data.*nothing was changed/s)
   const declined = await run(['reset'], { stdinTty: true, stdin: [Buffer.from('n\n')] })
   expect(declined.code).toBe(1)
   expect((await run(['pin', 'ls'])).stdout).toContain('diary.txt')
@@ -53,7 +53,7 @@ test('reset: names what exists only here, and deletes nothing without a confirma
   expect(readdirSync(dataDir)).toEqual(['config.toml'])
 })
 
-test('a data directory that has lost its key is refused, and works again with it', async () => {
+test('a data directory with a missing key is rejected, and works again once the key is restored', async () => {
   const dataDir = await tempDir()
   const run = (...args: string[]) =>
     cli([...args, '--data-dir', dataDir], { stdin: [Buffer.from('a letter')] })
@@ -67,7 +67,7 @@ test('a data directory that has lost its key is refused, and works again with it
   expect((await run('cat', '/letter')).stdout).toBe('a letter')
 })
 
-test('history retention set: changes only what is given', async () => {
+test('history retention set: changes only the given values', async () => {
   const HOUR = 3_600_000
   let retention = {
     allMs: 0,
@@ -114,8 +114,8 @@ test('history retention set: changes only what is given', async () => {
       'Daily states    kept for 90d',
       'Weekly states   not kept',
       'Monthly states  not kept',
-      'Lock            nobody can delete them for 10d',
-      'Contents        no state is sealed yet\n',
+      'Lock            states cannot be deleted for 10d',
+      'Contents        no state has been sealed yet\n',
     ].join('\n'),
   )
   const shown = await cli(['history', 'retention', 'show', '--json'])
@@ -126,7 +126,7 @@ test('history retention set: changes only what is given', async () => {
   expect(retention.dailyMs).toBe(90 * 24 * HOUR)
 })
 
-test('scrub pause and resume: show the new state, and how to change it back', async () => {
+test('scrub pause and resume: show the new state and how to revert it', async () => {
   let isPaused = false
   const scrubber = {
     status: () => ({
@@ -144,7 +144,7 @@ test('scrub pause and resume: show the new state, and how to change it back', as
   }
   const { cli } = await fakeNode({ scrubber })
   const paused = await cli(['scrub', 'pause'])
-  expect(paused.stdout).toContain('paused; continue with: dps-node scrub resume')
+  expect(paused.stdout).toContain('paused; resume it with: dps-node scrub resume')
   expect(paused.stdout).toContain('45 %, 1,234 chunks read, 2 damaged')
   expect((await cli(['scrub', 'resume'])).stdout).toContain('every 30d')
   expect(isPaused).toBe(false)

@@ -19,7 +19,10 @@ import type { FeedPage } from '../../src/metadata/index.js'
 import { bound, NamespaceWorld } from '../support/namespace.js'
 import { cli as bareCli, type CliOptions, fakeNode, jsonLines, tempDir } from './support.js'
 
-/** A node with a namespace of its own behind its API. Nothing is kept for `undo`, so `rm` has no note. */
+/**
+ * A node with a namespace of its own behind its API. Nothing is kept for `undo`, so `rm` has no
+ * note.
+ */
 async function node() {
   const { namespace, files } = await (await NamespaceWorld.create()).start()
   await namespace.past.setWindow(0)
@@ -37,7 +40,10 @@ async function node() {
   return { cli, ok, namespace }
 }
 
-/** As {@link node}, but it sees none of the files here, and can set no expiry for entries that exist. */
+/**
+ * As {@link node}, but it sees none of the files here, and can set no expiry for entries that
+ * exist.
+ */
 async function blindNode() {
   const { namespace, files } = await (await NamespaceWorld.create()).start()
   // biome-ignore lint/correctness/useYield: it fails before its first event
@@ -135,7 +141,7 @@ describe('put', () => {
     })
   })
 
-  test('put: says how many copies exist if more are wanted', async () => {
+  test('put: reports the number of copies if it is below the target', async () => {
     const { namespace } = await (await NamespaceWorld.create()).start()
     async function* ofThree(...args: Parameters<typeof namespace.putPath>) {
       for await (const event of namespace.putPath(...args)) {
@@ -146,7 +152,7 @@ describe('put', () => {
       namespace: { ...bound(namespace), sync: namespace.sync, putPath: ofThree },
     })
     const { code, stderr } = await cli(['put', '-r', await tree()])
-    const told = 'note: 1 copy exists so far; 3 are wanted\n'
+    const told = 'note: 1 copy exists so far; the target is 3\n'
     expect({ code, stderr }).toEqual({ code: 0, stderr: told })
   })
 
@@ -154,14 +160,14 @@ describe('put', () => {
     const { cli, ok } = await node()
     const unnamed = await cli(['put', '-'], { stdin: [Buffer.from('x')] })
     expect(unnamed).toMatchObject({ code: 2, stdout: '' })
-    expect(unnamed.stderr).toContain('hint: give one: dps-node put - /notes.txt')
+    expect(unnamed.stderr).toContain('hint: for example: dps-node put - /notes.txt')
     await ok(['put', '-', '/notes.txt'], { stdin: [Buffer.from('some '), Buffer.from('notes')] })
     expect(await ok(['cat', '/notes.txt'])).toBe('some notes')
     expect(await ok(['cat', '/notes.txt', '--offset', '2', '--length', '4'])).toBe('me n')
     expect(await ok(['cat', '/notes.txt', '--length', '0'])).toBe('')
   })
 
-  test('put: gives a published file or folder a path, also for some time', async () => {
+  test('put: assigns a path to a published file or folder, optionally with an expiry', async () => {
     const { ok, namespace } = await node()
     const expiryOf = async (path: string) => (await namespace.stat(path)).expiresAtMs
     const cid = (await ok(['publish', '-q', '-'], { stdin: [Buffer.from('hello')] })).trim()
@@ -177,7 +183,7 @@ describe('put', () => {
     expect(await expiryOf('/new/a.txt')).toBeUndefined()
   })
 
-  test('put --ttl: new files and folders expire, a folder that existed before does not', async () => {
+  test('put --ttl: new files and folders expire, but an existing folder does not', async () => {
     for (const { cli, namespace } of [await node(), await blindNode()]) {
       const expiryOf = async (path: string) => (await namespace.stat(path)).expiresAtMs
       const ttl = ['--ttl', '7d']
@@ -191,23 +197,23 @@ describe('put', () => {
       await namespace.mkdir(`/${basename(folder)}`)
       const existing = await cli(['put', '-r', folder, '/', ...ttl])
       expect(existing).toMatchObject({ code: 3 })
-      expect(existing.stderr).toContain("existed before, so it doesn't expire")
+      expect(existing.stderr).toContain('already existed, so it was not set to expire')
       expect(await expiryOf(`/${basename(folder)}`)).toBeUndefined()
     }
   })
 
-  test("put: reports entries that can't be put, stores the others, and exits with 3", async () => {
+  test("put: reports entries that can't be stored, stores the rest, and exits with 3", async () => {
     const { cli, ok } = await node()
     await ok(['mkdir', '/tree'])
     await ok(['put', '-', '/tree/sub'], { stdin: [Buffer.from('in the way')] })
     const { code, stderr } = await cli(['put', '-r', await tree()])
     expect(code).toBe(3)
     expect(stderr).toContain('note: /tree/sub is not a directory\n')
-    expect(stderr).toMatch(/2 entries could not be put\n$/)
+    expect(stderr).toMatch(/2 entries could not be stored\n$/)
     expect(await ok(['cat', '/tree/a.txt'])).toBe('hello')
   })
 
-  test('put: refuses a folder without -r, a missing source and a missing parent', async () => {
+  test('put: rejects a folder without -r, a missing source and a missing parent', async () => {
     const { cli } = await node()
     const folder = await tree()
     const plain = await cli(['put', folder])
@@ -238,7 +244,7 @@ describe('put', () => {
     expect((await cli(['cat', '/tree/sub/b.txt'])).stdout).toBe('world')
   })
 
-  test('put: a time outside the range of the namespace becomes the nearest one', async () => {
+  test('put: clamps a timestamp outside the range of the namespace', async () => {
     const { cli, namespace } = await blindNode()
     const file = join(await tree(), 'a.txt')
     const late = new Date('2300-01-01')
@@ -250,22 +256,22 @@ describe('put', () => {
     expect(new Date(Number(mtimeNs / 1_000_000n)).getUTCFullYear()).toBe(year)
   })
 
-  test("put: an upload also reports entries that can't be put, and stores the others", async () => {
+  test("put: an upload also reports entries that can't be stored, and stores the rest", async () => {
     const { cli, namespace } = await blindNode()
     await namespace.mkdir('/tree/a.txt', { parents: true })
     const { code, stderr } = await cli(['put', '-r', await tree(), '/'])
     expect(code).toBe(3)
-    expect(stderr).toContain('/tree/a.txt is a directory\n1 entry could not be put\n')
+    expect(stderr).toContain('/tree/a.txt is a directory\n1 entry could not be stored\n')
     expect((await cli(['cat', '/tree/sub/b.txt'])).stdout).toBe('world')
   })
 
-  test('put: an upload leaves out names that are not UTF-8, as the node does', async () => {
+  test('put: an upload skips names that are not UTF-8, as the node does', async () => {
     const folder = await tree()
     await writeFile(Buffer.concat([Buffer.from(`${folder}/`), Buffer.of(0x66, 0xff)]), 'x')
     for (const { cli } of [await node(), await blindNode()]) {
       const { code, stderr } = await cli(['put', '-r', folder, '/'])
       expect(code).toBe(3)
-      expect(stderr).toMatch(/tree\/f\S+ left out: its name is not UTF-8\n/)
+      expect(stderr).toMatch(/tree\/f\S+ was skipped: its name is not valid UTF-8\n/)
       expect((await cli(['cat', '/tree/sub/b.txt'])).stdout).toBe('world')
     }
   })
@@ -343,12 +349,12 @@ describe('reading paths', () => {
     expect(await cli(['get', '/tree', '-o', '-'])).toMatchObject({ code: 2 })
     expect(await cli(['get', '/'])).toMatchObject({
       code: 2,
-      stderr: 'error: / has no name to be saved under\nhint: give one with: -o OUT\n',
+      stderr: 'error: / has no name to save it under\nhint: choose a name with: -o OUT\n',
     })
     expect((await cli(['get', '/tree/a.txt', '-o', '-'])).stdout).toBe('hello')
   })
 
-  test('get: restores a time before 1970', async () => {
+  test('get: restores a timestamp before 1970', async () => {
     const { ok } = await node()
     const folder = await tree()
     const then = new Date('1961-08-13T01:02:03Z')
@@ -378,7 +384,7 @@ describe('reading paths', () => {
     for (const mode of before) expect(mode & 0o077).toBe(0)
   })
 
-  test('cat: refuses folders and links', async () => {
+  test('cat: rejects folders and symlinks', async () => {
     const { ok, cli } = await node()
     await ok(['put', '-r', await tree()])
     const folder = await cli(['cat', '/tree'])
@@ -402,7 +408,7 @@ test('du: prints the size of each folder, and the total', async () => {
   ])
 })
 
-test('du: lists no folder whose size the node has told, and adds up the others', async () => {
+test('du: does not traverse folders whose size the node reports, and sums the rest', async () => {
   const { namespace, ok } = await node()
   await ok(['mkdir', '-p', '/a/b/c'])
   await ok(['put', '-', '/a/b/c/one'], { stdin: [Buffer.from('12345')] })
@@ -419,7 +425,7 @@ describe('mkdir, mv, rm', () => {
     const { ok, cli } = await node()
     const missing = await cli(['mkdir', '/a/b'])
     expect(missing).toMatchObject({ code: 4 })
-    expect(missing.stderr).toContain('hint: make its parents too: dps-node ')
+    expect(missing.stderr).toContain('hint: create the missing parent folders with: dps-node ')
     expect(await ok(['mkdir', '-p', '/a/b', '/c'])).toBe('made /a/b/\nmade /c/\n')
     expect(await ok(['mkdir', '-p', '/a/b'])).toBe('')
     expect(await cli(['mkdir', '/c'])).toMatchObject({ code: 1 })
@@ -445,12 +451,12 @@ describe('mkdir, mv, rm', () => {
     expect(await ok(['ls', '/'])).toBe('b\nd/\n')
   })
 
-  test('rm: removes files and empty folders, and others with -r', async () => {
+  test('rm: removes files and empty folders, and non-empty folders with -r', async () => {
     const { ok, cli } = await node()
     await ok(['put', '-r', await tree()])
     const full = await cli(['rm', '/tree'])
     expect(full).toMatchObject({ code: 1 })
-    expect(full.stderr).toContain('hint: remove it with all that is in it: dps-node rm -r')
+    expect(full.stderr).toContain('hint: to delete it with everything in it, run: dps-node rm -r')
     expect(await ok(['rm', '/tree/a.txt', '/tree/link'])).toBe(
       'removed /tree/a.txt\nremoved /tree/link\n',
     )
@@ -483,7 +489,7 @@ test('paths: without a data directory, the hint says how to create one', async (
 })
 
 describe('events', () => {
-  test('events: each change on a line; --since continues after a position', async () => {
+  test('events: prints one line per change; --since resumes after a position', async () => {
     const { ok, namespace } = await node()
     await ok(['mkdir', '-p', '/a/b'])
     await ok(['mv', '/a', '/c'])
@@ -507,7 +513,7 @@ describe('events', () => {
     expect(last).toEqual([moved])
     const other = await cli(['events', '--since', 'another:1'])
     expect(other).toMatchObject({ code: 0, stdout: '' })
-    expect(other.stderr).toContain('changes are missing')
+    expect(other.stderr).toContain('some changes were skipped')
     expect(await cli(['events', '--since', 'yesterday'])).toMatchObject({ code: 2 })
   })
 })

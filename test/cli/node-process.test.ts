@@ -45,7 +45,7 @@ test('commands wait for a node that is starting', async () => {
   child.kill('SIGKILL')
 })
 
-test('a command says that its node is suspended', async ({ skip }) => {
+test('a command reports that its node is suspended', async ({ skip }) => {
   if (process.platform !== 'linux') skip('only Linux tells that')
   const node = await fakeNode({ node: { id: async () => IDENTITY } })
   const apiFile = join(node.dataDir, 'api.json')
@@ -58,14 +58,14 @@ test('a command says that its node is suspended', async ({ skip }) => {
   await expect.poll(notes).toContain(`resume it with: kill -CONT ${child.pid}`)
 })
 
-test('a waiting command continues when the other process has ended', async () => {
+test('a waiting command continues when the other process exits', async () => {
   const dataDir = await tempDir()
   const child = await lockedBy(dataDir)
   const found = awaitNode(dataDir, { onWait: () => child.kill('SIGKILL') })
   expect(await found).toBeUndefined()
 })
 
-test('waiting for another process ends with an error that names it', async () => {
+test('waiting for another process times out with an error that identifies it', async () => {
   const dataDir = await tempDir()
   const { pid } = await lockedBy(dataDir)
   await expect(awaitNode(dataDir, { onWait: () => {}, timeoutMs: 50 })).rejects.toMatchObject({

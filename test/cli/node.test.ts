@@ -66,7 +66,7 @@ describe('status and id', () => {
     })
   })
 
-  test('status: one screen', async () => {
+  test('status: fits on one screen', async () => {
     const plain = (await run({ status: async () => STATUS }, 'status')).stdout
     expect(plain).toContain('Cluster    c1\nPeers')
     expect(plain).not.toContain('Announcing')
@@ -86,7 +86,7 @@ describe('status and id', () => {
     ])
   })
 
-  test('status: explains the space on this node', async () => {
+  test('status: explains disk usage on this node', async () => {
     const space = { filesBytes: 2048, versionsBytes: 1024, garbageBytes: 512 }
     const { stdout } = await run(
       { status: async () => ({ ...STATUS, space, spaceAgeMs: 61_000 }) as never },
@@ -97,7 +97,7 @@ describe('status and id', () => {
     )
   })
 
-  test('status: says how much space the trash needs, and for how long it is kept', async () => {
+  test('status: reports the size of the trash and its retention period', async () => {
     const past = {
       removed: 1,
       replaced: 2000,
@@ -118,7 +118,7 @@ describe('status and id', () => {
     expect(
       (await run({ status: async () => ({ ...STATUS, past: many }) }, 'status')).stdout,
     ).toContain(
-      'Trash      up to 8.0 KiB in about 25,000 entries, kept for 1d; up to 4.0 KiB of it stays only for the history\n',
+      'Trash      up to 8.0 KiB in about 25,000 entries, kept for 1d; up to 4.0 KiB of it is kept only for the history\n',
     )
   })
 
@@ -145,7 +145,7 @@ describe('status and id', () => {
     expect(fine).toMatchObject({ code: 0, stdout: '{"ok":true,"problems":[]}\n' })
   })
 
-  test('id: for people and for programs', async () => {
+  test('id: prints human- and machine-readable output', async () => {
     const plain = await run({ id: async () => ID }, 'id')
     expect(plain.stdout).toBe(
       `Peer ID    ${PEER}\nName       alpha\nAddress    ${ADDR}\n` +
@@ -168,7 +168,7 @@ describe('status and id', () => {
     })
   })
 
-  test('diag workers: a line for each worker, with its last error', async () => {
+  test('diag workers: prints one line per worker, with its last error', async () => {
     const totals = { steps: 1200, failures: 2, busyMs: 65_000 }
     const lastError = { code: 'UNAVAILABLE' as const, message: 'no\nleader', ageMs: 3_000 }
     const node: Partial<NodeControl> = {
@@ -178,9 +178,9 @@ describe('status and id', () => {
       ],
     }
     expect((await run(node, 'diag', 'workers')).stdout.split('\n')).toEqual([
-      'WORKER  STATE                       STEPS  FAILED    BUSY  LAST ERROR',
-      'purge   failing, next in 7s         1,200       2  1m 05s  3s ago: no\\nleader',
-      'scrub   working, step began 0s ago  1,200       2  1m 05s',
+      'WORKER  STATE                         STEPS  FAILED    BUSY  LAST ERROR',
+      'purge   failing, next in 7s           1,200       2  1m 05s  3s ago: no\\nleader',
+      'scrub   working, step started 0s ago  1,200       2  1m 05s',
       '',
     ])
     const lines = (await run(node, 'diag', 'workers', '--json')).stdout.trim().split('\n')
@@ -197,7 +197,7 @@ describe('status and id', () => {
     await writeFile(path, JSON.stringify({ ...api, token: 'wrong' }))
     const { code, stderr } = await cli(['id'])
     expect(code).toBe(12)
-    expect(stderr).toContain('the token is not valid here')
+    expect(stderr).toContain('the token is not valid on this node')
   })
 })
 
@@ -221,12 +221,12 @@ describe('stop and start', () => {
     expect(performance.now()).toBeGreaterThanOrEqual(stoppedAtMs)
   })
 
-  test('start, init: a directory that a node uses gives exit code 11', async () => {
+  test('start, init: a data directory that is in use gives exit code 11', async () => {
     const { cli } = await fakeNode({})
     for (const argv of [[], ['start'], ['init']]) {
       const { code, stdout, stderr } = await cli(argv)
       expect({ code, stdout }).toEqual({ code: 11, stdout: '' })
-      expect(stderr).toMatch(/^error: a node is running on .*\n/)
+      expect(stderr).toMatch(/^error: a node is (already )?running on .*\n/)
     }
   })
 
@@ -302,7 +302,7 @@ describe('swarm, routing, ping', () => {
     expect(asked).toEqual([ADDR, '12D3KooWGC'])
   })
 
-  test('routing: prints providers as they are found; none gives exit code 4', async () => {
+  test('routing: prints providers as they are found, and exits with code 4 if there are none', async () => {
     const limits: unknown[] = []
     const node: Partial<NodeControl> = {
       async *findProviders(_cid, options) {
@@ -322,7 +322,7 @@ describe('swarm, routing, ping', () => {
     )
   })
 
-  test('ping: prints times, and the exit code shows failures', async () => {
+  test('ping: prints round-trip times, and the exit code reflects failures', async () => {
     const pinging = (...errors: string[]): Partial<NodeControl> => ({
       async *ping() {
         for (const [seq, error] of errors.entries())
@@ -333,7 +333,7 @@ describe('swarm, routing, ping', () => {
       code: 0,
       stdout:
         `${PEER}: seq=0 time=1.00 ms\n${PEER}: seq=1 time=2.00 ms\n` +
-        '2 sent, 2 answered; min 1.00, average 1.50, max 2.00 ms\n',
+        '2 sent, 2 received; min 1.00, average 1.50, max 2.00 ms\n',
     })
     expect(await run(pinging('', 'timed out'), 'ping', PEER)).toMatchObject({
       code: 3,

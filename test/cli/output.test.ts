@@ -40,7 +40,7 @@ function fakeClock() {
   }
 }
 
-test('progress: bytes, share, rate and time left, redrawn in place', () => {
+test('progress: shows bytes, percentage, rate and time left, redrawn in place', () => {
   const { out, text } = screen()
   const { clock, pass } = fakeClock()
   const progress = new ProgressBar(out, { enabled: true, colors: false, clock })
@@ -87,7 +87,7 @@ test('progress: after a resume, the time left counts only the remaining work', (
   expect(progress.render(850 * mib, 1000 * mib, '')).toMatch(/85% .* 10\.0 MiB\/s {2}15s left$/)
 })
 
-test('progress: draws at most ten times a second, and never when it is off', () => {
+test('progress: redraws at most ten times a second, and never when disabled', () => {
   const { out, text } = screen()
   const { clock, pass } = fakeClock()
   const progress = new ProgressBar(out, { enabled: true, colors: false, clock })
@@ -151,7 +151,7 @@ test('format: counts and columns', () => {
   ).toEqual(['a     1  x', 'bbb  22  y'])
 })
 
-test("format: names from elsewhere can't move the cursor or imitate lines", () => {
+test("format: untrusted names can't move the cursor or forge lines", () => {
   expect(shown('a\x1b[2Jb\nc\td\u202ee')).toBe('a\\u001b[2Jb\\nc\\td\\u202ee')
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
@@ -162,7 +162,7 @@ test("format: names from elsewhere can't move the cursor or imitate lines", () =
   expect(shown('für_日本🎉')).toBe('für_日本🎉')
 })
 
-test('errors: one line and a hint; a stack only on request', () => {
+test('errors: prints one line and a hint, and a stack trace only on request', () => {
   const error = new DpsError('NOT_FOUND', 'no such\nthing', { hint: 'look elsewhere' })
   const plain = { json: false, colors: false, stack: false }
   expect(reportOf(error, plain)).toBe('error: no such\\nthing\nhint: look elsewhere\n')
@@ -175,7 +175,7 @@ test('errors: one line and a hint; a stack only on request', () => {
   })
 })
 
-test('output: after the reader has ended, output is dropped without waiting', async () => {
+test('output: is dropped without blocking once the reader has exited', async () => {
   let left = 0
   const stream = new Writable({
     highWaterMark: 1,
@@ -186,8 +186,8 @@ test('output: after the reader has ended, output is dropped without waiting', as
   const out = new Output(stream, () => {
     left++
   })
-  await out.writeSlowly('a')
-  await out.writeSlowly('b')
+  await out.writeWithBackpressure('a')
+  await out.writeWithBackpressure('b')
   await out.flush()
   out.line('c')
   expect(out.closed).toBe(true)
@@ -215,7 +215,7 @@ describe('times', () => {
     ['Europe/Berlin', '2026-07-01 01:30:00+02:00'],
     ['America/St_Johns', '2026-06-30 21:00:00-02:30'],
     ['UTC', '2026-06-30 23:30:00Z'],
-  ])('times: in %s they are shown with their offset, and read as local times', (tz, text) => {
+  ])('times: in %s they are shown with their offset, and parsed as local times', (tz, text) => {
     process.env.TZ = tz
     const time = '2026-06-30T23:30:00.000Z'
     const timeMs = Date.parse(time)

@@ -18,13 +18,13 @@ async function node() {
   return { cli, put, textAt, state: world.metadata.state }
 }
 
-test('rm says until when a file can be brought back, and its command works', async () => {
+test('rm reports how long a file can be restored, and the suggested command works', async () => {
   const { cli, put, textAt } = await node()
   await put('/a b', 'one')
   const { stdout, stderr } = await cli(['rm', '/a b'])
   expect(stdout).toBe('removed /a b\n')
   expect(stderr).toMatch(
-    /^kept until \d{4}-\d\d-\d\d; bring it back with: dps-node restore '\/a b'/,
+    /^kept in the trash until \d{4}-\d\d-\d\d; to restore it, run: dps-node restore '\/a b'/,
   )
   expect((await cli(['restore', '/a b'])).stdout).toBe('restored /a b\n')
   expect(await textAt('/a b')).toBe('one')
@@ -34,7 +34,7 @@ test('rm says until when a file can be brought back, and its command works', asy
   expect((await cli(['trash', 'ls'])).stdout).toMatch(
     /^\/a b {2}3 B {2}removed .* by me {2}kept until/,
   )
-  expect((await cli(['trash', 'empty', '--force'])).stdout).toBe('dropped 1 item\n')
+  expect((await cli(['trash', 'empty', '--force'])).stdout).toBe('deleted 1 item\n')
   expect(await cli(['restore', '/a b'])).toMatchObject({ code: 4 })
 })
 
@@ -50,8 +50,8 @@ test('trash empty says that the locked history keeps files', async () => {
     history: { retention: async () => ({ ...DEFAULT_RETENTION, lockMs: 1 }) },
   })
   const { stdout, stderr } = await cli(['trash', 'empty'])
-  expect(stdout).toBe('nothing was dropped\n')
-  expect(stderr).toContain('the locked history keeps its files')
+  expect(stdout).toBe('nothing was deleted\n')
+  expect(stderr).toContain('files in locked history snapshots are kept')
 })
 
 test('rm -r says that public files in a removed folder stay public', async () => {
@@ -61,13 +61,13 @@ test('rm -r says that public files in a removed folder stay public', async () =>
   await cli(['mkdir', '-p', '/open/sub'])
   await cli(['put', '-', '/open/sub/p', '--policy', 'public'], { stdin: [Buffer.from('p')] })
   await put('/c', 'two')
-  const note = 'in a removed folder stay public while it is kept'
+  const note = 'in a removed folder stay public while the folder is in the trash'
   expect((await cli(['rm', '/c'])).stderr).not.toContain(note)
   expect((await cli(['rm', '-r', '/dir'])).stderr).not.toContain(note)
   expect((await cli(['rm', '-r', '/open'])).stderr).toContain(note)
 })
 
-test('versions lists the earlier versions, and restore takes their numbers', async () => {
+test('versions lists earlier versions, and restore accepts their numbers', async () => {
   const { cli, put, textAt } = await node()
   for (const text of ['1', '22', '333']) await put('/a', text)
   const { stdout, stderr } = await cli(['versions', '/a'])
@@ -80,7 +80,7 @@ test('versions lists the earlier versions, and restore takes their numbers', asy
   expect(await cli(['restore', '/a', '999'])).toMatchObject({ code: 4 })
 })
 
-test('undo says what it has brought back', async () => {
+test('undo reports what it restored', async () => {
   const { cli, put, textAt } = await node()
   await put('/a', 'one')
   await put('/a', 'two')
@@ -91,7 +91,7 @@ test('undo says what it has brought back', async () => {
   await put('/a', 'one')
   await cli(['mv', '/a', '/c'])
   expect((await cli(['undo'])).stdout).toBe('moved /c back to /a\n')
-  expect((await cli(['undo', '--since', '1h', '/b'])).stderr).toBe('nothing was changed since\n')
+  expect((await cli(['undo', '--since', '1h', '/b'])).stderr).toBe('there are no changes to undo\n')
   expect(await cli(['undo', '--since', 'yesterday'])).toMatchObject({ code: 2 })
   expect((await cli(['trash', 'keep', '30d'])).stdout).toContain('for 30d')
   expect(await cli(['trash', 'keep', 'long'])).toMatchObject({ code: 2 })
@@ -101,7 +101,7 @@ test.each([
   ['removed', { type: 'remove', place: place('/a'), recursive: false }],
   ['moved', { type: 'rename', from: place('/a'), to: place('/c'), into: false }],
   ['replaced', { type: 'copy', items: [{ from: place('/b'), to: place('/a') }] }],
-] as const)('undo names the change by which another node has %s the file', async (_, later) => {
+] as const)('undo reports the change in which another node %s the file', async (_, later) => {
   const { cli, put, textAt, state } = await node()
   await put('/b', 'other')
   await put('/a', 'one')
@@ -117,7 +117,7 @@ test.each([
   expect(await cli(['undo', '--change', 'x'])).toMatchObject({ code: 2 })
 })
 
-test('the hints of undo lead through a move and an edit of another node, and not in a circle', async () => {
+test("undo hints lead through another node's move and edit without looping", async () => {
   const { cli, put, textAt, state } = await node()
   await put('/b', 'other')
   await put('/a', 'one')

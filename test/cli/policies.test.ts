@@ -57,24 +57,24 @@ async function clusterOf(...members: CopyMember[]) {
 
 const three = ['a', 'b', 'c'].map((peerId) => member(peerId, { freeBytes: 2 ** 30 }))
 
-test('policy ls: says what each policy means, and how much the nodes can store with it', async () => {
+test('policy ls: explains each policy and the usable capacity under it', async () => {
   const { run } = await clusterOf(...three, member('d', { takes: false }))
   expect(await run('ls')).toEqual([
-    'default | 3 copies | any 2 nodes may fail | 3 times the size | room for 1.0 GiB',
-    'public | 3 copies, announced | any 2 nodes may fail | 3 times the size | room for 1.0 GiB',
-    '2-copies | 2 copies | any 1 node may fail | 2 times the size | room for 1.5 GiB',
-    '5-copies | 5 copies | any 4 nodes may fail | 5 times the size | 2 more nodes needed',
-    '2+1 | 2 data + 1 parity | any 1 node may fail | 1.5 times the size | room for 2.0 GiB',
-    '4+2 | 4 data + 2 parity | any 2 nodes may fail | 1.5 times the size | 3 more nodes needed',
-    '8+3 | 8 data + 3 parity | any 3 nodes may fail | 1.4 times the size | 8 more nodes needed',
+    'default | 3 copies | can lose 2 nodes | 3 times the size | 1.0 GiB available',
+    'public | 3 copies, announced | can lose 2 nodes | 3 times the size | 1.0 GiB available',
+    '2-copies | 2 copies | can lose 1 node | 2 times the size | 1.5 GiB available',
+    '5-copies | 5 copies | can lose 4 nodes | 5 times the size | 2 more nodes needed',
+    '2+1 | 2 data + 1 parity | can lose 1 node | 1.5 times the size | 2.0 GiB available',
+    '4+2 | 4 data + 2 parity | can lose 2 nodes | 1.5 times the size | 3 more nodes needed',
+    '8+3 | 8 data + 3 parity | can lose 3 nodes | 1.4 times the size | 8 more nodes needed',
   ])
 })
 
-test('policy set: creates and changes a policy, which show and ls then know', async () => {
+test('policy set: creates and updates a policy, which then appears in show and ls', async () => {
   const { run, cli } = await clusterOf(...three)
-  const photos = 'photos | 2 data + 1 parity | any 1 node may fail | 1.5 times the size'
-  expect(await run('set', 'photos', '--erasure', '2+1')).toEqual([`${photos} | room for 2.0 GiB`])
-  expect(await run('show', 'photos')).toEqual([`${photos} | room for 2.0 GiB`])
+  const photos = 'photos | 2 data + 1 parity | can lose 1 node | 1.5 times the size'
+  expect(await run('set', 'photos', '--erasure', '2+1')).toEqual([`${photos} | 2.0 GiB available`])
+  expect(await run('show', 'photos')).toEqual([`${photos} | 2.0 GiB available`])
   await run('set', 'photos', '--replicas', '2', '--min-copies', '2', '--announce')
   const { stdout } = await cli(['policy', 'show', 'photos', '--json'])
   expect(JSON.parse(stdout)).toEqual({
@@ -96,37 +96,37 @@ test('policy set: creates and changes a policy, which show and ls then know', as
   expect((await run('ls')).at(-1)).toContain('photos | 2 copies, announced, put waits for 2')
 })
 
-test('policy set: refuses what the nodes cannot hold, and what has no meaning', async () => {
+test('policy set: rejects policies that are invalid or that the nodes cannot satisfy', async () => {
   const { run } = await clusterOf(...three)
   const refused = async (...argv: string[]) => (await run('set', ...argv)).slice(0, 2)
   expect(await run('set', 'a', '--erasure', '4+2')).toEqual([
     1,
-    'error: 4+2 needs 6 nodes, and 3 can take files now',
-    'hint: start more nodes, or ask for fewer copies; see: dps-node node ls',
+    'error: 4+2 needs 6 nodes, but 3 can store files right now',
+    'hint: start more nodes, or choose fewer copies; see: dps-node node ls',
   ])
   expect(await refused('a', '--replicas', '4')).toEqual([
     1,
-    'error: 4 copies need 4 nodes, and 3 can take files now',
+    'error: 4 copies need 4 nodes, but 3 can store files right now',
   ])
   expect(await refused('a', '--replicas', '3', '--zones', '2')).toEqual([
     1,
-    'error: the policy needs 2 zones, and the nodes are in 1',
+    'error: the policy needs 2 zones, but the nodes are in 1',
   ])
-  const wrong = "error: a put can't wait for 3 copies: the policy makes only 2"
+  const wrong = "error: a put can't wait for 3 copies: the policy stores only 2"
   expect(await refused('a', '--erasure', '2+1', '--min-copies', '3')).toEqual([2, wrong])
-  const named = "error: the name '2-copies' already says how files are stored"
+  const named = "error: the name '2-copies' is reserved for a built-in policy"
   expect(await refused('2-copies', '--replicas', '3')).toEqual([2, named])
-  expect(await refused('a')).toEqual([2, 'error: give either --replicas or --erasure'])
+  expect(await refused('a')).toEqual([2, 'error: specify exactly one of --replicas and --erasure'])
   expect(await refused('A/b', '--replicas', '1')).toContain(2)
 })
 
-test('policy rm: refuses to remove a policy that files have, and names them', async () => {
+test('policy rm: refuses to remove a policy that is in use, and lists the files that use it', async () => {
   const { run, put, metadata } = await clusterOf(...three)
   await run('set', 'photos', '--replicas', '2')
   for (const name of ['/a', '/b', '/c', '/d']) put(name, 'photos')
   const inUse = (by: string) => [
     ...[1, `error: the policy 'photos' is in use by ${by}`],
-    `hint: give it another one: dps-node policy apply ${by.slice(0, 2)} default`,
+    `hint: switch it to another policy: dps-node policy apply ${by.slice(0, 2)} default`,
   ]
   expect(await run('rm', 'photos')).toEqual(inUse('/a, /b, /c and 1 more'))
   for (const name of ['/a', '/b', '/c']) {
@@ -136,7 +136,9 @@ test('policy rm: refuses to remove a policy that files have, and names them', as
   expect((await run('apply', '/d', 'default'))[0]).toContain('default | 3 copies')
   expect(await run('rm', 'photos')).toEqual(['removed the policy photos'])
   expect(await run('show', 'photos')).toContain("error: there is no policy 'photos'")
-  expect(await run('rm', '4+2')).toContain("error: the policy '4+2' always exists")
+  expect(await run('rm', '4+2')).toContain(
+    "error: the policy '4+2' is built in and can't be removed",
+  )
 })
 
 test('policy set default: changes the number of copies of all files without another policy', async () => {
@@ -150,7 +152,7 @@ test('policy set default: changes the number of copies of all files without anot
   expect((await run('ls'))[0]).toContain('default | 3 copies')
 })
 
-test('node what-if --add: says how much room a disk or a node would bring', async () => {
+test('node what-if --add: reports how much capacity a disk or a node would add', async () => {
   const TIB = 2 ** 40
   const sizes = { a: TIB, b: 3 * TIB, c: 3 * TIB }
   const members = Object.entries(sizes).map(([id, freeBytes]) =>
@@ -161,7 +163,7 @@ test('node what-if --add: says how much room a disk or a node would bring', asyn
   expect(await answer('node-a', '--add', '4TiB')).toBe(
     'With 4.0 TiB more in node-a, the cluster could store 2.0 TiB more\n',
   )
-  expect(await answer('node-b', '--add', '4TiB')).toContain('could store no more')
+  expect(await answer('node-b', '--add', '4TiB')).toContain('would gain no capacity')
   expect(await answer('--add', '1TiB')).toMatch(
     /^With 1.0 TiB in a new node, the cluster could store (1.0 TiB|1024 GiB) more/,
   )
@@ -170,7 +172,7 @@ test('node what-if --add: says how much room a disk or a node would bring', asyn
   )
 })
 
-test('policy apply: says which files a stricter policy of equal bytes holds back', async () => {
+test('policy apply: reports files that are unchanged because identical content has a stricter policy', async () => {
   const { metadata, put, cli } = await clusterOf(...three)
   metadata.state.run({ type: 'mkdir', place: place('/f'), attributes: ATTRIBUTES, parents: true })
   const heldBack = async (path: string, policy: string) =>

@@ -17,7 +17,10 @@ async function project(): Promise<string> {
   return cwd
 }
 
-/** Returns the command line of a node with a real store, which answers requests to filter a folder with this error. */
+/**
+ * Returns the command line of a node with a real store, which answers requests to filter a folder
+ * with this error.
+ */
 async function nodeRefusing(code?: ErrorCode) {
   const { files: real } = await world()
   const files: Partial<ContentFiles> = {
@@ -37,14 +40,14 @@ test.each<[string, ErrorCode | undefined, string[]]>([
   ['the node is too old to filter', 'UNIMPLEMENTED', []],
   ["the node doesn't know the method", 'NOT_FOUND', []],
   ['it only computes the CID', undefined, ['--only-hash']],
-])('publish -r: leaves out hidden and ignored entries if %s', async (_, code, flags) => {
+])('publish -r: skips hidden and ignored entries if %s', async (_, code, flags) => {
   const [cwd, run] = [await project(), await nodeRefusing(code)]
   const publish = (...argv: string[]) => run(['publish', '-r', 'site', ...flags, ...argv], { cwd })
   const clean = await cli(['publish', '-r', 'clean', '--only-hash', '-Q'], { cwd })
   expect(await publish('-Q')).toMatchObject({
     code: 0,
     stdout: clean.stdout,
-    stderr: `left out 4 entries (2 listed in .dpsignore, 2 hidden):
+    stderr: `excluded 4 entries (2 listed in .dpsignore, 2 hidden):
   site/.dpsignore
   site/.env
   site/.git/
@@ -63,7 +66,7 @@ hint: to publish hidden entries too, add --hidden
   expect(failed.code).not.toBe(0)
 })
 
-test('publish -r: lists only the first entries that it left out', async () => {
+test('publish -r: lists only the first few skipped entries', async () => {
   const cwd = await project()
   for (let i = 0; i < 200; i++) await writeFile(join(cwd, 'clean', `.${i}`), '')
   const { stderr } = await cli(['publish', '-r', 'clean', '--only-hash', '-Q'], { cwd })

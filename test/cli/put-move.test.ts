@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { MoveProof } from '../../src/cli/namespace/move-proof.js'
+import { CopyVerifier } from '../../src/cli/namespace/copy-verifier.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { canMount, smallDisk } from '../support/small-disk.js'
@@ -35,11 +35,11 @@ async function setUp(files: Record<string, string | Buffer> = FILES, peer?: Loca
 
 /** Runs `action` once, after the bytes were compared and before anything is deleted. */
 function beforeRemoval(action: () => unknown): void {
-  const { proven } = MoveProof.prototype
-  const spy = vi.spyOn(MoveProof.prototype, 'proven')
+  const { verify } = CopyVerifier.prototype
+  const spy = vi.spyOn(CopyVerifier.prototype, 'verify')
   cleanUp(() => spy.mockRestore())
-  spy.mockImplementationOnce(async function (this: MoveProof, files) {
-    const result = await proven.call(this, files)
+  spy.mockImplementationOnce(async function (this: CopyVerifier, files) {
+    const result = await verify.call(this, files)
     await action()
     return result
   })
@@ -56,7 +56,7 @@ async function untilPaused(home: Home, from: string) {
   })
 }
 
-test('it moves files, symlinks and folders with their attributes, and can be repeated', async () => {
+test('it moves files, symlinks and folders with their attributes, and can be rerun', async () => {
   const { home, from, move, stored } = await setUp()
   fs.symlinkSync('a.txt', join(from, 'link'))
   fs.mkdirSync(join(from, 'nothing'), { mode: 0o750 })
@@ -81,7 +81,7 @@ test('it changes nothing without a second disk, without consent, or with options
     stdinTty: true,
     stdin: [Buffer.from('n\n')],
   })
-  expect(declined.stderr).toContain('the folder has 3.0 MiB in 3 files, and the drive has')
+  expect(declined.stderr).toContain('the folder contains 3 files (3.0 MiB), and the drive has')
   expect((await move('--force --ttl 1d')).code).toBe(2)
   expect((await home.run('stat /in')).code).toBe(4)
   await home.ok('mkdir /temp')
@@ -105,11 +105,12 @@ test.runIf(process.platform === 'linux')('it keeps and lists what it must not de
   const reasons = await kept()
   expect(reasons).toMatchObject({
     linked: 'it has other hard links',
-    written: 'a program has it open',
-    read: 'a program has it open',
-    other: 'the drive has something else at /in/other; remove or rename one of them',
+    written: 'it is open in another program',
+    read: 'it is open in another program',
+    other:
+      'a different file already exists at /in/other in the drive; remove or rename one of them',
     folder: expect.any(String),
-    pipe: 'it is no file, folder or symlink',
+    pipe: 'it is not a regular file, folder or symlink',
   })
   expect([Object.keys(reasons).length, fs.readdirSync(from).length]).toEqual([7, 7])
   expect(await stored()).toEqual({ moves: 'new', other: 'old', same: 'new', folder: 'a file' })
@@ -136,7 +137,7 @@ test('it keeps a file that changes on either side before it is deleted', async (
   expect(await stored(), 'no outdated copy is in the way').not.toHaveProperty('edited')
 })
 
-test('it refuses a folder that contains or lies in one whose files must stay', async () => {
+test('it rejects a folder that contains, or is inside, one whose files must be kept', async () => {
   const { home } = await setUp()
   await home.add()
   const marked = (marker: string) => {
@@ -172,7 +173,7 @@ test('it deletes nothing from a folder that is a share of the drive itself', asy
   expect(fs.readdirSync(from)).toEqual(['same'])
 })
 
-test('a second node or a vault on the same disk is no second copy', async () => {
+test('a second node or a vault on the same disk does not count as a second copy', async () => {
   const { home, from, move } = await setUp()
   const tree = localTree(from)
   await home.add()
@@ -238,20 +239,20 @@ test.skipIf(!hasDisks)(
   },
 )
 
-test('it deletes nothing more once the target is going to expire', async () => {
+test('it stops deleting once the target is set to expire', async () => {
   const { home, from, move } = await setUp()
   const tree = localTree(from)
   beforeRemoval(() => home.ok('expire /in 1h'))
-  expect((await move()).stderr).toContain('/in is going to expire')
+  expect((await move()).stderr).toContain('/in is set to expire')
   expect(localTree(from)).toEqual(tree)
 })
 
 test('put -r and sync add warn if a folder is larger than the free space', async () => {
   const peer = await startPeer('home', { 'store.capacity': 64 * MIB })
   const { home, from } = await setUp({ small: 'text' }, peer)
-  expect((await home.run(`put -r ${from} /small`)).stderr).not.toContain('the folder has')
+  expect((await home.run(`put -r ${from} /small`)).stderr).not.toContain('the folder contains')
   fs.truncateSync(join(from, 'small'), 100 * MIB)
-  const warning = /warning: the folder has 100 MiB in 1 file, and the drive has .* free/
+  const warning = /warning: the folder contains 1 file \(100 MiB\), and the drive has .* free/
   expect((await home.run(`sync add ${from} /synced --paused`)).stderr).toMatch(warning)
   fs.rmSync(join(from, '.dps-sync'), { recursive: true })
   expect((await home.run(`put -r ${from} /large`)).stderr).toMatch(warning)

@@ -19,7 +19,7 @@ afterEach(() => {
   vi.clearAllMocks()
 })
 
-test('runtime options: on Windows, a heap limit runs the command as a child, and passes on its exit code', async () => {
+test('runtime options: on Windows, a heap limit runs the command as a child process and propagates its exit code', async () => {
   await applyRuntimeOptions({ A: 'b' }, { semiSpaceBytes: 2 * MIB, heapBytes: 300 * MIB }, signal)
   const NODE_OPTIONS = '--max-semi-space-size=2 --max-old-space-size=294 '
   expect(spawnSync).toHaveBeenCalledExactlyOnceWith('C:\\dps-node.exe', ['start', '--lan'], {
@@ -37,7 +37,7 @@ test('runtime options: on Windows, no second process runs without a heap limit',
   expect(spawnSync).not.toHaveBeenCalled()
 })
 
-test('runtime options: a process that a dynamic loader has started is not replaced', async () => {
+test('runtime options: a process started by a dynamic loader is not replaced', async () => {
   const execve = vi.fn()
   const loader = { platform: 'linux', execPath: '/opt/lib/ld-linux-x86-64.so.2', execve }
   Object.assign(process, loader, { listeners: () => [], removeAllListeners() {} })

@@ -37,7 +37,7 @@ async function systemd(script = '') {
 }
 
 describe('service', () => {
-  test('service install: writes the unit, starts it, and says where the node is', async () => {
+  test('service install: writes the unit, starts it, and reports where the node is', async () => {
     const { env, unit, calls } = await systemd()
     const node = await fakeNode()
     const { code, stdout, stderr } = await node.cli(['service', 'install'], { env })
@@ -55,7 +55,7 @@ describe('service', () => {
     ])
   })
 
-  test('service install: the unit gets the folders of the PATH that are safe to keep', async () => {
+  test('service install: the unit gets only the safe directories from PATH', async () => {
     const { env, home, unit } = await systemd()
     const shared = join(home, 'shared')
     await mkdir(shared)
@@ -79,7 +79,7 @@ describe('service', () => {
     ])
   })
 
-  test('service install: a node that was started by hand has to be stopped first', async () => {
+  test('service install: a manually started node must be stopped first', async () => {
     const { env } = await systemd('[ "$2" = is-active ] && exit 3')
     const { code, stderr } = await (await fakeNode()).cli(['service', 'install'], { env })
     expect(code).toBe(11)
@@ -91,7 +91,7 @@ describe('service', () => {
     for (const words of [['install'], ['remove'], ['install', '--system']]) {
       const { code, stderr } = await cli(['service', ...words], { env })
       expect(code).toBe(1)
-      expect(stderr).toMatch(/^error: services need systemd, .*\nhint: .*dps-node start/)
+      expect(stderr).toMatch(/^error: services require systemd, .*\nhint: .*dps-node start/)
     }
   })
 
@@ -110,7 +110,7 @@ describe('service', () => {
     expect(again.stderr).toContain('no service is installed')
   })
 
-  test('service: the unit of the machine runs as a user, with escaped arguments', () => {
+  test('service: the system unit runs as a user, with escaped arguments', () => {
     const text = unitText({
       command: ['/usr/bin/node', '/my disk/100%/a"b$c'],
       searchPath: '/my disk/100%/a"b$c:/bin',
@@ -158,7 +158,7 @@ async function awkwardDir(): Promise<string> {
 }
 
 describe('service on other systems', () => {
-  test('macOS: replaces the agent of launchd when the old one has gone, and removes it', async () => {
+  test('macOS: replaces the launchd agent once the old one has exited, and removes it', async () => {
     // The agent is loaded until the second look after `bootout`.
     const { env, home, calls } = await systemd(`cd "$HOME"; case "$1 $2" in
       bootout*) echo > leaving ;;
@@ -189,7 +189,7 @@ describe('service on other systems', () => {
     expect((await cli(['service', 'install', '--system'], { env })).code).toBe(2)
   })
 
-  test('Windows: registers a task for the login, whose script runs the program with a log', async () => {
+  test('Windows: registers a logon task whose script runs the program with a log', async () => {
     const { env, home, calls } = await systemd('[ "$1" = -NoProfile ] && exit 3')
     const dataDir = await awkwardDir()
     const apiFile = await readFile(join(dataDir, 'api.json'), 'utf8')
@@ -231,7 +231,7 @@ describe('service on other systems', () => {
   })
 })
 
-test('service install: waits for as long as the node is starting, and no longer', async () => {
+test('service install: waits only while the node is starting', async () => {
   const dataDir = await tempDir()
   const starting = spawn(process.execPath, ['-e', 'process.stdin.resume()'])
   cleanUp(() => void starting.kill())

@@ -30,7 +30,7 @@ test.each<[string, string, string | undefined]>([
   expect(inside(link)).toBe(expected)
 })
 
-test('symlinks: Windows has other separators and drives', () => {
+test('symlinks: handles Windows separators and drive letters', () => {
   expect(inside('a -> b\\c', 'win32')).toBe('b/c')
   expect(inside('a -> ..\\c', 'win32')).toBeUndefined()
   expect(inside('a -> C:x', 'win32')).toBeUndefined()
@@ -38,7 +38,7 @@ test('symlinks: Windows has other separators and drives', () => {
   expect(inside('a -> ..\\c', 'linux')).toBe('..\\c')
 })
 
-test('symlinks: links stay inside after any changes, as the kernel resolves them', async () => {
+test('symlinks: links never escape after any sequence of changes, as the kernel resolves them', async () => {
   const base = await mkdtemp(join(tmpdir(), 'dps-links-'))
   const name = fc.constantFrom('a', 'b', 'c')
   const path = fc.array(name, { minLength: 1, maxLength: 3 })

@@ -1,4 +1,7 @@
-/** The commands of sync, with a real node in this process. Nothing syncs in the background: see `integration/sync.test.ts`. */
+/**
+ * The commands of sync, with a real node in this process. Nothing syncs in the background: see
+ * `integration/sync.test.ts`.
+ */
 import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -60,8 +63,8 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', {
   const theirs = await drive()
   expect(await ok('add', 'docs', remote, '--paused')).toMatchInlineSnapshot(`
     "added ~/docs <-> /docs
-    it ignores the system files of a NAS, such as @eaDir and ._*; see: dps-node sync ls
-    it is paused; see what it would do with: dps-node sync run --dry-run
+    NAS system files such as @eaDir and ._* are ignored; see: dps-node sync ls
+    sync is paused; to preview the changes, run: dps-node sync run --dry-run
     "
   `)
   expect(await sync('run', 'docs')).toMatchObject({
@@ -90,7 +93,7 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', {
 
   await ok('resume')
   expect(await ok('run')).toMatchInlineSnapshot(`
-    "~/docs <-> /docs: synced; 3 changes here, 3 in the drive; 4 files, 1 conflict copy
+    "~/docs <-> /docs: synced; 3 changes locally, 3 in the drive; 4 files, 1 conflict copy
       conflict copy: plan (conflict).txt
     "
   `)
@@ -100,7 +103,7 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', {
   expect((await sync('status')).text).toMatchInlineSnapshot(`
     "~/docs <-> /docs
       not running: 4 files, 1 conflict copy; last synced TIME
-      to sync all the time, start it with: dps-node
+      to sync continuously, start it with: dps-node
       conflict copy: plan (conflict).txt
     "
   `)
@@ -116,13 +119,13 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', {
   await ok('pause', 'docs')
   expect(await ok('ls')).toMatch(/^~\/docs +\/docs +two-way +paused/m)
 
-  expect(await ok('rm', 'docs')).toContain('the files stay on both sides')
+  expect(await ok('rm', 'docs')).toContain('the files were kept on both sides')
   expect([await json('ls'), localTree(local), await drive()]).toEqual([[], all, all])
   expect(fs.existsSync(join(local, '.dps-sync'))).toBe(false)
   expect(fs.readdirSync(join(peer.dataDir, 'sync'))).toEqual([])
 })
 
-test('`set` changes only the settings that it names', async () => {
+test('`set` changes only the given settings', async () => {
   const { local, remote, ok, json } = start()
   await ok(
     'add',
@@ -167,7 +170,7 @@ test('`set` changes only the settings that it names', async () => {
   ])
 })
 
-test('a mass change waits for `resume --apply`, which allows no larger one', async () => {
+test('a mass change waits for `resume --apply`, which does not approve a larger one', async () => {
   const { local, remote, sync, ok, json, drive } = start(manyFiles(22))
   await ok('add', 'docs', remote)
   await ok('run')
@@ -192,7 +195,7 @@ test('a mass change waits for `resume --apply`, which allows no larger one', asy
   expect(await drive()).toEqual(manyFiles(22, '', 'new'))
 })
 
-test('a pair whose folder is gone goes on after `set --local`, `set --remote` or `resume --merge`', async () => {
+test('a pair whose folder is missing continues after `set --local`, `set --remote` or `resume --merge`', async () => {
   const { home, local, remote, sync, ok, json } = start({ plan: 'plan' })
   await ok('add', 'docs', remote)
   await ok('run')
@@ -202,7 +205,9 @@ test('a pair whose folder is gone goes on after `set --local`, `set --remote` or
     code: 1,
     text: expect.stringContaining('--local FOLDER'),
   })
-  expect((await sync('resume', '--apply')).text).toContain('no pair asks about a mass change')
+  expect((await sync('resume', '--apply')).text).toContain(
+    'no folder is waiting for a decision about a mass change',
+  )
   await ok('set', 'docs', '--local', 'moved')
   expect(await sync('run')).toMatchObject({
     code: 1,
@@ -218,19 +223,19 @@ test('a pair whose folder is gone goes on after `set --local`, `set --remote` or
   expect(localTree(join(home, 'moved'))).toEqual({ plan: 'plan' })
 })
 
-test('`run` exits with 3 and names the files that are left', async () => {
+test('`run` exits with 3 and lists the remaining files', async () => {
   const { remote, sync, ok } = start({ fits: '1', large: 'more than ten bytes' })
   await peer.client.namespace.mkdir({ path: remote })
   await peer.client.namespace.setQuota({ path: remote, limitBytes: 10 })
   await ok('add', 'docs', remote)
-  const text = expect.stringContaining('not synced: large: no room in /docs')
+  const text = expect.stringMatching(/not synced: large: \/docs\S* is full/)
   expect([await sync('run'), await sync('status')]).toMatchObject([
     { code: 3, text },
     { code: 3, text },
   ])
 })
 
-test('`run` exits with 3 while a backup lacks files, or a pair is paused', async () => {
+test('`run` exits with 3 while a backup is missing files or a pair is paused', async () => {
   const { remote, sync, ok, json } = start({ plan: 'plan' })
   await ok('add', 'docs', remote, '--upload-only')
   await ok('run')
@@ -242,7 +247,7 @@ test('`run` exits with 3 while a backup lacks files, or a pair is paused', async
   expect(await json('run')).toMatchObject([{ state: 'incomplete', diverged: 1 }])
 })
 
-test('a paused pair does not repeat its last failure, which may be over', async () => {
+test('a paused pair does not report its last failure, which may be stale', async () => {
   const { remote, ok, json } = start()
   await ok('add', 'docs', remote)
   const files = new PairFiles(peer.dataDir)
@@ -262,7 +267,7 @@ test('a mistyped folder changes no pair', async () => {
   expect(await json('ls')).toEqual(before)
 })
 
-test('wrong commands are refused, and change nothing', async () => {
+test('invalid commands are rejected and change nothing', async () => {
   const { home, remote, sync, ok, json, put } = start({ 'in/file': 'file' })
   const refusals: string[] = []
   const refuse = async (...words: string[]) => {
@@ -300,33 +305,33 @@ test('wrong commands are refused, and change nothing', async () => {
   await refuse('resume', '--merge')
   await refuse('resume', '--merge', '--apply')
   expect(refusals.join('\n')).toMatchInlineSnapshot(`
-    "1 error: no folder is synced
-    1 error: no folder is synced
-    1 error: ~/docs is synced already: ~/docs <-> /docs
-    1 error: ~/docs is synced already: ~/docs <-> /docs
-    1 error: ~/docs/in overlaps a folder that is synced: ~/docs <-> /docs
-    1 error: ~ overlaps a folder that is synced: ~/docs <-> /docs
+    "1 error: no folders are being synced
+    1 error: no folders are being synced
+    1 error: ~/docs is already being synced: ~/docs <-> /docs
+    1 error: ~/docs is already being synced: ~/docs <-> /docs
+    1 error: ~/docs/in overlaps a synced folder: ~/docs <-> /docs
+    1 error: ~ overlaps a synced folder: ~/docs <-> /docs
     2 error: ~/docs/in/file is not a folder
     2 error: DATA/in overlaps DATA, where dps-node keeps its own data and secrets
-    2 error: the name of a folder is empty
+    2 error: the folder name can't be empty
     2 error: /docs/file is a file, not a folder
     2 error: /docs/file is a file, not a folder
-    2 error: /a/../b: a path of the drive has no ".."
+    2 error: /a/../b: a path in the drive can't contain ".."
     4 error: /missing does not exist
     2 error: option '--download-only' cannot be used with option '--upload-only'
-    2 error: --keep-removed needs --upload-only or --download-only
+    2 error: --keep-removed requires --upload-only or --download-only
     2 error: --limit 1 is too low
-    2 error: ../out is no subfolder of ~/docs
-    2 error: sync set needs an option
-    4 error: docs/in is only a part of the pair ~/docs
-    4 error: new is not synced
-    1 error: no pair waits for a decision
+    2 error: ../out is not a subfolder of ~/docs
+    2 error: sync set requires at least one option
+    4 error: docs/in is only a subfolder of the synced folder ~/docs
+    4 error: new is not a synced folder
+    1 error: no folder is waiting for a decision
     2 error: option '--apply' cannot be used with option '--merge'"
   `)
   expect([await json('ls'), fs.readdirSync(home).sort()]).toEqual([before, ['docs', 'link']])
 })
 
-test('a new pair ignores the files of a NAS, and lists the patterns, which can be removed', async () => {
+test('a new pair ignores NAS system files, and lists the patterns, which can be removed', async () => {
   const { remote, ok, drive } = start({ photo: '1', '@eaDir/photo': '2', '#recycle/old': '3' })
   await ok('add', 'docs', remote)
   expect(await ok('ls')).toMatch(/ignores @eaDir, .*\._\*, \\#recycle/)
@@ -337,13 +342,13 @@ test('a new pair ignores the files of a NAS, and lists the patterns, which can b
   expect(await drive()).toEqual({ photo: '1', '#recycle/old': '3' })
 })
 
-test('a pair with --no-ask lists the questions that it skips', async () => {
+test('a pair with --no-ask lists the prompts that it skips', async () => {
   const { remote, ok } = start()
   await ok('add', 'docs', remote, '--no-ask')
   expect(await ok('ls')).toContain("doesn't ask about mass changes or restores")
 })
 
-test('patterns for one computer come from --ignore, and from the answer to keep ignoring', async () => {
+test('per-computer patterns come from --ignore and from choosing to keep ignoring', async () => {
   const { remote, sync, ok, json, put, drive } = start({
     '.dpsignore': '.env',
     '.env': '1',
@@ -352,9 +357,9 @@ test('patterns for one computer come from --ignore, and from the answer to keep 
   await ok('add', 'docs', remote, '--ignore', 'own')
   await ok('run')
   await put('.dpsignore', '*.tmp')
-  expect(await ok('run', '--dry-run')).toContain('it would ask first')
+  expect(await ok('run', '--dry-run')).toContain('sync would ask for confirmation')
   const { code, text } = await sync('run')
-  expect([code, text]).toEqual([1, expect.stringContaining('ignored until now by: .env')])
+  expect([code, text]).toEqual([1, expect.stringContaining('previously ignored by: .env')])
   await ok('resume', '--merge')
   await ok('run')
   expect(await drive()).toEqual({ '.dpsignore': '*.tmp' })
@@ -390,7 +395,7 @@ test('`log` shows changes, problems and halts, and escapes hostile names', async
   expect(await json('log', '--limit', '1')).toMatchObject([{ event: 'state', state: 'stopped' }])
 })
 
-test('`trash restore` replaces nothing and follows no symlink, and `trash empty` asks about unsent bytes', async () => {
+test('`trash restore` never overwrites or follows symlinks, and `trash empty` asks about unsent data', async () => {
   const { home, local, remote, sync, ok, json, put } = start({ plan: 'first', 'in/old': 'old' })
   await ok('add', 'docs', remote)
   await ok('run')
@@ -411,7 +416,7 @@ test('`trash restore` replaces nothing and follows no symlink, and `trash empty`
     'docs/in': 'in is not a folder',
     'docs/plan --to docs/in/plan': 'in is not a folder',
     'docs/plan --to outside/plan': 'is not in ~/docs',
-    'docs/plan --to docs/.dps-sync/plan': 'is no place',
+    'docs/plan --to docs/.dps-sync/plan': 'is not a valid location',
     'docs/pla': 'is not in the local trash',
   }
   for (const [words, text] of Object.entries(refusals))
@@ -427,9 +432,9 @@ test('`trash restore` replaces nothing and follows no symlink, and `trash empty`
   writeTree(trash, { swap: 'unsaved' })
   const refused = await sync('trash', 'empty')
   expect(refused.code).toBe(1)
-  expect(refused.text).toContain('the bytes of 1 file in the local trash: ~/docs/swap')
+  expect(refused.text).toContain('the contents of 1 file in the local trash: ~/docs/swap')
   writeTree(trash, { plan: 'edits' })
-  expect((await sync('trash', 'empty')).text).toContain('the bytes of 2 files')
+  expect((await sync('trash', 'empty')).text).toContain('the contents of 2 files')
   writeTree(trash, { plan: 'first' })
   await ok('trash', 'restore', 'docs/swap', version)
   expect(await json('trash', 'empty')).toMatchObject([{ files: 1, sizeBytes: 5 }])

@@ -9,7 +9,7 @@ const peerId = '12D3KooWLnyrRUws4ncecfWYeb4Z8DaKvik4WKqdiANVJZbopRkk'
 const publisher = { peerId, addrs: ['/ip4/192.168.1.10/tcp/4101'] }
 const ticket = { cid, name: 'photo.jpg', publisher }
 
-test('ticket: it is one short word, and later versions must still read it', () => {
+test('ticket: is a single short word that later versions must still be able to read', () => {
   const text = formatTicket(ticket)
   expect(text).toMatch(/^dps1[A-Za-z0-9]{1,150}$/)
   expect(text).toMatchInlineSnapshot(
@@ -19,7 +19,7 @@ test('ticket: it is one short word, and later versions must still read it', () =
   expect(parseTicket(`${text.slice(0, 72)}\n  ${text.slice(72)} `)).toEqual(ticket)
 })
 
-test('ticket: a truncated or mistyped one is refused', () => {
+test('ticket: a truncated or mistyped ticket is rejected', () => {
   const text = formatTicket(ticket)
   for (let at = 4; at < text.length; at++) {
     const mistyped = text.slice(0, at) + (text[at] === 'x' ? 'y' : 'x') + text.slice(at + 1)
@@ -34,7 +34,7 @@ test('ticket: a truncated or mistyped one is refused', () => {
   )
 })
 
-test('ticket: it has the addresses that another machine can reach, the best first', () => {
+test('ticket: contains the addresses that another machine can reach, best first', () => {
   const tcp = (ip: string) => `/ip${ip.includes(':') ? 6 : 4}/${ip}/tcp/4101`
   const bridges = [17, 18, 19, 20, 21].map((at) => `172.${at}.0.1`)
   const ips = ['127.0.0.1', '::1', 'fe80::1', ...bridges, 'fd00::5', '192.168.1.5']

@@ -13,7 +13,10 @@ import { cli, fakeNode, tempDir } from './support.js'
 
 const CID = 'zb2rhYSxw4ZjuzgCnWSt19Q94ERaeFhu9uSqRgjSdx9bsgM6f'
 
-/** The words of each command with its help, as the reference has them. test/project/docs.test.ts checks that it is current. */
+/**
+ * The words of each command with its help, as the reference has them. test/project/docs.test.ts
+ * checks that it is current.
+ */
 const HELPS = new Map(
   [
     ...readFileSync(new URL('../../docs/reference/commands.md', import.meta.url), 'utf8').matchAll(
@@ -23,7 +26,7 @@ const HELPS = new Map(
 )
 
 describe('help', () => {
-  test('help: the reference has every command, and each one has an example that its parser accepts', async () => {
+  test('help: the reference covers every command, each with an example that its parser accepts', async () => {
     const program = buildProgram({
       out: { write: () => {}, columns: 80 },
       colors: { out: false, err: false },
@@ -38,7 +41,7 @@ describe('help', () => {
     }
   })
 
-  test('help: notes are shown, and name only commands and options that exist', async () => {
+  test('help: notes are shown, and mention only existing commands and options', async () => {
     expect((await cli(['quota', '-h'])).stdout).toMatch(/\nNotes:\n {2}- A quota .*\n\nExample:/s)
     for (const [words, notes] of Object.entries(HELP_NOTES)) {
       const text = notes.join(' ')
@@ -49,7 +52,7 @@ describe('help', () => {
     }
   })
 
-  test('help: "help all" lists each command under its subject', async () => {
+  test('help: "help all" lists each command under its topic', async () => {
     const lists = (await cli(['help', 'all'])).stdout.split('\n\n').slice(3)
     const shown = lists.map((list) => [
       list.split(':')[0],
@@ -58,12 +61,12 @@ describe('help', () => {
     expect(shown).toEqual(Object.entries(SUBJECTS))
   })
 
-  test('help: the words of other programs lead to commands that exist', () => {
+  test('help: terms from other programs point to existing commands', () => {
     const exists = (name: string) => [...HELPS.keys()].some((all) => ` ${all}`.endsWith(` ${name}`))
     expect(Object.keys(OTHER_NAMES).filter((name) => !exists(name))).toEqual([])
   })
 
-  test('help: begins with ten commands that exist, in the words of the caller', async () => {
+  test("help: starts with ten existing commands, using the caller's invocation", async () => {
     const { stdout } = await cli(['--help'], { program: 'npx dps-node' })
     const daily = /^Start here:\n(.*?)\n\n/ms.exec(stdout)![1]!.split('\n')
     expect(daily).toHaveLength(10)
@@ -77,7 +80,7 @@ describe('help', () => {
     expect(stdout).toContain('npx dps-node help all')
   })
 
-  test('help: "help COMMAND" and "COMMAND --help" say the same', async () => {
+  test('help: "help COMMAND" and "COMMAND --help" print the same text', async () => {
     const long = await cli(['swarm', 'connect', '--help'])
     expect((await cli(['help', 'swarm', 'connect'])).stdout).toBe(long.stdout)
     expect((await cli(['help'])).stdout).toBe((await cli(['--help'])).stdout)
@@ -107,7 +110,7 @@ describe('usage errors', () => {
     [
       'upgrade',
       "unknown command 'upgrade'",
-      'the program does not update itself; see docs/how-to/update.md',
+      'dps-node does not update itself; see docs/how-to/update.md',
     ],
     ['unshare x', "unknown command 'unshare'", 'did you mean: dps-node share rm x'],
     ['upload a', "unknown command 'upload'", 'did you mean: dps-node put a'],
@@ -139,20 +142,24 @@ describe('usage errors', () => {
     ['get x -o', "option '-o, --output <out>' argument missing", 'see: dps-node get --help'],
     [
       'swarm',
-      'swarm needs a command: peers, contribution, addrs, connect, disconnect',
+      'swarm requires a subcommand: peers, contribution, addrs, connect, disconnect',
       'see: dps-node swarm --help',
     ],
     ['swarm pers', "unknown command 'swarm pers'", 'did you mean: dps-node swarm peers'],
     ['pin zap', "unknown command 'pin zap'", 'see: dps-node pin --help'],
     ['help pubish', "unknown command 'pubish'", 'did you mean: dps-node help publish'],
     ['help swarm pers', "unknown command 'swarm pers'", 'did you mean: dps-node help swarm peers'],
-    ['diag sick', "unknown command 'diag sick'", 'there are: diag, diag healthy, diag workers'],
-    ['completion tcsh', 'no completion for "tcsh"', 'accepted: bash, zsh, fish'],
+    [
+      'diag sick',
+      "unknown command 'diag sick'",
+      'available commands: diag, diag healthy, diag workers',
+    ],
+    ['completion tcsh', 'completion is not available for "tcsh"', 'accepted: bash, zsh, fish'],
     ['ping x -n 0', 'bad value for --count: "0"', 'accepted: a whole number from 1 to 1000000'],
     [
       'cat x --offset=-1',
       'bad value for --offset: "-1"',
-      'accepted: bytes: a number, or a size like 256KiB',
+      'accepted: a number of bytes, or a size like 256KiB',
     ],
     [
       'pin add x --ttl soon',
@@ -185,17 +192,17 @@ describe('usage errors', () => {
     [
       'publish x --chunker fastcdc --chunk-size 1MiB',
       '--chunk-size can only be used with the fixed chunker',
-      'fastcdc chooses its own sizes: leave one of the two out',
+      'fastcdc chooses its own sizes: omit one of the two options',
     ],
     [
       'cat photo.jpg',
-      '"photo.jpg" is neither a CID nor a path of the cluster',
-      "cluster paths start with '/': /photo.jpg",
+      '"photo.jpg" is neither a CID nor a path on the drive',
+      "paths on the drive start with '/': /photo.jpg",
     ],
     [
       'stat photos/a.jpg',
-      '"photos/a.jpg" is neither a CID nor a path of the cluster',
-      "cluster paths start with '/': /photos/a.jpg",
+      '"photos/a.jpg" is neither a CID nor a path on the drive',
+      "paths on the drive start with '/': /photos/a.jpg",
     ],
     [`cat ${CID}/../x`, `${CID}/../x: "." and ".." are not allowed after a CID`, ''],
     ['bench --size 1', 'bad value for --size: 1 bytes', 'accepted: a size from 1MiB to 16GiB'],
@@ -217,7 +224,7 @@ describe('usage errors', () => {
     expect(JSON.parse(json.stderr)).toEqual({ error: expected })
   })
 
-  test('usage: an invalid CID gets a hint about accepted ones', async () => {
+  test('usage: an invalid CID gets a hint about accepted formats', async () => {
     const damaged = CID.slice(0, -1)
     for (const argv of [
       ['cat', damaged],
@@ -238,21 +245,23 @@ describe('usage errors', () => {
     ['rm', `/ipfs/${CID}`],
   ]
   test.each(noPaths)(
-    'usage: %s %s %s: refuses what is not a path of the cluster',
+    'usage: %s %s %s: rejects anything that is not a drive path',
     async (...argv) => {
       const given = argv.filter((each) => each !== undefined)
       const { code, stderr } = await cli([...given, '--data-dir', await tempDir()])
       expect(code).toBe(2)
-      expect(stderr).toMatch(/ is not a path of the cluster\nhint: cluster paths start with '\/'/)
+      expect(stderr).toMatch(
+        / is not a path on the drive\nhint: paths on the drive start with '\/'/,
+      )
     },
   )
 
-  test('start: the mode cloud needs a zone', async () => {
+  test('start: cloud mode requires a zone', async () => {
     const dataDir = join(await tempDir(), 'new')
     const start = ['--mode', 'cloud', '--data-dir', dataDir]
     const { code, stderr } = await cli(start)
     expect(code).toBe(1)
-    expect(stderr).toContain('error: the mode cloud needs the zone of this machine\nhint: ')
+    expect(stderr).toContain('error: cloud mode requires a zone for this machine\nhint: ')
     expect(existsSync(dataDir)).toBe(false)
   })
 })
@@ -293,7 +302,7 @@ describe('no node, no data directory', () => {
     expect(existsSync(dataDir)).toBe(false)
   })
 
-  test("no node: the files of a killed node don't count as a running one", async () => {
+  test('no node: files left by a killed node are not mistaken for a running node', async () => {
     const dataDir = await tempDir()
     const left = { url: 'http://127.0.0.1:1', token: 't', instanceId: 'i' }
     for (const pid of [2 ** 22 + 1, process.pid]) {
@@ -310,7 +319,7 @@ describe('no node, no data directory', () => {
 })
 
 describe('version and configuration', () => {
-  test('version: as a word and as an option', async () => {
+  test('version: works as a command and as an option', async () => {
     const words = `dps-node ${packageVersion()} (commit unknown, format ${FORMAT})\n`
     expect(await cli(['version'])).toMatchObject({ code: 0, stdout: words })
     expect(await cli(['--version'])).toMatchObject({ code: 0, stdout: words })
@@ -318,7 +327,7 @@ describe('version and configuration', () => {
     expect(JSON.parse(json.stdout)).toMatchObject({ version: packageVersion() })
   })
 
-  test('config: get, set and show; comments stay, other lines too', async () => {
+  test('config: get, set and show preserve comments and other lines', async () => {
     const { dataDir, cli: run } = await fakeNode()
     const path = join(dataDir, 'config.toml')
     await writeFile(path, '# mine\n[node]\nzone = "a" # rack\n')
@@ -345,7 +354,7 @@ describe('version and configuration', () => {
     expect(json).toMatchObject({ dataDir, gc: { interval: '2h' }, network: { mdns: true } })
   })
 
-  test('config set: a bad value changes nothing', async () => {
+  test('config set: an invalid value changes nothing', async () => {
     const { dataDir, cli: run } = await fakeNode()
     const path = join(dataDir, 'config.toml')
     await writeFile(path, '[node]\n')
@@ -376,7 +385,7 @@ describe('version and configuration', () => {
     expect((await run(['completion', 'bash'])).code).toBe(0)
   })
 
-  test('config check: accepts a valid file, and refuses an unsupported mode', async () => {
+  test('config check: accepts a valid file and rejects an unsupported mode', async () => {
     const { dataDir, cli: run } = await fakeNode()
     expect((await run(['config', 'check'])).stdout).toBe(
       `${join(dataDir, 'config.toml')} is valid\n`,
@@ -393,7 +402,7 @@ describe('version and configuration', () => {
     expect(stdout).toBe('"warn"\n')
   })
 
-  test('config: a data directory that is a file is an error that names it', async () => {
+  test('config: a data directory that is a file gives an error with its path', async () => {
     const path = join(await tempDir(), 'file')
     await writeFile(path, '')
     const { code, stderr } = await cli(['ls', '--data-dir', path])
@@ -402,7 +411,7 @@ describe('version and configuration', () => {
     await mkdir(join(await tempDir(), 'x'))
   })
 
-  test("config: a data directory that can't be created is a readable error", async () => {
+  test("config: a data directory that can't be created gives a readable error", async () => {
     const path = await tempDir()
     await writeFile(join(path, 'file'), '')
     await symlink(join(path, 'unplugged', 'dps'), join(path, 'link'))
@@ -412,8 +421,8 @@ describe('version and configuration', () => {
       expect({ code, stderr }).toEqual({
         code: 1,
         stderr:
-          `error: can't create a folder at ${dataDir}: a file or a dangling link is in the way\n` +
-          'hint: choose another with: --data-dir DIR\n',
+          `error: can't create a folder at ${dataDir}: a file or a broken symlink is in the way\n` +
+          'hint: choose a different location with: --data-dir DIR\n',
       })
     }
   })

@@ -25,7 +25,7 @@ fetch(origin + '/v1/session', { method: 'POST', headers: { origin }, body: JSON.
 `
 
 describe.skipIf(process.platform !== 'linux')('web', () => {
-  test('opens a browser that is logged in, and leaves no file behind', async () => {
+  test('opens a logged-in browser and leaves no file behind', async () => {
     const node = await fakeNode()
     const env = await desktop(BROWSER)
     const { code, stdout, stderr } = await node.cli(['web'], { env })
@@ -37,12 +37,12 @@ describe.skipIf(process.platform !== 'linux')('web', () => {
     const node = await fakeNode()
     const { stdout, stderr } = await node.cli(['web'], { env: await desktop('process.exit(3)') })
     expect(stdout.trim()).toMatch(LOGIN)
-    expect(stderr).toContain('no browser')
+    expect(stderr).toContain("didn't open in a browser")
     const noDesktop = await node.cli(['web'])
     expect(noDesktop.stdout.trim()).toMatch(LOGIN)
   })
 
-  test('--print and --json only tell the address', async () => {
+  test('--print and --json only print the URL', async () => {
     const node = await fakeNode()
     const env = await desktop(BROWSER)
     expect((await node.cli(['web', '--print'], { env })).stdout.trim()).toMatch(LOGIN)

@@ -4,7 +4,7 @@ import type { ClusterMonitor } from '../../src/gateway/index.js'
 import { fakeNode } from './support.js'
 
 const outcome = {
-  summary: 'Nothing is lost, and work goes on',
+  summary: 'No files would be lost, and the drive would keep working',
   failed: ['p1'],
   unreadableBytes: 0,
   votersLeft: 2,
@@ -19,7 +19,7 @@ const outcome = {
   usableBytesThen: 2 ** 40,
 }
 
-test('node what-if: shows what would happen, and nothing happens', async () => {
+test('node what-if: shows what would happen without changing anything', async () => {
   const asked: unknown[] = []
   const whatIf: ClusterMonitor['whatIf'] = async (failure) => {
     asked.push(failure)
@@ -29,17 +29,17 @@ test('node what-if: shows what would happen, and nothing happens', async () => {
   const { stdout } = await node.cli(['node', 'what-if', 'nas', 'pi', '--zone', 'attic'])
   expect(asked).toEqual([{ nodes: ['nas', 'pi'], zone: 'attic', disk: '' }])
   expect(stdout.split('\n')).toEqual([
-    'Nothing is lost, and work goes on',
+    'No files would be lost, and the drive would keep working',
     'Unreadable  nothing',
     'Changes     possible, after another leader is elected',
-    'May fail    1 more, 2 after the repair',
+    'Can lose    1 more, 2 after the repair',
     'To copy     1.0 GiB to p2, done in about 1m 30s',
-    'Room        1.0 TiB for files, now 2.0 TiB',
+    'Free space  1.0 TiB for files (currently 2.0 TiB)',
     '',
   ])
   const json = await node.cli(['node', 'what-if', 'nas', '--json'])
   expect(JSON.parse(json.stdout)).toEqual(outcome)
   const { code, stderr } = await node.cli(['node', 'what-if'])
   expect(code).toBe(2)
-  expect(stderr).toContain('name what fails')
+  expect(stderr).toContain('specify a node, zone or disk that fails')
 })

@@ -1,4 +1,7 @@
-/** Rules for Windows that can be checked on any system. `test/interop/wine.test.ts` runs the program there. */
+/**
+ * Rules for Windows that can be checked on any system. `test/interop/wine.test.ts` runs the program
+ * there.
+ */
 import type { BigIntStats } from 'node:fs'
 import { posix, win32 } from 'node:path'
 import { expect, test } from 'vitest'
@@ -18,11 +21,11 @@ test.each([
   ['/data', '/data', ''],
   ['/data', '/', undefined],
   ['/data', '/data/..\\out', '..\\out'],
-])('paths: the way from %s down to %s', (folder, path, way) => {
+])('paths: the relative path from %s down to %s', (folder, path, way) => {
   expect(pathBelow(folder, path, folder.startsWith('/') ? posix : win32)).toBe(way)
 })
 
-test('modes: what comes from Windows can be entered on other systems, and not changed by all', () => {
+test('modes: folders from Windows are traversable on other systems, and nothing is world-writable', () => {
   const modeOf = (mode: bigint, isFolder: boolean) => {
     const stats = { mode, uid: 0n, gid: 0n, mtimeNs: 0n, isDirectory: () => isFolder }
     return attributesOf(stats as BigIntStats, 'win32').mode
@@ -32,13 +35,13 @@ test('modes: what comes from Windows can be entered on other systems, and not ch
   expect(modeOf(0o100444n, false)).toBe(0o444)
 })
 
-test('hints: words are quoted as the shells of Windows need it', () => {
+test('hints: arguments are quoted for Windows shells', () => {
   expect(windowsWord('C:\\Users\\ann')).toBe('C:\\Users\\ann')
   expect(windowsWord("C:\\Ann's files")).toBe('"C:\\Ann\'s files"')
   expect(windowsWord("$ann's")).toBe("'$ann''s'")
 })
 
-test('hints: an option never lands inside a name in double quotes', () => {
+test('hints: an option is never inserted inside a double-quoted name', () => {
   const form = { program: 'dps-node', nodeFlag: ' --data-dir D:\\dps' }
   const hint = `bring it back: dps-node restore ${windowsWord("/Tom and Jerry, Ann's.mp4")}`
   expect(completeCommands(hint, form)).toBe(`${hint} --data-dir D:\\dps`)

@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * Clients of Nextcloud, in their newest releases and with their defaults, tell a story from `stories/`. A story prints the
- * version of its client, and fails if an answer is wrong.
+ * Clients of Nextcloud, in their newest releases and with their defaults, tell a story from
+ * `stories/`. A story prints the version of its client, and fails if an answer is wrong.
  */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -22,7 +22,9 @@ const python = (name: string) => ({
   command: ['python', story(name)],
 })
 
-/** `package` is the name for `.ci/install`, and `needs` are the programs that must be there before. */
+/**
+ * `package` is the name for `.ci/install`, and `needs` are the programs that must be there before.
+ */
 const CLIENTS = Object.entries({
   nextcloudcmd: {
     package: 'nextcloudcmd',

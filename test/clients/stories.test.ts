@@ -1,7 +1,8 @@
 // @module-tag full
 /**
- * One client of each family of S3 SDKs, in its newest release and with its defaults, tells a story from `stories/`. A story
- * gets the name of a bucket, prints the version of its client, and fails if an answer is wrong.
+ * One client of each family of S3 SDKs, in its newest release and with its defaults, tells a story
+ * from `stories/`. A story gets the name of a bucket, prints the version of its client, and fails
+ * if an answer is wrong.
  *
  * With UPDATE_GOLDEN=1, the requests are recorded for `test/gateway/s3/recordings.test.ts`.
  */
@@ -28,7 +29,10 @@ interface Client {
   needs: string[]
   /** @param installed the folder of the package @param ca the file with the certificate to trust */
   command(installed: string, ca: string): string[] | Promise<string[]>
-  /** Clients encode bodies differently with TLS. This is the scheme with the more demanding encoding. */
+  /**
+   * Clients encode bodies differently with TLS. This is the scheme with the more demanding
+   * encoding.
+   */
   recorded: (typeof SCHEMES)[number]
   cannotCreateBuckets?: true
 }

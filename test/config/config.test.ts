@@ -15,7 +15,7 @@ import {
   hasPeerIdForm,
   loadSettings,
   loadSettingsWithSources,
-  nearestOf,
+  closestMatch,
   packageVersion,
   parseConfigFile,
   parseDuration,
@@ -81,15 +81,15 @@ describe('sizes', () => {
     '9007199254740993',
     '99999PiB',
     '1KiB2',
-  ])('size: %j is refused', (text) => {
+  ])('size: %j is rejected', (text) => {
     expect(parseSize(text)).toBeUndefined()
   })
 
-  test('size: a formatted size is parsed to the same value', () => {
+  test('size: formatting and parsing round-trip', () => {
     fc.assert(fc.property(fc.maxSafeNat(), (bytes) => parseSize(formatSize(bytes)) === bytes))
   })
 
-  test('size: any text gives whole bytes or nothing', () => {
+  test('size: any text parses to a whole number of bytes or to nothing', () => {
     const nearly = fc.stringMatching(/^[0-9.]{0,6} ?[kKmMgGiIbB]{0,3}$/)
     fc.assert(
       fc.property(fc.oneof(fc.string(), nearly), (text) => {
@@ -128,11 +128,11 @@ describe('durations', () => {
     '1S',
     '1h ',
     '9999999999999999s',
-  ])('duration: %j is refused', (text) => {
+  ])('duration: %j is rejected', (text) => {
     expect(parseDuration(text)).toBeUndefined()
   })
 
-  test('duration: a formatted duration is parsed to the same value', () => {
+  test('duration: formatting and parsing round-trip', () => {
     fc.assert(fc.property(fc.nat(2 ** 45), (ms) => parseDuration(formatDuration(ms)) === ms))
   })
 })
@@ -193,7 +193,7 @@ describe('the table', () => {
     expect(values.size).toBe(settingsTable().length)
   })
 
-  test('settings: keys, environment names and documentation agree', () => {
+  test('settings: keys, environment variables and documentation agree', () => {
     const names = settingsTable().map(({ key }) => envNameOf(key))
     expect(new Set(names).size).toBe(names.length)
     expect(envNameOf('network.max_connections')).toBe('DPS_NETWORK_MAX_CONNECTIONS')
@@ -213,7 +213,7 @@ describe('the table', () => {
 })
 
 describe('sources', () => {
-  test('settings: a flag overrides the environment, then the file, then the default', async () => {
+  test('settings: precedence is flag, environment, file, then default', async () => {
     await writeConfig('[node]\nzone = "file"\nname = "file"\n[gc]\ninterval = "2h"\n')
     const env = { DPS_NODE_ZONE: 'env', DPS_NODE_NAME: 'env' }
     const { settings, sources } = await loadSettingsWithSources({
@@ -231,13 +231,13 @@ describe('sources', () => {
     expect(settingValue(settings, 'gc.interval')).toBe(7_200_000)
   })
 
-  test('settings: the data directory is the flag, else DPS_PATH', async () => {
+  test('settings: the data directory comes from the flag, or else from DPS_PATH', async () => {
     expect((await loadSettings({ env: { DPS_PATH: dataDir } })).dataDir).toBe(dataDir)
     const both = await loadSettings({ dataDir, env: { DPS_PATH: '/elsewhere' } })
     expect(both.dataDir).toBe(dataDir)
   })
 
-  test('settings: a node without a name has the name of its host', async () => {
+  test('settings: the node name defaults to the hostname', async () => {
     expect((await load()).node.name).toMatch(/^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/)
   })
 
@@ -247,7 +247,7 @@ describe('sources', () => {
     expect((await load()).network.listen).toEqual(['/ip4/0.0.0.0/tcp/4101'])
   })
 
-  test('settings: a list may be text with commas or an array', async () => {
+  test('settings: a list may be a comma-separated string or an array', async () => {
     const addrs = ['/ip4/1.2.3.4/tcp/1', '/ip4/1.2.3.4/tcp/2']
     for (const text of [addrs.join(','), addrs.join(' , '), JSON.stringify(addrs)]) {
       expect((await load({ DPS_NETWORK_LISTEN: text })).network.listen).toEqual(addrs)
@@ -255,7 +255,7 @@ describe('sources', () => {
     expect((await load({ DPS_NETWORK_LISTEN: '' })).network.listen).toEqual([])
   })
 
-  test('settings: words for an empty and an unlimited value', async () => {
+  test('settings: keywords for empty and unlimited values', async () => {
     await writeConfig(
       '[store]\ncapacity = "auto"\nreserve = 5\n[gc]\ninterval = "never"\n[publish]\nttl = "forever"\n',
     )
@@ -266,7 +266,7 @@ describe('sources', () => {
   })
 })
 
-describe('bad values', () => {
+describe('invalid values', () => {
   test.each([
     [
       '[log]\nlevel = "loud"\n',
@@ -287,8 +287,8 @@ describe('bad values', () => {
     ],
     ['[netwrok]\n', /unknown setting "netwrok"/, /did you mean network\?/],
     ['node = 1\n', /node must be a section/, undefined],
-    ['[log\n', /config\.toml:1:\d+: not valid TOML/, undefined],
-  ])('settings: %j is refused', async (text, message, hint) => {
+    ['[log\n', /config\.toml:1:\d+: invalid TOML/, undefined],
+  ])('settings: %j is rejected', async (text, message, hint) => {
     await writeConfig(text)
     const problem = await problemOf(() => load())
     expect(problem.code).toBe('INVALID_ARGUMENT')
@@ -297,7 +297,7 @@ describe('bad values', () => {
     if (hint !== undefined) expect(problem.hint).toMatch(hint)
   })
 
-  test('settings: the environment is checked like the file', async () => {
+  test('settings: the environment is validated like the file', async () => {
     const bad = await problemOf(() => load({ DPS_LOG_LEVEL: 'loud' }))
     expect(bad.message).toBe('bad value for DPS_LOG_LEVEL (log.level): "loud"')
     const unknown = await problemOf(() => load({ DPS_LOG_LEVLE: 'info' }))
@@ -318,7 +318,7 @@ describe('bad values', () => {
     expect(problems).toHaveLength(4)
   })
 
-  test('settings: an unknown key is also refused in the library', async () => {
+  test('settings: the library also rejects an unknown key', async () => {
     await expect(load({}, { 'log.levl': 'info' })).rejects.toMatchObject({
       hint: 'did you mean log.level?',
     })
@@ -330,7 +330,7 @@ describe('bad values', () => {
     expect(() => parseSetting('network.mdns', 'constructor')).toThrow(DpsError)
   })
 
-  test('settings: any value of any key is accepted, or refused with the name of the key', () => {
+  test("settings: any value for any key is either accepted or rejected with the key's name", () => {
     const keys = settingsTable().map(({ key }) => key)
     const likely = fc.constantFrom('true', '1h', '5MiB', '[]', '/ip4/1.2.3.4/tcp/1', 'a', '-1', '')
     fc.assert(
@@ -358,16 +358,16 @@ describe('the nearest word', () => {
     ['', 'abc', 3],
     ['abc', 'abc', 0],
     ['ca', 'abc', 3],
-  ])('edits from %j to %j: %d', (a, b, edits) => {
+  ])('edit distance from %j to %j is %d', (a, b, edits) => {
     expect(editDistance(a, b)).toBe(edits)
   })
 
   test('nearest: a very different word has no suggestion', () => {
-    expect(nearestOf('publsh', ['publish', 'pin'])).toBe('publish')
-    expect(nearestOf('frobnicate', ['publish', 'pin'])).toBeUndefined()
+    expect(closestMatch('publsh', ['publish', 'pin'])).toBe('publish')
+    expect(closestMatch('frobnicate', ['publish', 'pin'])).toBeUndefined()
   })
 
-  test('edits are a distance', () => {
+  test('edit distance is a metric', () => {
     const word = fc.string({ maxLength: 8 })
     fc.assert(
       fc.property(word, word, (a, b) => {

@@ -37,7 +37,7 @@ test.each([
   expect(parse(after)).toMatchObject({ a: { k: 2 } })
 })
 
-test('config file: a changed value is read back, and everything else stays', async () => {
+test('config file: a changed value is read back, and everything else is preserved', async () => {
   const rows = settingsTable().map(({ key, fallback, shape }) => {
     const other =
       shape.words?.at(-1) ??

@@ -24,7 +24,7 @@ function watched<T extends object>(value: T, onRead: (path: string) => void, par
   })
 }
 
-test('settings: the code of the node uses each of its settings', async () => {
+test('settings: every node setting is used by the node', async () => {
   const flags = {
     'network.listen': ['/ip4/127.0.0.1/tcp/0'],
     'network.mdns': false,
@@ -44,7 +44,7 @@ test('settings: the code of the node uses each of its settings', async () => {
   expect(unread.map(({ key }) => key)).toEqual([])
 })
 
-test('settings: the commands use each of their settings', () => {
+test('settings: every command setting is used by the commands', () => {
   const folder = join(import.meta.dirname, '../../src/cli')
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   const sources = names

@@ -72,16 +72,18 @@ test('chunking: the effective parameters are the steps that the size reached', (
   expect(effectiveChunking(fastCdcChunking(), 1)).toEqual(fastCdcChunking())
 })
 
-test('chunking: sizes outside 64 KiB to 4 MiB are refused', () => {
+test('chunking: sizes outside 64 KiB to 4 MiB are rejected', () => {
   for (const size of [64 * KIB, 64 * KIB + 1, 100_000, 4 * MIB]) {
     expect(fixedChunking(size).steps).toEqual([{ fromOffset: 0, sizeBytes: size }])
   }
   for (const size of [0, -1, 1, 64 * KIB - 1, 4 * MIB + 1, 65_536.5, Number.NaN, Infinity]) {
-    expect(codeOf(() => fixedChunking(size), 'INVALID_ARGUMENT').hint).toMatch(/64KiB to 4MiB/)
+    expect(codeOf(() => fixedChunking(size), 'INVALID_ARGUMENT').hint).toMatch(
+      /between 64KiB and 4MiB/,
+    )
   }
 })
 
-test('chunking: ambiguous or incomplete parameters are refused', () => {
+test('chunking: ambiguous or incomplete parameters are rejected', () => {
   const first = { fromOffset: 0, sizeBytes: 64 * KIB }
   const bad: Chunking[] = [
     { kind: 'fixed', steps: [] },
@@ -120,7 +122,7 @@ const content = fc
   })
 const chunkings = fc.constantFrom<Chunking>(STEPS, fixedChunking(100_000), CDC)
 
-test('chunking: the joined chunks are the content, and have the requested sizes', () => {
+test('chunking: chunks concatenate to the original content, and have the requested sizes', () => {
   fc.assert(
     fc.property(chunkings, content, (chunking, bytes) => {
       const chunks = cutAll(chunking, bytes)
@@ -144,7 +146,7 @@ test('chunking: the joined chunks are the content, and have the requested sizes'
   )
 })
 
-test('chunking: the pieces of a stream do not influence the boundaries', () => {
+test('chunking: boundaries do not depend on how the stream is split', () => {
   const pieces = fc.array(fc.integer({ min: 1, max: 200_000 }), { minLength: 1, maxLength: 20 })
   fc.assert(
     fc.property(chunkings, content, pieces, (chunking, bytes, sizes) => {
@@ -186,7 +188,7 @@ function referenceCut(bytes: Uint8Array, chunking: FastCdcChunking): number {
 }
 const GEAR: bigint[] = []
 
-test('fastcdc: boundaries are those of the paper, with the pinned gear table', () => {
+test('fastcdc: boundaries match the paper, with the pinned gear table', () => {
   const cdc = new FastCdc(CDC)
   const bytes = randomBytes(600_000, 99)
   for (let at = 0; at < bytes.length; ) {

@@ -43,7 +43,7 @@ test('cid: a chunk of 256 KiB of zeros and the empty chunk have their known CIDs
   )
 })
 
-test('cid: every multibase, /ipfs/ and ipfs:// are read', () => {
+test('cid: every multibase, /ipfs/ and ipfs:// are parsed', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (digest) => {
       for (const kind of ['chunk', 'manifest'] as const) {
@@ -65,13 +65,16 @@ test('cid: every multibase, /ipfs/ and ipfs:// are read', () => {
   )
 })
 
-test('cid: an unusable CID is refused with a hint about accepted ones', async () => {
+test('cid: an unusable CID is rejected with a hint about accepted formats', async () => {
   const digest = sha256(HELLO)
   const padded = new Uint8Array([1, 0xd5, 0, 0x12, 32, ...digest])
   const refused: [string, RegExp][] = [
     ['QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5o', /CIDv0/],
-    [CID.createV1(0x70, await hasher.digest(HELLO)).toString(), /codec is 0x70/],
-    [CID.createV1(0x55, await sha512.digest(HELLO)).toString(), /hash is 0x13/],
+    [CID.createV1(0x70, await hasher.digest(HELLO)).toString(), /codec 0x70 is not supported/],
+    [
+      CID.createV1(0x55, await sha512.digest(HELLO)).toString(),
+      /hash \(code 0x13\) is not supported/,
+    ],
     [base64url.encode(padded), /canonical|not a CID/],
     [base36.encode(new Uint8Array([1, 0x55, 0x12, 32, ...digest, 0])), /not a CID/],
     ['', /multibase|not a CID/],
@@ -89,7 +92,7 @@ test('cid: an unusable CID is refused with a hint about accepted ones', async ()
   }
 })
 
-test('cid: no text crashes the parser', () => {
+test('cid: no input crashes the parser', () => {
   const prefixed = fc
     .tuple(fc.constantFrom(...Object.values(bases).map((base) => base.prefix)), fc.string())
     .map(([prefix, rest]) => prefix + rest)

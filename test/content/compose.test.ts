@@ -149,7 +149,7 @@ test('compose: after any edits, the file equals a byte array that was edited the
   )
 })
 
-test('compose: parts in any order of arrival share the chunks of the same bytes in order', async () => {
+test('compose: parts that arrive in any order produce the same chunks as sequential data', async () => {
   const store = new Store()
   const bytes = randomBytes(5 * MIB + 1000, 1)
   const whole = await store.put(bytes)
@@ -166,7 +166,7 @@ test('compose: parts in any order of arrival share the chunks of the same bytes 
   expect(await openRoot(composed.cid, store.load)).not.toHaveProperty('sha256')
 })
 
-test('concatenate: no chunk and no manifest is read, wherever the files meet', async () => {
+test('concatenate: reads no chunks or manifests, wherever the files join', async () => {
   const store = new Store()
   const pieces = [700_000, 0, 5, 3 * MIB + 1, 300_000].map((length) => randomBytes(length, length))
   const files = await Promise.all(pieces.map((bytes) => store.put(bytes)))
@@ -178,7 +178,7 @@ test('concatenate: no chunk and no manifest is read, wherever the files meet', a
   expect((await store.bytesOf(cid)).equals(bytes)).toBe(true)
 })
 
-test('concatenate: thousands of files keep their order, and the result can be changed', async () => {
+test('concatenate: thousands of files keep their order, and the result can be modified', async () => {
   const store = new Store()
   const pieces = [3000, 4000, 5000].map((length) => randomBytes(length, length))
   const files = await Promise.all(pieces.map((bytes) => store.put(bytes)))
@@ -194,7 +194,7 @@ test('concatenate: thousands of files keep their order, and the result can be ch
   expect((await store.bytesOf(changed.cid)).equals(bytes)).toBe(true)
 })
 
-test('compose: parts of any length, cut at the borders of the whole file, give its chunks', async () => {
+test("compose: parts of any length, split at the whole file's boundaries, produce its chunks", async () => {
   const store = new Store()
   const bytes = randomBytes(3 * MIB, 1)
   const whole = await store.put(bytes)
@@ -212,7 +212,7 @@ test('compose: parts of any length, cut at the borders of the whole file, give i
   expect(await digests(composed.cid)).toEqual(await digests(whole.cid))
 })
 
-test('compose: what fits into one chunk gets the file_id of a put', async () => {
+test('compose: content that fits in one chunk gets the same file_id as a put', async () => {
   const store = new Store()
   const bytes = randomBytes(1000, 1)
   const { cid } = await composeFile(
@@ -224,7 +224,7 @@ test('compose: what fits into one chunk gets the file_id of a put', async () => 
   expect(empty.cid).toEqual((await store.put(new Uint8Array(0))).cid)
 })
 
-test('compose: 4 KiB changed in 100 GB touch a few blocks', async () => {
+test('compose: changing 4 KiB of 100 GB touches only a few blocks', async () => {
   const store = new Store()
   const sizeBytes = 100e9
   const builder = new FileTreeBuilder(AUTO_CHUNKING, store.emit)
@@ -245,7 +245,8 @@ test('compose: 4 KiB changed in 100 GB touch a few blocks', async () => {
   const [blocks] = await write(50e9)
   expect(blocks).toBeLessThanOrEqual(18)
   const { chunks } = file
-  // A chunk of 2 MiB becomes eight, so a full leaf becomes two. Seven of them are equal in this store.
+  // A chunk of 2 MiB becomes eight, so a full leaf becomes two. Seven of them are equal in this
+  // store.
   for (const offset of [50e9 + 9e6, 53e9]) expect(await write(offset)).toEqual([3, 1, 1])
   expect(await write(50e9 + 1)).toEqual([2, 1, 1])
   expect(file.chunks).toBe(chunks + 2 * 7)
@@ -256,7 +257,7 @@ test('compose: 4 KiB changed in 100 GB touch a few blocks', async () => {
   expect(store.readChunks).toBe(0)
 })
 
-test('compose: many small changes leave nodes and chunks of a good size', async () => {
+test('compose: many small changes leave reasonably sized nodes and chunks', async () => {
   const store = new Store()
   const size = 300 * KIB
   const builder = new ComposedTreeBuilder(store.load, store.emit)
@@ -290,7 +291,7 @@ test('compose: a long run of zeros has few blocks', async () => {
   await codeOfAsync(composeFile(resizeParts(small, 2 ** 48 + 1), store), 'INVALID_ARGUMENT')
 })
 
-test('compose: ranges beyond the end and inner manifests are refused', async () => {
+test('compose: out-of-bounds ranges and inner manifests are rejected', async () => {
   const store = new Store()
   const { cid } = await store.put(randomBytes(1000, 1))
   for (const range of [
@@ -303,7 +304,7 @@ test('compose: ranges beyond the end and inner manifests are refused', async () 
   }
 })
 
-test('compose: children that do not match their parent are refused', async () => {
+test('compose: children that do not match their parent are rejected', async () => {
   const store = new Store()
   const file = await store.put(randomBytes(MIB, 1))
   const leaf = await composeFile([{ cid: file.cid }, { cid: file.cid }], store)

@@ -5,7 +5,7 @@ import { multiply } from '../../src/content/erasure/field.js'
 import { type Kernel, plainKernel } from '../../src/content/erasure/kernel.js'
 import { KERNEL, RELAXED_KERNEL } from '../../src/content/erasure/kernel-wasm.js'
 import {
-  conversion,
+  conversionMatrix,
   DATA_SHARDS_MAX,
   PARITY_SHARDS_MAX,
   parityCoefficient,
@@ -60,7 +60,7 @@ test('erasure: the first parity shard is the XOR of the data', async () => {
   expect(parity[0]).toEqual(Uint8Array.of(13, 18))
 })
 
-test('erasure: stored parity can be used for ever, so the coefficients never change', () => {
+test('erasure: the coefficients never change, so stored parity stays usable', () => {
   const coefficients = range(PARITY_SHARDS_MAX).map((parity) =>
     Buffer.from(range(DATA_SHARDS_MAX).map((data) => parityCoefficient(parity, data))),
   )
@@ -82,10 +82,10 @@ function* choices(items: number[], count: number): Generator<number[]> {
   }
 }
 
-test('erasure: any 4 of 20 shards can be calculated from the others', () => {
+test('erasure: any 4 of 20 shards can be reconstructed from the others', () => {
   const data = range(DATA_SHARDS_MAX).map(() => randomBytes(1))
   const parity = range(PARITY_SHARDS_MAX).map(() => new Uint8Array(1))
-  const rows = conversion(16, range(16), [16, 17, 18, 19])
+  const rows = conversionMatrix(16, range(16), [16, 17, 18, 19])
   slowKernel(rows, data, parity)
   const all = [...data, ...parity]
   let wrong = 0
@@ -93,7 +93,7 @@ test('erasure: any 4 of 20 shards can be calculated from the others', () => {
     const from = range(20).filter((shard) => !lost.includes(shard))
     const rebuilt = lost.map(() => new Uint8Array(1))
     slowKernel(
-      conversion(16, from, lost),
+      conversionMatrix(16, from, lost),
       from.map((shard) => all[shard]!),
       rebuilt,
     )
@@ -136,7 +136,7 @@ test('erasure: other work runs while a large stripe is encoded', async () => {
   expect(turns).toBeGreaterThanOrEqual(3)
 })
 
-test('erasure: an abort ends the work with its reason', async () => {
+test('erasure: an abort stops the work with its reason', async () => {
   const data = [new Uint8Array(8_000_000)]
   const controller = new AbortController()
   const encoding = encodeParity(data, [new Uint8Array(8_000_000)], controller)
@@ -144,14 +144,18 @@ test('erasure: an abort ends the work with its reason', async () => {
   await expect(encoding).rejects.toThrow('enough')
 })
 
-test('erasure: shards that are impossible or too few are refused', async () => {
+test('erasure: invalid or insufficient shards are rejected', async () => {
   const shards = await stripe([3, 3, 3], 2)
   const lost = emptied(shards.slice(0, 1))
   const refused = (dataShards: number, from: Shard[], to: Shard[]) =>
     expect(rebuildShards(dataShards, from, to)).rejects
-  await refused(3, shards.slice(3), lost).toThrow('2 shards are not enough, 3 are needed')
+  await refused(3, shards.slice(3), lost).toThrow('only 2 shards are available, but 3 are needed')
   await refused(3, [shards[1]!, shards[1]!, shards[2]!], lost).toThrow('2 shards are not enough')
-  await refused(17, shards, lost).toThrow('no such shards')
-  await refused(3, shards, [{ number: 7, bytes: new Uint8Array(3) }]).toThrow('no such shards')
-  await refused(3, shards, new Array(5).fill(lost[0]!)).toThrow('no such shards')
+  await refused(17, shards, lost).toThrow('invalid shard count or shard number')
+  await refused(3, shards, [{ number: 7, bytes: new Uint8Array(3) }]).toThrow(
+    'invalid shard count or shard number',
+  )
+  await refused(3, shards, new Array(5).fill(lost[0]!)).toThrow(
+    'invalid shard count or shard number',
+  )
 })

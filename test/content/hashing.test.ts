@@ -65,7 +65,7 @@ test('hash pool: a stream hash accepts pieces of any kind and size', async () =>
   )
 })
 
-test('hash pool: the bytes of an update may be overwritten afterwards', async () => {
+test('hash pool: the buffer passed to an update can be overwritten afterwards', async () => {
   const hashes = pool(1)
   const slab = shared(256 * KIB)
   const small = slab.slice(0, 100)
@@ -81,7 +81,7 @@ test('hash pool: the bytes of an update may be overwritten afterwards', async ()
   expect(await hash.digest()).toEqual(sha256(expected))
 })
 
-test('hash pool: concurrent stream hashes do not mix', async () => {
+test('hash pool: concurrent stream hashes do not interfere', async () => {
   const hashes = pool()
   const digests = await Promise.all(
     Array.from({ length: 8 }, async (_, i) => {
@@ -96,7 +96,7 @@ test('hash pool: concurrent stream hashes do not mix', async () => {
   for (const [actual, expected] of digests) expect(actual).toEqual(expected)
 })
 
-test('hash pool: closing it cancels running and later jobs', async () => {
+test('hash pool: closing it cancels running and subsequent jobs', async () => {
   const hashes = pool()
   const running = [hashes.digest(shared(4096 * KIB)), hashes.digest(shared(64 * KIB))]
   const stream = hashes.stream()
@@ -109,7 +109,7 @@ test('hash pool: closing it cancels running and later jobs', async () => {
   await hashes.close()
 })
 
-test('hash pool: a stream hash ends once', async () => {
+test('hash pool: a stream hash can be finalised only once', async () => {
   const hash = pool().stream()
   await hash.digest()
   await codeOfAsync(hash.digest(), 'FAILED_PRECONDITION')
@@ -121,7 +121,7 @@ test('hash pool: a stream hash ends once', async () => {
   await codeOfAsync(closed.digest(), 'FAILED_PRECONDITION')
 })
 
-test('hash pool: an abort ends the wait', async () => {
+test('hash pool: an abort cancels the wait', async () => {
   const hashes = pool()
   const reason = new Error('enough')
   const controller = new AbortController()
@@ -167,7 +167,7 @@ test('hash pool: only busy threads keep the process alive', () => {
   expect(stdout).toBe(Buffer.from(sha256(new Uint8Array(1 << 22))).toString('hex'))
 })
 
-test('slab pool: limits the number of slabs, and lends them in the order of the requests', async () => {
+test('slab pool: limits the number of slabs, and lends them in request order', async () => {
   const slabs = new SlabPool({ slabBytes: 1024, slabs: 2 })
   const a = await slabs.acquire()
   const b = await slabs.acquire()
@@ -191,7 +191,7 @@ test('slab pool: limits the number of slabs, and lends them in the order of the 
   expect(order).toEqual(['c', 'd'])
 })
 
-test('slab pool: an abort or closing the pool ends a wait', async () => {
+test('slab pool: aborting or closing the pool cancels a wait', async () => {
   const slabs = new SlabPool({ slabBytes: 16, slabs: 1 })
   const held = await slabs.acquire()
   const controller = new AbortController()
@@ -209,7 +209,7 @@ test('slab pool: an abort or closing the pool ends a wait', async () => {
   mine.release()
 })
 
-test('slabs: a pool drops its memory only while no slab is in use', async () => {
+test('slabs: a pool releases its memory only while no slab is in use', async () => {
   const slabs = new SlabPool({ slabBytes: 16, slabs: 2 })
   const [a, b] = [await slabs.acquire(), await slabs.acquire()]
   a.buffer.fill(1)
@@ -225,7 +225,7 @@ test('slabs: a pool drops its memory only while no slab is in use', async () => 
   slabs.close()
 })
 
-test('hash pool: idle threads end and start again, and a running stream keeps its thread', async () => {
+test('hash pool: idle threads exit and restart, and a running stream keeps its thread', async () => {
   const started = vi.spyOn(Worker.prototype, 'on')
   const ended = vi.spyOn(Worker.prototype, 'terminate')
   onTestFinished(() => void vi.restoreAllMocks())

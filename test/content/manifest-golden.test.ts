@@ -70,7 +70,7 @@ test('golden: a small file', async () => {
   }
 })
 
-test('golden: a small file cut by FastCDC', async () => {
+test('golden: a small file chunked by FastCDC', async () => {
   const { cid, hex } = await golden(HELLO, fastCdcChunking())
   expect(hex).toBe(
     '0a5e1220a948904f2f0f479b8f8197694b30184b0d2ed1c1cd2a1ec0fb85d299a192a447180c' +
@@ -99,7 +99,7 @@ test('golden: a file that reaches the second step of the default', async () => {
   expect(formatCid(cid)).toBe('zaXvQQJi9yxocNosM1NAwgavA8gQdamkbbCcMq2ELDtbouV7U')
 })
 
-test('golden: one chunk more than a leaf holds makes an index manifest', async () => {
+test('golden: one chunk more than a leaf holds produces an index manifest', async () => {
   const blocks = new Blocks()
   const sizes = [...Array(16_384).fill(64 * KIB), 1]
   const root = await zeros(fixedChunking(64 * KIB), sizes, blocks)
@@ -145,7 +145,7 @@ test('golden: directories', async () => {
   )
 })
 
-test('golden: a directory of one entry more than a leaf holds', async () => {
+test('golden: a directory with one entry more than a leaf holds', async () => {
   const blocks = new Blocks()
   const builder = new DirectoryTreeBuilder(blocks.emit)
   const cid = parseCid(HELLO_CID)

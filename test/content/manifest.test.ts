@@ -101,7 +101,7 @@ function refused(bytes: Uint8Array, why: RegExp): void {
   expect(error.message.length).toBeLessThan(400)
 }
 
-test('manifest: the unchanged examples of these tests are valid', () => {
+test('manifest: the unmodified test fixtures are valid', () => {
   expect(decodeManifest(file())).toMatchObject({ type: 'file-leaf', chunks: 5, sizeBytes: MIB + 5 })
   const leaf = file({
     originalContentSha256: undefined,
@@ -131,42 +131,48 @@ test('manifest: the unchanged examples of these tests are valid', () => {
   })
 })
 
-test('manifest: files with contradictory fields are refused', () => {
+test('manifest: files with contradictory fields are rejected', () => {
   const sizes = [256 * KIB, 256 * KIB, 256 * KIB, 256 * KIB]
   refused(file({ originalContentSizeBytes: MIB + 6 }), /add up/)
   refused(file({ originalContentSizeBytes: 1e15 }), /add up/)
   refused(file({ sizesBytes: [...sizes, 0] }), /0 bytes in 1 chunks/)
-  refused(file({ sizesBytes: sizes }), /5 CIDs with 4 lengths/)
+  refused(file({ sizesBytes: sizes }), /5 CIDs, but 4 lengths/)
   refused(file({ sizesBytes: [...sizes, 5 * MIB] }), /bytes in 1 chunks/)
   refused(file({ sizesBytes: [5, ...sizes] }), /does not produce 5 bytes/)
   refused(file({ cids: [CHUNK, CHUNK, CHUNK, CHUNK, NODE] }), /child 4: not the CID of a chunk/)
   refused(file({ cids: [CHUNK, CHUNK, CHUNK, CHUNK, CHUNK.subarray(1)] }), /child 4/)
-  refused(file({ originalContentSha256: new Uint8Array(31) }), /sha2-256 of 31 bytes/)
+  refused(
+    file({ originalContentSha256: new Uint8Array(31) }),
+    /sha2-256 has an invalid length of 31 bytes/,
+  )
   refused(file({ originalContentSha256: undefined }), /fields of a root/)
   refused(file({ chunking: undefined }), /chunker is missing/)
   refused(file({ chunking: {} }), /unknown chunker/)
-  refused(file({ chunkCount: 5 }), /leaf with a chunk count/)
+  refused(file({ chunkCount: 5 }), /leaf must not have a chunk count/)
   refused(file({ level: 1, chunkCount: 5 }), /children can't hold|not the CID/)
   refused(file({ level: 4 }), /level 4/)
   refused(file({ chunking: { fixed: { steps: [{ ...STEP, sizeBytes: 1 }] } } }), /size 1/)
   const unreached = { fromOffset: 8 * MIB, sizeBytes: MIB }
-  refused(file({ chunking: { fixed: { steps: [STEP, unreached] } } }), /too small for a step/)
+  refused(
+    file({ chunking: { fixed: { steps: [STEP, unreached] } } }),
+    /step that the file is too small to reach/,
+  )
   const cdc = { minBytes: 64 * KIB, avgBytes: 128 * KIB, maxBytes: 256 * KIB - 1, normalization: 1 }
   refused(file({ chunking: { fastcdc: cdc } }), /does not produce/)
   refused(
     file({ originalContentSizeBytes: 5, cids: [CHUNK], sizesBytes: [5] }),
-    /sha2-256 of the content is not/,
+    /file's sha2-256 should be/,
   )
   const none = { originalContentSizeBytes: 0, cids: [], sizesBytes: [] }
-  refused(file(none), /chunker without chunks/)
-  refused(file({ ...none, chunking: undefined }), /sha2-256 of the content/)
+  refused(file(none), /empty file must not specify a chunker/)
+  refused(file({ ...none, chunking: undefined }), /file's sha2-256/)
   refused(
     file({ ...none, chunking: undefined, originalContentSha256: undefined }),
-    /without chunks|not a valid/,
+    /has no chunks|not a valid/,
   )
 })
 
-test('manifest: index manifests with the wrong shape for their chunks are refused', () => {
+test('manifest: index manifests with the wrong shape for their chunks are rejected', () => {
   const first = 16_384 * 256 * KIB
   refused(index({ chunkCount: 16_384 }), /children can't hold/)
   refused(index({ chunkCount: 2 * 16_384 + 1 }), /children can't hold/)
@@ -190,13 +196,13 @@ test('manifest: index manifests with the wrong shape for their chunks are refuse
   refused(index({ level: 3, chunkCount: 2 ** 43 }), /bytes in|claims more/)
 })
 
-test('manifest: malformed composed files are refused', () => {
+test('manifest: malformed composed files are rejected', () => {
   expect(decodeManifest(composed())).toMatchObject({ type: 'composed', chunks: 2, level: 0 })
   expect(decodeManifest(composedIndex())).toMatchObject({ chunks: 2, sizeBytes: 64 * KIB + 5 })
   refused(composed({ cids: [], sizesBytes: [] }), /0 children/)
-  refused(composed({ sizesBytes: [5] }), /2 CIDs with 1 lengths/)
+  refused(composed({ sizesBytes: [5] }), /2 CIDs, but 1 lengths/)
   refused(composed({ chunkCounts: [1, 1] }), /2 counts/)
-  refused(composed({ sizesBytes: [5, 0] }), /child 1: 0 bytes in 1 chunks/)
+  refused(composed({ sizesBytes: [5, 0] }), /child 1 can't have 0 bytes in 1 chunks/)
   refused(composed({ sizesBytes: [5, 4 * MIB + 1] }), /child 1/)
   refused(composed({ cids: [CHUNK, NODE] }), /child 1: not the CID of a chunk/)
   refused(composedIndex({ cids: [CHUNK, NODE] }), /child 0: not the CID of a manifest/)
@@ -212,11 +218,11 @@ test('manifest: malformed composed files are refused', () => {
   refused(composedIndex({ sizesBytes: [2 ** 40, 5], chunkCounts: [2 ** 40, 1] }), /too many/)
 })
 
-test('manifest: a kind of a later version is refused with the reason', () => {
+test('manifest: a kind from a later version is rejected with an explanation', () => {
   refused(new Uint8Array([0x22, 0]), /newer version/)
 })
 
-test('manifest: invalid directories are refused', () => {
+test('manifest: invalid directories are rejected', () => {
   for (const name of ['', '.', '..', '/', 'a/b', '../a', '/etc/passwd', 'a\0b', 'x'.repeat(1025)]) {
     refused(directory([{ name }]), /directory entry/)
     refused(directoryIndex([{ firstName: name }, { firstName: 'z' }]), /directory entry/)
@@ -227,8 +233,8 @@ test('manifest: invalid directories are refused', () => {
   // In UTF-16 order the first name is smaller; in byte order the second one is.
   refused(directory([{ name: '\u{10000}' }, { name: '\uffff' }]), /not in byte order/)
   expect(decodeManifest(directory([{ name: '\uffff' }, { name: '\u{10000}' }]))).toBeDefined()
-  refused(directory([{ sizeBytes: 1e15 }]), /claims 1000000000000000 bytes/)
-  refused(directory([{ cid: CHUNK, sizeBytes: 5 * MIB }]), /claims/)
+  refused(directory([{ sizeBytes: 1e15 }]), /invalid size of 1000000000000000 bytes/)
+  refused(directory([{ cid: CHUNK, sizeBytes: 5 * MIB }]), /invalid size/)
   const half = { sizeBytes: MAX_CONTENT_BYTES / 2 + 1 }
   refused(directory([half, { ...half, name: 'b' }]), /claims more/)
   refused(directory([{ cid: undefined }]), /no CID/)
@@ -240,20 +246,20 @@ test('manifest: invalid directories are refused', () => {
   refused(directory([{ ...link, symlinkTarget: '' }]), /target of symlink "a": it is empty/)
   refused(directory([{ ...link, symlinkTarget: 'a\0' }]), /NUL/)
   refused(directory([{ ...link, symlinkTarget: 'x'.repeat(4097) }]), /longer than 4096/)
-  refused(directory([{ ...link, cid: CHUNK }]), /symlink "a" with content/)
-  refused(directory([{ ...link, sizeBytes: 1 }]), /symlink "a" with content/)
+  refused(directory([{ ...link, cid: CHUNK }]), /symlink "a" must not have a CID or a size/)
+  refused(directory([{ ...link, sizeBytes: 1 }]), /symlink "a" must not have a CID or a size/)
 })
 
-test('manifest: malformed directory indexes are refused', () => {
+test('manifest: malformed directory indexes are rejected', () => {
   const two: Partial<Directory.Child>[] = [{}, { firstName: 'b' }]
-  refused(directoryIndex([]), /without children/)
+  refused(directoryIndex([]), /has no children/)
   refused(directoryIndex([{}, {}]), /twice/)
   refused(directoryIndex([...two].reverse()), /byte order/)
-  refused(directoryIndex([{}, { firstName: 'b', entryCount: 0 }]), /of 0 entries/)
+  refused(directoryIndex([{}, { firstName: 'b', entryCount: 0 }]), /invalid entry count of 0/)
   refused(directoryIndex([{}, { firstName: 'b', cid: CHUNK }]), /not the CID of a manifest/)
   refused(directoryIndex([{}, { firstName: 'b', cid: undefined }]), /no CID/)
   refused(directoryIndex([{}, { firstName: 'b', sizeBytes: 2 ** 48 }]), /claims more/)
-  refused(directoryIndex([{}, { firstName: 'b', entryCount: 2 ** 48 }]), /entries/)
+  refused(directoryIndex([{}, { firstName: 'b', entryCount: 2 ** 48 }]), /entry count/)
   refused(directoryIndex(two, 4), /level 4/)
   refused(directoryIndex(two, 0), /entries and children/)
   refused(
@@ -262,14 +268,14 @@ test('manifest: malformed directory indexes are refused', () => {
   )
 })
 
-test('manifest: manifests that are too large are refused before they are decoded', () => {
-  refused(new Uint8Array(MANIFEST_BYTES_MAX + 1), /too many/)
+test('manifest: oversized manifests are rejected before decoding', () => {
+  refused(new Uint8Array(MANIFEST_BYTES_MAX + 1), /it is too large/)
   const entries = Array.from({ length: MANIFEST_CHILDREN_MAX + 1 }, (_, i) => ({
     name: `${1e5 + i}`,
   }))
   refused(directory(entries), /too often/)
   const names = Array.from({ length: 2100 }, (_, i) => ({ name: `${1e4 + i}`.padEnd(1000, 'x') }))
-  refused(directory(names), /too many/)
+  refused(directory(names), /it is too large/)
   // Each entry takes 1,046 bytes. The first list is as long as a node may be, the second has one
   // entry more.
   expect(decodeManifest(directory(names.slice(0, 2000)))).toBeDefined()
@@ -288,7 +294,7 @@ function varint(value: number): number[] {
   }
 }
 
-test('manifest: other encodings of the same content are refused', () => {
+test('manifest: non-canonical encodings of the same content are rejected', () => {
   const inner = Manifest.encode({ directory: { level: 0, entries: [entry()], children: [] } })
   const body = [...inner.subarray(2)]
   const wrap = (bytes: number[]) => new Uint8Array([0x12, ...varint(bytes.length), ...bytes])
@@ -310,7 +316,7 @@ test('manifest: other encodings of the same content are refused', () => {
   const huge = [...body.slice(0, size + 1), ...Array(9).fill(0xff), 1, ...body.slice(size + 2)]
   refused(
     wrap([0x12, ...varint(huge.length - 2), ...huge.slice(2)]),
-    /claims|not a valid|canonical/,
+    /claims|invalid size|not a valid|canonical/,
   )
   const packed = file()
   const { sizesBytes } = Manifest.decode(packed).file!
@@ -352,7 +358,7 @@ const entries = fc
   )
   .map((list) => list.sort((a, b) => Buffer.compare(Buffer.from(a.name), Buffer.from(b.name))))
 
-test('manifest: a directory is decoded unchanged, and encodes to the same bytes', async () => {
+test('manifest: a directory round-trips to the same bytes', async () => {
   await fc.assert(
     fc.asyncProperty(entries, async (list) => {
       const blocks = new Blocks()
@@ -379,7 +385,7 @@ const chunkings = fc.constantFrom<Chunking>(
   fastCdcChunking(),
 )
 
-test('manifest: a file is decoded unchanged, and encodes to the same bytes', async () => {
+test('manifest: a file round-trips to the same bytes', async () => {
   await fc.assert(
     fc.asyncProperty(
       chunkings,
@@ -419,7 +425,7 @@ test('manifest: random bytes never crash the decoder', () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), survives), { numRuns: 3000 })
 })
 
-test('manifest: mutated manifests are refused or are canonical themselves', () => {
+test('manifest: mutated manifests are either rejected or canonical', () => {
   const samples = [
     file(),
     index(),
@@ -453,7 +459,7 @@ test('manifest: mutated manifests are refused or are canonical themselves', () =
   )
 })
 
-test('manifest: the canonical check agrees with decoding and encoding again', () => {
+test('manifest: the canonical check agrees with decoding and re-encoding', () => {
   const { SYMLINK } = Directory.Kind
   const cdc = { minBytes: 64 * KIB, avgBytes: 256 * KIB, maxBytes: MIB, normalization: 2 }
   const samples = [
@@ -503,7 +509,7 @@ test('manifest: a decoded manifest does not change with its source buffer', () =
   expect(encodeManifest(decoded)).toEqual(file())
 })
 
-test('manifest: decoding takes time in proportion to the number of chunks', async () => {
+test('manifest: decoding time is linear in the number of chunks', async () => {
   // Processor time, because other processes don't change it.
   const decodingMs = async (chunks: number) => {
     const blocks = new Blocks()
@@ -524,7 +530,7 @@ test('manifest: decoding takes time in proportion to the number of chunks', asyn
   expect((await decodingMs(16_384)) / fewMs).toBeLessThan(128)
 })
 
-test('names: sorted by the byte order of their UTF-8', () => {
+test('names: are sorted in UTF-8 byte order', () => {
   const text = fc.string({
     unit: fc.constantFrom('a', 'b', 'é', '\ud7ff', '\ue000', '\uffff', '\u{10000}', '\u{10ffff}'),
   })
@@ -536,7 +542,7 @@ test('names: sorted by the byte order of their UTF-8', () => {
   )
 })
 
-test('builder: refuses directory entries that the decoder would refuse', () => {
+test('builder: rejects directory entries that the decoder would reject', () => {
   const cid = cidOf('manifest', digestNo(1))
   const add = (...list: DirectoryEntry[]) => {
     const builder = new DirectoryTreeBuilder(() => {})
@@ -559,7 +565,7 @@ test('builder: refuses directory entries that the decoder would refuse', () => {
   }
 })
 
-test('builder: chunks that the chunker would not produce are a broken invariant', async () => {
+test('builder: chunks that the chunker would not produce violate an invariant', async () => {
   const start = () => new FileTreeBuilder(fixedChunking(256 * KIB), () => {})
   expect(() => start().add(digestNo(1), 0)).toThrow(/broken invariant/)
   expect(() => start().add(digestNo(1), 256 * KIB + 1)).toThrow(/broken invariant/)
@@ -569,7 +575,7 @@ test('builder: chunks that the chunker would not produce are a broken invariant'
   expect(() => short.add(digestNo(2), 5)).toThrow(/broken invariant/)
   const lying = start()
   void lying.add(digestNo(1), 5)
-  await expect(lying.finish(digestNo(2))).rejects.toThrow(/sha2-256 of the content/)
+  await expect(lying.finish(digestNo(2))).rejects.toThrow(/file's sha2-256/)
   const done = start()
   const { cid } = await done.finish(sha256(new Uint8Array(0)))
   expect(digestOf(cid).length).toBe(32)

@@ -32,7 +32,7 @@ function someBytes(): Buffer {
   return Buffer.concat(pieces)
 }
 
-test('names: any bytes are converted back unchanged, and sort in byte order', () => {
+test('names: arbitrary bytes round-trip, and sort in byte order', () => {
   for (let i = 0; i < 3_000; i++) {
     const [a, b] = [someBytes(), someBytes()]
     const [nameA, nameB] = [nameOfBytes(a), nameOfBytes(b)]
@@ -49,7 +49,7 @@ test('names: bytes that are not UTF-8 are shown as escapes', () => {
   expect(readableName('café')).toBe('café')
 })
 
-test('names: a directory keeps its names, also in several manifests', async () => {
+test('names: a directory preserves its names, even across several manifests', async () => {
   const blocks = new Blocks()
   const builder = new DirectoryTreeBuilder(blocks.emit)
   const cid = cidOf('manifest', sha256(Buffer.from('x')))
@@ -66,7 +66,7 @@ test('names: a directory keeps its names, also in several manifests', async () =
 })
 const LONG = Buffer.alloc(900, 'n')
 
-test('names: each name has exactly one string', () => {
+test('names: each name has exactly one string representation', () => {
   const directory = (entry: Partial<Directory.Entry>) => {
     const whole = { name: '', kind: Directory.Kind.SYMLINK, sizeBytes: 0, symlinkTarget: 'to' }
     const entries = [{ ...whole, ...entry }]
@@ -91,5 +91,5 @@ test('names: each name has exactly one string', () => {
     target: 'a',
     sizeBytes: 0 as const,
   }
-  expect(() => builder.add(other)).toThrow('not Unicode text')
+  expect(() => builder.add(other)).toThrow('not valid Unicode')
 })

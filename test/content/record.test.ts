@@ -37,7 +37,7 @@ test('record: golden bytes', () => {
   )
 })
 
-test('record: an encoded header is decoded unchanged', () => {
+test('record: a header round-trips', () => {
   fc.assert(
     fc.property(headers, (header) => {
       const bytes = encodeRecordHeader(header)
@@ -47,7 +47,7 @@ test('record: an encoded header is decoded unchanged', () => {
   )
 })
 
-test('record: any single flipped bit, and any cut, is DATA_LOSS', () => {
+test('record: any single bit flip or truncation is DATA_LOSS', () => {
   fc.assert(
     fc.property(headers, fc.nat(RECORD_HEADER_BYTES * 8 - 1), (header, bit) => {
       const bytes = encodeRecordHeader(header)
@@ -60,7 +60,7 @@ test('record: any single flipped bit, and any cut, is DATA_LOSS', () => {
   )
 })
 
-test('record: an undamaged header of a newer version is reported as such', () => {
+test('record: an intact header from a newer version is reported as such', () => {
   const digest = sha256(new Uint8Array(0))
   const bytes = encodeRecordHeader({ kind: 'chunk', digest, sizeBytes: 0, dataCrc: 0 })
   const remake = (at: number, value: number) => {
@@ -75,7 +75,7 @@ test('record: an undamaged header of a newer version is reported as such', () =>
   codeOf(() => decodeRecordHeader(remake(1, 3)), 'DATA_LOSS')
 })
 
-test('record: random bytes are refused and never crash the decoder', () => {
+test('record: random bytes are rejected and never crash the decoder', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       try {
@@ -89,7 +89,7 @@ test('record: random bytes are refused and never crash the decoder', () => {
   )
 })
 
-test('record: more than 4 MiB and digests of other lengths are refused', () => {
+test('record: sizes over 4 MiB and digests of the wrong length are rejected', () => {
   const header = { kind: 'chunk' as const, digest: new Uint8Array(32), sizeBytes: 0, dataCrc: 0 }
   const tooLarge = { ...header, sizeBytes: MAX_CHUNK_BYTES + 1 }
   codeOf(() => encodeRecordHeader(tooLarge), 'INVALID_ARGUMENT')

@@ -1,4 +1,6 @@
-/** Each block of a changed file is found in the files that it was made of, or is known to be new. */
+/**
+ * Each block of a changed file is found in the files that it was made of, or is known to be new.
+ */
 import fc from 'fast-check'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
@@ -57,7 +59,10 @@ type File = { cid: CID; sizeBytes: number }
 /** A file with the ranges of its segments. A segment is the set of the keys of its chunks. */
 type Stored = File & { ranges: SegmentRanges<Set<string>>; load: LoadManifest }
 
-/** Does what a write does: shares the segments that are kept, and puts the other chunks into new ones. */
+/**
+ * Does what a write does: shares the segments that are kept, and puts the other chunks into new
+ * ones.
+ */
 async function write(
   store: Store,
   file: File,
@@ -125,7 +130,8 @@ test('segments: after any edits, each chunk is in the segment of its range, and 
         (each) => each !== without,
       )
       const { cid, ranges, difference, added } = file
-      // Chunks are not looked for below manifests that both files have. So those that a file repeats may count as new.
+      // Chunks are not looked for below manifests that both files have. So those that a file
+      // repeats may count as new.
       hasRepeats ||= type === 'move' || type === 'hole'
       if (without === undefined && !hasRepeats) expect(added.size).toBeLessThan(10)
       for await (const { digest, offset, sizeBytes } of fileChunks(cid, store.load)) {
@@ -145,7 +151,7 @@ test('segments: after any edits, each chunk is in the segment of its range, and 
   await fc.assert(property, { numRuns: 25 })
 })
 
-test('segments: a small change of a large file needs one chunk, and loads few manifests', async () => {
+test('segments: a small change to a large file needs one chunk, and loads few manifests', async () => {
   const store = new Store()
   const base = await write(store, await store.base(50_000), [])
   const file = await composeFile(
@@ -158,7 +164,7 @@ test('segments: a small change of a large file needs one chunk, and loads few ma
   expect(store.loaded.filter(({ cid }) => kindOf(cid) === 'chunk')).toEqual([])
 })
 
-test('segments: an index is read as it was written, also with many short manifests and the largest file', async () => {
+test('segments: an index round-trips, even with many short manifests and the maximum file size', async () => {
   const store = new Store()
   const ranges = new SegmentRanges<number>()
   ranges.push(65_535, 2 ** 48)

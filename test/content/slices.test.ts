@@ -77,7 +77,7 @@ async function extent(code: ErasureCode, count: number) {
   return { blocks, chunks, manifests, slices, contents }
 }
 
-test('stripes: an extent always gets the same slices, on every node and for ever', async () => {
+test('stripes: an extent always produces the same slices, on every node and in every version', async () => {
   const { slices, contents } = await extent({ data: 4, parity: 2 }, 9)
   expect(slices.map(({ cid }) => formatCid(cid))).toMatchInlineSnapshot(`
     [
@@ -130,7 +130,7 @@ test.each([
   }
 })
 
-test('stripes: a slice whose shards are all short gets zeros', async () => {
+test('stripes: a slice whose shards are all short is zero-padded', async () => {
   const blocks = new Blocks()
   const chunks = [100_000, 5].map((length) => blocks.add(bytesOf('chunk', length)))
   const { slices } = await blocks.encode({ data: 2, parity: 1 }, chunks, [bytesOf('one', 40)])
@@ -139,7 +139,7 @@ test('stripes: a slice whose shards are all short gets zeros', async () => {
   expect(slices[1]!.sizeBytes).toBe(4096)
 })
 
-test('stripes: extents of equal bytes have different slices', async () => {
+test('stripes: extents with identical bytes have different slices', async () => {
   const zeros = new Uint8Array(9000)
   const same = {
     code: { data: 2, parity: 1 },
@@ -161,12 +161,12 @@ test('stripes: with too few slices left, the error says how many are needed', as
     left.has(digestKey(ref.digest)) ? blocks.get(ref) : undefined
   const lost = chunks.find(({ digest }) => !left.has(digestKey(digest)))!
   await expect(rebuildChunk(map, lost.digest, load)).rejects.toThrow(
-    /^stripe \d+ has 3 chunks left, and 4 are needed$/,
+    /^stripe \d+ has only 3 chunks left, but 4 are needed$/,
   )
   expect(await rebuildChunk(map, sha256(new Uint8Array(1)), load)).toBeUndefined()
 })
 
-test('stripes: only bytes that the encoder would write are a map', async () => {
+test('stripes: only the canonical encoding is accepted as a map', async () => {
   const { blocks, contents } = await extent({ data: 4, parity: 2 }, 9)
   const bytes = blocks.all.get(digestKey(contents[0]![1]!.digest))!
   expect(encodeStripeMap(decodeStripeMap(bytes))).toEqual(bytes)

@@ -8,7 +8,8 @@ import type { Blocks as BlocksType } from './support.js'
 
 const MANIFEST = '../../src/content/manifest.js'
 
-// The modules are loaded again with the small number, and once more without it for the files that follow.
+// The modules are loaded again with the small number, and once more without it for the files that
+// follow.
 vi.resetModules()
 vi.doMock(MANIFEST, async (original) => ({
   ...(await original<typeof import('../../src/content/manifest.js')>()),
@@ -59,7 +60,7 @@ async function fileOf(chunks: number, blocks: BlocksType) {
   return builder.finish(whole)
 }
 
-test('small trees: files of few and many chunks', async () => {
+test('small trees: files with few and many chunks', async () => {
   for (const chunks of COUNTS) {
     const blocks = new Blocks()
     const { cid, sizeBytes } = await fileOf(chunks, blocks)
@@ -84,7 +85,7 @@ test('small trees: files of few and many chunks', async () => {
   }
 })
 
-test('small trees: every range of a file of three levels', async () => {
+test('small trees: every range of a three-level file', async () => {
   const blocks = new Blocks()
   const chunks = 70
   const { cid } = await fileOf(chunks, blocks)
@@ -102,7 +103,7 @@ test('small trees: every range of a file of three levels', async () => {
   }
 })
 
-test('small trees: directories of few and many entries', { tags: 'slow' }, async () => {
+test('small trees: directories with few and many entries', { tags: 'slow' }, async () => {
   const empty = cidOf('manifest', digestNo(1))
   const name = (i: number) => String(i).padStart(4, '0')
   for (const count of COUNTS) {
@@ -131,7 +132,7 @@ test('small trees: directories of few and many entries', { tags: 'slow' }, async
   }
 })
 
-test('small trees: a manifest in the place of another is refused, unless it has the same shape', async () => {
+test('small trees: a substituted manifest is rejected unless it has the same shape', async () => {
   const blocks = new Blocks()
   const { cid } = await fileOf(30, blocks)
   const root = await blocks.load(cid)

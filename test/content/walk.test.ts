@@ -159,7 +159,7 @@ test('walk: without a range, all chunks are returned in order', async () => {
   expect(next).toBe(BIG_CHUNKS)
 })
 
-test('walk: with every chunking, the joined chunks are the content', async () => {
+test('walk: with every chunking, the chunks concatenate to the original content', async () => {
   for (const chunking of [AUTO_CHUNKING, fixedChunking(100_000), fastCdcChunking()]) {
     const bytes = randomBytes(1_000_000, 3)
     const blocks = new Blocks()
@@ -171,7 +171,7 @@ test('walk: with every chunking, the joined chunks are the content', async () =>
   }
 })
 
-test('walk: a raw CID is a file of one chunk', async () => {
+test('walk: a raw CID is a single-chunk file', async () => {
   const bytes = randomBytes(100, 1)
   const cid = cidOf('chunk', sha256(bytes))
   const load = async () => bytes
@@ -189,7 +189,7 @@ test('walk: a raw CID is a file of one chunk', async () => {
   await codeOfAsync(collect(directoryEntries(cid, load)), 'INVALID_ARGUMENT')
 })
 
-test('walk: children that do not match their parent are refused', async () => {
+test('walk: children that do not match their parent are rejected', async () => {
   const { node } = await rootOf(bigCid, big)
   if (node.type !== 'file-index') throw new Error(node.type)
   const [first, second, third] = node.digests as [Uint8Array, Uint8Array, Uint8Array]
@@ -206,7 +206,7 @@ test('walk: children that do not match their parent are refused', async () => {
   }
 })
 
-test('walk: a leaf that the file’s chunker would not produce is refused', async () => {
+test('walk: a leaf that the file’s chunker would not produce is rejected', async () => {
   const blocks = new Blocks()
   const cid = await bigFile(SPAN + 2, SIZE, blocks)
   const { node } = await rootOf(cid, blocks)
@@ -292,7 +292,7 @@ test('walk: a wide directory is split, listed in order, and resumed after a name
   }
 })
 
-test('walk: directory manifests out of order, or not as full as they can be, are refused', async () => {
+test('walk: out-of-order or underfilled directory manifests are rejected', async () => {
   const blocks = new Blocks()
   const store = (manifest: Manifest) => {
     const bytes = encodeManifest(manifest)
@@ -391,7 +391,7 @@ test('tree: a skipped manifest is not loaded', async () => {
   expect(await collect(treeBlocks(root.cid, blocks.load, { skip: () => true }))).toEqual([])
 })
 
-test('tree: an unreadable manifest ends the walk, or is reported and skipped', async () => {
+test('tree: an unreadable manifest aborts the walk, or is reported and skipped', async () => {
   const { blocks, root, file, d, empty, raw } = await tree()
   blocks.map.delete(digestKey(digestOf(file.cid)))
   await codeOfAsync(collect(treeBlocks(root.cid, blocks.load)), 'NOT_FOUND')
@@ -409,7 +409,7 @@ test('tree: an unreadable manifest ends the walk, or is reported and skipped', a
   expect(told).toEqual(Array(2).fill(`NOT_FOUND ${hexOf(file.cid)}`))
 })
 
-test('tree: entries with a wrong kind or size are refused', async () => {
+test('tree: entries with the wrong kind or size are rejected', async () => {
   const { blocks, file, d } = await tree()
   for (const entry of [
     { kind: 'file', cid: file.cid, sizeBytes: 1 },
@@ -424,7 +424,7 @@ test('tree: entries with a wrong kind or size are refused', async () => {
   }
 })
 
-test('tree: directories that are nested too deep are refused', async () => {
+test('tree: directories nested too deeply are rejected', async () => {
   const blocks = new Blocks()
   let cid = cidOf('manifest', await emptyDirectory(blocks))
   for (let depth = 0; depth < 2100; depth++) {
@@ -436,7 +436,7 @@ test('tree: directories that are nested too deep are refused', async () => {
   expect(error.message).toMatch(/too deep/)
 })
 
-test('walk folder: nested directories with large manifests are refused before they fill memory', {
+test('walk folder: nested directories with large manifests are rejected before they exhaust memory', {
   tags: 'slow',
 }, async () => {
   const blocks = new Blocks()
@@ -463,7 +463,7 @@ test('walk folder: nested directories with large manifests are refused before th
   expect(blocks.loads).toBeLessThan(60)
 })
 
-test('walk folder: paths of all entries, each directory after what is in it', async () => {
+test('walk folder: returns the paths of all entries, each directory after its contents', async () => {
   const blocks = new Blocks()
   const leaf = new DirectoryTreeBuilder(blocks.emit)
   await leaf.add({ name: 'link', kind: 'symlink', target: 'x', sizeBytes: 0 })

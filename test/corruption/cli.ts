@@ -1,4 +1,7 @@
-/** `npm run corruption -- [options]`: the fault matrix. See docs/internals/hacking.md#the-fault-matrix. */
+/**
+ * `npm run corruption -- [options]`: the fault matrix. See
+ * docs/internals/hacking.md#the-fault-matrix.
+ */
 import { randomInt } from 'node:crypto'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -80,7 +83,10 @@ process.on('exit', () => {
 })
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130))
 
-/** Large files are chosen more often, as on a real disk, but only so much that the small ones still get their turn. */
+/**
+ * Large files are chosen more often, as on a real disk, but only so much that the small ones still
+ * get their turn.
+ */
 function drawKind(kinds: Map<string, DataFile[]>, random: () => number): DataFile[] {
   const tickets = [...kinds].flatMap(([kind, files]) => {
     const bytes = kind.endsWith('ballast') ? 0 : files.reduce((sum, f) => sum + f.sizeBytes, 0)
@@ -130,7 +136,10 @@ function nameOf({ template: { setup, stop }, fault }: Trial, index: number): str
   return `#${index + 1} ${setup} ${stop} ${what}`
 }
 
-/** The same seed gives the same fault only with the same template, whose bytes depend on keys and timing. */
+/**
+ * The same seed gives the same fault only with the same template, whose bytes depend on keys and
+ * timing.
+ */
 function commandToRepeat(index: number): string {
   const flags = (['single', 'member', 'salvage'] as const).filter((flag) => values[flag])
   const options = (['random', 'control', 'seed', 'timeout'] as const).filter((key) => values[key])

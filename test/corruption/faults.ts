@@ -1,4 +1,7 @@
-/** Classifies the files of a data directory, injects faults into them, and works out which contents a fault destroys. */
+/**
+ * Classifies the files of a data directory, injects faults into them, and works out which contents
+ * a fault destroys.
+ */
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +47,10 @@ export function kindsIn({ folder }: Template, node: number): Map<string, DataFil
   return kinds
 }
 
-/** Chooses one of the files and a position in it. Returns undefined if all are empty and the fault needs bytes. */
+/**
+ * Chooses one of the files and a position in it. Returns undefined if all are empty and the fault
+ * needs bytes.
+ */
 export function drawFault(
   type: FaultType,
   files: readonly DataFile[],
@@ -88,7 +94,10 @@ export function inject({ type, path, from, to, bit }: Fault, dataDir: string): v
   }
 }
 
-/** Returns the contents that have a chunk or a manifest in the destroyed range. Call it before {@link inject}. */
+/**
+ * Returns the contents that have a chunk or a manifest in the destroyed range. Call it before
+ * {@link inject}.
+ */
 export function destroyedBy(fault: Fault, dataDir: string, contents: Content[]): Set<Content> {
   if (!/(^|\/)chunks\//.test(fault.path)) return new Set()
   let { from, to } = fault
@@ -102,7 +111,10 @@ export function destroyedBy(fault: Fault, dataDir: string, contents: Content[]):
   return new Set(hit.map(({ content }) => content))
 }
 
-/** Throws unless {@link recordsIn} finds every chunk and manifest, because the oracle would otherwise be too strict. */
+/**
+ * Throws unless {@link recordsIn} finds every chunk and manifest, because the oracle would
+ * otherwise be too strict.
+ */
 export function requireAllRecords(dataDir: string, contents: readonly Content[]): void {
   const found = filesIn(dataDir)
     .filter((path) => /chunks\/.*\.(ldb|log)$/.test(path))
@@ -124,14 +136,18 @@ export function digestsOf(content: Content): Buffer[] {
 
 const sha256 = (bytes: Buffer) => createHash('sha256').update(bytes).digest()
 
-/** In a key, the sequence and 8 bytes of the header precede the digest. LevelDB's own lengths precede the key. */
+/**
+ * In a key, the sequence and 8 bytes of the header precede the digest. LevelDB's own lengths
+ * precede the key.
+ */
 const BEFORE_DIGEST_BYTES = 8 + 8 + 6
 /** The digest and the two CRCs that end the key. */
 const FROM_DIGEST_BYTES = 40
 
 /**
- * Finds the records of these contents in a table or log of a volume, each from its key to the end of its value. It
- * searches for their digests, and uses none of the readers in `src/`, because those are under test.
+ * Finds the records of these contents in a table or log of a volume, each from its key to the end
+ * of its value. It searches for their digests, and uses none of the readers in `src/`, because
+ * those are under test.
  */
 export function recordsIn(
   path: string,
@@ -146,8 +162,8 @@ export function recordsIn(
     for (const digest of digestsOf(content)) {
       for (let at = bytes.indexOf(digest, 4); at >= 0; at = bytes.indexOf(digest, at + 1)) {
         const length = bytes.readUInt32BE(at - 4)
-        // The value follows a varint of up to 3 bytes in a log, and a tag of 8 bytes in a table. A digest that is only
-        // mentioned in a manifest is not followed by its bytes.
+        // The value follows a varint of up to 3 bytes in a log, and a tag of 8 bytes in a table. A
+        // digest that is only mentioned in a manifest is not followed by its bytes.
         const start = [1, 2, 3, 8]
           .map((gap) => at + FROM_DIGEST_BYTES + gap)
           .filter((each) => each + length <= bytes.length)
@@ -161,7 +177,10 @@ export function recordsIn(
   return records
 }
 
-/** Joins the fragments of a LevelDB log, each of which has a header of 7 bytes (google/leveldb, doc/log_format.md). */
+/**
+ * Joins the fragments of a LevelDB log, each of which has a header of 7 bytes (google/leveldb,
+ * doc/log_format.md).
+ */
 function withoutFraming(file: Buffer): { bytes: Buffer; offsetOf(at: number): number } {
   const fragments: { bytes: Buffer; inFile: number; joined: number }[] = []
   for (let at = 0, joined = 0; at + 7 <= file.length; ) {

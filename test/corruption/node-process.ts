@@ -1,6 +1,6 @@
 /**
- * Runs the program under test. Unlike `support/processes.ts`, this works outside vitest, accepts any executable, and
- * treats a failed start as a result.
+ * Runs the program under test. Unlike `support/processes.ts`, this works outside vitest, accepts
+ * any executable, and treats a failed start as a result.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -35,7 +35,10 @@ process.on('exit', () => {
   for (const child of children) child.kill('SIGKILL')
 })
 
-/** A node whose data directory is `<folder>/<name>`. Its stderr is appended to `<folder>/<name>.log`. */
+/**
+ * A node whose data directory is `<folder>/<name>`. Its stderr is appended to
+ * `<folder>/<name>.log`.
+ */
 export class NodeProcess {
   readonly name: string
   readonly dataDir: string
@@ -114,7 +117,10 @@ export class NodeProcess {
     return unlessHanging(child, ended)
   }
 
-  /** Runs a command line as if it were pasted into a shell in which `dps-node` is the program under test. */
+  /**
+   * Runs a command line as if it were pasted into a shell in which `dps-node` is the program under
+   * test.
+   */
   paste(line: string): Promise<Exit> {
     const script = line.replace(/^dps-node\b/, 'exec "$@"')
     const { child, ended } = this.#spawn(['/bin/sh', '-c', script, 'sh', ...PROGRAM])
@@ -147,7 +153,8 @@ export class NodeProcess {
         DPS_API_LISTEN: '127.0.0.1:0',
         DPS_NETWORK_LISTEN: `/ip4/127.0.0.1/tcp/${this.port}`,
         DPS_NETWORK_MDNS: 'false',
-        // Otherwise a template that is reused an hour later would be sealed and backed up during the trial.
+        // Otherwise a template that is reused an hour later would be sealed and backed up during
+        // the trial.
         DPS_HISTORY_INTERVAL: 'never',
         ...env,
       },
@@ -167,7 +174,10 @@ export class NodeProcess {
   }
 }
 
-/** Waits for a promise that settles at the latest when the child ends, and kills the child if that takes too long. */
+/**
+ * Waits for a promise that settles at the latest when the child ends, and kills the child if that
+ * takes too long.
+ */
 async function unlessHanging<T>(child: ChildProcess, promise: Promise<T>): Promise<T> {
   let hangs = false
   const timer = setTimeout(() => {
@@ -180,9 +190,9 @@ async function unlessHanging<T>(child: ChildProcess, promise: Promise<T>): Promi
 }
 
 /**
- * All copies of a template have the same peer ids, so a member must never reach a node of another trial at an address
- * that it remembers. Templates and trials therefore use separate ranges, below those of the other tests, and a process
- * takes the ports of a range in turn.
+ * All copies of a template have the same peer ids, so a member must never reach a node of another
+ * trial at an address that it remembers. Templates and trials therefore use separate ranges, below
+ * those of the other tests, and a process takes the ports of a range in turn.
  */
 const PORTS = { template: { from: 5_000, count: 1_000 }, trial: { from: 6_000, count: 6_000 } }
 let portsTaken = randomInt(PORTS.trial.count)

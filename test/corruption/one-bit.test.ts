@@ -21,7 +21,9 @@ async function putAll(node: TestNode, files: Map<string, Buffer>): Promise<void>
   }
 }
 
-/** A read may fail while the node recovers, but it must never report that the file doesn't exist. */
+/**
+ * A read may fail while the node recovers, but it must never report that the file doesn't exist.
+ */
 async function expectAll(node: TestNode, files: Map<string, Buffer>): Promise<void> {
   for (const [path, bytes] of files) {
     const { status, body } = await eventually(`${path} can be read`, async () => {
@@ -40,7 +42,7 @@ const pathsIn = (folder: string, name: RegExp) =>
     .sort()
     .map((each) => join(folder, each))
 
-test("one bit: a wrong record length in a volume's MANIFEST deletes no table and loses no file", async () => {
+test("one bit: a corrupt record length in a volume's MANIFEST deletes no tables and loses no files", async () => {
   // The smallest memory budget makes tables of 4 MiB.
   const node = await spawnNode({ env: { DPS_NODE_MEMORY: '256MB' } })
   const files = new Map([1, 2, 3, 4, 5, 6].map((n) => [`/f${n}`, randomBytes(4_000_000, n)]))
@@ -49,7 +51,8 @@ test("one bit: a wrong record length in a volume's MANIFEST deletes no table and
   const [volume] = pathsIn(join(node.dataDir, 'disk', 'chunks'), /^\d+$/)
   expect(pathsIn(volume!, /\.ldb$/).length).toBeGreaterThan(3)
 
-  // The third record now seems to reach beyond the end of the file, which LevelDB takes for an interrupted write.
+  // The third record now seems to reach beyond the end of the file, which LevelDB takes for an
+  // interrupted write.
   const [manifest] = pathsIn(volume!, /^MANIFEST-\d+$/)
   const bytes = readFileSync(manifest!)
   let at = 0
@@ -64,7 +67,7 @@ test("one bit: a wrong record length in a volume's MANIFEST deletes no table and
   await expectAll(node, files)
 })
 
-test('one bit: a single node with a compacted log survives a changed name in a table of its state', async () => {
+test('one bit: a single node with a compacted log survives a corrupt name in one of its state tables', async () => {
   const node = await spawnNode()
   await putAll(node, new Map([['/used', Buffer.from('x')]]))
   const client = new ApiClient({ url: node.api, token: node.token })

@@ -2,11 +2,17 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Exit, Health, NodeProcess } from './node-process.js'
 
-/** A broken promise that waiting can't fix. Any other error of a check is retried until the deadline. */
+/**
+ * A broken promise that waiting can't fix. Any other error of a check is retried until the
+ * deadline.
+ */
 export class Violation extends Error {}
 
 const ABNORMAL_EXITS_MAX = 2
-/** How long a check must keep failing before the operator follows a hint, because the node may heal by itself. */
+/**
+ * How long a check must keep failing before the operator follows a hint, because the node may heal
+ * by itself.
+ */
 const GRACE_MS = 1_500
 
 const WORD = String.raw`(?:'[^']*'|"[^"]*"|\\.|[^\s'",;\\])+`
@@ -30,11 +36,17 @@ export const needsStop = ({ hint = '' }: Advice) =>
   /\bstop (the|this) node|dps-node stop/i.test(hint)
 
 export class Operator {
-  /** The exit code or signal of each exit that nobody asked for, unless its error named the command that was run. */
+  /**
+   * The exit code or signal of each exit that nobody asked for, unless its error named the command
+   * that was run.
+   */
   readonly abnormalExits: (number | string)[] = []
   /** The one command that was run, and the message whose hint named it. */
   repair: { command: string; message: string } | undefined
-  /** All problems that `/health` has reported, the errors of failed starts, and the output of the command. */
+  /**
+   * All problems that `/health` has reported, the errors of failed starts, and the output of the
+   * command.
+   */
   readonly told = new Set<string>()
   readonly #node: NodeProcess
   readonly #init: { flags: string[]; mayRepair: boolean; timeoutMs: number }
@@ -73,7 +85,8 @@ export class Operator {
   }
 
   /**
-   * Repeats a check until it passes. Meanwhile it restarts the node, and follows a hint of `/health`.
+   * Repeats a check until it passes. Meanwhile it restarts the node, and follows a hint of
+   * `/health`.
    *
    * @throws Violation if the check throws one, or still fails at the deadline
    */

@@ -1,6 +1,6 @@
 /**
- * Compares a drive with what its template has acknowledged. A check throws a `Violation` for a wrong response, and a
- * plain error if the node has only failed to respond, which may pass.
+ * Compares a drive with what its template has acknowledged. A check throws a `Violation` for a
+ * wrong response, and a plain error if the node has only failed to respond, which may pass.
  */
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -50,7 +50,10 @@ export class Oracle {
     return [...this.#template.contents, ...this.#written].filter((c) => !this.#forgotten.has(c))
   }
 
-  /** True if the node has said that the end of its Raft log may be lost, and was told to continue without it. */
+  /**
+   * True if the node has said that the end of its Raft log may be lost, and was told to continue
+   * without it.
+   */
   get #mayLackLastChanges(): boolean {
     const { command = '', message = '' } = this.#operator.repair ?? {}
     return this.#isRaftLogHit && command.includes('cluster recover') && /\blog\b/i.test(message)
@@ -127,7 +130,9 @@ export class Oracle {
     if (s3.status !== 200) throw new Error(`a request with the S3 key gets ${s3.status} ${s3.code}`)
   }
 
-  /** Returns the error if the content can't be read. The bytes before an error must be right too. */
+  /**
+   * Returns the error if the content can't be read. The bytes before an error must be right too.
+   */
   async #read(content: Content): Promise<string | undefined> {
     const { kind, path, cid, past } = content
     // A node waits this long for peers that might have a missing chunk.
@@ -178,7 +183,10 @@ export class Oracle {
     if (extra.length > 0) throw new Error(`repair ls lists the readable ${some(extra)}`)
   }
 
-  /** Checks that a member has its own copy of everything again. Reads alone could be served by the others. */
+  /**
+   * Checks that a member has its own copy of everything again. Reads alone could be served by the
+   * others.
+   */
   async checkOwnCopies(): Promise<void> {
     const { checked, damaged } = await this.verify()
     if (damaged > 0) throw new Error(`verify finds ${damaged} damaged chunks`)
@@ -199,7 +207,10 @@ export class Oracle {
     this.#written.push({ ...file, kind: 'file', cid, isBackedUp: false, isLast: false })
   }
 
-  /** Seals the history and backs it up, which needs the node's key, the pages and the index of the vault. */
+  /**
+   * Seals the history and backs it up, which needs the node's key, the pages and the index of the
+   * vault.
+   */
   async backUp({ mustBeComplete }: { mustBeComplete: boolean }): Promise<void> {
     const { history, vaults } = this.#node.client
     await history.seal({}, call())
@@ -235,9 +246,9 @@ export class Oracle {
     if (status === 0 && missing.length > 0)
       throw fail(`exits with 0 without ${some(missing.map(nameOf))}`)
     // A warning that a file of a database is missing doesn't mean that a file of the drive is.
-    if (status === 0 && /may (be|have been) (missing|lost)|incomplete|left out/.test(said))
+    if (status === 0 && /may (be|have been) (missing|lost)|incomplete|skipped/.test(said))
       throw fail(`exits with 0, but says: ${said}`)
-    if (status === 3 && !/missing|lost|incomplete|left out/.test(said))
+    if (status === 3 && !/missing|lost|incomplete|skipped/.test(said))
       throw fail(`exits with 3, but doesn't say what is missing: ${said}`)
   }
 }

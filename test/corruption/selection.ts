@@ -1,9 +1,9 @@
 /**
  * Turns a fixed selection of faults into tests.
  *
- * The selection must never contain an input on which LevelDB itself aborts. So a table is only deleted, or gets a
- * flipped bit inside the bytes of a chunk. Logs and MANIFEST may get any fault, because LevelDB checks the CRC of their
- * records before it parses them.
+ * The selection must never contain an input on which LevelDB itself aborts. So a table is only
+ * deleted, or gets a flipped bit inside the bytes of a chunk. Logs and MANIFEST may get any fault,
+ * because LevelDB checks the CRC of their records before it parses them.
  */
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'

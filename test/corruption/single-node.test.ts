@@ -1,5 +1,8 @@
 // @module-tag full
-/** The part of the fault matrix that CI runs on a single node. `selection.ts` says which faults may be listed here. */
+/**
+ * The part of the fault matrix that CI runs on a single node. `selection.ts` says which faults may
+ * be listed here.
+ */
 import { testSelection } from './selection.js'
 
 testSelection('single', [

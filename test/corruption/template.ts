@@ -1,4 +1,6 @@
-/** Builds the aged drives that the trials copy, and records everything that they have acknowledged. */
+/**
+ * Builds the aged drives that the trials copy, and records everything that they have acknowledged.
+ */
 import fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -11,8 +13,8 @@ export type Setup = 'single' | 'member'
 export type Stop = 'clean' | 'kill'
 
 /**
- * The state contains the absolute path of the vault. Linux resolves this one to a folder in the working directory of
- * the node, so trials that run at the same time each have their own copy.
+ * The state contains the absolute path of the vault. Linux resolves this one to a folder in the
+ * working directory of the node, so trials that run at the same time each have their own copy.
  */
 const VAULT_LOCATION = '/proc/self/cwd/vault'
 export const VAULT = 'backup'
@@ -149,7 +151,8 @@ async function build(nodes: NodeProcess[], setup: Setup, folderOf: (name: string
     await stop()
     await start()
   }
-  // These changes are in neither the history nor the vault, so a recovery from those alone would undo them.
+  // These changes are in neither the history nor the vault, so a recovery from those alone would
+  // undo them.
   await writeRound('/unsealed')
   await first.client.access.removeToken({ id: revoked.token!.id })
   await until('all copies', async () => {
@@ -181,7 +184,10 @@ async function build(nodes: NodeProcess[], setup: Setup, folderOf: (name: string
   return { clean, kill: save('kill') }
 }
 
-/** Sets one attribute of a file until the Raft log exceeds the 16 MiB at which it is compacted. The state stays small. */
+/**
+ * Sets one attribute of a file until the Raft log exceeds the 16 MiB at which it is compacted. The
+ * state stays small.
+ */
 export async function fillRaftLog(client: ApiClient, path: string): Promise<void> {
   const request = { path, name: 'user.filler', value: Buffer.alloc(3900, 'x') }
   let left = 4500
@@ -191,7 +197,10 @@ export async function fillRaftLog(client: ApiClient, path: string): Promise<void
   await Promise.all(Array.from({ length: 64 }, send))
 }
 
-/** With a complete log, a node could rebuild its state by replaying it, and faults in the state would prove nothing. */
+/**
+ * With a complete log, a node could rebuild its state by replaying it, and faults in the state
+ * would prove nothing.
+ */
 async function requireCompactedLog(path: string, scratch: string): Promise<void> {
   copyTree(path, scratch)
   const db = new Level<string, Buffer>(scratch, { valueEncoding: 'buffer' })
@@ -226,10 +235,11 @@ export function filesIn(folder: string): string[] {
 }
 
 /**
- * Copies a folder so that a node takes the copy for the original: files that are hard links of each other stay so, and
- * `raft/stamp` gets its new inode number.
+ * Copies a folder so that a node takes the copy for the original: files that are hard links of each
+ * other stay so, and `raft/stamp` gets its new inode number.
  *
- * @param sharesBallast links each `ballast` instead of copying its 96 MiB. A node changes it only on a full disk
+ * @param sharesBallast links each `ballast` instead of copying its 96 MiB. A node changes it only
+ *   on a full disk
  */
 export function copyTree(from: string, to: string, { sharesBallast = true } = {}): void {
   const copies = new Map<number, string>()

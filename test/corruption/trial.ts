@@ -25,7 +25,8 @@ export interface Outcome {
 }
 
 /**
- * Runs a trial in `folder`, which afterwards contains the data directories and the logs of the nodes.
+ * Runs a trial in `folder`, which afterwards contains the data directories and the logs of the
+ * nodes.
  *
  * @param timeoutMs how long each check may keep failing
  */
@@ -36,7 +37,8 @@ export async function runTrial(trial: Trial, folder: string, timeoutMs: number):
   const nodes = await nodesIn(folder, template.peerIds.length, 'trial')
   const node = nodes[victim]!
   const others = nodes.filter((each) => each !== node)
-  // The copies listen on other ports than the template did, so they are told where to find each other.
+  // The copies listen on other ports than the template did, so they are told where to find each
+  // other.
   const flagsOf = (own: NodeProcess) =>
     nodes.flatMap((each, at) =>
       each === own
@@ -67,7 +69,8 @@ export async function runTrial(trial: Trial, folder: string, timeoutMs: number):
   const steps = async () => {
     if (trial.salvages) await oracle.checkSalvage(join(folder, 'salvaged'))
 
-    // The vault is offline during the first start. Otherwise it would serve the files that a recovery has destroyed.
+    // The vault is offline during the first start. Otherwise it would serve the files that a
+    // recovery has destroyed.
     const vault = join(folder, 'vault')
     fs.renameSync(vault, `${vault}.offline`)
     const started = await Promise.all([
@@ -79,7 +82,8 @@ export async function runTrial(trial: Trial, folder: string, timeoutMs: number):
     const early = await operator.eventually('after the start', () => oracle.checkDrive())
     await operator.eventually('verify', () => oracle.verify())
     await operator.eventually('a new write', () => oracle.write())
-    // Without the manifest of a file, a node can't tell its chunks from garbage, so it may refuse to collect.
+    // Without the manifest of a file, a node can't tell its chunks from garbage, so it may refuse
+    // to collect.
     if (early.length > 0) await oracle.collectGarbage().catch(() => {})
     else await operator.eventually('gc', () => oracle.collectGarbage())
     const unreadable = await operator.eventually('after verify and gc', async () => {
@@ -90,7 +94,8 @@ export async function runTrial(trial: Trial, folder: string, timeoutMs: number):
     await operator.stop()
     fs.renameSync(`${vault}.offline`, vault)
 
-    // Some corruption is only noticed by the backup. If that leads to a repair, the start after it must be clean.
+    // Some corruption is only noticed by the backup. If that leads to a repair, the start after it
+    // must be clean.
     for (let isRepeated = false; ; isRepeated = true) {
       const incidents = operator.incidents
       await operator.keepRunning()

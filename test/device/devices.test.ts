@@ -69,7 +69,7 @@ const codeOf = (call: Promise<unknown>) =>
     ({ code }) => code,
   )
 
-test('a code works for one device, and is never a token', async () => {
+test('a code works for only one device, and never as a token', async () => {
   const { client, node } = await startPeer('a')
   const { code } = await client.devices.inviteDevice({})
   const { invitationId, secret } = decodeDeviceCode(code)
@@ -91,7 +91,7 @@ test('a code works for one device, and is never a token', async () => {
   expect(await codeOf(join(code.slice(0, -1)))).toBe('INVALID_ARGUMENT')
 })
 
-test('a device has at most the rights of its user, is no admin, and ends with the user', async () => {
+test("a device has at most its user's permissions, is not an admin, and is revoked with the user", async () => {
   const peer = await startPeer('a')
   const { client } = peer
   await client.namespace.mkdir({ path: '/mira' })
@@ -121,7 +121,7 @@ test('a device has at most the rights of its user, is no admin, and ends with th
   await expect(miras.client.access.whoAmI({})).rejects.toThrow('this device was removed')
 })
 
-test('a device manages only what it has made, which ends with it', async () => {
+test('a device manages only what it created, which is revoked with it', async () => {
   const peer = await startPeer('a')
   const tablet = await userWithDevice(peer, 'mira', ['/'])
   const stolen = await pair(peer.client, { user: 'mira' })
@@ -140,7 +140,7 @@ test('a device manages only what it has made, which ends with it', async () => {
   expect(tokens.map(({ id }) => id).sort()).toEqual([tablet.id, hers].sort())
 })
 
-test('a device of a token that expires ends with it', async () => {
+test('a device created with an expiring token expires with it', async () => {
   const { client, node } = await startPeer('a')
   const { secret, token } = await client.access.createToken({ ttlMs: 86_400_000 })
   const program = new ApiClient({ url: node.api.url, token: secret })
@@ -150,7 +150,7 @@ test('a device of a token that expires ends with it', async () => {
   expect((await client.devices.listDevices({})).devices).toMatchObject([{ expiresAtMs }])
 })
 
-test('only a device reaches the API over libp2p, never as this machine, and within a limit', async () => {
+test('only a device can reach the API over libp2p, never as a local caller, and within a limit', async () => {
   const { client, node } = await startPeer('a')
   const { nodes, token, clusterId } = readDeviceFile((await pair(client)).dataDir)
   const { signal } = new AbortController()
@@ -220,7 +220,7 @@ async function syncProblems(client: ApiClient): Promise<string[]> {
   return problems.filter(({ serviceId }) => serviceId === 'sync').map(({ message }) => message)
 }
 
-test('the trouble of devices and of the node reaches admins only, and outlasts a restart', {
+test('device and node problems are shown only to admins, and persist across a restart', {
   tags: 'slow',
 }, async () => {
   const peer = await startPeer('a')
@@ -229,9 +229,9 @@ test('the trouble of devices and of the node reaches admins only, and outlasts a
   await miras.client.devices.reportDevice({ pairs: [{ ...HALTED, conflicts: 1 }] })
   await client.devices.reportDevice({ pairs: [{ path: '/', state: 'incomplete', problems: 2 }] })
   const expected = [
-    'Sync on of-mira of mira waits for an answer',
+    'Sync on of-mira (mira) is waiting for your decision',
     "Some files on a can't be synced",
-    'Sync on of-mira of mira has conflict copies',
+    'There are sync conflicts on of-mira (mira)',
   ]
   await expect.poll(() => syncProblems(client)).toEqual(expected)
   const get = (path: string, token: string) =>
@@ -263,7 +263,7 @@ test('the trouble of devices and of the node reaches admins only, and outlasts a
   await expect.poll(() => syncProblems(again)).toEqual([])
 })
 
-test('only a person who may change the files answers, and only the changes that were shown', async () => {
+test('only a user with write access can answer, and only for the changes that were shown', async () => {
   const peer = await startPeer('a')
   const { client, node } = peer
   const { client: laptop } = await userWithDevice(peer, 'mira', ['/mira'])

@@ -38,7 +38,7 @@ async function cluster() {
       ...{ host, facts, clock: systemClock, log: silentLog },
       people: {
         token: () => (state.knowsToken ? (record as unknown as AccessToken) : undefined),
-        hasEnded: () => false,
+        isRevoked: () => false,
         catchUp: async () => {},
         change: () => Promise.reject(new Error('not scripted')),
         onChange: () => () => {},
@@ -62,7 +62,7 @@ async function cluster() {
   return { a, b, nodes, find }
 }
 
-test('link: leaves a node that has lost its quorum, and ends the calls that wait there', {
+test('link: leaves a node that has lost its quorum, and aborts the calls pending there', {
   tags: 'slow',
 }, async () => {
   const { a, nodes } = await cluster()
@@ -90,7 +90,7 @@ test('link: a node without a quorum relays to one that the device cannot reach',
   expect((await find([a.node])).relay).toBeUndefined()
 })
 
-test('link: only a node of the same cluster with a quorum can say that the device was removed', async () => {
+test('link: only a node of the same cluster with a quorum can report that the device was removed', async () => {
   const { a, b, find } = await cluster()
   a.state.knowsToken = false
   await expect(find([a.node])).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
@@ -106,7 +106,7 @@ test('link: only a node of the same cluster with a quorum can say that the devic
   await expect(find([moved])).rejects.toMatchObject({ reason: 'NODE_UNREACHABLE' })
 })
 
-test('link: a slow reader slows down the sender, who may reuse its buffer', async () => {
+test('link: a slow reader applies backpressure to the sender, which may reuse its buffer', async () => {
   const { a, find } = await cluster()
   const sender = new StreamSocket((await find([a.node])).openApi())
   const receiver = await eventually('a connection', () => a.state.sockets[0])
@@ -136,18 +136,18 @@ test('link: a slow reader slows down the sender, who may reuse its buffer', asyn
   expect(mostAheadBytes).toBeLessThan(8 * MIB)
 })
 
-test('link: both ends send only a small window before the other one has answered', async () => {
+test('link: each end sends only a small window until the other has responded', async () => {
   const { a, find } = await cluster()
   const device = new StreamSocket((await find([a.node])).openApi())
   const node = (await eventually('a connection', () => a.state.sockets[0])) as StreamSocket
-  const onAnswer = vi.spyOn(SendWindow.prototype, 'onAnswer').mockImplementation(() => {})
+  const onAnswer = vi.spyOn(SendWindow.prototype, 'onPingResponse').mockImplementation(() => {})
   cleanUp(() => onAnswer.mockRestore())
   for (const socket of [device, node]) socket.resume().write(Buffer.alloc(MIB))
   await eventually('both have answers', () => new Set(onAnswer.mock.contexts).size === 2)
   expect(device.trafficBytes + node.trafficBytes).toBeLessThan(MIB / 8)
 })
 
-test('link: keeps the order of its nodes, forgets former ones, and takes addresses only for known ones', () => {
+test('link: preserves node order, forgets former nodes, and accepts addresses only for known nodes', () => {
   const node = (peerId: string, ...addrs: string[]) => ({ peerId, name: '', addrs })
   const told = [node('new'), node('c', '/moved'), node('a')]
   const merged = mergeNodes([node('a'), node('gone'), node('c', '/old')], told)
@@ -156,7 +156,7 @@ test('link: keeps the order of its nodes, forgets former ones, and takes address
   expect(given).toEqual([node('c', '/x', '/moved')])
 })
 
-test('link: a damaged file is reported without its token', async () => {
+test('link: reports a corrupt file without revealing its token', async () => {
   const dataDir = tempDir()
   await writeDeviceFile(dataDir, { id, name: 'laptop', token, clusterId: 'c', nodes: [] })
   const path = join(dataDir, 'device.json')
@@ -164,7 +164,7 @@ test('link: a damaged file is reported without its token', async () => {
   writeFileSync(`${path}.copy`, '')
   const error = expect.objectContaining({
     code: 'DATA_LOSS',
-    message: `${path} is corrupt, and has no intact copy`,
+    message: `${path} is damaged and has no intact copy`,
   })
   expect(() => DeviceLink.open(dataDir)).toThrow(error)
 })

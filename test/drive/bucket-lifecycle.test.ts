@@ -1,4 +1,7 @@
-/** The leader removes old objects of S3, as the rules of their buckets say, and unfinished uploads count against quotas. */
+/**
+ * The leader removes old objects of S3, as the rules of their buckets say, and unfinished uploads
+ * count against quotas.
+ */
 
 import { expect, test, vi } from 'vitest'
 import { HOUR_MS } from '../../src/base/index.js'
@@ -72,7 +75,7 @@ async function start() {
   return { state, buckets, worker, look, put, rules, keys }
 }
 
-test('objects go when they are old enough, if a rule for their keys is switched on', async () => {
+test('objects expire once they are old enough, if a rule for their keys is enabled', async () => {
   const { state, look, put, rules, keys, worker } = await start()
   for (const key of ['a/old', 'b/old']) await put(key)
   state.timeMs += 5 * DAY_MS
@@ -92,7 +95,7 @@ test('objects go when they are old enough, if a rule for their keys is switched 
   await worker.stop()
 })
 
-test('earlier versions go some days after their end, but not locked ones', async () => {
+test('noncurrent versions expire days after they are superseded, unless they are locked', async () => {
   const { state, buckets, look, put, rules, worker } = await start()
   await buckets.versions.setStatus('logs', 'Enabled')
   const locked = await put('a', { mode: 'COMPLIANCE', days: 100 })
@@ -113,7 +116,7 @@ test('earlier versions go some days after their end, but not locked ones', async
   await worker.stop()
 })
 
-test('a large or failing bucket delays no other, and a restart continues in it', async () => {
+test("a large or failing bucket doesn't delay others, and its scan resumes after a restart", async () => {
   const time = new ManualTime()
   const listed: string[] = []
   const buckets = {
@@ -181,7 +184,7 @@ test('buckets without rules are only listed', async () => {
   expect(new Set(settings.mock.calls.map(([name]) => name))).toEqual(new Set(['logs']))
 })
 
-test('unfinished uploads end after some days', async () => {
+test('incomplete uploads are aborted after a number of days', async () => {
   const { state, buckets, look, rules, worker } = await start()
   const begin = (key: string) => buckets.multipart.create({ bucket: 'logs', key, details: DETAILS })
   await begin('a')
@@ -196,7 +199,7 @@ test('unfinished uploads end after some days', async () => {
   await worker.stop()
 })
 
-test('the parts of all unfinished uploads count against the quota of their bucket', async () => {
+test("the parts of all incomplete uploads count against their bucket's quota", async () => {
   const { state, buckets, worker } = await start()
   const place = { directoryId: ROOT_DIRECTORY, names: ['s3://logs'] }
   state.run({ type: 'setQuota', place, limitBytes: 1000 })
@@ -220,7 +223,7 @@ test('the parts of all unfinished uploads count against the quota of their bucke
   await worker.stop()
 })
 
-test('a version that becomes the current one while the versions are read is not missed', async () => {
+test('a version that becomes current during the version scan is not missed', async () => {
   const { state, buckets, put, worker } = await start()
   await buckets.versions.setStatus('logs', 'Enabled')
   const [first, second] = [await put('a'), await put('a')]
@@ -233,7 +236,7 @@ test('a version that becomes the current one while the versions are read is not 
   await worker.stop()
 })
 
-test('a version without an id can be removed, also if it hides others', async () => {
+test('a version without an id can be removed, even if it hides others', async () => {
   const { buckets, put, worker } = await start()
   const { versions } = buckets
   const idsOf = async (key: string) => (await versions.of('logs', key)).map(({ id }) => id)
@@ -251,7 +254,7 @@ test('a version without an id can be removed, also if it hides others', async ()
   await worker.stop()
 })
 
-test('the object before a marker returns if the marker and the later object are removed at once', async () => {
+test('the object before a delete marker reappears if the marker and the later object are removed together', async () => {
   const { buckets, put, keys, worker } = await start()
   await buckets.versions.setStatus('logs', 'Enabled')
   const ids = [await put('a'), await buckets.delete('logs', 'a'), await put('a')].map(String)
@@ -299,7 +302,7 @@ test('after any changes, removing a version keeps the other objects with ids, an
   await worker.stop()
 })
 
-test('a rule removes earlier versions from the bucket, and not from sealed states', async () => {
+test('a rule removes noncurrent versions from the bucket, but not from sealed states', async () => {
   const { state, buckets, look, put, rules, worker } = await start()
   await buckets.versions.setStatus('logs', 'Enabled')
   await put('a')

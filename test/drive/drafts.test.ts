@@ -5,7 +5,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, memoryBudget, setMemoryBudget } from '../../src/base/index.js'
-import { withoutKept } from '../../src/cli/namespace/file-parts.js'
+import { skipUploadedChunks } from '../../src/cli/namespace/file-parts.js'
 import { AUTO_CHUNKING, fileChunks } from '../../src/content/index.js'
 import type { UploadPart } from '../../src/contract/index.js'
 import { Quotas } from '../../src/drive/index.js'
@@ -39,7 +39,7 @@ async function send(it: Process, bytes: Buffer, attempt: Attempt = {}): Promise<
     for (let at = 0; at < bytes.length; at += 100_000) yield bytes.subarray(at, at + 100_000)
   }
   async function* parts(): AsyncGenerator<UploadPart> {
-    for await (const part of withoutKept(pieces(), kept, AUTO_CHUNKING)) {
+    for await (const part of skipUploadedChunks(pieces(), kept, AUTO_CHUNKING)) {
       if (sentBytes >= cutBytes) {
         await onCut?.()
         throw lost
@@ -61,7 +61,7 @@ async function draftBytes({ namespace }: Process): Promise<number> {
 }
 
 test.each(['default', '2+1'])(
-  'a file of the policy %s that is cut ten times gets the CID of a put, with at most a fifth more bytes',
+  'an upload with policy %s that is interrupted ten times gets the same CID as a put, with at most 20 percent overhead',
   async (policy) => {
     const world = await NamespaceWorld.create()
     world.addHolders(2)
@@ -80,7 +80,7 @@ test.each(['default', '2+1'])(
   },
 )
 
-test('a node that ends without saving keeps the full parts, also through a collection', async () => {
+test('a node that exits without saving keeps the completed parts, even through garbage collection', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()
   const bytes = randomBytes(24 * MIB)
@@ -97,7 +97,7 @@ test('a node that ends without saving keeps the full parts, also through a colle
   expect(hashOf(await bytesAt(it, '/a'))).toBe(hashOf(bytes))
 })
 
-test('a file that has changed between two attempts arrives as it is, and its old parts go', async () => {
+test('a file that changes between two attempts is stored with its new content, and its old parts are freed', async () => {
   const it = await (await NamespaceWorld.create()).start()
   const bytes = randomBytes(8 * MIB)
   for (let version = 0; version < 3; version++) {
@@ -110,7 +110,7 @@ test('a file that has changed between two attempts arrives as it is, and its old
   expect(hashOf(await bytesAt(it, '/a'))).toBe(hashOf(bytes))
 })
 
-test('a draft counts for a quota, never makes it refuse a file, and can be cancelled', async () => {
+test('a draft counts against a quota, never causes a file to be rejected, and can be cancelled', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()
   const quotas = new Quotas(world.metadata as never)
@@ -130,7 +130,7 @@ test('a draft counts for a quota, never makes it refuse a file, and can be cance
   expect(hashOf(await bytesAt(it, '/q/a'))).toBe(hashOf(bytes))
 })
 
-test('a public file gets each part from its own holders, also if its draft had no room for the rest', async () => {
+test('a public file gets each part from its own holders, even if its draft had no space for the rest', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()
   await it.namespace.mkdir('/q')
@@ -165,7 +165,7 @@ test('a draft is dropped when the disk is full, or when its chunks are lost', as
   expect(await send(it, bytes)).toBe(bytes.length)
 })
 
-test('a list of a draft that has changed since, and a chunk beyond its end, are refused', async () => {
+test('a stale list of a draft, and a chunk beyond its end, are rejected', async () => {
   const it = await (await NamespaceWorld.create()).start()
   const bytes = randomBytes(8 * MIB)
   await send(it, bytes, { cutBytes: MIB })
@@ -184,7 +184,7 @@ test('a list of a draft that has changed since, and a chunk beyond its end, are 
   await expect(naming(token, 0)).rejects.toMatchObject({ reason: 'CONTENT_GONE' })
 })
 
-test('a new user with the name of a removed one does not get its drafts', async () => {
+test("a new user with a removed user's name does not inherit their drafts", async () => {
   const world = await NamespaceWorld.create()
   const { namespace } = await world.start()
   const user = { kind: 'user', id: 'mira', needs: 'write', skipsPathCheck: false } as const
@@ -201,7 +201,7 @@ test('a new user with the name of a removed one does not get its drafts', async 
   expect(await chunksOf(2)).toEqual([])
 })
 
-test('a local put that is run again sends only the rest to the holders', async () => {
+test('a retried local put sends only the remaining data to the holders', async () => {
   const world = await NamespaceWorld.create()
   world.addHolders(1)
   const it = await world.start()
@@ -243,7 +243,7 @@ test('lines that are appended to a file share its last chunk', async () => {
   expect(chunks.slice(4).map(({ sizeBytes }) => sizeBytes)).toEqual([25])
 })
 
-test('uploads that name many chunks with few bytes share a budget, and leave room for other people', async () => {
+test('uploads that reference many chunks with few bytes share a budget, and leave capacity for other users', async () => {
   const budgetBytes = memoryBudget()
   setMemoryBudget(1)
   onTestFinished(() => setMemoryBudget(budgetBytes))
@@ -276,7 +276,7 @@ test('uploads that name many chunks with few bytes share a budget, and leave roo
   expect(await upload('mira', repeated(1, meanwhile), most * 3.8 * MIB)).toBe(lost)
 })
 
-test('a node with known losses resumes an upload, but not with a part that it has lost', async () => {
+test('a node with known data loss resumes an upload, but does not reuse a part it has lost', async () => {
   const world = await NamespaceWorld.create()
   world.self.hasLosses = true
   const it = await world.start()
@@ -290,7 +290,7 @@ test('a node with known losses resumes an upload, but not with a part that it ha
   expect(await listed(it)).toMatchObject({ chunks: [] })
 })
 
-test('a repeated put is refused after a set-back, and if the file changes while it is sent', async () => {
+test('a repeated put is rejected after a rollback, or if the file changes while it is being sent', async () => {
   const it = await (await NamespaceWorld.create()).start()
   const { position } = await it.namespace.sync.checkFolder('/')
   const put = (since: typeof position) => {
@@ -300,7 +300,7 @@ test('a repeated put is refused after a set-back, and if the file changes while 
     })()
     return collect(it.namespace.putParts(parts, '/a', { sizeBytes: 4, draft: { name: '' }, since }))
   }
-  await expect(put({ ...position, index: position.index + 100 })).rejects.toThrow('set back')
+  await expect(put({ ...position, index: position.index + 100 })).rejects.toThrow('rolled back')
   await expect(put(position)).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
   expect(`${await bytesAt(it, '/a')}`).toBe('newer')
 })

@@ -17,7 +17,7 @@ const KIB = 1024
 const MIB = 1024 * KIB
 
 test.each([2, 6])(
-  'edit: changed files of %i MiB keep their bytes while the collector runs',
+  'edit: modified files of %i MiB stay intact while the collector runs',
   async (mib) => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
@@ -58,7 +58,7 @@ test.each([2, 6])(
   },
 )
 
-test('edit: a policy that is applied while the change is on its way stays', async () => {
+test('edit: a policy applied while the change is in flight is preserved', async () => {
   const world = await NamespaceWorld.create()
   const node = await world.start()
   await put(node, '/a', randomBytes(KIB, 1), { policy: '2-copies' })

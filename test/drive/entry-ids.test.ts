@@ -1,5 +1,8 @@
 // @module-tag full
-/** What a sync client needs, and what follows a file through renames. With whole nodes in this process. */
+/**
+ * What a sync client needs, and what follows a file through renames. With whole nodes in this
+ * process.
+ */
 import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -65,7 +68,7 @@ test('versions and the trash follow a file, also when an editor replaces it by a
   expect(await json('trash ls --all')).toMatchObject([{ path: '/e/a', sizeBytes: 7 }])
 })
 
-test('purge leaves the versions of a file that has moved away from the path', async () => {
+test('purge keeps the versions of a file that was moved away from the path', async () => {
   const { ok, json, put } = await start()
   await put('/a', '1', '22')
   await ok('mv /a /b')
@@ -74,7 +77,7 @@ test('purge leaves the versions of a file that has moved away from the path', as
   expect(sizes(await json('versions /b'))).toEqual([1])
 })
 
-test('a moved file shows nobody its versions from elsewhere, and takes none from those who had it', async () => {
+test("a moved file doesn't expose versions from its old location, or take them from users who had access", async () => {
   const { ok, put, writer, client } = await start()
   await put('/hers/a', 'secret', 'harmless')
   const height = (await client.history.seal({})).block!.height
@@ -94,7 +97,7 @@ test('a moved file shows nobody its versions from elsewhere, and takes none from
   expect([await ok('cat /hers/a'), await ok('cat /his/a')]).toEqual(['secret', 'harmless'])
 })
 
-test('the history knows a moved file', async () => {
+test('the history tracks a moved file', async () => {
   const { ok, put, client } = await start()
   const seal = async () => (await client.history.seal({})).block!.height
   for (const name of ['a', 'b', 'c']) await put(`/d/${name}`, name)
@@ -122,7 +125,7 @@ test('the history knows a moved file', async () => {
   ])
 })
 
-test('listings have the SHA-256 of files, however they were written', async () => {
+test('listings include the SHA-256 of files, however they were written', async () => {
   const { ok, json, put, client } = await start()
   const [small, large] = [randomBytes(100, 1), randomBytes(MIB, 2)]
   await put('/bucket/put', large)
@@ -138,7 +141,7 @@ test('listings have the SHA-256 of files, however they were written', async () =
   expect(listed).toEqual([large, large, large, small, small].map(hashOf))
 })
 
-test('a listing can leave out what has not changed', async () => {
+test('a listing can omit unchanged entries', async () => {
   const { put, stat, client } = await start()
   for (const path of ['/a/1', '/b/deep/1', '/c/1', '/d/1']) await put(path, 'old')
   const { version: changedSince } = await stat('/')
@@ -154,7 +157,7 @@ test('a listing can leave out what has not changed', async () => {
   ])
 })
 
-test('every write is refused if the entry has another version than it expects', async () => {
+test("every write is rejected if the entry's version differs from the expected one", async () => {
   const { ok, put, stat, client } = await start()
   await put('/f', 'one')
   const { version, cid } = await stat('/f')
@@ -207,7 +210,7 @@ test('every write is refused if the entry has another version than it expects', 
   expect(await ok('cat /f')).toBe('bwo')
 })
 
-test('commands change an entry only if it has the version that --if-version names', async () => {
+test('commands change an entry only if its version matches --if-version', async () => {
   const { ok, put, stat, client, dataDir } = await start()
   const local = join(tempDir(), 'local')
   writeFileSync(local, 'local')
@@ -238,7 +241,7 @@ test('commands change an entry only if it has the version that --if-version name
   expect(await ok('cat /d/f')).toBe('two')
 })
 
-test('a client that was away finds the changes on another member, also after its restart', async () => {
+test('a client that was offline gets the changes from another member, even after that member restarts', async () => {
   const [first, other] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const { namespace } = first.client
   for (const path of ['/same/a', '/old/a', '/gone/a'])
@@ -284,7 +287,7 @@ test('a reader that has seen the last change continues after a restart, without 
   await pages.return?.(undefined)
 })
 
-test('an object that comes back from the history has its metadata and hash', async () => {
+test('an object restored from the history keeps its metadata and hash', async () => {
   const { ok, stat, client } = await start()
   const s3 = new S3Client(await client.s3.createKey({}))
   await ok('mkdir /bucket')

@@ -32,7 +32,7 @@ async function start() {
   return { node, metadata, removeLater }
 }
 
-test('a resumable upload is committed all the same', async () => {
+test('a resumable upload is still committed', async () => {
   const { node, removeLater } = await start()
   const { id } = await node.uploads.create({ path: '/a', sizeBytes: BYTES.length, version: 0 })
   removeLater()
@@ -54,7 +54,7 @@ test('an open file that expects a version keeps its changes', async () => {
   expect((await bytesAt(node, '/a')).equals(expected)).toBe(true)
 })
 
-test('a put of a CID is committed all the same', async () => {
+test('a put of a CID is still committed', async () => {
   const { node, removeLater } = await start()
   const { cid } = await node.namespace.stat('/same')
   removeLater()
@@ -62,7 +62,7 @@ test('a put of a CID is committed all the same', async () => {
   expect((await bytesAt(node, '/a')).equals(BYTES)).toBe(true)
 })
 
-test('a put of a published folder sends the file that is gone, and no other one again', async () => {
+test('a put of a published folder resends only the missing file', async () => {
   const { node, metadata, removeLater } = await start()
   const path = tempDir()
   writeFileSync(join(path, 'same'), BYTES)
@@ -80,7 +80,7 @@ test('a put of a published folder sends the file that is gone, and no other one 
   expect(['a', 'a/other', 'a/same'].map(sent)).toEqual([1, 1, 2])
 })
 
-test('a put of a local file that the cluster had is committed all the same', async () => {
+test('a put of a local file that the cluster used to have is still committed', async () => {
   const { node, removeLater } = await start()
   const path = join(tempDir(), 'same')
   writeFileSync(path, BYTES)
@@ -94,7 +94,7 @@ test('a put of a local file that the cluster had is committed all the same', asy
   expect((await bytesAt(node, '/a')).equals(BYTES)).toBe(true)
 })
 
-test('the error of a write that fails each time is no conflict of versions', async () => {
+test('a write that fails on every retry is not reported as a version conflict', async () => {
   const { node, metadata } = await start()
   const { cid } = await node.namespace.stat('/same')
   const error = new DpsError('UNAVAILABLE', 'gone', { reason: 'CONTENT_GONE' })

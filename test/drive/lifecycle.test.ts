@@ -40,7 +40,7 @@ async function* without(end: Uint8Array): AsyncGenerator<Uint8Array> {
   await new Promise(() => {})
 }
 
-test('files: stopping ends a publish with a stalled source, and waits for its end', async () => {
+test('files: stopping aborts a publish with a stalled source, and waits for it to finish', async () => {
   const store = new SlowStore()
   const { files } = await world({ store })
   const events = files.publishStream(without(new Uint8Array(9 * 1024 * 1024)), OPTIONS)
@@ -52,7 +52,7 @@ test('files: stopping ends a publish with a stalled source, and waits for its en
   expect(error).toMatchObject({ code: 'UNAVAILABLE', message: 'the node is stopping' })
 })
 
-test('files: stopping ends a publish whose events nobody reads', async () => {
+test('files: stopping aborts a publish whose events are never read', async () => {
   const folder = await tempFolder()
   // More events than may wait for a consumer.
   const names = Array.from({ length: 1500 }, (_, i) => path.join(folder, `${i}`))
@@ -66,7 +66,7 @@ test('files: stopping ends a publish whose events nobody reads', async () => {
   await iterator.return?.()
 })
 
-test('files: an error is reported after all parallel work has ended', async () => {
+test('files: an error is reported after all parallel work has finished', async () => {
   // The last run fails at once, while the runs before it are still being written.
   const store = new SlowStore((put) => put === 4)
   const { files } = await world({ store })
@@ -79,7 +79,7 @@ test('files: an error is reported after all parallel work has ended', async () =
   expect(store.running).toBe(0)
 })
 
-test('files: refuses to publish after the stop', async () => {
+test('files: refuses to publish after being stopped', async () => {
   const { files } = await world()
   const done = summaryOf(await collect(files.publishStream(pieces(Buffer.from('a'), 1), OPTIONS)))
   expect(done.files).toBe(1)

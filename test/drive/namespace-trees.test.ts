@@ -100,7 +100,7 @@ test('put -r: stops reading after a failure', async () => {
   expect(storing).toBe(0)
 })
 
-test('put -r: a put for a certain version fails if the folder has another one', async () => {
+test("put -r: a conditional put fails if the folder's version differs", async () => {
   const node = await (await NamespaceWorld.create()).start()
   const source = { path: await tree(), dev: '', ino: '' }
   const put = (version: number) =>
@@ -113,7 +113,7 @@ test('put -r: a put for a certain version fails if the folder has another one', 
   await expect(put(version)).rejects.toMatchObject({ code: 'ABORTED' })
 })
 
-test('put -r: many links with long targets are split into commands of allowed size', {
+test('put -r: many links with long targets are split into commands within the size limit', {
   tags: 'slow',
 }, async () => {
   const metadata = new SoloMetadata()

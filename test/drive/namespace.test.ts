@@ -41,7 +41,7 @@ function summaryOf(events: readonly PutEvent[]) {
 }
 
 describe('namespace: putting', () => {
-  test('a file can be read by its path, and its upload has ended', async () => {
+  test('a file can be read by its path, and its upload is closed', async () => {
     const node = await (await NamespaceWorld.create()).start()
     const events = await put(node, '/notes.txt', 'hello')
     expect(summaryOf(events)).toMatchObject({ path: '/notes.txt', files: 1, sizeBytes: 5 })
@@ -50,7 +50,7 @@ describe('namespace: putting', () => {
     expect({ holders, policy, kind }).toEqual({ holders: ['me'], policy: 'default', kind: 'file' })
   })
 
-  test('a put into a folder that is renamed meanwhile returns the new path', async () => {
+  test('a put into a folder that is renamed concurrently returns the new path', async () => {
     const metadata = new SoloMetadata()
     const node = await (await NamespaceWorld.create(metadata)).start()
     await node.namespace.mkdir('/old')
@@ -88,7 +88,7 @@ describe('namespace: putting', () => {
     expect(summaryOf(told).path).toBe('/newest/tree')
   })
 
-  test('the chunks of a new file are not looked for on the disk', async () => {
+  test('the chunks of a new file are not looked up on disk', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await node.placementSync.settled()
@@ -156,7 +156,7 @@ describe('namespace: putting', () => {
     expect(puts).toBeLessThan(60)
   })
 
-  test('a time outside the range of the namespace becomes the nearest one', async () => {
+  test("a timestamp outside the namespace's range is clamped", async () => {
     const node = await (await NamespaceWorld.create()).start()
     const local = path.join(await tempFolder(), 'x')
     await writeFile(local, 'x')
@@ -189,7 +189,7 @@ describe('namespace: putting', () => {
     expect(await namesIn(node, '/tree')).toEqual(['a', 'kept', 'sub'])
   })
 
-  test('a put for a certain version fails if the file has another one', async () => {
+  test("a conditional put fails if the file's version differs", async () => {
     const node = await (await NamespaceWorld.create()).start()
     await put(node, '/a', 'one', { version: 0 })
     const again = put(node, '/a', 'two', { version: 0 })
@@ -201,7 +201,7 @@ describe('namespace: putting', () => {
     expect(await textAt(node, '/a')).toBe('two')
   })
 
-  test('only the policy public announces a file', async () => {
+  test('only the public policy announces a file', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await put(node, '/quiet', 'quiet')
     expect(node.announced).toEqual([])
@@ -212,7 +212,7 @@ describe('namespace: putting', () => {
     await expect(unknown).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('a failing source puts nothing, and its chunks are collected', async () => {
+  test('a failing source stores nothing, and its chunks are collected', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     async function* broken(): AsyncGenerator<Uint8Array> {
@@ -227,7 +227,7 @@ describe('namespace: putting', () => {
     expect(await collected(node)).toBe(0)
   })
 
-  test('an upload ends as soon as it is too large for the quota of a folder', async () => {
+  test("an upload is aborted as soon as it exceeds a folder's quota", async () => {
     const metadata = new SoloMetadata()
     const node = await (await NamespaceWorld.create(metadata)).start()
     await node.namespace.mkdir('/a')
@@ -254,7 +254,7 @@ describe('namespace: putting', () => {
   })
 })
 
-test('puts that run at the same time share the room of a quota', async () => {
+test('concurrent puts share the remaining quota', async () => {
   const metadata = new SoloMetadata()
   const node = await (await NamespaceWorld.create(metadata)).start()
   await node.namespace.mkdir('/a')
@@ -270,7 +270,7 @@ test('puts that run at the same time share the room of a quota', async () => {
 })
 
 describe('namespace: what is kept', () => {
-  test('a content stays if a damaged table hides its record', async () => {
+  test('an object is kept if a corrupt table hides its record', async () => {
     const metadata = new SoloMetadata()
     const node = await (await NamespaceWorld.create(metadata)).start()
     await put(node, '/a', 'one')
@@ -309,7 +309,7 @@ describe('namespace: what is kept', () => {
     expect((await node.references.placed().next()).done).toBe(true)
   })
 
-  test('a reader gets the whole file, even if it is replaced and collected meanwhile', async () => {
+  test('a reader gets the whole file, even if it is replaced and collected during the read', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await node.namespace.past.setWindow(0)
     const bytes = new Uint8Array(24 * 1024 * 1024)
@@ -370,7 +370,7 @@ describe('namespace: what is kept', () => {
     expect(await collect(node.references.placed())).toEqual([])
   })
 
-  test('transactions are closed in as many commands as that takes', async () => {
+  test('transactions are closed using as many commands as needed', async () => {
     const metadata = new SoloMetadata()
     const open = { type: 'openTransaction', holder: 'me', ttlMs: 60_000 } as const
     const ids = Array.from({ length: 1030 }, () => metadata.state.run(open).transactionId)
@@ -405,7 +405,7 @@ describe('namespace: what is kept', () => {
     expect(await collected(node)).toBe(2)
   })
 
-  test('a file stays if its commit was applied but the answer was lost', async () => {
+  test('a file is kept if its commit was applied but the response was lost', async () => {
     const metadata = new SoloMetadata()
     const node = await (await NamespaceWorld.create(metadata)).start()
     const error = new DpsError('UNAVAILABLE', 'nobody knows')
@@ -417,7 +417,7 @@ describe('namespace: what is kept', () => {
     expect(await textAt(node, '/a')).toBe('one')
   })
 
-  test('a put ends when its node joins another cluster, without effect there', async () => {
+  test('a put is aborted when its node joins another cluster, and has no effect there', async () => {
     const metadata = new SoloMetadata()
     const node = await (await NamespaceWorld.create(metadata)).start()
     const theirs = new NamespaceState()
@@ -436,7 +436,7 @@ describe('namespace: what is kept', () => {
     expect(await collected(node)).toBe(2)
   })
 
-  test("a lost commit can't take effect later, because its upload ends before its chunks are freed", async () => {
+  test("a lost commit can't take effect later, because its upload is closed before its chunks are freed", async () => {
     const metadata = new SoloMetadata()
     const node = await (await NamespaceWorld.create(metadata)).start()
     const error = new DpsError('UNAVAILABLE', 'nobody knows')
@@ -462,20 +462,20 @@ describe('namespace: spare transactions', () => {
     return { metadata: world.metadata, commandsOfPut }
   }
 
-  test('from the third put on, each one is a single command', async () => {
+  test('from the third put on, each put takes a single command', async () => {
     const { metadata, commandsOfPut } = await afterTwoPuts()
     for (const path of ['/c', '/d']) expect(await commandsOfPut(path)).toEqual(['put'])
     expect(metadata.state.keys('u/')).toHaveLength(1)
   })
 
-  test('one that the leader has closed is not used', async () => {
+  test('a transaction that the leader has closed is not used', async () => {
     const { metadata, commandsOfPut } = await afterTwoPuts()
     const transactionIds = [metadata.state.appliedIndex]
     await metadata.execute({ type: 'closeTransactions', transactionIds, expiredOnly: false })
     expect(await commandsOfPut('/c')).toEqual(['openTransaction', 'put'])
   })
 
-  test('one from before the machine slept is not used', async () => {
+  test('a transaction opened before the machine slept is not used', async () => {
     const { commandsOfPut } = await afterTwoPuts()
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 4 * 60_000)
     const commands = await commandsOfPut('/c').finally(() => now.mockRestore())
@@ -484,7 +484,7 @@ describe('namespace: spare transactions', () => {
 })
 
 describe('namespace: after a crash', () => {
-  test('a committed file without a reference gets it at the next start, before anything is freed', async () => {
+  test("a committed file's missing reference is added at the next start, before anything is freed", async () => {
     const world = await NamespaceWorld.create()
     const before = await world.start()
     // Simulates a process that ends between the commit and the steps after it.
@@ -497,7 +497,7 @@ describe('namespace: after a crash', () => {
     expect(await textAt(after, '/a')).toBe('one')
   })
 
-  test('the upload of a crashed process is ended, and its chunks are collected', async () => {
+  test('the upload of a crashed process is aborted, and its chunks are collected', async () => {
     const world = await NamespaceWorld.create()
     const before = await world.start()
     async function* endless(): AsyncGenerator<Uint8Array> {
@@ -519,7 +519,7 @@ describe('namespace: after a crash', () => {
     expect(await collected(after)).toBe(0)
   })
 
-  test('references are compared with the state: missing ones are added, others removed', async () => {
+  test('references are reconciled with the state: missing ones are added, others removed', async () => {
     const world = await NamespaceWorld.create()
     const before = await world.start()
     for (let i = 0; i < 20; i++) await put(before, `/f${i}`, `file ${i}`)
@@ -546,7 +546,7 @@ describe('namespace: after a crash', () => {
     expect(cids.length).toBe(20)
   })
 
-  test('nothing is freed before the comparison is done', async () => {
+  test('nothing is freed until reconciliation completes', async () => {
     const world = await NamespaceWorld.create()
     const before = await world.start()
     await put(before, '/a', 'one')
@@ -569,7 +569,7 @@ describe('namespace: after a crash', () => {
     expect(await textAt(after, '/a')).toBe('one')
   })
 
-  test('a replaced state is compared again; nothing is dropped during an import', async () => {
+  test('a replaced state is reconciled again; nothing is dropped during an import', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await put(node, '/a', 'one')
@@ -599,7 +599,7 @@ describe('namespace: removing', () => {
     expect(await namesIn(node, '/')).toEqual(['file'])
   })
 
-  test('equal bytes are announced only while all their paths are public', async () => {
+  test('identical content is announced only while all its paths are public', async () => {
     const node = await (await NamespaceWorld.create()).start()
     /** Returns what the node announced last. Repeated announcements are harmless. */
     const told = async () => {
@@ -620,7 +620,7 @@ describe('namespace: removing', () => {
     expect(await told()).toEqual({ announced: [], forgotten: [cid] })
   })
 
-  test("removing a pin doesn't end the announcement of a public path", async () => {
+  test("removing a pin doesn't stop a public path from being announced", async () => {
     const node = await (await NamespaceWorld.create()).start()
     await put(node, '/loud', 'loud', { policy: 'public' })
     await put(node, '/quiet', 'quiet')
@@ -651,7 +651,7 @@ describe('namespace: in another cluster', () => {
     return { world, node, old, go }
   }
 
-  test('files of the former cluster stay after restarts, until they are released', async () => {
+  test('files from the previous cluster survive restarts until they are released', async () => {
     const { world, node } = await moved()
     expect(await collected(node)).toBe(0)
     expect(await collect(node.references.placed())).toEqual([])
@@ -666,7 +666,7 @@ describe('namespace: in another cluster', () => {
     expect(await collected(after, { former: true })).toBe(4)
   })
 
-  test('a comparison that began before the node left frees nothing either', async () => {
+  test('a reconciliation that began before the node left frees nothing either', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await put(node, '/a', 'one')
@@ -686,7 +686,7 @@ describe('namespace: in another cluster', () => {
     expect(await collected(node)).toBe(0)
   })
 
-  test('back in the former cluster, its state decides again', async () => {
+  test('after rejoining the previous cluster, its state is authoritative again', async () => {
     const { node, old, go } = await moved()
     expect(await collected(node)).toBe(0)
     old.run({ type: 'remove', place: { directoryId: 0, names: ['b'] }, recursive: false })
@@ -700,7 +700,7 @@ describe('namespace: in another cluster', () => {
 })
 
 describe('namespace: reading', () => {
-  test('a folder is listed in pages after a name, and a file lists itself', async () => {
+  test('a folder listing is paginated by name, and a file lists itself', async () => {
     const node = await (await NamespaceWorld.create()).start()
     for (const name of ['b', 'a', 'ä', 'c']) await put(node, `/${name}`, name)
     expect(await namesIn(node, '/')).toEqual(['a', 'b', 'c', 'ä'])
@@ -709,7 +709,7 @@ describe('namespace: reading', () => {
     expect(await namesIn(node, '/a')).toEqual(['a'])
   })
 
-  test('a hidden folder does not make a page of the root shorter', async () => {
+  test('a hidden folder does not shorten a page of the root listing', async () => {
     const node = await (await NamespaceWorld.create()).start()
     for (const name of ['.s3-uploads', 'a', 'b', 'c']) await node.namespace.mkdir(`/${name}`)
     const page = await collect(node.namespace.list('/', { limit: 2 }))
@@ -724,7 +724,7 @@ describe('namespace: reading', () => {
     await expect(node.namespace.open('e')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 
-  test('equal bytes are one content, with any number of paths', async () => {
+  test('identical bytes are stored as one object, with any number of paths', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await put(node, '/a', 'same')
     await put(node, '/b', 'same')

@@ -16,7 +16,7 @@ async function textAt({ client }: LocalPeer, path: string): Promise<string> {
 
 const OWN = { client: 'test' }
 
-test('open files: nodes take turns with a lock, and a small change of a large file is small', async () => {
+test('open files: nodes take turns holding a lock, and a small edit to a large file is cheap', async () => {
   const peers = await startPeers(3)
   const [a, b] = peers as [LocalPeer, LocalPeer]
   const opened = await a.client.edit.openWrite({ ...OWN, path: '/n', create: true, wait: true })
@@ -65,7 +65,7 @@ async function storedBytes({ client }: LocalPeer): Promise<number> {
   return (await client.node.status({})).content!.bytes
 }
 
-test('open files: a node changes a large file that it does not have, without fetching it', async () => {
+test('open files: a node edits a large file that it does not hold, without fetching it', async () => {
   const peers = await startPeers(3)
   const [first] = peers as [LocalPeer]
   const expected = Buffer.from(randomBytes(12 * MIB, 2))
@@ -100,7 +100,8 @@ test('open files: a node changes a large file that it does not have, without fet
   // It has stored the new chunk, but not the one that it has replaced.
   expect(await storedBytes(other)).toBeLessThan(1.5 * CHUNK_BYTES)
   await change(MIB)
-  // A copy stores the changed file. Now it has a content that the cluster doesn't know, and that no node has whole.
+  // A copy stores the changed file. Now it has a content that the cluster doesn't know, and that no
+  // node has whole.
   await edit.copyRange({ fromHandle: handle, fromOffset: 0, handle, offset: 3 * MIB, length: 100 })
   expected.copy(expected, 3 * MIB, 0, 100)
   const { data } = await edit.readFile({ handle, offset: 10 * MIB, length: 100 })
@@ -118,7 +119,7 @@ test('open files: a node changes a large file that it does not have, without fet
   expect(await isExpected(first)).toBe(true)
 })
 
-test('open files: the write that closed files share keeps no garbage from a collection', async () => {
+test("open files: the write shared by closed files doesn't keep garbage from being collected", async () => {
   const peer = await startPeer('only')
   const { edit, versions } = peer.client
   const { handle } = await edit.openWrite({ ...OWN, path: '/a', create: true })

@@ -60,7 +60,7 @@ test('open files: stored bytes are freed, unless a reader or a commit still need
   expect(await textAt(node, '/a')).toBe([...'abc'].map((letter) => letter.repeat(MIB)).join(''))
 })
 
-test('open files: discarded writes never become the content, even with other handles', async () => {
+test('open files: discarded writes are never committed, even with other handles open', async () => {
   const node = await (await NamespaceWorld.create()).start()
   const { editing } = node
   const first = (await editing.open('/a', NEW)).handle
@@ -68,7 +68,7 @@ test('open files: discarded writes never become the content, even with other han
   await editing.sync(first)
   const second = (await editing.open('/a', { ...NEW, truncate: true })).handle
   await editing.close(second, { discard: true })
-  expect(() => editing.writable(first.id, 'me')).toThrow('writes to this file are lost')
+  expect(() => editing.writable(first.id, 'me')).toThrow('some writes to this file were lost')
   await editing.close(first)
   expect(await textAt(node, '/a')).toBe('whole')
 })
@@ -91,7 +91,7 @@ test('open files: others never see what a client writes after another one has cl
   expect(await textAt(node, '/b')).toBe('half and more')
 })
 
-test('open files: what a client has half written is dropped when it is gone, whatever else it has open', async () => {
+test("open files: a client's partial writes are dropped when it disconnects, whatever else it has open", async () => {
   const node = await (await NamespaceWorld.create()).start()
   const { editing } = node
   const { handle } = await editing.open('/a', NEW)
@@ -124,7 +124,7 @@ test('open files: a user attribute does not make a half-written file visible', a
   expect(await textAt(node, '/a')).toBe('more')
 })
 
-test('open files: a write fails if a folder above has no room, and the file keeps its content', async () => {
+test('open files: a write fails if a parent folder is full, and the file keeps its content', async () => {
   const world = await NamespaceWorld.create()
   const { editing, namespace } = await world.start()
   await namespace.mkdir('/q')
@@ -154,7 +154,7 @@ test('open files: a write fails if a folder above has no room, and the file keep
   expect(() => editing.handle(again.handle, OWNER.name)).toThrow('no file is open')
 })
 
-test('open files: a removed file that is still open has no more room than others', async () => {
+test('open files: a removed file that is still open gets no more space than other files', async () => {
   const world = await NamespaceWorld.create()
   const { editing, namespace } = await world.start()
   await namespace.mkdir('/q')
@@ -167,7 +167,7 @@ test('open files: a removed file that is still open has no more room than others
   })
   await editing.unlink('/q/a')
   const overwrite = async () => {
-    await editing.checkRoom(handle, 4)
+    await editing.checkQuota(handle, 4)
     await handle.named.file.write(0, [{ length: 4, bytes: Buffer.from('1234') }])
     await handle.named.file.flush()
   }
@@ -175,7 +175,7 @@ test('open files: a removed file that is still open has no more room than others
   await expect(overwrite()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 })
 
-test('open files: the locked ranges of a person are counted until they end', async () => {
+test("open files: a user's locked ranges are counted until they are released", async () => {
   const { editing } = await (await NamespaceWorld.create()).start()
   const { handle } = await editing.open('/a', {
     client: 'a',
@@ -226,7 +226,7 @@ const OPERATIONS = ['write', 'write', 'write', 'read', 'read', 'read', 'resize']
 const OTHERS = ['zero', 'copy', 'sync', 'reopen', 'wait', 'collect'] as const
 
 test.each([1, 2, 3])(
-  'open files: random changes give the same bytes as in memory (%i)',
+  'open files: random changes produce the same bytes as an in-memory model (%i)',
   async (seed) => {
     const random = generator(seed)
     const node = await (await NamespaceWorld.create()).start()
@@ -301,7 +301,9 @@ test('open files: writes fail while the disk is full, and nothing that was accep
   expect((await node.namespace.stat('/a')).sizeBytes).toBe(sizeBytes)
 })
 
-/** Two nodes of one cluster. They share the disk, so that each can read what the other has written. */
+/**
+ * Two nodes of one cluster. They share the disk, so that each can read what the other has written.
+ */
 async function twoNodes(): Promise<[Process, Process, NamespaceWorld]> {
   const first = await NamespaceWorld.create()
   const second = await NamespaceWorld.create(first.metadata)
@@ -311,7 +313,7 @@ async function twoNodes(): Promise<[Process, Process, NamespaceWorld]> {
 
 const WHOLE = { start: 0, end: END_OF_FILE, isExclusive: true }
 
-test('open files: of two nodes that change a file, the later commit wins, and the other one is kept', async () => {
+test('open files: when two nodes change a file, the later commit wins and the other is kept', async () => {
   const [a, b] = await twoNodes()
   await collect(a.namespace.putStream(pieces(Buffer.from('0123456789'), MIB), '/a'))
   const [atA, atB] = [await a.editing.open('/a', NEW), await b.editing.open('/a', NEW)]
@@ -325,7 +327,7 @@ test('open files: of two nodes that change a file, the later commit wins, and th
   expect(await textAt(b, '/a')).toBe('AA23456789')
 })
 
-test('open files: owners on two nodes that lock a file see what the other has written', async () => {
+test("open files: lock owners on two nodes see each other's writes", async () => {
   const [a, b] = await twoNodes()
   const created = await a.editing.open('/count', { ...NEW, wait: true })
   await a.editing.close(created.handle)
@@ -360,12 +362,12 @@ test('open files: a node that has lost its locks can no longer write', async () 
   metadata.state.timeMs += 60_000
   expect((await waiting).state).toBe('held')
   await expect(a.editing.sync(atA)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
-  expect(() => a.editing.writable(atA.id, 'me')).toThrow('the lock on this file is lost')
+  expect(() => a.editing.writable(atA.id, 'me')).toThrow('the lock on this file was lost')
   await a.editing.close(atA)
   expect(await textAt(b, '/a')).toBe('')
 })
 
-test('open files: a lock ends with its file handle, also if the file was removed or renamed', async () => {
+test('open files: a lock is released with its file handle, even if the file was removed or renamed', async () => {
   const node = await (await NamespaceWorld.create()).start()
   const { editing } = node
   const lock = async (owner: string) => {
@@ -383,7 +385,7 @@ test('open files: a lock ends with its file handle, also if the file was removed
   await lock('c')
 })
 
-test('open files: a file that another node moves keeps what is written to it', async () => {
+test('open files: writes to a file are kept when another node moves it', async () => {
   const [a, b] = await twoNodes()
   await a.namespace.mkdir('/d')
   await collect(a.namespace.putStream(pieces(Buffer.from('123'), MIB), '/d/a'))

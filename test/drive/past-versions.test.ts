@@ -45,7 +45,7 @@ describe('past versions', () => {
     expect(await node.namespace.past.space()).toMatchObject({ removed: 0, sizeBytes: 0 })
   })
 
-  test('space counts no content that a file still needs, and equal contents once', async () => {
+  test('space excludes content that a file still needs, and counts duplicates once', async () => {
     const node = await (await NamespaceWorld.create()).start()
     for (const path of ['/a', '/b', '/c', '/d'])
       await put(node, path, path < '/c' ? 'same' : 'four')
@@ -53,7 +53,7 @@ describe('past versions', () => {
     expect(await node.namespace.past.space()).toMatchObject({ removed: 3, sizeBytes: 4 })
   })
 
-  test('the trash has removed entries, and with `all` also replaced ones', async () => {
+  test('the trash lists removed entries, and with `all` also replaced ones', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await put(node, '/a', 'one')
     await put(node, '/a', 'two')
@@ -68,7 +68,7 @@ describe('past versions', () => {
     expect(await node.namespace.past.empty({ all: true })).toBe(1)
   })
 
-  test('a removed public file becomes private, but not the files of a removed folder', async () => {
+  test('a removed public file becomes private, but the files of a removed folder do not', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await node.namespace.mkdir('/dir')
@@ -83,7 +83,7 @@ describe('past versions', () => {
     expect(cids.map((cid) => isPrivate(state, cid))).toEqual([true, false])
   })
 
-  test('a version comes back to its path or to another one', async () => {
+  test('a version can be restored to its own path or to another one', async () => {
     const node = await (await NamespaceWorld.create()).start()
     for (const text of ['one', 'two', 'three']) await put(node, '/a', text)
     const [, oldest] = await node.namespace.past.versions('/a')
@@ -98,7 +98,7 @@ describe('past versions', () => {
     await expect(foreign).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('a file of a removed folder is found by its folder, and by its path if it went first', async () => {
+  test('a file in a removed folder is found by its folder, and by its path if it was removed first', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await node.namespace.mkdir('/a')
     await put(node, '/a/f', 'one')
@@ -114,7 +114,7 @@ describe('past versions', () => {
 })
 
 describe('undo', () => {
-  test('goes back one change after the other', async () => {
+  test('undoes changes one at a time', async () => {
     const node = await (await NamespaceWorld.create()).start()
     for (const text of ['one', 'two', 'three']) await put(node, '/a', text)
     await node.namespace.remove('/a')
@@ -130,7 +130,7 @@ describe('undo', () => {
     expect(await textAt(node, '/a')).toBe('one')
   })
 
-  test('removes new folders at once, but not what others have put there', async () => {
+  test('removes new folders in one step, but not what others have put in them', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await node.namespace.mkdir('/a/b', { parents: true })
@@ -152,7 +152,7 @@ describe('undo', () => {
     expect(await node.namespace.stat('/a/b/c')).toMatchObject({ kind: 'directory' })
   })
 
-  test('moves entries back, unless something else has the former path', async () => {
+  test('moves entries back, unless the original path is taken', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await put(node, '/a', 'one')
     await put(node, '/b', 'two')
@@ -192,7 +192,7 @@ describe('undo', () => {
     }
   })
 
-  test.each(['/new', '/old'])('rewinds a renamed folder with all in it as %s', async (path) => {
+  test.each(['/new', '/old'])('rewinds a renamed folder and its contents as %s', async (path) => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     const { namespace } = node
@@ -208,7 +208,7 @@ describe('undo', () => {
     await expect(textAt(node, '/old/added')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('brings nothing back from a folder that the caller may not change', async () => {
+  test('restores nothing from a folder that the caller may not modify', async () => {
     const node = await (await NamespaceWorld.create()).start()
     const { namespace } = node
     for (const path of ['/mine', '/mine/dir', '/secret']) await namespace.mkdir(path)
@@ -225,7 +225,7 @@ describe('undo', () => {
     expect(await textAt(node, '/mine/dir/a')).toBe('secret')
   })
 
-  test('undoes one change by its number, also if others followed', async () => {
+  test('undoes one change by its number, even if others followed', async () => {
     const node = await (await NamespaceWorld.create()).start()
     for (const path of ['/a', '/b']) await put(node, path, path)
     const { change } = await node.namespace.remove('/a')
@@ -235,7 +235,7 @@ describe('undo', () => {
     await expect(textAt(node, '/b')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('undoes the copy of a folder with all folders in it by its number', async () => {
+  test('undoes a folder copy, including its subfolders, by its number', async () => {
     const node = await (await NamespaceWorld.create()).start()
     const { namespace } = node
     for (const path of ['/a/b/c/d', '/a/e/f']) await namespace.mkdir(path, { parents: true })
@@ -246,7 +246,7 @@ describe('undo', () => {
     expect(await namespace.stat('/later')).toMatchObject({ kind: 'directory' })
   })
 
-  test('does not touch what was changed again since', async () => {
+  test('does not touch entries that have been modified since', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await put(node, '/a', 'one')
@@ -262,7 +262,7 @@ describe('undo', () => {
     expect(await undo(node)).toMatchObject([{ path: '/a', error: { code: 'ABORTED' } }])
   })
 
-  test('brings everything back as it was at a time', async () => {
+  test('restores everything to a point in time', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await node.namespace.mkdir('/docs')
     for (const name of ['a', 'b', 'c', 'd']) await put(node, `/docs/${name}`, name)

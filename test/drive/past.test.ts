@@ -1,5 +1,8 @@
 // @module-tag full
-/** Only an admin who was asked can take files out of the past. Commands and S3, with a whole node in this process. */
+/**
+ * Only an admin who was asked can take files out of the past. Commands and S3, with a whole node in
+ * this process.
+ */
 
 import {
   chmodSync,
@@ -65,7 +68,7 @@ async function start() {
 
 const VERSIONING = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
 
-test('a command that destroys names what, and needs a yes or --force unless nothing is lost', async () => {
+test('a destructive command lists what it destroys, and needs confirmation or --force unless nothing is lost', async () => {
   const { cli, ok, put, trash } = await start()
   for (const line of ['trash empty --all', 'trash keep 2d', 'gc --former']) await ok(line)
   for (const path of ['/listed', '/later']) await put(path, path)
@@ -93,20 +96,20 @@ test('a command that destroys names what, and needs a yes or --force unless noth
 })
 
 describe('trash empty', () => {
-  test('says if sealed states lose a file, and verify names the files that they have lost', async () => {
+  test('warns if sealed states would lose a file, and verify lists the files they have lost', async () => {
     const { cli, ok, put, seal, trash, client } = await start()
     await put('/dir/old', 'old')
     await seal()
     await put('/new/file', 'new')
     await ok('rm -r /new')
-    expect(await ok('trash empty --force')).toBe('dropped 1 item\n')
+    expect(await ok('trash empty --force')).toBe('deleted 1 item\n')
     expect(await ok('history retention show')).toContain('has all files of 1 kept state')
 
     await put('/other', 'other')
     await ok('rm -r /dir /other')
     const refused = await cli('trash empty')
     expect(refused.code).toBe(1)
-    expect(refused.stderr).toContain('sealed states of the history lose 1 file (3 B): /dir/old')
+    expect(refused.stderr).toContain('history snapshots will lose 1 file (3 B): /dir/old')
     expect((await cli('trash empty', answering('n'))).code).toBe(1)
     await expect(client.versions.emptyTrash({})).rejects.toMatchObject({
       code: 'FAILED_PRECONDITION',
@@ -114,7 +117,7 @@ describe('trash empty', () => {
     expect(await trash()).toEqual(['/other', '/dir'])
     await ok('trash empty --keep-history --force')
     expect(await trash()).toEqual(['/dir'])
-    expect(await ok('trash empty', answering('y'))).toBe('dropped 1 item\n')
+    expect(await ok('trash empty', answering('y'))).toBe('deleted 1 item\n')
 
     const summary = "1 file in 1 of 1 kept state can't be restored: 1 deleted"
     // The files of a dropped folder are deleted in the background.
@@ -125,18 +128,18 @@ describe('trash empty', () => {
     )
   })
 
-  test('--force takes nothing from a sealed state that it has not named', async () => {
+  test('--force removes nothing from a sealed state that it has not listed', async () => {
     const { ok, put, seal, sealed } = await start()
     await put('/a', 'text')
     const height = await seal()
     await put('/b', 'text')
     for (const line of ['rm /a', 'trash empty --force']) await ok(line)
-    expect(await ok('trash empty --force')).toBe('nothing was dropped\n')
+    expect(await ok('trash empty --force')).toBe('nothing was deleted\n')
     for (const line of ['rm /b', 'trash empty /b --force']) await ok(line)
     expect(await sealed('/a', height)).toBe('text')
   })
 
-  test('counts each sealed file of a folder that it drops, also one that has a copy', async () => {
+  test('counts each sealed file in a dropped folder, even one that has a copy', async () => {
     const { cli, ok, put, seal } = await start()
     for (const path of ['/dir/only', '/dir/copied']) await put(path, path)
     await seal()
@@ -145,7 +148,7 @@ describe('trash empty', () => {
     expect((await cli('trash empty')).stderr).toContain('2 files')
   })
 
-  test('keeps a sealed content that a copy has, also after the copy is gone', async () => {
+  test('keeps sealed content that a copy shares, even after the copy is removed', async () => {
     const { cli, ok, put, seal, sealed, trash } = await start()
     await put('/a', 'text')
     const height = await seal()
@@ -165,7 +168,7 @@ describe('undo', () => {
     [['undo', 'trash empty --force']],
     [['trash keep 0 /dir', 'rm /dir/f']],
     [['trash keep 0 /dir', 'mkdir /dir/new']],
-  ])('does nothing after %j, unless it gets a path', async ([lines]) => {
+  ])('does nothing after %j, unless given a path', async ([lines]) => {
     const { cli, ok, put } = await start()
     for (const path of ['/dir/f', '/k', '/g']) await put(path, path)
     for (const line of lines!) await ok(line)
@@ -177,20 +180,22 @@ describe('undo', () => {
     expect((await cli('undo')).code).toBe(1)
     const named = await cli('undo /k')
     expect(named.stdout).toContain('removed /k')
-    expect(named.stderr).toContain('is in the trash')
+    expect(named.stderr).toContain('are in the trash')
   })
 
-  test('destroys no added file after the trash was switched off', async () => {
+  test('destroys no added file after the trash is disabled', async () => {
     const { cli, ok, put } = await start()
     await put('/k', 'text')
     await ok('trash keep 0 --force')
-    expect((await cli('undo')).stderr).toContain('the folder of /k has no trash')
+    expect((await cli('undo')).stderr).toContain(
+      'the trash is turned off in the folder that contains /k',
+    )
     expect(await ok('cat /k')).toBe('text')
   })
 })
 
-describe('somebody who is no admin', () => {
-  test('empties the trash without the files that sealed states contain', async () => {
+describe('a non-admin user', () => {
+  test('empties the trash except for files in sealed states', async () => {
     const { put, seal, sealed, writer, trash } = await start()
     await put('/doc', 'original')
     const height = await seal()
@@ -204,7 +209,7 @@ describe('somebody who is no admin', () => {
     expect(await sealed('/doc', height)).toBe('original')
   })
 
-  test('with one folder empties no trash, and sees no sums of the cluster', async () => {
+  test('cannot empty the trash or see cluster totals if limited to one folder', async () => {
     const { ok, put, writer, trash } = await start()
     await put('/mira/a', 'text')
     await ok('rm /mira/a')
@@ -214,13 +219,13 @@ describe('somebody who is no admin', () => {
     for (const path of ['', '/mira']) {
       await expect(versions.emptyTrash({ path })).rejects.toMatchObject({
         code: 'PERMISSION_DENIED',
-        hint: expect.stringContaining('ask an admin or a writer who may use all folders'),
+        hint: expect.stringContaining('ask an admin or a writer who has access to all folders'),
       })
     }
     expect(await trash()).toEqual(['/mira/a'])
   })
 
-  test('deletes versions with S3, and sealed states keep them', async () => {
+  test('deletes versions through S3, and sealed states keep them', async () => {
     const it = await start()
     const s3 = await it.s3()
     await s3.send('PUT', '/bucket')
@@ -241,13 +246,13 @@ describe('somebody who is no admin', () => {
     expect((await s3.send('DELETE', '/bucket')).status).toBe(204)
   })
 
-  test('takes nothing out of sealed states by way of a folder that keeps no versions', async () => {
+  test('cannot remove data from sealed states via an unversioned folder', async () => {
     const { cli, ok, put, seal, sealed } = await start()
     await ok('mkdir /scratch /.s3-uploads')
     await ok('trash keep 0 /scratch')
     for (const path of ['/file', '/dir/file', '/trashed']) await put(path, path)
     const height = await seal()
-    expect((await cli('mv /file /.s3-uploads/file')).stderr).toContain('only for uploads')
+    expect((await cli('mv /file /.s3-uploads/file')).stderr).toContain('reserved for S3 uploads')
     for (const line of ['rm /trashed', 'restore /trashed --to /scratch/t', 'rm /scratch/t'])
       await ok(line)
     for (const line of ['mv /file /scratch/f', 'mv /dir /scratch/d', 'rm /scratch/f'])
@@ -298,15 +303,15 @@ test('no command makes a locked version unreachable through S3', async () => {
 })
 
 describe('trash keep', () => {
-  test('sets the time for one folder, and asks before 0 takes files out of sealed states', async () => {
+  test('sets the retention for one folder, and asks before 0 removes files from sealed states', async () => {
     const { cli, ok, put, seal, sealed, trash } = await start()
     for (const path of ['/restic/pack', '/restic/keys/key', '/doc']) await put(path, path)
     const height = await seal()
     await ok('trash keep 30d /restic/keys')
     expect((await cli('trash keep 0 /restic')).stderr).toContain(
-      'They contain 1 file (12 B): /restic/pack\n',
+      'They currently contain 1 file (12 B): /restic/pack\n',
     )
-    expect((await cli('trash keep 0')).stderr).toContain('They contain 2 files')
+    expect((await cli('trash keep 0')).stderr).toContain('They currently contain 2 files')
     await ok('trash keep 0 /restic --force')
     expect(await ok('trash keep')).toMatch(
       /^\/ +kept for 1w\n\/restic +not kept\n\/restic\/keys +kept for 30d\n$/,
@@ -325,18 +330,18 @@ describe('trash keep', () => {
     expect((await cli('trash keep default')).code).toBe(2)
   })
 
-  test('refuses 0 for a bucket that keeps versions, and not for other buckets', async () => {
+  test('rejects 0 for a versioned bucket, but not for other buckets', async () => {
     const { cli, ok, s3: connect } = await start()
     const s3 = await connect()
     for (const bucket of ['/kept', '/restic']) await s3.send('PUT', bucket)
     await s3.send('PUT', '/kept?versioning', { body: VERSIONING })
-    expect((await cli('trash keep 0 s3://kept')).stderr).toContain('keeps all versions')
+    expect((await cli('trash keep 0 s3://kept')).stderr).toContain('has versioning enabled')
     await ok('trash keep 0 s3://restic')
     expect((await s3.send('PUT', '/restic?versioning', { body: VERSIONING })).status).not.toBe(200)
   })
 })
 
-test('history retention set asks before it ends sealed states', async () => {
+test('history retention set asks before it expires sealed states', async () => {
   const { cli, ok, put, seal } = await start()
   for (const text of ['one', 'two']) {
     await put('/a', text)
@@ -352,7 +357,7 @@ describe('purge', () => {
   const listed = (stdout: string, event = 'listed') =>
     jsonLines(stdout).flatMap((line) => (line.event === event ? [`${line.kind} ${line.path}`] : []))
 
-  test('leaves the files of others that have the same bytes, and empty ones', async () => {
+  test("keeps other users' files with identical content, and empty files", async () => {
     const { cli, ok, put, seal, sealed } = await start()
     for (const text of ['', 'template', 'private']) await put('/mira/report', text)
     await put('/noor/form', 'template')
@@ -365,7 +370,7 @@ describe('purge', () => {
     )
     expect(listed(plan, 'stays')).toEqual(['removed /noor/form'])
     expect((await cli('purge /mira/report')).stderr).toContain(
-      'sealed states of the history contain 1',
+      'including 1 in sealed states of the history',
     )
     expect(await ok('cat /mira/report')).toBe('private')
 
@@ -377,21 +382,21 @@ describe('purge', () => {
     expect((await ok('history verify')).match(/^purged on/gm)).toHaveLength(1)
   })
 
-  test('says that sealed states still show a file whose bytes another one has', async () => {
+  test('reports that sealed states still show a file whose content another file shares', async () => {
     const { cli, ok, put, seal, sealed } = await start()
     for (const path of ['/boss/s', '/mira/s']) await put(path, 'secret')
     const height = await seal()
     const { stdout, stderr } = await cli('purge /mira/s --force')
-    expect(stdout).toContain('purged 1 item, but not the bytes that other files have')
-    expect(stderr).toContain('sealed states can still show and restore')
+    expect(stdout).toContain('purged 1 item, except for data shared with other files')
+    expect(stderr).toContain('can still be viewed and restored from sealed states')
     expect(await sealed('/mira/s', height)).toBe('secret')
     expect(await ok(`purge ${/dps-node purge (\S+)/.exec(stderr)![1]} --force`)).toContain(
-      'for good',
+      'permanently',
     )
     expect(await sealed('/mira/s', height)).toBe('gone')
   })
 
-  test('finds versions from before a rename, backups of editors, and files in removed folders', async () => {
+  test('finds versions from before a rename, editor backups, and files in removed folders', async () => {
     const { cli, ok, put, trash } = await start()
     await put('/draft', 'another file')
     await ok('rm /draft')
@@ -443,7 +448,7 @@ describe('the last copies of files', () => {
     return (await client.namespace.statPath({ path })).holders.includes(peerId)
   }
 
-  test('cluster remove names them and asks, and a cached one is saved', async () => {
+  test('cluster remove lists them and asks for confirmation, and a cached copy is saved', async () => {
     const [reader, holder, other] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
     const [old, film] = [randomBytes(MIB, 1), randomBytes(MIB, 2)]
@@ -468,7 +473,7 @@ describe('the last copies of files', () => {
     expect((await read(other, '/film')).equals(film)).toBe(true)
   })
 
-  test('repair ls names a lost object of a bucket as S3 does, and give-up removes it', async () => {
+  test('repair ls lists a lost bucket object by its S3 name, and give-up removes it', async () => {
     const [other, holder] = (await startPeers(2)) as [LocalPeer, LocalPeer]
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
     const s3 = new S3Client(await holder.client.s3.createKey({}))
@@ -502,12 +507,12 @@ describe('the last copies of files', () => {
     await exits('repair give-up --unavailable --force', 0)
     await exits('status', 0)
     const { stdout, stderr } = await cli('status')
-    expect(stdout + stderr).toContain("Some removed or replaced files can't be read")
+    expect(stdout + stderr).toContain("Some deleted files or earlier versions can't be read")
     await exits('restore /y', 0)
     expect((await cli('status')).code).toBe(3)
   })
 
-  test('an emptied disk: the history names removed files as lost, and a file that is put again is not lost', async () => {
+  test('an emptied disk: the history reports removed files as lost, and a re-uploaded file is not lost', async () => {
     const [other, , holder] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
     const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
     const put = ({ client }: LocalPeer, path: string) => client.put({ text: path }, path)
@@ -528,10 +533,10 @@ describe('the last copies of files', () => {
     expect(verified.code).toBe(3)
     expect(verified.stdout.match(/^lost: \S+/gm)).toEqual(['lost: /removed'])
     const { stdout, stderr } = await cli('status')
-    expect(stdout + stderr).toContain("Some removed or replaced files can't be read")
+    expect(stdout + stderr).toContain("Some deleted files or earlier versions can't be read")
   })
 
-  test('after cluster recover, a whole copy that erasure coding has released is not collected', async () => {
+  test('after cluster recover, a full copy released by erasure coding is not collected', async () => {
     const peers = await startPeers(3)
     const [survivor, ...lost] = peers as [LocalPeer, ...LocalPeer[]]
     const { client } = survivor
@@ -562,7 +567,7 @@ describe('the last copies of files', () => {
   })
 })
 
-test("a purged file leaves the store's files, and get of a sealed state says so", async () => {
+test("a purged file is erased from the store's files, and get from a sealed state reports this", async () => {
   const { cli, ok, put, seal, dataDir } = await start()
   const secret = randomBytes(64, 1).toString('hex')
   await put('/dir/secret', secret)
@@ -583,7 +588,7 @@ test("a purged file leaves the store's files, and get of a sealed state says so"
   expect(await get('/dir')).toMatchObject({ code: 3, stderr: purged })
 })
 
-test('undo of a move out of a folder with a longer time brings back one file', async () => {
+test('undoing a move out of a folder with longer retention restores one file', async () => {
   const { ok, put } = await start()
   await put('/long/a', 'text')
   for (const line of ['trash keep 90d /long', 'mv /long/a /out', 'undo']) await ok(line)
@@ -592,7 +597,7 @@ test('undo of a move out of a folder with a longer time brings back one file', a
 })
 
 test.skipIf(process.platform === 'win32')(
-  'a repeated put makes no past versions, and says what is unchanged',
+  'a repeated put creates no past versions, and reports what is unchanged',
   async () => {
     const { ok, trash } = await start()
     const folder = join(tempDir(), 'docs')
@@ -610,7 +615,7 @@ test.skipIf(process.platform === 'win32')(
 )
 
 test.skipIf(process.platform === 'win32')(
-  'a put of the same bytes says what it changes, and undo takes back another mode',
+  'a put of identical content reports what it changes, and undo reverts a mode change',
   async () => {
     const { cli, ok, client } = await start()
     const file = join(tempDir(), 'a')
@@ -632,7 +637,7 @@ test.skipIf(process.platform === 'win32')(
     for (const more of ['', ' --policy 1-copies']) {
       expect(await cli(`put ${file} /a${more}`)).toMatchObject({
         stdout: expect.stringContaining('updated /a'),
-        stderr: expect.stringContaining('undo skips that'),
+        stderr: expect.stringContaining('undo skips such updates'),
       })
     }
   },

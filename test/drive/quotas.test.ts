@@ -49,7 +49,7 @@ async function withQuota(peer: LocalPeer) {
   return { client, node, secret, quota, ann: through(peer, secret) }
 }
 
-test('a person makes room in their own trash, and the sealed states keep their files', async () => {
+test('a user can free space in their own trash, and sealed states keep their files', async () => {
   const { client, quota, ann } = await withQuota(await startPeer('a'))
   const text = (fill: number) => `${fill}`.repeat(10)
   await ann.put('/ann/f', text(0))
@@ -73,14 +73,14 @@ test('a person makes room in their own trash, and the sealed states keep their f
   }
   expect(await quota()).toMatchObject({ usedBytes: 10, pastBytes: 0, historyBytes: 90 })
   expect(await (await ann.send('PUT', '/v1/files/ann/f', 'x')).text()).toContain(
-    'the history keeps',
+    'their entire version history',
   )
   // Without a quota, a stolen token can't empty the trash.
   await client.namespace.setQuota({ path: '/ann', limitBytes: 0 })
   expect(await empty()).toMatchObject({ code: 'permission_denied' })
 })
 
-test('refused and aborted writes of all protocols leave a bounded amount of garbage', async () => {
+test('rejected and aborted writes leave a bounded amount of garbage in every protocol', async () => {
   const peer = await startPeer('a')
   const { client, ann } = await withQuota(peer)
   await client.namespace.setQuota({ path: '/ann', limitBytes: MIB })
@@ -98,7 +98,8 @@ test('refused and aborted writes of all protocols leave a bounded amount of garb
   expect(await ann.put('/ann/f?version=7', randomBytes(MIB))).toBe(409)
   expect(await storedBytes()).toBe(0)
 
-  // The lease of its running request protects all that is stored from now on, until the upload is removed.
+  // The lease of its running request protects all that is stored from now on, until the upload is
+  // removed.
   const [running, upload] = [
     await ann.begin('/ann/running', 2),
     await ann.begin('/ann/resumable', 2),
@@ -137,7 +138,7 @@ test('refused and aborted writes of all protocols leave a bounded amount of garb
   expect(await storedBytes()).toBeLessThan(2 * MIB)
 })
 
-test('refused uploads of guests leave a bounded amount of garbage for each link', async () => {
+test('rejected guest uploads leave a bounded amount of garbage per link', async () => {
   const { client, node } = await startPeer('a')
   await client.namespace.mkdir({ path: '/in' })
   const newLink = async () => {
@@ -149,7 +150,7 @@ test('refused uploads of guests leave a bounded amount of garbage for each link'
     }
   }
   const [sendTooMuch, sendToOther] = [await newLink(), await newLink()]
-  const TOO_LARGE = 'no room for a file of this size'
+  const TOO_LARGE = "this file would exceed the link's upload limit"
   for (let count = 0; count < 9; count++) expect(await sendTooMuch()).toContain(TOO_LARGE)
   // The last piece of each body is not stored, and its size varies.
   for (let count = 0; count < 2; count++) await sendTooMuch()
@@ -159,7 +160,7 @@ test('refused uploads of guests leave a bounded amount of garbage for each link'
   expect(await sendTooMuch()).toContain(TOO_LARGE)
 })
 
-test('unfinished uploads through all nodes and protocols share one limit, and can be cancelled', async () => {
+test('incomplete uploads share one limit across all nodes and protocols, and can be cancelled', async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const { client, secret, quota, ann } = await withQuota(a)
   const s3 = new S3Client({
@@ -187,7 +188,7 @@ test('unfinished uploads through all nodes and protocols share one limit, and ca
   expect(await quota()).toMatchObject({ usedBytes: 10, uploadBytes: 0 })
 })
 
-test('any node continues an upload, and of two requests for the same bytes one is refused', async () => {
+test('any node can resume an upload, and one of two requests for the same bytes is rejected', async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const { secret, quota, ann } = await withQuota(a)
   await b.client.namespace.listQuotas({})
@@ -205,7 +206,7 @@ test('any node continues an upload, and of two requests for the same bytes one i
   expect(await quota()).toMatchObject({ usedBytes: 10, uploadBytes: 0 })
 })
 
-test('undo passes over the parts of uploads, and takes back the file of one', async () => {
+test('undo skips upload parts, and reverts the file that an upload created', async () => {
   const { client, ann } = await withQuota(await startPeer('a'))
   await ann.put('/ann/f', 'old')
   const [done, running] = [await ann.begin('/ann/f', 3), await ann.begin('/ann/g', 6)]
@@ -218,7 +219,7 @@ test('undo passes over the parts of uploads, and takes back the file of one', as
   expect(await (await ann.send('GET', '/v1/files/ann/g')).text()).toBe('012345')
 })
 
-test('a person without rights to its path cannot end an upload, and a damaged first request is refused', async () => {
+test('a user without access to its path cannot end an upload, and a corrupt first request is rejected', async () => {
   const peer = await startPeer('a')
   const { client, ann } = await withQuota(peer)
   const { secret } = await client.access.createToken({ paths: ['/bob'], role: 'writer' })
@@ -234,7 +235,7 @@ test('a person without rights to its path cannot end an upload, and a damaged fi
   expect(damaged.status).toBe(460)
 })
 
-test('people below a quota, and guests, learn no figures and get hints that they can follow', async () => {
+test('users under a quota and guests see no usage figures, and get actionable hints', async () => {
   const { client, node } = await withQuota(await startPeer('a'))
   await client.namespace.mkdir({ path: '/ann/bob' })
   const tokenFor = (more: object) => client.access.createToken({ paths: ['/ann/bob'], ...more })
@@ -242,10 +243,10 @@ test('people below a quota, and guests, learn no figures and get hints that they
   const bob = through({ node }, secret)
   const refusal = async (text: string) =>
     ((await (await bob.send('PUT', '/v1/files/ann/bob/f', text)).json()) as { error: object }).error
-  const message = 'no room in /ann/bob: it shares the quota of /ann, which is used up'
+  const message = '/ann/bob is full (it shares the quota of /ann, which has been reached)'
   expect(await refusal('x'.repeat(11))).toMatchObject({
     message,
-    hint: 'ask an admin for more room in /ann, or remove files in /ann/bob',
+    hint: 'ask an admin to raise the quota of /ann, or delete some files in /ann/bob',
   })
   for (const fill of '01') await bob.put('/ann/bob/f', fill.repeat(10))
   expect(await refusal('2')).toMatchObject({
@@ -279,7 +280,7 @@ test('people below a quota, and guests, learn no figures and get hints that they
   expect(JSON.stringify(answers)).not.toMatch(/ann|10 B/)
 })
 
-test('guests add no more than their link allows, also through several nodes at once', async () => {
+test("guests cannot exceed their link's limit, even through several nodes at once", async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const { access, namespace } = a.client
   await namespace.mkdir({ path: '/in' })

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, HOUR_MS } from '../../src/base/index.js'
 import { fileChunks, formatCid } from '../../src/content/index.js'
-import { InterruptibleBody, SILENCE_MS } from '../../src/drive/namespace/interruptible-body.js'
+import { InterruptibleBody, IDLE_TIMEOUT_MS } from '../../src/drive/namespace/interruptible-body.js'
 import { holdersOf } from '../../src/metadata/index.js'
 import { collect } from '../support/files.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
@@ -31,7 +31,7 @@ const lost = new DpsError('CANCELLED', 'the connection is lost')
 
 // Beyond 64 MiB there are several parts, and beyond 256 MiB the chunks are larger.
 test.each([0, 3, 258])(
-  'a file of %i MiB that arrives at once has the file_id of a put',
+  'a file of %i MiB uploaded in one request has the same file_id as a put',
   async (mib) => {
     const it = await (await NamespaceWorld.create()).start()
     const bytes = randomBytes(mib * MIB)
@@ -50,7 +50,7 @@ test.each([0, 3, 258])(
   },
 )
 
-test('an interrupted upload continues where it was, also after a restart', async () => {
+test('an interrupted upload resumes where it left off, even after a restart', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()
   // More than one saved part, and breaks in the middle of chunks.
@@ -75,7 +75,7 @@ test('an interrupted upload continues where it was, also after a restart', async
   expect((await contentOf(it, '/large')).equals(bytes)).toBe(true)
 })
 
-test('large uploads are sent to their holders while they arrive', async () => {
+test('large uploads are streamed to their holders as they arrive', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()
   const holder = new MemoryChunkStore()
@@ -124,7 +124,7 @@ test.each([
   await expect(again).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
 })
 
-test('a crash loses only the part that was arriving', async () => {
+test('a crash loses only the part in flight', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()
   const bytes = randomBytes(70 * MIB)
@@ -145,7 +145,7 @@ test('a crash loses only the part that was arriving', async () => {
   expect((await contentOf(it, '/x')).equals(bytes)).toBe(true)
 })
 
-test('an upload keeps its parts while the cluster has no majority', async () => {
+test('an upload keeps its parts while the cluster has no quorum', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()
   const { id } = await it.uploads.create({ path: '/x', sizeBytes: 10 })
@@ -159,7 +159,7 @@ test('an upload keeps its parts while the cluster has no majority', async () => 
   expect(`${await contentOf(it, '/x')}`).toBe('helloworld')
 })
 
-test('the later parts of a file need no room on the node that receives them', async () => {
+test('the later parts of a file need no free space on the receiving node', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()
   world.others = ['m0', 'm1', 'm2'].map(onlineNode)
@@ -172,7 +172,7 @@ test('the later parts of a file need no room on the node that receives them', as
   expect(holdersOf(world.metadata.state, cid!.bytes).sort()).toEqual(['m0', 'm1', 'm2'])
 })
 
-test('a client that vanished is given up after a minute', async () => {
+test('a client that vanishes times out after a minute', async () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const hanging = (async function* () {
@@ -181,12 +181,12 @@ test('a client that vanished is given up after a minute', async () => {
   })()
   const body = new InterruptibleBody(hanging, 10, signal)
   const pieces = collect(body.take(10))
-  await vi.advanceTimersByTimeAsync(SILENCE_MS)
+  await vi.advanceTimersByTimeAsync(IDLE_TIMEOUT_MS)
   expect(await pieces).toHaveLength(1)
   expect(body.failure).toMatchObject({ error: { code: 'DEADLINE_EXCEEDED' } })
 })
 
-test('slow clients keep no memory from others', async () => {
+test("slow clients don't starve others of memory", async () => {
   const { namespace } = await (await NamespaceWorld.create()).start()
   const controller = new AbortController()
   const hanging = Array.from({ length: 20 }, async (_, i) => {
@@ -203,7 +203,7 @@ test('slow clients keep no memory from others', async () => {
   await Promise.all(hanging)
 })
 
-test('a request that hangs is ended by the next one', async () => {
+test('a hung request is aborted by the next one', async () => {
   const { uploads } = await (await NamespaceWorld.create()).start()
   const { id } = await uploads.create({ path: '/x', sizeBytes: 10 })
   let first: Promise<unknown> | undefined
@@ -225,7 +225,7 @@ test('a request that hangs is ended by the next one', async () => {
   expect(await uploads.append(id, 5, sent(Buffer.from('world')), { signal })).toHaveProperty('put')
 })
 
-test('a file that could not be put is put when the client asks again', async () => {
+test('a file that failed to be stored is stored when the client retries', async () => {
   const world = await NamespaceWorld.create()
   const { uploads } = await world.start()
   const { id } = await uploads.create({ path: '/x', sizeBytes: 1, version: 0 })
@@ -241,7 +241,7 @@ test('a file that could not be put is put when the client asks again', async () 
 })
 
 test.each(['012', '0'])(
-  'an upload that has lost the part %s ends, and puts no wrong bytes',
+  'an upload that has lost the part %s is aborted, and stores no incorrect data',
   async (first) => {
     const it = await (await NamespaceWorld.create()).start()
     const { id } = await it.uploads.create({ path: '/x', sizeBytes: 6 })
@@ -255,7 +255,7 @@ test.each(['012', '0'])(
   },
 )
 
-test('the file is put also if its client goes after the last byte', async () => {
+test('the file is stored even if its client disconnects after the last byte', async () => {
   const it = await (await NamespaceWorld.create()).start()
   const { id } = await it.uploads.create({ path: '/x', sizeBytes: 1 })
   const client = new AbortController()
@@ -269,7 +269,7 @@ test('the file is put also if its client goes after the last byte', async () => 
 })
 
 test.each([1, 65 * MIB])(
-  'a put of %i bytes whose answer was lost is no conflict for its upload',
+  'a put of %i bytes whose response was lost does not conflict with its own upload',
   async (sizeBytes) => {
     const world = await NamespaceWorld.create()
     const { uploads, namespace } = await world.start()
@@ -286,7 +286,7 @@ test.each([1, 65 * MIB])(
   },
 )
 
-test('an upload ends when it is removed, or was silent for a day', async () => {
+test('an upload ends when it is deleted, or after a day of inactivity', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()
   world.metadata.state.timeMs = Date.now()

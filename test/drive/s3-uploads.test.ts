@@ -68,13 +68,13 @@ async function startUpload(
   return { node, metadata, put, complete, read, bytes: Buffer.concat(parts) }
 }
 
-test('there is no object if its parts are freed while the upload is completed', async () => {
+test('no object is created if its parts are freed while the upload is being completed', async () => {
   const { complete, read } = await startUpload((upload, { multipart }) => multipart.abort(upload))
   await expect(complete()).rejects.toMatchObject({ code: 'UNAVAILABLE', reason: 'CONTENT_GONE' })
   await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND' })
 })
 
-test('a part stays until its replacement is committed, and then leaves nothing in the trash', async () => {
+test('a part is kept until its replacement is committed, and then leaves nothing in the trash', async () => {
   const { metadata, put, complete, read, bytes } = await startUpload()
   const error = new Error('no quorum')
   await put(2, bytes.subarray(5 * MIB))
@@ -86,7 +86,7 @@ test('a part stays until its replacement is committed, and then leaves nothing i
   expect((await read()).equals(bytes)).toBe(true)
 })
 
-test('an upload is completed although the segments of its parts were rewritten before the commit', async () => {
+test("an upload completes even if its parts' segments were rewritten before the commit", async () => {
   const { metadata, complete, read, bytes } = await startUpload()
   metadata.failure = ({ type }) => {
     if (type !== 'put') return undefined
@@ -107,7 +107,7 @@ test('an object keeps its bytes if the upload has ended', async () => {
   expect((await read()).equals(bytes)).toBe(true)
 })
 
-test('the list of a large upload shows parts that another node has stored or replaced', async () => {
+test('listing a large upload shows parts that another node has stored or replaced', async () => {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
   const { metadata } = world
@@ -141,7 +141,7 @@ test('the list of a large upload shows parts that another node has stored or rep
   expect(await sizes()).toEqual(['100: 1', '101: 4', '9999: 3'])
 })
 
-test('many small objects share their commands, and leave one spare transaction', async () => {
+test('many small objects share commands, and leave one spare transaction', async () => {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
   const { metadata } = world
@@ -162,7 +162,7 @@ test('many small objects share their commands, and leave one spare transaction',
   expect((await buckets.keys('logs', all)).items).toHaveLength(100)
 })
 
-test('a folder that is removed as an empty bucket keeps an object that arrives meanwhile', async () => {
+test('a folder being removed as an empty bucket keeps an object that arrives concurrently', async () => {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
   const buckets = new Buckets({ metadata: world.metadata as never, namespace, files, peerId: SELF })

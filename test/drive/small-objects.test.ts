@@ -1,4 +1,7 @@
-/** Small objects of S3: they are planned on a replica that may be behind, and share their transactions. */
+/**
+ * Small objects of S3: they are planned on a replica that may be behind, and share their
+ * transactions.
+ */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { Buckets } from '../../src/drive/index.js'
@@ -14,7 +17,10 @@ const RETENTION = { mode: 'COMPLIANCE', days: 30 }
 
 afterEach(() => void vi.useRealTimers())
 
-/** Also releases at the end of a test that has failed, because a node waits for its writes before it stops. */
+/**
+ * Also releases at the end of a test that has failed, because a node waits for its writes before it
+ * stops.
+ */
 function hold() {
   let release = () => {}
   const held = new Promise<void>((resolve) => {
@@ -51,7 +57,7 @@ async function start() {
   return { ...node, node, world, metadata, buckets, put, elsewhere, open }
 }
 
-test('a small object needs no round to the quorum before its commit', async () => {
+test('a small object needs no quorum round trip before its commit', async () => {
   const { metadata, put } = await start()
   const { mock } = vi.spyOn(metadata, 'read')
   await put('logs', 'a')
@@ -62,29 +68,29 @@ test('a small object needs no round to the quorum before its commit', async () =
 describe.each([
   ['a small object', 'text'],
   ['a large object', 'x'.repeat(100_000)],
-])('on a replica that is behind, %s', (_, text) => {
-  test('goes into a new bucket', async () => {
+])('on a lagging replica, %s', (_, text) => {
+  test('is stored in a new bucket', async () => {
     const { node, buckets, put, elsewhere } = await start()
     await elsewhere(() => buckets.create('new'))
     await put('new', 'a', text)
     expect(String(await bytesAt(node, 's3://new/a'))).toBe(text)
   })
 
-  test('does not bring back a bucket that was a folder', async () => {
+  test('does not recreate a bucket that was a folder', async () => {
     const { namespace, put, elsewhere } = await start()
     await elsewhere(() => namespace.remove('/folder', { recursive: true }))
     await expect(put('folder', 'a', text)).rejects.toMatchObject({ code: 'NOT_FOUND' })
     await expect(namespace.stat('/folder')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('goes into the bucket that hides a folder now', async () => {
+  test('is stored in the bucket that now hides a folder', async () => {
     const { node, namespace, put, elsewhere } = await start()
     await elsewhere(() => namespace.mkdir('s3://folder'))
     await put('folder', 'a', text)
     expect(String(await bytesAt(node, 's3://folder/a'))).toBe(text)
   })
 
-  test('gets the default retention of now', async () => {
+  test('gets the current default retention', async () => {
     const { buckets, put, elsewhere } = await start()
     await buckets.versions.setStatus('logs', 'Enabled')
     const lockOf = async (key: string) => (await buckets.object('logs', key))!.details.lock
@@ -97,7 +103,7 @@ describe.each([
     expect(await buckets.versions.of('logs', 'locked')).toHaveLength(1)
   })
 
-  test('gets the copies that its folder has now', async () => {
+  test("gets its folder's current number of copies", async () => {
     const { metadata, namespace, put, elsewhere } = await start()
     const give = (path: string, policy: string) =>
       metadata.execute({ type: 'applyPolicy', place: placeOf(path), policy })
@@ -107,7 +113,7 @@ describe.each([
     expect((await namespace.stat('/folder/inner/new/a')).holders).toHaveLength(3)
   })
 
-  test('gets the copies of its folder if a file was in its way', async () => {
+  test("gets its folder's number of copies if a file was in the way", async () => {
     const { metadata, namespace, put, elsewhere } = await start()
     const give = (path: string, policy: string) =>
       metadata.execute({ type: 'applyPolicy', place: placeOf(path), policy })
@@ -119,7 +125,7 @@ describe.each([
     expect((await namespace.stat('/folder/name/a')).holders).toHaveLength(3)
   })
 
-  test('is stored if its policy demands fewer copies now', async () => {
+  test('is stored if its policy now requires fewer copies', async () => {
     const { metadata, put, elsewhere } = await start()
     const demand = (minCopies: number) => {
       const policy = { needed: 1, shards: 4, minCopies, announce: false }
@@ -130,7 +136,7 @@ describe.each([
     await put('logs', 'a', text)
   })
 
-  test('does not count the copies of equal bytes that are gone now', async () => {
+  test('does not count copies of identical content that no longer exist', async () => {
     const { world, metadata, namespace, put, elsewhere } = await start()
     const policy = { needed: 1, shards: 3, minCopies: 3, announce: false }
     await metadata.execute({ type: 'setPolicy', name: 'default', policy })
@@ -139,19 +145,19 @@ describe.each([
       metadata.execute({ type: 'remove', place: placeOf('/folder/a'), recursive: false }),
     )
     world.onStore = () => Promise.reject(new DpsError('RESOURCE_EXHAUSTED', 'the disk is full'))
-    await expect(put('folder', 'b', text)).rejects.toThrow('needs 3 copies')
+    await expect(put('folder', 'b', text)).rejects.toThrow('requires 3 copies')
     await expect(namespace.stat('/folder/b')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('fails if its policy demands more copies now', async () => {
+  test('fails if its policy now requires more copies', async () => {
     const { metadata, buckets, put, elsewhere } = await start()
     const policy = { needed: 1, shards: 4, minCopies: 4, announce: false }
     await elsewhere(() => metadata.execute({ type: 'setPolicy', name: 'default', policy }))
-    await expect(put('logs', 'a', text)).rejects.toThrow('needs 4 copies')
+    await expect(put('logs', 'a', text)).rejects.toThrow('requires 4 copies')
     expect(await buckets.object('logs', 'a')).toBeUndefined()
   })
 
-  test('meets the quota of now', async () => {
+  test('is checked against the current quota', async () => {
     const { metadata, put, elsewhere } = await start()
     const limit = (limitBytes: number) => () =>
       metadata.execute({ type: 'setQuota', place: placeOf('/folder'), limitBytes })
@@ -162,7 +168,7 @@ describe.each([
   })
 })
 
-test('a key below a file meets the quota before its bytes are stored', async () => {
+test('a key below a file is checked against the quota before its bytes are stored', async () => {
   const { world, metadata, put } = await start()
   await put('folder', 'name')
   await metadata.execute({ type: 'setQuota', place: placeOf('/folder'), limitBytes: 10 })
@@ -171,7 +177,7 @@ test('a key below a file meets the quota before its bytes are stored', async () 
   expect(calls).toHaveLength(0)
 })
 
-test('a commit with an unknown outcome is not repeated', async () => {
+test('a commit with an unknown outcome is not retried', async () => {
   const { metadata, put } = await start()
   const error = new DpsError('UNAVAILABLE', 'no answer')
   metadata.failure = ({ type }) => (type === 'put' ? { error, applied: true } : undefined)
@@ -194,7 +200,7 @@ describe('a series of small objects', () => {
     return { ...it, leases }
   }
 
-  test('shares a lease for a second, and each command is a change of its own', async () => {
+  test('shares a lease for one second, and each command is a separate change', async () => {
     const { metadata, put, leases } = await startSeries()
     const versions = [await put('logs', 'first/0', 'new'), await put('logs', 'first/1', 'new')]
     expect(leases.size).toBe(1)
@@ -207,13 +213,13 @@ describe('a series of small objects', () => {
     expect(leases.size).toBe(2)
   })
 
-  test('takes another lease before it is large', async () => {
+  test('takes a new lease before the current one grows large', async () => {
     const { put, leases } = await startSeries()
     for (let n = 0; n < 70; n++) await put('logs', `${n}`, 'x'.repeat(2 ** 16))
     expect(leases.size).toBe(2)
   })
 
-  test('closes its transaction after a pause', async () => {
+  test('closes its transaction when idle', async () => {
     const { placementSync, open } = await startSeries()
     expect(await open()).toHaveLength(1)
     vi.advanceTimersByTime(100)
@@ -221,7 +227,7 @@ describe('a series of small objects', () => {
     expect(await open()).toEqual([])
   })
 
-  test('goes on if its transaction was closed', async () => {
+  test('continues if its transaction was closed', async () => {
     const { node, metadata, put, open } = await startSeries()
     const transactionIds = (await open()).map(({ transactionId }) => transactionId)
     await metadata.execute({ type: 'closeTransactions', transactionIds, expiredOnly: false })
@@ -252,7 +258,7 @@ describe('a series of small objects', () => {
   })
 })
 
-test('the holders store an object while the one before is being committed', async () => {
+test('the holders store an object while the previous one is being committed', async () => {
   const { world, metadata, put } = await start()
   await put('logs', 'first')
   await put('logs', 'second')

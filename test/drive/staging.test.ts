@@ -30,7 +30,7 @@ async function store(file: OpenFile, offset: number, bytes: Uint8Array): Promise
   await file.flush()
 }
 
-test('staging: the bytes of an open file leave this disk, and others see them only after the commit', async () => {
+test("staging: an open file's data is moved off this disk, and others see it only after the commit", async () => {
   const { world, node, partFolders } = await smallNode(3)
   const bytes = Buffer.from(randomBytes(15 * MIB, 1))
   const { handle } = await node.editing.open('/a', NEW)
@@ -52,7 +52,7 @@ test('staging: the bytes of an open file leave this disk, and others see them on
   await (await placedBlocks(world)).expectFile((await node.namespace.stat('/a')).cid!, bytes)
 })
 
-test('staging: the changes stay on this disk while the cluster refuses them', async () => {
+test('staging: changes stay on this disk while the cluster rejects them', async () => {
   const { world, node } = await smallNode(0)
   const bytes = randomBytes(6 * MIB, 1)
   const { handle } = await node.editing.open('/a', NEW)
@@ -79,7 +79,7 @@ test('staging: after a crash, the file has its old version, and the hidden file 
   expect(String(await bytesAt(next, '/a'))).toBe('old')
 })
 
-test('staging: ranges of several files that this node lacks are copied without fetching them', async () => {
+test("staging: ranges of several files that this node doesn't hold are copied without being fetched", async () => {
   const { world, node } = await smallNode(3)
   const sources = [1, 2].map((seed) => randomBytes(6 * MIB + 5, seed))
   for (const [at, bytes] of sources.entries()) {
@@ -109,43 +109,46 @@ test('staging: ranges of several files that this node lacks are copied without f
 test.each([
   { seed: 1, holders: 0 },
   { seed: 2, holders: 3 },
-])('staging: random changes of two files keep their bytes (%j)', async ({ seed, holders }) => {
-  const random = generator(seed)
-  const { world, node } = await smallNode(holders)
-  const { editing } = node
-  const files = await Promise.all(
-    ['/a', '/b'].map(async (path) => {
-      const { handle } = await editing.open(path, NEW)
-      handle.named.file.resize(8 * MIB)
-      return { path, handle, file: handle.named.file, bytes: Buffer.alloc(8 * MIB) }
-    }),
-  )
-  const running: Promise<unknown>[] = []
-  for (let step = 0; step < 120; step++) {
-    const { handle, file, bytes } = files[random(2)]!
-    const [from, offset, length] = [random(6 * MIB), random(6 * MIB), 1 + random(2 * MIB)]
-    const operation = random(10)
-    if (operation < 4) {
-      const added = randomBytes(length, step)
-      bytes.set(added, offset)
-      await file.write(offset, [{ length, bytes: added }])
-      running.push(file.flush())
-    } else if (operation === 4) {
-      const source = files[random(2)]!
-      source.bytes.copy(bytes, offset, from, from + length)
-      await file.copyFrom(source.file, from, offset, length)
-    } else if (operation === 5) running.push(editing.sync(handle))
-    else if (operation < 8) await collected(node)
-    else {
-      await Promise.all(running.splice(0))
-      await collected(node)
-      expect(bytes.subarray(from, from + length).equals(await file.read(from, length))).toBe(true)
+])(
+  'staging: random changes to two files preserve their content (%j)',
+  async ({ seed, holders }) => {
+    const random = generator(seed)
+    const { world, node } = await smallNode(holders)
+    const { editing } = node
+    const files = await Promise.all(
+      ['/a', '/b'].map(async (path) => {
+        const { handle } = await editing.open(path, NEW)
+        handle.named.file.resize(8 * MIB)
+        return { path, handle, file: handle.named.file, bytes: Buffer.alloc(8 * MIB) }
+      }),
+    )
+    const running: Promise<unknown>[] = []
+    for (let step = 0; step < 120; step++) {
+      const { handle, file, bytes } = files[random(2)]!
+      const [from, offset, length] = [random(6 * MIB), random(6 * MIB), 1 + random(2 * MIB)]
+      const operation = random(10)
+      if (operation < 4) {
+        const added = randomBytes(length, step)
+        bytes.set(added, offset)
+        await file.write(offset, [{ length, bytes: added }])
+        running.push(file.flush())
+      } else if (operation === 4) {
+        const source = files[random(2)]!
+        source.bytes.copy(bytes, offset, from, from + length)
+        await file.copyFrom(source.file, from, offset, length)
+      } else if (operation === 5) running.push(editing.sync(handle))
+      else if (operation < 8) await collected(node)
+      else {
+        await Promise.all(running.splice(0))
+        await collected(node)
+        expect(bytes.subarray(from, from + length).equals(await file.read(from, length))).toBe(true)
+      }
     }
-  }
-  await Promise.all(running)
-  for (const { path, handle, bytes } of files) {
-    await editing.close(handle)
-    await collected(node)
-    await (await placedBlocks(world)).expectFile((await node.namespace.stat(path)).cid!, bytes)
-  }
-})
+    await Promise.all(running)
+    for (const { path, handle, bytes } of files) {
+      await editing.close(handle)
+      await collected(node)
+      await (await placedBlocks(world)).expectFile((await node.namespace.stat(path)).cid!, bytes)
+    }
+  },
+)

@@ -1,4 +1,7 @@
-/** What belongs to a person: stars, and earlier versions with their authors. A whole node in this process. */
+/**
+ * What belongs to a person: stars, and earlier versions with their authors. A whole node in this
+ * process.
+ */
 import { beforeAll, expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { setStars } from '../../src/metadata/users/index.js'
@@ -61,7 +64,7 @@ async function person(name: string) {
   return { secret, tokenFor, client: clientWith(secret) }
 }
 
-test('stars follow moves, saves and the trash, and never show a path outside', async () => {
+test('stars follow moves, saves and the trash, and never reveal an out-of-scope path', async () => {
   const { client } = await person('ann')
   await put('/ann/in/a', 'one')
   await star(client, '/ann/in/a', '/ann/in')
@@ -85,7 +88,7 @@ test('stars follow moves, saves and the trash, and never show a path outside', a
   expect(await starsOf(client)).toEqual([])
 })
 
-test('stars are private, and end with their user', async () => {
+test('stars are private, and are deleted with their user', async () => {
   const { client, tokenFor } = await person('bob')
   await star(client, '/bob')
   await star(owner, '/bob/in')
@@ -104,7 +107,7 @@ test('stars are private, and end with their user', async () => {
   expect(await starsOf((await person('bob')).client)).toEqual([])
 })
 
-test('a person has 1000 stars, and those of removed entries make room', {
+test('a user can have 1000 stars, and stars on removed entries are evicted for new ones', {
   tags: 'slow',
 }, async () => {
   const { client } = await person('cat')
@@ -126,14 +129,14 @@ test('a person has 1000 stars, and those of removed entries make room', {
   expect(await starsOf(client)).toEqual([...paths.slice(1), '/cat/in'])
 })
 
-test('the command for stars keeps its bytes', () => {
+test('the encoding of the star command is stable', () => {
   const added = [{ id: 1, isDirectory: true, directoryId: 2, name: 'a' }]
   expect(Buffer.from(setStars.encode({ added, removed: [3] })).toString('hex')).toBe(
     '0a09 0801 1001 1802 220161 1003'.replaceAll(' ', ''),
   )
 })
 
-test('a limited user reads the earlier versions that ended in the own folders, and no others', async () => {
+test('a restricted user can read only the past versions that ended in their own folders', async () => {
   const { secret } = await person('dan')
   for (const text of ['private', 'handed over']) await put('/letter', text)
   await move('/letter', '/dan/letter')
@@ -151,7 +154,7 @@ test('a limited user reads the earlier versions that ended in the own folders, a
     expect((await send(path, secret)).status, path).toBe(status)
 })
 
-test('versions name who made and ended them, also after an undo', async () => {
+test('versions record who created and ended them, even after an undo', async () => {
   const { secret, client } = await person('eve')
   const link = await owner.access.createToken({ share: 'drop', paths: ['/eve'] })
   await (

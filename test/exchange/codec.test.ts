@@ -9,7 +9,7 @@ const kind = fc.constantFrom('chunk' as const, 'manifest' as const)
 const storedChunk = fc.record({ digest, kind, sizeBytes: fc.nat() })
 const plain = (bytes: Uint8Array) => [...bytes]
 
-test('exchange: every message is decoded unchanged', () => {
+test('exchange: every message round-trips', () => {
   fc.assert(
     fc.property(fc.array(digest, { minLength: 1, maxLength: 40 }), (digests) => {
       const back = codec.decodeHasRequest(codec.encodeHasRequest(digests))
@@ -59,7 +59,7 @@ test.each<[string, (bytes: Uint8Array) => unknown]>([
   ['store reply', (bytes) => codec.decodeStoreReply(bytes, 9)],
   ['replicate request', codec.decodeReplicateRequest],
   ['replicate reply', codec.decodeReplicateReply],
-])('exchange: any bytes decode to a %s or fail with INVALID_ARGUMENT', (_what, decode) => {
+])('exchange: arbitrary bytes decode to a %s or fail with INVALID_ARGUMENT', (_what, decode) => {
   const valid = [
     codec.encodeHasRequest([new Uint8Array(32)]),
     codec.encodeStoreRequest('c/7', [{ digest: new Uint8Array(32), kind: 'chunk', sizeBytes: 5 }]),
@@ -87,11 +87,15 @@ test.each<[string, (bytes: Uint8Array) => unknown]>([
   )
 })
 
-test('exchange: messages beyond their limits are refused', () => {
+test('exchange: messages that exceed their limits are rejected', () => {
   const digests = Array.from({ length: 1025 }, () => new Uint8Array(32))
-  expect(() => codec.decodeHasRequest(codec.encodeHasRequest(digests))).toThrow(/bytes of digests/)
+  expect(() => codec.decodeHasRequest(codec.encodeHasRequest(digests))).toThrow(
+    /invalid digest list/,
+  )
   expect(() => codec.decodeHasRequest(codec.encodeHasRequest([]))).toThrow(/0 bytes/)
-  expect(() => codec.decodeHasReply(codec.encodeHasReply([true]), 9)).toThrow(/for 9 digests/)
+  expect(() => codec.decodeHasReply(codec.encodeHasReply([true]), 9)).toThrow(
+    /does not match 9 digests/,
+  )
   const short = codec.encodeRetrieveRequest(new Uint8Array(31), 1)
   expect(() => codec.decodeRetrieveRequest(short)).toThrow(/31 bytes/)
   const cid = cidOf('chunk', new Uint8Array(32))

@@ -50,7 +50,7 @@ test('exchange: a chunk is retrieved, in pieces or into a buffer; a miss is NOT_
   expect(error.code).toBe('RESOURCE_EXHAUSTED')
 })
 
-test('exchange: store and replicate are refused to peers that are not allowed, and nothing is kept', async () => {
+test('exchange: store and replicate from unauthorised peers are rejected, and nothing is kept', async () => {
   const { client, node, peers } = await swarm(1)
   const [peer] = peers
   const bytes = patterned(256 * KIB)
@@ -89,7 +89,7 @@ test('exchange: a stored chunk is verified, durable before it is acknowledged, a
   expect(peer.store.chunks.size).toBe(3)
 })
 
-test('exchange: small chunks of many callers share few messages; large ones wait for the window', async () => {
+test('exchange: small chunks from many callers are batched; large ones wait for the window', async () => {
   const [owner, helper] = await bareNodes(2)
   const sizes: number[] = []
   let open = 0
@@ -126,7 +126,7 @@ test('exchange: small chunks of many callers share few messages; large ones wait
   expect(openMax).toBeLessThanOrEqual(12 * MIB)
 })
 
-test('exchange: a store that is aborted sends nothing more', async () => {
+test('exchange: an aborted store sends nothing more', async () => {
   const [owner, helper] = await bareNodes(2)
   const peer = await serve(helper!, { allowed: () => true })
   const client = clientOf(owner!)
@@ -142,7 +142,7 @@ test('exchange: a store that is aborted sends nothing more', async () => {
   expect(peer.store.chunks.size).toBe(1)
 })
 
-test('exchange: replicate names the content, its source and the peer that asked', async () => {
+test('exchange: replicate passes the content, its source and the requesting peer', async () => {
   const asked: unknown[] = []
   const [owner, helper] = await bareNodes(2)
   const peer = await serve(helper!, {
@@ -211,7 +211,7 @@ test('exchange: two peers share an upload limit equally, with any number of requ
   expect(taken.few / (taken.many + taken.few)).toBeGreaterThan(0.35)
 })
 
-test('exchange: chunks can wait for a later sync, which fails if the peer has restarted meanwhile', async () => {
+test('exchange: chunks can wait for a later sync, which fails if the peer has restarted in between', async () => {
   const [own, other] = await bareNodes(2)
   const client = clientOf(own!)
   const peer = await serve(other!, { allowed: () => true })
@@ -234,7 +234,7 @@ test.each([
   ['holder', 1],
   ['holder', 5],
 ])(
-  'exchange: chunks and syncs are sent once more if the %s ends its connections (%d)',
+  'exchange: chunks and syncs are resent if the %s closes its connections (%d)',
   async (side, connections) => {
     const start = async (): Promise<BareNode> => {
       const { host } = await startHost()
@@ -266,7 +266,7 @@ test.each([
   },
 )
 
-test('exchange: a peer whose users wait says so with each chunk', async () => {
+test('exchange: a peer whose users are waiting signals this with each chunk', async () => {
   const [own, other] = await bareNodes(2)
   let notes = 0
   const client = clientOf(own!, { noteSlowPeer: () => void notes++ })

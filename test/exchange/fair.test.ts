@@ -5,7 +5,7 @@ import { Reputation } from '../../src/exchange/reputation.js'
 const MIB = 1024 * 1024
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-test('fair: a peer that asks a hundred times as often gets no more bytes', async () => {
+test('fair: a peer that sends a hundred times as many requests gets no more bytes', async () => {
   const fair = new FairScheduler({ windowBytes: 2 * MIB, windowBytesPerPeer: 2 * MIB })
   const served: Record<string, number> = { greedy: 0, modest: 0 }
   const held: Grant[] = []
@@ -25,7 +25,7 @@ test('fair: a peer that asks a hundred times as often gets no more bytes', async
   expect(served.greedy! / served.modest!).toBeLessThan(2)
 })
 
-test('fair: peers take turns by bytes, also without a limit on the window', async () => {
+test('fair: peers take turns by bytes, even with an unlimited window', async () => {
   const fair = new FairScheduler({ windowBytes: 1024 * MIB, windowBytesPerPeer: 1024 * MIB })
   // Without tokens all requests wait. When the limit is removed, all are served at once.
   fair.setRate(1)
@@ -45,7 +45,7 @@ test('fair: peers take turns by bytes, also without a limit on the window', asyn
   expect(start.filter((peer) => peer === 'modest').length).toBeGreaterThanOrEqual(16)
 })
 
-test('fair: peers that never release can not take the whole window', async () => {
+test('fair: peers that never release cannot take the whole window', async () => {
   const fair = new FairScheduler({ windowBytes: 32 * MIB, windowBytesPerPeer: 8 * MIB })
   for (let peer = 0; peer < 20; peer++) {
     for (let i = 0; i < 40; i++) void fair.acquire(`stalled ${peer}`, MIB / 4)
@@ -89,7 +89,7 @@ test('fair: an aborted request is removed, and the next one is served', async ()
   expect(fair.heldBytes).toBe(0)
 })
 
-test('fair: the real size counts once it is known', async () => {
+test('fair: the actual size is used once it is known', async () => {
   const fair = new FairScheduler({ windowBytes: 4 * MIB })
   const grant = await fair.acquire('a', MIB)
   grant.adjust(3 * MIB)
@@ -121,7 +121,7 @@ test('fair: an upload limit is applied, and can be removed', async () => {
   fair.stop()
 })
 
-test('reputation: wrong bytes count for a while, silence never', () => {
+test('reputation: corrupt data is penalised temporarily, and timeouts never are', () => {
   let now = 0
   const reputation = new Reputation({ clock: { now: () => now, monotonicMs: () => now } })
   expect(reputation.trusted('p')).toBe(true)

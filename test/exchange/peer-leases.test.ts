@@ -1,4 +1,6 @@
-/** Chunks that peers store here during their transactions, with real references and their garbage. */
+/**
+ * Chunks that peers store here during their transactions, with real references and their garbage.
+ */
 import { expect, test, vi } from 'vitest'
 import { PeerLeases } from '../../src/exchange/index.js'
 import { openMeta, References } from '../../src/store/index.js'
@@ -65,7 +67,7 @@ async function world() {
   return world
 }
 
-test('transactions of peers: their chunks are kept until the transaction has ended, also after a restart', async () => {
+test('transactions of peers: chunks are kept until the transaction ends, even across a restart', async () => {
   const it = await world()
   await it.store('c/1', 'one')
   await it.store('c/2', 'two')
@@ -82,7 +84,7 @@ test('transactions of peers: their chunks are kept until the transaction has end
   expect(await it.garbage()).toBe(2)
 })
 
-test('transactions of peers: one that never ends frees its space when it has been silent for an hour', async () => {
+test('transactions of peers: an abandoned transaction frees its space after an hour of inactivity', async () => {
   const it = await world()
   await it.store('c/1', 'one')
   it.nowMs += HOUR_MS - 1
@@ -96,7 +98,7 @@ test('transactions of peers: one that never ends frees its space when it has bee
   expect(await it.garbage()).toBe(2)
 })
 
-test('transactions of peers: each peer has limits of its own; ended transactions make room', async () => {
+test('transactions of peers: each peer has its own limits; finished transactions free capacity', async () => {
   const it = await world()
   await it.store('c/1', 'one')
   await it.store('c/2', 'two')
@@ -114,7 +116,7 @@ test('transactions of peers: each peer has limits of its own; ended transactions
   await it.store('c/4', 'more')
 })
 
-test('transactions of peers: a member may fill the disk with one', async () => {
+test('transactions of peers: a member can fill the disk with a single transaction', async () => {
   const it = await world()
   it.stats.freeBytes = 10
   for (const text of ['first', 'second', 'third']) await it.store('c/1', text, 'member')
@@ -123,7 +125,7 @@ test('transactions of peers: a member may fill the disk with one', async () => {
   })
 })
 
-test('peer leases: a transaction that begins while others are released is released too when it ends', async () => {
+test('peer leases: a transaction that begins while others are being released is also released when it ends', async () => {
   const { leases, ended } = await world()
   const first = (await leases.leaseOf('p', 'first', 1)).lease
   await leases.leaseOf('other peer', 'running', 1)
@@ -140,7 +142,7 @@ test('peer leases: a transaction that begins while others are released is releas
   expect(release).toHaveBeenCalledOnce()
 })
 
-test('transactions of peers: that of a member keeps its chunks while its source pauses', async () => {
+test("transactions of peers: a member's transaction keeps its chunks while its source is paused", async () => {
   const it = await world()
   await it.store('c/1', 'one', 'member')
   it.nowMs += 48 * HOUR_MS

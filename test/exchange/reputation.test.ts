@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Reputation } from '../../src/exchange/index.js'
 import { expectedMs } from '../../src/read/swarm.js'
 
-test('peers: fast and reliable ones are expected to answer first', () => {
+test('peers: fast and reliable ones are expected to respond first', () => {
   const peers = new Reputation()
   const expected = (peer: string) => expectedMs(10, peers.recordOf(peer))
   for (let i = 0; i < 50; i++) {

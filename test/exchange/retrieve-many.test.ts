@@ -26,7 +26,10 @@ async function pair(components: Partial<ChunkServerComponents>) {
   return { client: clientOf(here!), ...(await serve(there!, components)) }
 }
 
-/** Requests all blocks at once, as blocks of unknown size. Returns the digest of each, or the code of its error. */
+/**
+ * Requests all blocks at once, as blocks of unknown size. Returns the digest of each, or the code
+ * of its error.
+ */
 function retrieveAll(
   client: ChunkClient,
   peerId: string,
@@ -58,7 +61,7 @@ test('retrieve-many: small blocks that are requested together share requests', a
   expect({ requests, servedBytes }).toEqual({ requests: [128, 72], servedBytes: 100_000 })
 })
 
-test('retrieve-many: each block has the result that it would have alone, and a private one is not looked up', async () => {
+test('retrieve-many: each block gets the same result as on its own, and a private one is not looked up', async () => {
   const store = new MapStore()
   const [small, medium, large, empty, secret, corrupt] = [
     500,
@@ -96,7 +99,7 @@ test('retrieve-many: each block has the result that it would have alone, and a p
   ])
 })
 
-test('retrieve-many: a peer of version 0.2.0 is asked for each block', async () => {
+test('retrieve-many: blocks are requested individually from a 0.2.0 peer', async () => {
   const [here, there] = await bareNodes(2)
   const store = new MapStore()
   const methods: string[] = []
@@ -152,7 +155,7 @@ test('retrieve-many: a request for large blocks causes no reads', async () => {
   expect([body.length, store.reads]).toEqual([0, 0])
 })
 
-test("retrieve-many: a reply is refused if its sizes don't match the request or the body", () => {
+test("retrieve-many: a response is rejected if its sizes don't match the request or the body", () => {
   const reply = encodeRetrieveManyReply({
     sizesBytes: [3, 4],
     missing: [false, false],

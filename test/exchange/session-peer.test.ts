@@ -6,7 +6,7 @@ test('session peer: a full window is refilled when a quarter of it is free', () 
   const chunkBytes = peer.windowBytes / 8
   const fill = (): number => {
     let count = 0
-    for (; peer.hasRoom(chunkBytes); count++) peer.began(chunkBytes, 0)
+    for (; peer.fitsWindow(chunkBytes); count++) peer.began(chunkBytes, 0)
     return count
   }
   expect(fill()).toBe(8)

@@ -68,7 +68,7 @@ function reply(callId: number, body: Uint8Array, claimed = body.byteLength): Buf
   return Buffer.concat([prefix, header, body])
 }
 
-test('session: chunks come from several peers at once, verified, into the buffers given', async () => {
+test('session: chunks are fetched from several peers in parallel, verified, and written to the given buffers', async () => {
   const { client, peers } = await swarm(3)
   const chunks = chunksOf(60, 256 * KIB)
   for (const peer of peers) peer.store.addAll(chunks)
@@ -115,7 +115,7 @@ test('session: after a small block of unknown size, many of them are requested a
   expect(most).toBeGreaterThan(8)
 })
 
-test('session: chunks that one provider lacks come from the other', async () => {
+test('session: chunks missing from one provider are fetched from the other', async () => {
   const { client, peers } = await swarm(2)
   const chunks = chunksOf(30, 64 * KIB)
   peers[0]!.store.addAll(chunks.filter((_, i) => i % 2 === 0))
@@ -129,7 +129,7 @@ test('session: chunks that one provider lacks come from the other', async () => 
   )
 })
 
-test('session: a chunk is requested from its known holder, and from others only if this lacks it', async () => {
+test('session: a chunk is requested from its known holder, and from others only if it is missing there', async () => {
   const { client, peers } = await swarm(2)
   const [provider, holder] = peers as [(typeof peers)[0], (typeof peers)[0]]
   const chunks = chunksOf(9, 64 * KIB)
@@ -140,7 +140,7 @@ test('session: a chunk is requested from its known holder, and from others only 
   expect(provider.store.reads).toBe(1)
 })
 
-test('session: providers of a single chunk are searched only if no provider of the root has it', async () => {
+test('session: providers of a single chunk are looked up only if no provider of the root has it', async () => {
   const { client, peers } = await swarm(2)
   const [holder, elsewhere] = peers
   const chunks = chunksOf(4, 64 * KIB)
@@ -217,7 +217,7 @@ test.each<[string, (asked: { stream: Stream; callId: number }) => void]>([
   expect(from.peers()).toEqual([honest.peerId])
 })
 
-test('session: a peer that sent wrong bytes is not asked again, in this session or the next', async () => {
+test('session: a peer that sent corrupt data is not asked again, in this session or the next', async () => {
   const [node, evil, good] = await bareNodes(3)
   let asked = 0
   await evilPeer(evil!, ({ stream, callId }) => {
@@ -238,7 +238,7 @@ test('session: a peer that sent wrong bytes is not asked again, in this session 
   expect(asked).toBe(1)
 })
 
-test('session: a slow request is repeated at another peer, and the first valid answer is used', async () => {
+test('session: a slow request is retried on another peer, and the first valid response is used', async () => {
   const { client, peers } = await swarm(2)
   const [slow, fast] = peers
   const chunks = chunksOf(8, 64 * KIB)
@@ -255,7 +255,7 @@ test('session: a slow request is repeated at another peer, and the first valid a
   expect(from.peers()).toEqual([fast!.peerId])
 })
 
-test('session: without providers NOT_FOUND, in time', async () => {
+test('session: fails promptly with NOT_FOUND if there are no providers', async () => {
   const client = clientOf((await bareNodes(1))[0]!)
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
@@ -266,7 +266,7 @@ test('session: without providers NOT_FOUND, in time', async () => {
   expect(onFailure.mock.calls).toMatchObject([[{ code: 'NOT_FOUND', hint: expect.any(String) }]])
 })
 
-test('session: if providers lack the chunk NOT_FOUND, without reachable ones UNAVAILABLE', async () => {
+test('session: fails with NOT_FOUND if no provider has the chunk, and UNAVAILABLE if none is reachable', async () => {
   const [node, other] = await bareNodes(2)
   const client = clientOf(node!)
   const { cid } = chunksOf(1, 100)[0]!
@@ -279,7 +279,10 @@ test('session: if providers lack the chunk NOT_FOUND, without reachable ones UNA
   expect(await code()).toBe('UNAVAILABLE')
 })
 
-/** A session with one provider, whose connection brings bytes all the time. Time passes only when the test says so. */
+/**
+ * A session with one provider, whose connection brings bytes all the time. Time passes only when
+ * the test says so.
+ */
 function withBusyConnection(retrieve: () => Promise<Uint8ArrayList>): FetchSession {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
@@ -288,7 +291,7 @@ function withBusyConnection(retrieve: () => Promise<Uint8ArrayList>): FetchSessi
   return session({ retrieve, retrieveInto, receivedBytes: () => bytes++ }, ['peer'])
 }
 
-test('session: answers without the chunk do not delay the timeout', async () => {
+test('session: responses without the chunk do not extend the timeout', async () => {
   const from = withBusyConnection(async () => {
     await delay(200)
     throw new DpsError('NOT_FOUND', 'this node does not have the chunk')
@@ -299,7 +302,7 @@ test('session: answers without the chunk do not delay the timeout', async () => 
   expect(onFailure).toHaveBeenCalledWith(expect.objectContaining({ code: 'NOT_FOUND' }))
 })
 
-test('session: a chunk may take longer than the timeout while bytes arrive', async () => {
+test('session: a chunk may take longer than the timeout as long as data keeps arriving', async () => {
   const { cid, bytes } = chunksOf(1, 100)[0]!
   const from = withBusyConnection(async () => {
     await delay(60_000)
@@ -319,7 +322,7 @@ test('session: a provider that returns before the timeout is used', async () => 
   expect(Buffer.compare(await pending, bytes)).toBe(0)
 })
 
-test('session: an abort throws its reason at once, and other fetches continue', async () => {
+test('session: an abort throws its reason immediately, and other fetches continue', async () => {
   const { client, peers } = await swarm(1, { rateBytesPerSecondMax: 2 * MIB })
   const chunks = chunksOf(6, 256 * KIB)
   peers[0]!.store.addAll(chunks)
@@ -337,7 +340,7 @@ test('session: an abort throws its reason at once, and other fetches continue', 
   expect(await failure(from.fetch({ cid: chunks[0]!.cid }, undefined, { signal }))).toBe(reason)
 })
 
-test('session: closing it ends running and later fetches', async () => {
+test('session: closing it aborts running and subsequent fetches', async () => {
   const { client, peers } = await swarm(1)
   const [chunk] = chunksOf(1, 10)
   const from = session(client, [peers[0]!.peerId])
@@ -347,7 +350,7 @@ test('session: closing it ends running and later fetches', async () => {
   expect((await failure(from.fetch({ cid: chunk!.cid }))).code).toBe('CANCELLED')
 })
 
-test('session: an abort during hashing does not blame the peer', async () => {
+test('session: an abort during hashing does not penalise the peer', async () => {
   const { client, peers } = await swarm(1)
   const [chunk] = chunksOf(1, 64 * KIB)
   peers[0]!.store.addAll([chunk!])
@@ -396,7 +399,7 @@ test('session: two peers with the same upload limit share the work equally', asy
   for (const { store } of peers) expect(store.reads).toBeGreaterThan(chunks.length / 4)
 })
 
-test('session: of a fast and a slow peer, the fast one does most of the work', async () => {
+test('session: a fast peer does more of the work than a slow one', async () => {
   // The peers are simulated, because a busy machine would make both of them slow.
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
@@ -434,7 +437,7 @@ test('session: of a fast and a slow peer, the fast one does most of the work', a
   expect(fast.reads).toBeGreaterThan(2 * slow.reads)
 })
 
-test('session: a provider may send the first block together with its answer', async () => {
+test('session: a provider may include the first block in its response', async () => {
   const { client, peers } = await swarm(2)
   const [giving, honest] = peers
   const bytes = patterned(40 * KIB)
@@ -469,7 +472,7 @@ test('session: a provider may send the first block together with its answer', as
   expect(reputation.trusted(giving!.peerId)).toBe(false)
 })
 
-test('session: more providers are searched only while chunks are missing', async () => {
+test('session: more providers are looked up only while chunks are missing', async () => {
   const { client, peers } = await swarm(2)
   const [chunk] = chunksOf(1, KIB)
   peers[0]!.store.addAll([chunk!])
@@ -500,7 +503,7 @@ test('session: more providers are searched only while chunks are missing', async
   expect(asked).toBe(2)
 })
 
-test('session: fails with the reason of the cluster if only absent holders have a chunk, but takes it from a cache', async () => {
+test("session: fails with the cluster's reason if only offline holders have a chunk, but uses a cached copy", async () => {
   const { client, peers } = await swarm(2)
   const [holder, cache] = [peers[0]!, peers[1]!]
   holder.store.get = () => Promise.reject(new DpsError('UNAVAILABLE', 'it is off'))

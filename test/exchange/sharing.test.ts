@@ -79,7 +79,7 @@ test('sharing: the publisher sends each chunk once, and no fetcher sends it more
   for (const { served } of fetchers) expect(served.chunks).toBeLessThanOrEqual(2 * chunks.length)
 })
 
-test('sharing: a fetcher of 0.2.0 gets every chunk from the publisher', async () => {
+test('sharing: a 0.2.0 fetcher gets every chunk from the publisher', async () => {
   const chunks = chunksOf(4, CHUNK_BYTES)
   const { publisher, nodes } = await classroom(2, chunks)
   await (await fetcher(nodes[0]!, [publisher.peerId])).fetchAll(chunks)
@@ -138,7 +138,7 @@ test.for(['is silent', 'lies', 'has nothing'] as const)(
   },
 )
 
-test('sharing: a provider that only ever refers is dropped', async () => {
+test('sharing: a provider that only returns referrals is dropped', async () => {
   const chunks = chunksOf(1, CHUNK_BYTES)
   const { nodes } = await classroom(3, [])
   const referrals = new Referrals(() => [])
@@ -152,7 +152,7 @@ test('sharing: a provider that only ever refers is dropped', async () => {
   expect(reputation.points(liar.peerId)).toBeGreaterThan(0)
 })
 
-test('sharing: an outage is waited for only if the provider has served the fetch', async () => {
+test('sharing: a fetch waits out an outage only if the provider has already served it', async () => {
   const [first, second, unknown] = chunksOf(3, CHUNK_BYTES) as [TestChunk, TestChunk, TestChunk]
   const { publisher, nodes } = await classroom(1, [first, second])
   const outage = { timeoutMs: PATIENCE_MS, onOutage: vi.fn() }
@@ -171,7 +171,7 @@ test('sharing: an outage is waited for only if the provider has served the fetch
   expect(outage.onOutage).toHaveBeenCalledOnce()
 })
 
-test('referrals: fetchers form a binary tree, without those that have left or are avoided', () => {
+test('referrals: fetchers form a binary tree, excluding departed and avoided peers', () => {
   const gone = new Set<string>()
   const referrals = new Referrals((peer) => (gone.has(peer) ? [] : ANY_ADDR))
   const digest = sha256(new Uint8Array(1))
@@ -202,7 +202,7 @@ function requestTo(peerId: string, sentMs: number) {
   return { job: { referrals: 0 } as Job, attempt }
 }
 
-test('helpers: any number of silent ones cost less than a minute of an hour', () => {
+test('helpers: any number of unresponsive helpers waste less than a minute per hour', () => {
   const helpers = new SessionHelpers(() => true)
   let lostMs = 0
   for (let nowMs = 0; nowMs < 3_600_000; nowMs += 50) {
@@ -233,7 +233,7 @@ test('helpers: a slow one is kept, unless the provider has proved to be much fas
   expect(helpers.termsFor({ referrals: 0 } as Job, 4_000).avoid).toEqual(['helper'])
 })
 
-test('helpers: all that cannot be reached are given up at once', () => {
+test('helpers: all unreachable helpers are dropped at once', () => {
   const helpers = new SessionHelpers((peerId) => peerId === 'open')
   const requests = ['open', 'walled', 'isolated'].map((peerId) => requestTo(peerId, 0))
   const state = { requests, isProviderBusy: true, progressMs: 0 }

@@ -1,4 +1,7 @@
-/** The format is frozen: docs/internals/formats.md#the-promise. These tests hold the fixtures, the records and the messages. */
+/**
+ * The format is frozen: docs/internals/formats.md#the-promise. These tests hold the fixtures, the
+ * records and the messages.
+ */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -18,8 +21,9 @@ import {
 import { misreadings, newSamples, type Sample } from './samples.js'
 
 /**
- * The SHA-256 of each fixture. Never change or remove a line, also not with a higher FORMAT: people have such data, and
- * every later version must read it. Something new gets a new file, and a new line.
+ * The SHA-256 of each fixture. Never change or remove a line, also not with a higher FORMAT: people
+ * have such data, and every later version must read it. Something new gets a new file, and a new
+ * line.
  */
 const FINGERPRINTS: Record<string, string> = {
   'cluster-0.2.tar.gz': 'e7f96fb5c78ddfe7b867f05bb87c071d85e1058139c100aaaaf82cf8f8244cd2',
@@ -74,7 +78,7 @@ test('format: no fixture was changed or removed, and this release has its own', 
   expect(names, 'run: npm run record-format').toEqual(expect.arrayContaining(own))
 })
 
-test('format: recorded bytes, numbers, names and limits still mean the same', () => {
+test('format: recorded bytes, numbers, names and limits keep their meaning', () => {
   expect([...new Set(recorded().flatMap(misreadings))], ADVICE).toEqual([])
 })
 

@@ -1,4 +1,6 @@
-/** The recorded files. `npm run record-format` adds what is missing as new files, and changes none. */
+/**
+ * The recorded files. `npm run record-format` adds what is missing as new files, and changes none.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { packageVersion } from '../../src/config/config.js'

@@ -1,6 +1,6 @@
 /**
- * The messages between members that are JSON and have no proto, as release 0.2 sends them. Only optional fields may be
- * added. `npm run types` checks this file.
+ * The messages between members that are JSON and have no proto, as release 0.2 sends them. Only
+ * optional fields may be added. `npm run types` checks this file.
  */
 import { expectTypeOf, test } from 'vitest'
 import type { SnapshotList } from '../../src/vault/member/repositories.js'
@@ -52,7 +52,7 @@ interface Current {
 /** Without this, an optional field could be renamed. */
 type WithAllFields<T> = { [Message in keyof T]: Required<T[Message]> }
 
-test('format: this program and the released one understand each other’s calls about vaults', () => {
+test('format: this build and the released one understand each other’s vault calls', () => {
   expectTypeOf<Released>().toExtend<Current>()
   expectTypeOf<Current>().toExtend<Released>()
   expectTypeOf<WithAllFields<Current>>().toExtend<WithAllFields<Released>>()

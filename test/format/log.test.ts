@@ -1,6 +1,7 @@
 /**
- * Released commands do what they did, byte for byte: a log may be replayed years later, and members of two versions must
- * reach the same state. The recorded logs have every command and every kind of record.
+ * Released commands do what they did, byte for byte: a log may be replayed years later, and members
+ * of two versions must reach the same state. The recorded logs have every command and every kind of
+ * record.
  */
 import { expect, test } from 'vitest'
 import { COMMANDS } from '../../src/metadata/commands/table.js'
@@ -35,14 +36,17 @@ test.runIf(IS_RECORDING)('format: records a log, if something is in none', async
   if (lacking().length > 0) recordLines('log', await runEveryCommand())
 })
 
-test('format: every command and every kind of record is in a recorded log', () => {
+test('format: every command and record type appears in a recorded log', () => {
   expect(lacking(), 'add it to record-log.ts, and run: npm run record-format').toEqual([])
 })
 
-test.each(fixtureNames('log'))('format: %s gives the same records and answers', async (name) => {
-  const machine = await LoggedMachine.open()
-  for (const [at, { command, entry, ...recorded }] of readLines<LogLine>(name).entries()) {
-    const applied = await machine.apply(new Uint8Array(Buffer.from(entry, 'hex')))
-    expect(applied, `line ${at + 1}, ${command}: ${ADVICE}`).toEqual(recorded)
-  }
-})
+test.each(fixtureNames('log'))(
+  'format: %s produces the same records and responses',
+  async (name) => {
+    const machine = await LoggedMachine.open()
+    for (const [at, { command, entry, ...recorded }] of readLines<LogLine>(name).entries()) {
+      const applied = await machine.apply(new Uint8Array(Buffer.from(entry, 'hex')))
+      expect(applied, `line ${at + 1}, ${command}: ${ADVICE}`).toEqual(recorded)
+    }
+  },
+)

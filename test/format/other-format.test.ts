@@ -1,4 +1,7 @@
-/** Data and peers of another format are refused as such, and stay as they are. Vaults: `test/vault/other-format.test.ts`. */
+/**
+ * Data and peers of another format are refused as such, and stay as they are. Vaults:
+ * `test/vault/other-format.test.ts`.
+ */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -24,7 +27,7 @@ async function ok(dataDir: string, command: string): Promise<void> {
   expect(code, `${command}: ${stderr}`).toBe(0)
 }
 
-test('beside a node of a higher feature level, commands only call it', async () => {
+test('next to a node with a higher feature level, commands only call that node', async () => {
   const { dataDir, node } = await startPeer('a')
   const stamp = { dataFormat: FORMAT, level: FEATURE_LEVEL + 1 }
   writeFileSync(join(dataDir, 'version.json'), JSON.stringify(stamp))
@@ -39,7 +42,10 @@ test('beside a node of a higher feature level, commands only call it', async () 
 describe.each([1, FORMAT + 1])('format %i', (format) => {
   const said = `has format ${format}`
 
-  /** Changes the number that this program has written into a file. An outdated copy would mark that as corruption. */
+  /**
+   * Changes the number that this program has written into a file. An outdated copy would mark that
+   * as corruption.
+   */
   function renumber(file: string): void {
     const number = new RegExp(`(?<=ormat": ?|dps-history )${FORMAT}`)
     writeFileSync(file, readFileSync(file, 'utf8').replace(number, String(format)))
@@ -55,7 +61,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     expect(exactTree(untouched)).toEqual(before)
   }
 
-  test('a data directory of another format is refused untouched, also by reset', async () => {
+  test('a data directory in another format is rejected and left untouched, even by reset', async () => {
     const dataDir = tempDir()
     await ok(dataDir, 'init')
     const version = join(dataDir, 'version.json')
@@ -71,14 +77,14 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     await expectRefused(dataDir, opening)
   })
 
-  test('the directory of a device is refused, whatever its settings say', async () => {
+  test("a device's directory is rejected, regardless of its settings", async () => {
     const dataDir = tempDir()
     const version = JSON.stringify({ dataFormat: format })
     writeTree(dataDir, { 'version.json': version, 'device.json': '{}', 'config.toml': 'new = 1' })
     await expectRefused(dataDir, ['start', 'ls /', 'sync run', 'device leave --force'])
   })
 
-  test('a disk is neither opened, added, salvaged nor erased', async () => {
+  test('a disk is not opened, added, salvaged or erased', async () => {
     const [dataDir, disk] = [tempDir(), tempDir()]
     const add = `disk add ${disk} --capacity 1G`
     await ok(dataDir, 'init')
@@ -90,7 +96,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     await expectRefused(dataDir, [add], disk)
   })
 
-  test('an exported history is not called damaged', async () => {
+  test('an exported history is not reported as corrupt', async () => {
     const { dataDir } = await startPeer('a')
     const folder = tempDir()
     const file = join(folder, 'export')
@@ -124,7 +130,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     for (const step of [add, 'sync run']) await ok(dataDir, step)
   })
 
-  test('the journal of a mount is not rewritten', () => {
+  test("a mount's journal is not rewritten", () => {
     const folder = tempDir()
     const path = join(folder, 'journal')
     new MountJournal(path, false).close()
@@ -135,7 +141,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     expect(exactTree(folder)).toEqual(before)
   })
 
-  test('members, joining nodes and devices name the format of a peer', async () => {
+  test("members, joining nodes and devices report a peer's format", async () => {
     const { host: other, addr } = await startHost()
     const { host } = await startHost()
     await host.connect(addr)
@@ -170,7 +176,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
   })
 })
 
-test('a stamp keeps only a commit that looks like one', () => {
+test('a stamp keeps a commit id only if it is well-formed', () => {
   expect(parseStamp('{"format":3,"commit":"abcdef12"}')).toEqual({ format: 3, commit: 'abcdef12' })
   expect(parseStamp('{"format":3,"commit":"any text"}')).toEqual({ format: 3 })
 })

@@ -1,4 +1,7 @@
-/** Makes the fixture of a release: three members, a device with its folder, and a vault. Only `npm run record-format` calls it. */
+/**
+ * Makes the fixture of a release: three members, a device with its folder, and a vault. Only
+ * `npm run record-format` calls it.
+ */
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, rmSync } from 'node:fs'
@@ -94,7 +97,8 @@ export async function recordCluster(to: string): Promise<void> {
 
   const all: ClusterFacts = { ...facts, words: home.words }
   writeTree(RECORDED_AT, { 'facts.json': JSON.stringify(all, undefined, 2) })
-  // The ballast only reserves space. With a stamp, the unpacked members would count as restored from a backup.
+  // The ballast only reserves space. With a stamp, the unpacked members would count as restored
+  // from a backup.
   const excluded = ['ballast', 'stamp', 'LOG', 'LOG.old'].map((name) => `--exclude=${name}`)
   const owner = ['--owner=0', '--group=0', '--numeric-owner']
   execFileSync('tar', ['-czf', to, ...excluded, ...owner, '-C', RECORDED_AT, '.'])

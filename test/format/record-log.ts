@@ -1,4 +1,7 @@
-/** Runs every command at least once, and so writes every kind of record. Only `npm run record-format` calls it. */
+/**
+ * Runs every command at least once, and so writes every kind of record. Only
+ * `npm run record-format` calls it.
+ */
 import { sign } from 'node:crypto'
 import { expect } from 'vitest'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'

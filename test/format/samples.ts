@@ -1,5 +1,6 @@
 /**
- * Samples of everything that the metadata encodes, found in the sources: nobody has to think of a new record.
+ * Samples of everything that the metadata encodes, found in the sources: nobody has to think of a
+ * new record.
  */
 
 import { readdirSync } from 'node:fs'
@@ -71,7 +72,8 @@ const TABLES = new Map<string, Fields>([
   ['methods', Object.fromEntries(METHODS.map((name) => [`#${name}`, 'answered']))],
   ['words', Object.fromEntries(STATE_WORDS.map(([value, word]) => [`#${value}`, word]))],
 ])
-// `buf breaking` ignores our options. A narrower limit refuses old records, and old members refuse what a wider one allows.
+// `buf breaking` ignores our options. A narrower limit refuses old records, and old members refuse
+// what a wider one allows.
 for (const { name, type } of STATE_MESSAGES) {
   const rows = type.fieldsArray.map(({ id, options = {} }) => {
     const limits = Object.entries(options).filter(([key]) => /min|max|length|pattern/.test(key))

@@ -1,6 +1,6 @@
 /**
- * The attacks of the fuzzer on a node: random and randomly damaged input, none of it made for a known fault.
- * Each attack takes a few seconds at most, and may fail at any point.
+ * The attacks of the fuzzer on a node: random and randomly damaged input, none of it made for a
+ * known fault. Each attack takes a few seconds at most, and may fail at any point.
  */
 import { connect } from 'node:net'
 import type { MessageStream } from '@libp2p/interface'

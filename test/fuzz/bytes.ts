@@ -80,7 +80,9 @@ function raft(chance: Chance): Buffer {
   return framed(RaftFrame.encode({ kind: upTo(chance, 4), hello, number: upTo(chance, 9) }))
 }
 
-/** PUT_VALUE, GET_VALUE, ADD_PROVIDER, GET_PROVIDERS, FIND_NODE, PING; see kad-dht's specification. */
+/**
+ * PUT_VALUE, GET_VALUE, ADD_PROVIDER, GET_PROVIDERS, FIND_NODE, PING; see kad-dht's specification.
+ */
 function kad(chance: Chance): Buffer {
   const peer = field(
     1,

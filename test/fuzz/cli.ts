@@ -1,7 +1,8 @@
 /**
  * `npm run fuzz -- [--seconds N] [--seed S] [--first NUMBER]`
  *
- * Attacks a real node with random and damaged frames, and watches that it goes on. See docs/internals/hacking.md.
+ * Attacks a real node with random and damaged frames, and watches that it goes on. See
+ * docs/internals/hacking.md.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
@@ -56,7 +57,9 @@ const latest: string[] = []
 const counts = new Map<string, number>()
 const attackers: ChildProcess[] = []
 
-/** Resolves with the first attack. A process that ends is replaced, and goes on with the next one. */
+/**
+ * Resolves with the first attack. A process that ends is replaced, and goes on with the next one.
+ */
 function startAttacker(at: number, from: number): Promise<void> {
   const args = [join(import.meta.dirname, 'attacker.mjs'), addr, String(seed), String(from)]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })

@@ -42,7 +42,7 @@ describe('door: the token', () => {
     ['its start', { authorization: `Bearer ${TOKEN.slice(0, -1)}` }],
     ['an empty one', { authorization: 'Bearer ' }],
     ['another scheme', { authorization: `Basic ${TOKEN}` }],
-  ])('%s is refused at every route', async (_, headers: Record<string, string>) => {
+  ])('%s is rejected on every route', async (_, headers: Record<string, string>) => {
     const { url } = await startApi({ files: fileOf(bytesOf(10)) })
     for (const [path, method] of [
       [content, 'GET'],
@@ -60,12 +60,12 @@ describe('door: the token', () => {
     }
   })
 
-  test('the right one opens', async () => {
+  test('the correct token is accepted', async () => {
     const { url } = await startApi({ files: fileOf(bytesOf(10)) })
     expect((await ask(url, content, auth())).status).toBe(200)
   })
 
-  test('clients are told by code, hint and exit code', async () => {
+  test('clients get a code, a hint and an exit code', async () => {
     const { url } = await startApi()
     const stranger = new ApiClient({ url, token: 'wrong' })
     const expected = { code: 'UNAUTHENTICATED', exitCode: 12, hint: expect.any(String) }
@@ -80,7 +80,7 @@ describe('door: the token', () => {
     await expect(stranger.publish(source())).rejects.toMatchObject(expected)
   })
 
-  test('an empty one is no token', () => {
+  test('an empty token is not valid', () => {
     const init = { token: '', host: '127.0.0.1' } as AccessControlInit
     expect(() => new AccessControl(init)).toThrow(/token is empty/)
   })
@@ -105,7 +105,7 @@ describe('door: Host', () => {
     'localhost:80:80',
     'evil@localhost',
     '[::1',
-  ])('%j is not, whatever the token', async (host) => {
+  ])('%j is not this machine, regardless of the token', async (host) => {
     const { url } = await startApi({
       files: fileOf(bytesOf(10)),
       node: { ready: () => true },
@@ -117,7 +117,7 @@ describe('door: Host', () => {
     }
   })
 
-  test('further names can be allowed', async () => {
+  test('additional hostnames can be allowed', async () => {
     const { url } = await startApi(
       { files: fileOf(bytesOf(10)) },
       { allowedHosts: ['nas.lan', 'fd00::1'] },
@@ -127,7 +127,7 @@ describe('door: Host', () => {
     expect((await ask(url, content, auth({ host: 'lan' }))).status).toBe(403)
   })
 
-  test('listening on every address, every address is this machine, but no name is', async () => {
+  test('when listening on all interfaces, any IP address counts as this machine, but no hostname does', async () => {
     const { url } = await startApi({ files: fileOf(bytesOf(10)) }, { host: '0.0.0.0' })
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:/)
     expect((await ask(url, content, auth({ host: '192.168.1.5:4180' }))).status).toBe(200)
@@ -136,7 +136,7 @@ describe('door: Host', () => {
 })
 
 describe('door: Origin', () => {
-  test('a web page is refused, with the token and without', async () => {
+  test('a web page is rejected with or without the token', async () => {
     const { url } = await startApi({ node: { ready: () => true } })
     const otherPort = 'http://127.0.0.1:1'
     for (const origin of [
@@ -155,7 +155,7 @@ describe('door: Origin', () => {
     }
   })
 
-  test('a page of this node may use the API, with the token', async () => {
+  test('a page served by this node may use the API with the token', async () => {
     const { url } = await startApi({ files: fileOf(bytesOf(10)) })
     for (const origin of [url, url.replace('127.0.0.1', 'localhost')]) {
       const host = origin.slice('http://'.length)
@@ -172,7 +172,7 @@ describe('door: Origin', () => {
     }
   })
 
-  test('one on the list may ask and read, but needs the token', async () => {
+  test('an allowlisted origin may send requests and read responses, but needs the token', async () => {
     const origin = 'http://localhost:5173'
     const { url } = await startApi({ files: fileOf(bytesOf(10)) }, { allowedOrigins: [origin] })
     const preflight = await ask(url, id, { origin }, 'OPTIONS')
@@ -188,7 +188,7 @@ describe('door: Origin', () => {
 })
 
 describe('door: probes need no token', () => {
-  test('a browser is shown a page that loads and asks nothing from elsewhere', async () => {
+  test('a browser gets a page that makes no external requests', async () => {
     const { url } = await startApi()
     const accept = { accept: 'text/html,*/*;q=0.8' }
     const { status, headers, text } = await ask(url, '/', accept)
@@ -204,7 +204,7 @@ describe('door: probes need no token', () => {
     expect((await ask(url, '/', accept, 'POST')).status).toBe(401)
   })
 
-  test('health tells what is wrong', async () => {
+  test('health reports what is wrong', async () => {
     let ok = true
     const problems = [{ serviceId: 'store', message: 'disk d1 is full', hint: 'add one' }]
     const { url } = await startApi({
@@ -217,7 +217,7 @@ describe('door: probes need no token', () => {
     expect([ill.status, JSON.parse(ill.text)]).toEqual([503, { ok: false, problems }])
   })
 
-  test('health shows its details only to who has the token', async () => {
+  test('health shows details only to callers with the token', async () => {
     const problems = [
       { serviceId: 'store', message: 'disk of /home/ann/.dps is full', hint: '' },
       { serviceId: 'store', message: `chunk ${SOME_CID_TEXT} is damaged`, hint: '' },
@@ -226,7 +226,7 @@ describe('door: probes need no token', () => {
     ]
     const { url } = await startApi({ node: { health: async () => ({ ok: false, problems }) } })
     const hidden = {
-      message: 'details are shown only with the token',
+      message: 'details are only shown with a token',
       hint: 'run: dps-node status',
     }
     expect(JSON.parse((await ask(url, '/health')).text)).toEqual({
@@ -245,7 +245,7 @@ describe('door: probes need no token', () => {
     expect(answers.map(({ status }) => status)).toEqual([200, 503, 503])
   })
 
-  test('health that fails is unhealthy', async () => {
+  test('a health check that fails reports unhealthy', async () => {
     const { url } = await startApi({
       node: {
         health: async () => {
@@ -257,7 +257,7 @@ describe('door: probes need no token', () => {
     expect([answer.status, JSON.parse(answer.text)]).toEqual([500, { ok: false }])
   })
 
-  test('ready follows the node', async () => {
+  test('readiness reflects the state of the node', async () => {
     let ready = false
     const { url } = await startApi({ node: { ready: () => ready } })
     expect((await ask(url, '/ready')).status).toBe(503)
@@ -282,7 +282,7 @@ describe('door: probes need no token', () => {
   })
 })
 
-test('door: what is nowhere is NOT_FOUND, with the token only', async () => {
+test('door: an unknown route is NOT_FOUND, but only with the token', async () => {
   const { url } = await startApi()
   expect((await ask(url, '/v2/nothing')).status).toBe(401)
   const answer = await ask(url, '/v2/nothing', auth())

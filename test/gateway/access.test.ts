@@ -1,9 +1,9 @@
 /** People and tokens: who they are, and when their rights end. */
 import { expect, test } from 'vitest'
 import { LoginLimits } from '../../src/gateway/access/login-limits.js'
-import { hashPassword, isPassword, newPassword } from '../../src/gateway/access/passwords.js'
+import { hashPassword, verifyPassword, newPassword } from '../../src/gateway/access/passwords.js'
 import { authorise, type Principal } from '../../src/gateway/access/principal.js'
-import { checkMayGive, newToken, Principals } from '../../src/gateway/access/principals.js'
+import { checkMayGrant, newToken, Principals } from '../../src/gateway/access/principals.js'
 import type { AccessToken, User } from '../../src/metadata/index.js'
 
 const MIRA: User = {
@@ -29,7 +29,7 @@ function people() {
     records: {
       user: (name) => users.get(name),
       token: (id) => tokens.get(id),
-      hasEnded: ({ id }) => gone.has(id),
+      isRevoked: ({ id }) => gone.has(id),
       onChange: (listener) => {
         listeners.push(listener)
         return () => {}
@@ -70,7 +70,7 @@ const may = (principal: Principal, verb: 'read' | 'write' | 'manage', ...paths: 
   }
 }
 
-test('a user may use the own folders, and nothing beside them', () => {
+test('a user can access only their own folders', () => {
   const { principals } = people()
   const mira = principals.ofUser('mira', 1)!
   expect(may(mira, 'write', '/photos', '/photos/a/b', '//photos//x/')).toBe(true)
@@ -84,7 +84,7 @@ test('a user may use the own folders, and nothing beside them', () => {
   expect(() => authorise(mira, { verb: 'read', paths: ['/x'], isScoped: true })).toThrow()
 })
 
-test('a token has at most the rights of its user', () => {
+test('a token has at most the permissions of its user', () => {
   const { principals, addToken } = people()
   const all = principals.ofToken(addToken({}))!
   expect(may(all, 'write', '/photos')).toBe(true)
@@ -94,11 +94,11 @@ test('a token has at most the rights of its user', () => {
   expect(narrow.paths).toEqual(['/photos/a'])
   expect(may(narrow, 'read', '/photos/a/b')).toBe(true)
   expect(may(narrow, 'write', '/photos/a/b')).toBe(false)
-  expect(() => checkMayGive(narrow, { role: 'writer', paths: ['/photos/a'] })).toThrow()
-  expect(() => checkMayGive(narrow, { role: 'reader', paths: ['/photos'] })).toThrow()
+  expect(() => checkMayGrant(narrow, { role: 'writer', paths: ['/photos/a'] })).toThrow()
+  expect(() => checkMayGrant(narrow, { role: 'reader', paths: ['/photos'] })).toThrow()
 })
 
-test('a token of the owner for one folder manages nothing, not even other tokens', () => {
+test("an owner's token that is limited to one folder cannot manage anything, including other tokens", () => {
   const { principals, addToken } = people()
   const folder = principals.ofToken(addToken({ user: '', userId: 0, paths: ['/photos'] }))!
   expect(may(folder, 'write', '/photos/a')).toBe(true)
@@ -108,7 +108,7 @@ test('a token of the owner for one folder manages nothing, not even other tokens
   expect(may(all, 'manage', '/')).toBe(true)
 })
 
-test('tokens and links use the share of the person who has made them', () => {
+test('tokens and links count against the share of the user who created them', () => {
   const { principals, addToken } = people()
   const mira = { name: 'user mira' }
   expect(principals.ofToken(addToken({}))!.party).toEqual(mira)
@@ -124,7 +124,7 @@ test('tokens and links use the share of the person who has made them', () => {
   expect(ofOwner('').party).not.toEqual(first.party)
 })
 
-test('guests can add files only while the user of the link can', () => {
+test("guests can add files only while the link's owner can", () => {
   const { principals, users, addToken } = people()
   const text = addToken({ role: 'writer', paths: ['/photos'], share: 'drop' })
   const guests = principals.ofLink(text, () => true)!
@@ -133,7 +133,7 @@ test('guests can add files only while the user of the link can', () => {
   expect(principals.ofLink(text, () => true)).toBeUndefined()
 })
 
-test('a token ends when it expires, is removed, or another user gets the name of its user', () => {
+test('a token stops working when it expires, is removed, or its username is reassigned', () => {
   const { principals, users, tokens, addToken, wait, changed, ended } = people()
   const text = addToken({ expiresAtMs: 1000 })
   expect(principals.ofToken(text)).toMatchObject({ expiresAtMs: 1000 })
@@ -153,7 +153,7 @@ test('a token ends when it expires, is removed, or another user gets the name of
   expect(principals.ofToken(other)).toBeUndefined()
 })
 
-test('a token ends with the one that has created it', () => {
+test('a token is revoked with the token that created it', () => {
   const { principals, tokens, addToken, changed, ended } = people()
   const idOf = (text: string) => text.split('_')[1]!
   const parent = idOf(addToken({}))
@@ -166,7 +166,7 @@ test('a token ends with the one that has created it', () => {
   for (const text of [child, grandchild]) expect(principals.ofToken(text)).toBeUndefined()
 })
 
-test('a long line of tokens, each created with the one before, works and ends', () => {
+test('a long chain of tokens, each created by the previous one, works and can be revoked', () => {
   const { principals, tokens, addToken, changed, ended } = people()
   const idOf = (text: string) => text.split('_')[1]!
   const first = addToken({})
@@ -178,7 +178,7 @@ test('a long line of tokens, each created with the one before, works and ends', 
   expect(ended).toHaveLength(1)
 })
 
-test('sessions end with the password, and calls with the rights', () => {
+test('a password change revokes sessions, and losing permissions aborts calls', () => {
   const { principals, users, changed, ended } = people()
   const before = principals.ofUser('mira', 1)
   changed()
@@ -194,11 +194,11 @@ test('sessions end with the password, and calls with the rights', () => {
   expect(ended).toEqual(['mira', 'mira'])
 })
 
-test('only the right password fits, in any form of Unicode', async () => {
+test('only the correct password matches, in any Unicode normalization form', async () => {
   const hash = await hashPassword('Zoë’s garden')
-  expect(await isPassword('Zoe\u0308’s garden', hash)).toBe(true)
-  expect(await isPassword('zoë’s garden', hash)).toBe(false)
-  expect(await isPassword('Zoë’s garden', undefined)).toBe(false)
+  expect(await verifyPassword('Zoe\u0308’s garden', hash)).toBe(true)
+  expect(await verifyPassword('zoë’s garden', hash)).toBe(false)
+  expect(await verifyPassword('Zoë’s garden', undefined)).toBe(false)
   expect(() => hashPassword('short')).toThrow(/8 to 256/)
   expect(newPassword()).toMatch(/^([a-z]+-){4}[a-z]+$/)
   expect(newPassword()).not.toBe(newPassword())
@@ -226,7 +226,7 @@ test('1,000 failed logins don’t lock out a user, and each address can fail onl
   limits.attempt('mira', '192.168.1.6').succeeded()
 })
 
-test('a link is no token, a token is no link, and neither works with other text around it', () => {
+test('links and tokens are not interchangeable, and neither works with surrounding text', () => {
   const { principals, addToken } = people()
   const [token, link] = [addToken({}), addToken({ share: 'view' })]
   expect(principals.ofToken(link)).toBeUndefined()
@@ -236,7 +236,7 @@ test('a link is no token, a token is no link, and neither works with other text 
   expect(principals.ofLink('', () => true)).toBeUndefined()
 })
 
-test('a guest gets nothing before the password, and nothing after the folder has gone', () => {
+test('a guest gets nothing before entering the password, or after the folder is removed', () => {
   const { principals, addToken, changed, ended, gone } = people()
   const text = addToken({ share: 'view', paths: ['/photos'] })
   const rightsOf = (isOpen: boolean) => {
@@ -252,7 +252,7 @@ test('a guest gets nothing before the password, and nothing after the folder has
   expect([rightsOf(true), ended.length]).toEqual([undefined, 2])
 })
 
-test('the links of a reader can be viewed, and their tokens change nothing', () => {
+test("a reader's links can be viewed, and their tokens cannot change anything", () => {
   const { principals, users, addToken } = people()
   expect(principals.ofToken(addToken({}))!.verbs.has('self')).toBe(true)
   users.set('mira', { ...MIRA, role: 'reader' })
@@ -262,14 +262,14 @@ test('the links of a reader can be viewed, and their tokens change nothing', () 
   expect(reader.expiresAtMs).toBeUndefined()
 })
 
-test('people can give away what they have, and no more', () => {
+test('users can delegate only the permissions that they have', () => {
   const mira = people().principals.ofUser('mira', 1)!
-  expect(() => checkMayGive(mira, { role: 'writer', paths: ['/photos/a'] })).not.toThrow()
-  expect(() => checkMayGive(mira, { role: 'reader', paths: ['/photos', '/secret'] })).toThrow()
-  expect(() => checkMayGive(mira, { role: 'admin', paths: ['/photos/a'] })).toThrow()
+  expect(() => checkMayGrant(mira, { role: 'writer', paths: ['/photos/a'] })).not.toThrow()
+  expect(() => checkMayGrant(mira, { role: 'reader', paths: ['/photos', '/secret'] })).toThrow()
+  expect(() => checkMayGrant(mira, { role: 'admin', paths: ['/photos/a'] })).toThrow()
 })
 
-test('the calls of a session end with it, and with the rights of its user', () => {
+test("a session's calls are aborted when it ends or its user loses permissions", () => {
   const { principals, users, addToken, changed, ended } = people()
   let isOpen = true
   const session = { id: 's', user: 'mira', isOpen: () => isOpen }
@@ -295,7 +295,7 @@ test('the calls of a session end with it, and with the rights of its user', () =
   expect(ended).toEqual(['mira', 'mira', 'browser'])
 })
 
-test('the tokens and links of a removed user end, and so does a removed token', () => {
+test('removing a user revokes their tokens and links, and removing a token revokes it', () => {
   const { principals, users, tokens, addToken, changed, ended } = people()
   const [token, link, removed] = [addToken({}), addToken({ share: 'view' }), addToken({})]
   const all = () => [

@@ -5,7 +5,7 @@ import { S3Client, sendAsIs } from '../support/s3-client.js'
 
 const PAGE = '<script>alert(1)</script>'
 
-test('every answer with stored bytes, names or errors is sandboxed', async () => {
+test('every response with stored bytes, names or errors is sandboxed', async () => {
   const { node, client } = await startPeer('a')
   const { url, token } = node.api
   const s3 = new S3Client(await client.s3.createKey({}))

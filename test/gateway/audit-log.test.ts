@@ -14,7 +14,7 @@ async function linesOf({ client }: LocalPeer, filter = {}): Promise<string[]> {
     )
 }
 
-test('every member shows each change of rights once, with its person and node, and no secret', {
+test('every member shows each permission change once, with its user and node, and without secrets', {
   tags: 'slow',
 }, async () => {
   const [first, second] = (await startPeers(2)) as [LocalPeer, LocalPeer]
@@ -77,7 +77,7 @@ test('every member shows each change of rights once, with its person and node, a
   expect(await linesOf(first, { path: '/photos' })).toHaveLength(6)
 })
 
-test('a purge is one entry, and a caller hides nothing by using the id of a request again', async () => {
+test('a purge is one entry, and a caller cannot hide anything by reusing a request id', async () => {
   const peer = await startPeer('a')
   const { url, token } = peer.node.api
   const headers = { authorization: `Bearer ${token}`, 'x-request-id': '0123456789abcdef' }

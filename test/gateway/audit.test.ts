@@ -48,7 +48,7 @@ test('the oldest lines are deleted when the files are full', async () => {
   expect(errors).toEqual([])
 })
 
-test('a line that comes while the one before is being finished is written too', async () => {
+test('a line that arrives while the previous write is finishing is also written', async () => {
   const dir = join(tempDir(), 'log')
   // In the way of the folder.
   await writeFile(dir, '')
@@ -64,7 +64,7 @@ test('a line that comes while the one before is being finished is written too', 
   expect(lines).toEqual(['', 'next'])
 })
 
-test('repeated refusals are counted, and never displace changes', async () => {
+test('repeated rejections are counted, and never evict changes', async () => {
   const { clock, dir, log } = auditLog()
   log.change({ ...CALL, code: 'OK' })
   for (let i = 0; i < 1000; i++) log.refuse({ ...CALL, code: 'PERMISSION_DENIED' })
@@ -84,7 +84,7 @@ test('repeated refusals are counted, and never displace changes', async () => {
   expect(await again.list({ path: '/a', who: 'mira', limit: 1 })).toHaveLength(1)
 })
 
-test('long texts of refused attempts are not kept', async () => {
+test('long text from rejected attempts is not stored', async () => {
   const { clock, log } = auditLog()
   const long = 'x'.repeat(100_000)
   for (let i = 0; i < 3; i++) {
@@ -98,7 +98,7 @@ test('long texts of refused attempts are not kept', async () => {
   }
 })
 
-test('entries are found by person, path and time', async () => {
+test('entries can be filtered by user, path and time', async () => {
   const { clock, log } = auditLog()
   log.change({ ...CALL, code: 'OK' })
   log.change({ ...CALL, who: 'mira (token abc)', paths: ['/ab', '/c'], code: 'OK' })
@@ -116,7 +116,7 @@ test('entries are found by person, path and time', async () => {
   expect(await namesOf({ beforeUs: first!.timeUs, limit: 1 })).toEqual(['miranda'])
 })
 
-test('changes and refused attempts are logged, whatever their protocol, and reads are not', async () => {
+test('changes and rejected attempts are logged for every protocol, but reads are not', async () => {
   const { log } = auditLog()
   const namespace = { remove: async () => undefined as never, stat: async () => undefined as never }
   const people = {
@@ -175,7 +175,7 @@ test('a full quota or a conflict is not logged, unless something may have change
   expect(codes).toEqual(['ALREADY_EXISTS', 'UNAVAILABLE', 'PERMISSION_DENIED'])
 })
 
-test('the log says which files guests have added', async () => {
+test('the log records which files guests have added', async () => {
   const { log } = auditLog()
   const { id, secretHash, text } = newToken()
   const rights = { role: 'writer' as const, paths: ['/in'], share: 'drop' as const, parent: '' }

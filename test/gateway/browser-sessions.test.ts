@@ -66,8 +66,8 @@ async function loggedIn(now = () => Date.now()) {
 
 const json = { 'content-type': 'application/json' }
 
-describe('a browser’s session', () => {
-  test('begins with a one-time code, and its cookie is hidden from scripts', async () => {
+describe('a browser session', () => {
+  test('starts with a one-time code, and its cookie is hidden from scripts', async () => {
     const { url, code, answer, cookie } = await loggedIn()
     expect(answer.status).toBe(204)
     expect(answer.cookie).toContain('HttpOnly; SameSite=Strict')
@@ -97,14 +97,14 @@ describe('a browser’s session', () => {
     }
   })
 
-  test('changes nothing for a request that doesn’t say where it comes from', async () => {
+  test('allows no changes from a request that doesn’t state its origin', async () => {
     const { url, cookie } = await loggedIn()
     expect((await ask(url, 'POST', ID, { ...json, cookie }, '{}')).status).toBe(401)
     const own = { ...json, cookie, 'sec-fetch-site': 'same-origin' }
     expect((await ask(url, 'POST', ID, own, '{}')).status).toBe(200)
   })
 
-  test.each(LOCAL)('can’t name files of the node’s machine: %s', async (method) => {
+  test.each(LOCAL)('can’t reference files on the node’s machine: %s', async (method) => {
     const { url, cookie } = await loggedIn()
     const type = method === LOCAL[0] ? 'application/connect+json' : 'application/json'
     const headers = { 'content-type': type, cookie, origin: url }
@@ -112,7 +112,7 @@ describe('a browser’s session', () => {
     expect(text).toContain('permission_denied')
   })
 
-  test('ends when it was not used for 30 days, and at the latest after 90', async () => {
+  test('expires after 30 idle days, or after 90 days at most', async () => {
     let now = Date.now()
     const { url, cookie } = await loggedIn(() => now)
     const status = async () => (await ask(url, 'GET', '/v1/session', { cookie })).status
@@ -125,7 +125,7 @@ describe('a browser’s session', () => {
   })
 })
 
-test('browser sessions: an idle one ends', async () => {
+test('browser sessions: an idle session expires', async () => {
   let now = 0
   const sessions = browserSessions({ now: () => now })
   const secret = (await sessions.open(sessions.createLogin().code, { from: '' }))!
@@ -133,7 +133,7 @@ test('browser sessions: an idle one ends', async () => {
   expect(sessions.use(secret)).toBeUndefined()
 })
 
-test('browser sessions: a code ends after an hour', async () => {
+test('browser sessions: a code expires after an hour', async () => {
   let now = 0
   const sessions = browserSessions({ now: () => now })
   const { code } = sessions.createLogin()
@@ -141,7 +141,7 @@ test('browser sessions: a code ends after an hour', async () => {
   expect(await sessions.open(code, { from: '' })).toBeUndefined()
 })
 
-test('browser sessions: there are at most 64, and the one that was used least ends', async () => {
+test('browser sessions: there are at most 64, and the least used one is evicted', async () => {
   let now = 0
   const sessions = browserSessions({ now: () => now++ })
   const secrets: string[] = []
@@ -164,7 +164,7 @@ test('browser sessions: they survive a restart, and no secret is stored', async 
   expect(after.use(secret)).toMatchObject({ user: undefined })
 })
 
-test('WebLogin tells the address, and then that a browser has used it', async () => {
+test('WebLogin reports the URL, and then that a browser has used it', async () => {
   const { client, url } = await startApi()
   const events = client.access.webLogin({})[Symbol.asyncIterator]()
   const login = (await events.next()).value!

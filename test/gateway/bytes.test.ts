@@ -55,7 +55,7 @@ describe('download: ranges', () => {
   })
 
   test.each(['bytes=300000-', 'bytes=300000-300001', 'bytes=-0', 'bytes=999999999999-'])(
-    '%s can not be satisfied',
+    '%s cannot be satisfied',
     async (range) => {
       const api = await startApi({ files: fileOf(BYTES) })
       const response = await get(api, { range })
@@ -80,7 +80,7 @@ describe('download: ranges', () => {
     expect((await bodyOf(response)).byteLength).toBe(300_000)
   })
 
-  test('several ranges come in one answer', async () => {
+  test('multiple ranges are returned in one response', async () => {
     const api = await startApi({ files: fileOf(BYTES) })
     const response = await get(api, { range: 'bytes=5-7, 299998-, 400000-' })
     expect(response.status).toBe(206)
@@ -98,7 +98,7 @@ describe('download: ranges', () => {
     expect(body.toString('latin1')).toBe(`${parts.join('')}\r\n--${boundary}--\r\n`)
   })
 
-  test('only the wanted bytes are read', async () => {
+  test('only the requested bytes are read', async () => {
     const asked: unknown[] = []
     const api = await startApi({
       files: contentOf(2 ** 45, async function* (options) {
@@ -122,7 +122,7 @@ describe('download: ranges', () => {
 })
 
 describe('download: headers', () => {
-  test('whatever the bytes are, a browser runs nothing', async () => {
+  test('a browser never executes the content, whatever it is', async () => {
     const page = Buffer.from('<script>alert(1)</script>')
     const api = await startApi({ files: fileOf(page) })
     const { headers } = await get(api, {}, `${path}?filename=evil.html&download`)
@@ -148,7 +148,7 @@ describe('download: headers', () => {
     expect(headers.get('content-disposition')).toMatch(/^inline; /)
   })
 
-  test('a file name can not break out of its header', async () => {
+  test('a file name cannot break out of its header', async () => {
     const api = await startApi({ files: fileOf(BYTES) })
     const name = 'a"b\r\nset-cookie: x\\ ü%é.txt'
     const { headers } = await get(api, {}, `${path}?filename=${encodeURIComponent(name)}`)
@@ -159,7 +159,7 @@ describe('download: headers', () => {
     expect(decodeURIComponent(exact)).toBe(name)
   })
 
-  test('HEAD tells the size and reads nothing', async () => {
+  test('HEAD returns the size without reading anything', async () => {
     const api = await startApi({
       // biome-ignore lint/correctness/useYield: it must not be asked
       files: contentOf(7_000_000_000, async function* () {
@@ -174,7 +174,7 @@ describe('download: headers', () => {
     expect(ranged.headers.get('content-length')).toBe('5')
   })
 
-  test('what the client has is not sent again', async () => {
+  test('content that the client has cached is not sent again', async () => {
     const api = await startApi({ files: fileOf(BYTES) })
     const first = await get(api)
     await bodyOf(first)
@@ -190,7 +190,7 @@ describe('download: headers', () => {
     await bodyOf(other)
   })
 
-  test('any spelling of a CID has the same entity tag', async () => {
+  test('every encoding of a CID has the same ETag', async () => {
     const api = await startApi({ files: fileOf(BYTES) })
     const response = await get(api, {}, `/v1/content/${SOME_CID.toString(base32)}`)
     expect(response.headers.get('etag')).toBe(`"${SOME_CID_TEXT}"`)
@@ -199,7 +199,7 @@ describe('download: headers', () => {
 })
 
 describe('download: names below a directory', () => {
-  test('are resolved, decoded', async () => {
+  test('are decoded and resolved', async () => {
     const asked: unknown[] = []
     const api = await startApi({
       files: {
@@ -223,7 +223,7 @@ describe('download: names below a directory', () => {
   })
 
   test.each(['/%2e%2e/x', '/a//b', '/%zz', '/%00', '/..%2f/%2e'])(
-    '%s is refused',
+    '%s is rejected',
     async (names) => {
       const api = await startApi({ files: { ...fileOf(BYTES), resolve: async () => SOME_CID } })
       const answer = await rawGet(api, `${path}${names}`)
@@ -252,7 +252,7 @@ describe('download: names below a directory', () => {
 })
 
 describe('download: failures', () => {
-  test('before the first byte are told with status, code and hint', async () => {
+  test('before the first byte are reported with a status, code and hint', async () => {
     const api = await startApi({
       files: {
         open: async () => {
@@ -273,7 +273,7 @@ describe('download: failures', () => {
     })
   })
 
-  test('an error says nothing that is only true of the content', async () => {
+  test('an error response omits metadata that applies only to the content', async () => {
     const files = contentOf(1_000_000, () => {
       throw new DpsError('UNAVAILABLE', 'its peers are gone')
     })
@@ -294,14 +294,14 @@ describe('download: failures', () => {
       throw new DpsError('DATA_LOSS', 'chunk 3 is damaged', { hint: 'verify --repair' })
     })
 
-  test('in the middle break the connection of any HTTP client', async () => {
+  test('mid-transfer break the connection of any HTTP client', async () => {
     const api = await startApi({ files: broken(500_000) })
     const response = await get(api)
     expect(response.status).toBe(200)
     await bounded('the connection breaks', expect(response.arrayBuffer()).rejects.toThrow())
   })
 
-  test('in the middle reset the stream of an HTTP/2 client', async () => {
+  test('mid-transfer reset the stream of an HTTP/2 client', async () => {
     const api = await startApi({ files: broken(500_000) })
     const session = connectHttp2(api.url)
     const stream = session.request({ ':path': path, ...auth() })
@@ -313,7 +313,7 @@ describe('download: failures', () => {
     session.destroy()
   })
 
-  test('in the middle reach our own client as they were', async () => {
+  test('mid-transfer reach our own client unchanged', async () => {
     const api = await startApi({ files: broken(500_000) })
     const { body, sizeBytes } = await api.client.download(SOME_CID_TEXT)
     expect(sizeBytes).toBe(1_000_000)
@@ -354,7 +354,7 @@ describe('download: failures', () => {
     expect(plain).toBe('broken')
   })
 
-  test('a node that dies in the middle is UNAVAILABLE', async () => {
+  test('a node that dies mid-transfer is UNAVAILABLE', async () => {
     const api = await startApi(
       {
         files: contentOf(1_000_000, async function* () {
@@ -388,7 +388,7 @@ describe('download: cancelling', () => {
       }
     })
 
-  test('a reader that leaves early ends the reading', async () => {
+  test('a reader that stops early cancels the read', async () => {
     const left = deferred<unknown>()
     const ended = deferred()
     const api = await startApi({ files: endless(left.resolve, ended.resolve) })
@@ -398,7 +398,7 @@ describe('download: cancelling', () => {
     await bounded('the reading ends', ended.promise)
   })
 
-  test('an aborted signal ends it, on both sides', async () => {
+  test('an aborted signal cancels it on both sides', async () => {
     const left = deferred<unknown>()
     const api = await startApi({ files: endless(left.resolve) })
     const controller = new AbortController()
@@ -411,7 +411,7 @@ describe('download: cancelling', () => {
     expect(await left.promise).toMatchObject({ code: 'CANCELLED' })
   })
 
-  test('a client that leaves while content is looked for ends the looking', async () => {
+  test('a client that disconnects during the content lookup cancels the lookup', async () => {
     const left = deferred<unknown>()
     const entered = deferred()
     const api = await startApi({
@@ -433,7 +433,7 @@ describe('download: cancelling', () => {
     await expect(asking).rejects.toBe(signal.reason)
   })
 
-  test('so does one over HTTP/2, and nobody answers a stream that is gone', async () => {
+  test('an HTTP/2 client does too, and no response is sent on the closed stream', async () => {
     const left = deferred<unknown>()
     const entered = deferred()
     const api = await startApi({
@@ -458,7 +458,7 @@ describe('download: cancelling', () => {
     session.destroy()
   })
 
-  test('a deadline in the header is the deadline of the whole call', async () => {
+  test('a deadline in the header applies to the whole call', async () => {
     const api = await startApi({
       files: {
         open: async (_, { signal } = {}) => {
@@ -472,7 +472,7 @@ describe('download: cancelling', () => {
     expect((await get(api, { 'connect-timeout-ms': 'soon' })).status).toBe(400)
   })
 
-  test('timeoutMs is the time to find it in', async () => {
+  test('timeoutMs limits the time to find the content', async () => {
     const asked: unknown[] = []
     const api = await startApi({
       files: {
@@ -490,42 +490,39 @@ describe('download: cancelling', () => {
   })
 })
 
-test.each(['1.1', '2'])(
-  'download: a slow reader over HTTP/%s holds the reading back',
-  async (v) => {
-    let yielded = 0
-    const ended = deferred()
-    const piece = bytesOf(1024 * 1024)
-    const api = await startApi({
-      files: contentOf(2 ** 40, async function* () {
-        try {
-          for (;;) {
-            yielded++
-            yield piece
-          }
-        } finally {
-          ended.resolve()
+test.each(['1.1', '2'])('download: a slow reader over HTTP/%s applies backpressure', async (v) => {
+  let yielded = 0
+  const ended = deferred()
+  const piece = bytesOf(1024 * 1024)
+  const api = await startApi({
+    files: contentOf(2 ** 40, async function* () {
+      try {
+        for (;;) {
+          yielded++
+          yield piece
         }
-      }),
-    })
-    const close = v === '2' ? slowHttp2(api) : slowHttp1(api)
-    let before = -1
-    await expect
-      .poll(
-        () => {
-          const still = before === yielded && yielded > 0
-          before = yielded
-          return still
-        },
-        { interval: 150 },
-      )
-      .toBe(true)
-    // This many pieces fit into the writer's buffer and the kernel's buffers on both sides.
-    expect(yielded).toBeLessThan(24)
-    close()
-    await bounded('the reading ends', ended.promise)
-  },
-)
+      } finally {
+        ended.resolve()
+      }
+    }),
+  })
+  const close = v === '2' ? slowHttp2(api) : slowHttp1(api)
+  let before = -1
+  await expect
+    .poll(
+      () => {
+        const still = before === yielded && yielded > 0
+        before = yielded
+        return still
+      },
+      { interval: 150 },
+    )
+    .toBe(true)
+  // This many pieces fit into the writer's buffer and the kernel's buffers on both sides.
+  expect(yielded).toBeLessThan(24)
+  close()
+  await bounded('the reading ends', ended.promise)
+})
 
 function slowHttp2(api: TestApi): () => void {
   const session = connectHttp2(api.url)
@@ -543,7 +540,7 @@ function slowHttp1(api: TestApi): () => void {
   return () => asked.destroy()
 }
 
-test('download: our client reads any part', async () => {
+test('download: our client can read any range', async () => {
   const api = await startApi({ files: fileOf(BYTES, 10_000) })
   const part = async (options: { offset?: number; length?: number }) => {
     const { body, ...sizes } = await api.client.download(SOME_CID_TEXT, options)
@@ -634,7 +631,7 @@ async function* piecesOf(bytes: Uint8Array, pieceBytes: number): AsyncGenerator<
 }
 
 describe('upload', () => {
-  test('the bytes and options arrive as they were, the events come back', async () => {
+  test('bytes and options arrive unchanged, and events are returned', async () => {
     const { files, seen } = publisher()
     const { client } = await startApi({ files })
     const events: PublishEvent[] = []
@@ -662,7 +659,7 @@ describe('upload', () => {
     expect(result).toMatchObject({ cid: SOME_CID_TEXT, sizeBytes: 300_000 })
   })
 
-  test('progress comes while the body goes', async () => {
+  test('progress is reported while the body is being sent', async () => {
     const { files } = publisher()
     const { client } = await startApi({ files })
     const gate = deferred()
@@ -687,7 +684,7 @@ describe('upload', () => {
     expect([seen.published, seen.pieces.length]).toEqual([1, 0])
   })
 
-  test('a plain POST answers with JSON lines', async () => {
+  test('a plain POST responds with JSON lines', async () => {
     const { files } = publisher()
     const { url } = await startApi({ files })
     const answer = await fetch(`${url}/v1/content?name=x`, {
@@ -712,7 +709,7 @@ describe('upload', () => {
     ])
   })
 
-  test('HTTP/2 uploads as well', async () => {
+  test('uploads also work over HTTP/2', async () => {
     const { files, seen } = publisher()
     const { url } = await startApi({ files })
     const session = connectHttp2(url)
@@ -729,7 +726,7 @@ describe('upload', () => {
     ['chunkSizeBytes=1e6', 'chunkSizeBytes'],
     ['chunker=magic', 'chunker'],
     ['ttlMs=-5', 'ttlMs'],
-  ])('?%s is refused before a byte is read', async (query, named) => {
+  ])('?%s is rejected before any byte is read', async (query, named) => {
     const { files, seen } = publisher()
     const { url } = await startApi({ files })
     const answer = await fetch(`${url}/v1/content?${query}`, {
@@ -742,7 +739,7 @@ describe('upload', () => {
     expect(seen.pieces).toEqual([])
   })
 
-  test('a failure before the first event has its status; after it, the last line', async () => {
+  test('a failure sets the status before the first event, and is the last line after it', async () => {
     let fails = 'first'
     const { client, url } = await startApi({
       files: {
@@ -768,7 +765,7 @@ describe('upload', () => {
     await expect(client.publish(piecesOf(BYTES, 1000))).rejects.toMatchObject(expected)
   })
 
-  test('a failure reaches a client that would send for ever', async () => {
+  test('a failure reaches a client that would keep sending forever', async () => {
     const { client } = await startApi({
       files: {
         // biome-ignore lint/correctness/useYield: it fails first
@@ -791,7 +788,7 @@ describe('upload', () => {
     await released.promise
   })
 
-  test('a fast uploader is held back by a slow disk', async () => {
+  test('a slow disk applies backpressure to a fast uploader', async () => {
     const gate = deferred()
     const { client } = await startApi({
       files: {
@@ -830,7 +827,7 @@ describe('upload', () => {
     expect(await uploading).toMatchObject({ sizeBytes: 200 * PIECE.byteLength })
   })
 
-  test('curl’s Expect: 100-continue is answered only after the door', async () => {
+  test('curl’s Expect: 100-continue is answered only after the access check', async () => {
     const { files } = publisher()
     const { url } = await startApi({ files })
     const post = (headers: Record<string, string>) =>
@@ -866,7 +863,7 @@ describe('upload', () => {
     expect(answer[':status']).toBe(status)
   })
 
-  test('without the token, an upload is refused while it is being sent', async () => {
+  test('without the token, an upload is rejected while it is still being sent', async () => {
     const { files, seen } = publisher()
     const { url } = await startApi({ files })
     const answer = await new Promise<number>((resolve, reject) => {
@@ -885,7 +882,7 @@ describe('upload', () => {
 
 const PIECE = bytesOf(1024 * 1024)
 
-describe('upload: a client that goes away leaves nothing published', () => {
+describe('upload: nothing is published if the client disconnects', () => {
   async function expectCancelled(seen: UploadSeen): Promise<void> {
     expect(await bounded('the upload ends', seen.error.promise)).toMatchObject({
       code: 'CANCELLED',
@@ -896,7 +893,7 @@ describe('upload: a client that goes away leaves nothing published', () => {
   test.each([
     ['chunked', 'transfer-encoding: chunked', `${(100_000).toString(16)}\r\n`],
     ['with a length', 'content-length: 200000', ''],
-  ])('HTTP/1.1, %s, by closing and by reset', async (_, header, prefix) => {
+  ])('HTTP/1.1, %s, by close and by reset', async (_, header, prefix) => {
     for (const how of ['end', 'resetAndDestroy'] as const) {
       const { files, seen } = publisher()
       const { server } = await startApi({ files })
@@ -947,7 +944,7 @@ describe('upload: a client that goes away leaves nothing published', () => {
     socket.destroy()
   })
 
-  test('HTTP/2, the connection gone', async () => {
+  test('HTTP/2, connection lost', async () => {
     const { files, seen } = publisher()
     const { url } = await startApi({ files })
     const session = connectHttp2(url)
@@ -960,7 +957,7 @@ describe('upload: a client that goes away leaves nothing published', () => {
     await expectCancelled(seen)
   })
 
-  test('our client, its source failing', async () => {
+  test('our client, when its source fails', async () => {
     const { files, seen } = publisher()
     const { client } = await startApi({ files })
     async function* source() {
@@ -991,7 +988,7 @@ describe('upload: a client that goes away leaves nothing published', () => {
     await expectCancelled(seen)
   })
 
-  test('our client, its callback failing', async () => {
+  test('our client, when its callback fails', async () => {
     const { files, seen } = publisher()
     const { client } = await startApi({ files })
     async function* source() {

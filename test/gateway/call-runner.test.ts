@@ -34,8 +34,8 @@ function callOf(init: Partial<ApiCallInit> = {}): ApiCall {
 const runnerOf = (log = silentLog) =>
   new CallRunner(new CallRecorder(log, { metrics: new Metrics() }), new MemoryBudget())
 
-describe('the way of each call', () => {
-  test('nobody may do more than probe; nothing runs before that is decided', async () => {
+describe('the call pipeline', () => {
+  test('an anonymous caller may only probe, and nothing runs before authorization', async () => {
     const runner = runnerOf()
     const ran: Verb[] = []
     for (const verb of ['probe', 'read', 'write', 'local', 'manage', 'login'] as const) {
@@ -50,7 +50,7 @@ describe('the way of each call', () => {
     expect(ran).toEqual(['probe'])
   })
 
-  test('a browser can neither name files of this machine nor log in another browser', () => {
+  test('a browser can neither reference local files nor log in another browser', () => {
     const isAllowed = (verb: Verb) => {
       try {
         authorise(BROWSER, { verb, paths: [] })
@@ -64,7 +64,7 @@ describe('the way of each call', () => {
     expect(verbs.filter(isAllowed)).toEqual(['read', 'write', 'manage'])
   })
 
-  test('calls are limited by connection and by caller, and a cancelled one makes room at once', async () => {
+  test('calls are limited per connection and per caller, and a cancelled call frees its slot immediately', async () => {
     const runner = runnerOf()
     const run = (call: ApiCall) => runner.run(call, NEVER).catch((error: DpsError) => error)
     const connection = {}
@@ -73,14 +73,14 @@ describe('the way of each call', () => {
     for (let i = 1; i < CALLS_MAX; i++) waiting.push(run(callOf({ connection })))
     expect(await run(callOf({ connection }))).toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
-      message: `api: more than ${CALLS_MAX} calls at once on one connection`,
+      message: `api: more than ${CALLS_MAX} concurrent calls on one connection`,
     })
     // Each call has a token of its own.
     const token = (): Principal => ({ ...BROWSER, party: { name: 'user mira' } })
     const large = () => callOf({ authenticate: token, arrivingBytes: 20 * 1024 * 1024 })
     waiting.push(run(large()), run(large()))
     expect(await run(large())).toMatchObject({
-      message: 'api: too many calls at once by user mira',
+      message: 'api: too many concurrent calls from user mira',
     })
     first.cancel(new DpsError('CANCELLED', 'enough'))
     expect(await runner.run(callOf({ connection }), async () => 'ran')).toBe('ran')
@@ -89,7 +89,7 @@ describe('the way of each call', () => {
     expect(await run(callOf())).toMatchObject({ code: 'UNAVAILABLE' })
   })
 
-  test('one unknown caller leaves room for others', async () => {
+  test('one unknown caller cannot starve others', async () => {
     const runner = runnerOf()
     const run = (from: string) =>
       runner
@@ -104,7 +104,7 @@ describe('the way of each call', () => {
     expect(new Set(await Promise.all(waiting))).toEqual(new Set(['UNAVAILABLE']))
   })
 
-  test('a client that left before its call began gets nothing run', async () => {
+  test('nothing runs for a client that disconnected before its call started', async () => {
     const call = callOf()
     call.cancel(new DpsError('CANCELLED', 'left'))
     let ran = false
@@ -115,7 +115,7 @@ describe('the way of each call', () => {
     expect(ran).toBe(false)
   })
 
-  test('what the owner changes at the node is an audit line; paths and ids are in each line', async () => {
+  test("the owner's changes to the node are audited, with paths and ids in each line", async () => {
     const lines: string[] = []
     const log = await createLog({ level: 'debug', destination: { write: (l) => lines.push(l) } })
     const runner = runnerOf(log)
@@ -140,7 +140,7 @@ describe('the way of each call', () => {
   })
 })
 
-test('a deadline that has passed sets no negative timer, of which Node.js 24 warns', async () => {
+test('an expired deadline does not set a negative timer, which Node.js 24 warns about', async () => {
   const call = callOf({ timeoutMs: 1 })
   await delay(5)
   const timers = vi.spyOn(globalThis, 'setTimeout')

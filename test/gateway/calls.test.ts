@@ -108,7 +108,7 @@ class RawCaller {
 const ECHO: Fakes = { node: { swarmConnect: async (addr) => addr } }
 
 describe('frames', () => {
-  test('come back as they were written, however they are cut', () => {
+  test('are decoded as they were written, however they are split', () => {
     const frames = fc.array(
       fc.record({
         kind: fc.integer({ min: 0, max: 255 }),
@@ -132,12 +132,12 @@ describe('frames', () => {
         const fits = (body: Uint8Array) =>
           body.byteLength > 20 ? Buffer.from('too large') : Buffer.from(body)
         expect(got).toEqual(sent.map(({ kind, id, body }) => ({ kind, id, body: fits(body) })))
-        expect(reader.isWithin).toBe(false)
+        expect(reader.isMidFrame).toBe(false)
       }),
     )
   })
 
-  test('of one turn leave with one write', async () => {
+  test('from one event loop turn are sent in one write', async () => {
     const written: Uint8Array[] = []
     const writer = new CallFrameWriter({
       writable: true,
@@ -152,7 +152,7 @@ describe('frames', () => {
     ])
   })
 
-  test('the head of a call is pinned, and a short one refused', () => {
+  test('the call header format is pinned, and a truncated header is rejected', () => {
     const head = callHead({ timeoutMs: 258, requestId: 'r1', traceparent: 't', method: 'a/B' })
     expect(head).toEqual(Buffer.from([0, 0, 1, 2, 2, 1, 3, ...Buffer.from('r1ta/B')]))
     const whole = Buffer.concat([head, Buffer.from([7])])
@@ -164,13 +164,13 @@ describe('frames', () => {
       message: Buffer.from([7]),
     })
     for (let end = 0; end < head.byteLength; end++) {
-      expect(() => readCall(whole.subarray(0, end))).toThrow('shorter than its lengths say')
+      expect(() => readCall(whole.subarray(0, end))).toThrow('truncated call frame')
     }
   })
 })
 
-describe('calls of our own client', () => {
-  test('share one connection, and a slow one holds up no other', async () => {
+describe('calls from our own client', () => {
+  test('share one connection, and a slow call does not block the others', async () => {
     const slow = deferred()
     const api = await startApi({
       node: {
@@ -195,7 +195,7 @@ describe('calls of our own client', () => {
     expect(await openSockets()).toBe(1)
   })
 
-  test('beyond the most at once wait in the client, and may leave from there', async () => {
+  test('over the concurrency limit are queued in the client, and can be cancelled there', async () => {
     let most = 0
     let running = 0
     const seen: string[] = []
@@ -227,7 +227,7 @@ describe('calls of our own client', () => {
     expect(seen).not.toContain('-1')
   })
 
-  test('one whose caller gives up is cancelled, and its slot is free', async () => {
+  test('a call is cancelled and its slot freed when its caller gives up', async () => {
     const reasons: unknown[] = []
     const entered = deferred()
     const { client, metrics } = await startApi({
@@ -254,7 +254,7 @@ describe('calls of our own client', () => {
     expect(text).toContain('dps_api_calls_running{method="NodeService/SwarmConnect"} 0')
   })
 
-  test('all of them are cancelled when the client is gone', async () => {
+  test('are all cancelled when the client disconnects', async () => {
     const reasons: unknown[] = []
     let entered = 0
     const api = await startApi({
@@ -276,7 +276,7 @@ describe('calls of our own client', () => {
     }
   })
 
-  test('an idle connection holds no process, and one that is closed lets its calls end', async () => {
+  test('an idle connection does not keep the process alive, and a closed one lets its calls finish', async () => {
     const go = deferred()
     const { client } = await startApi({
       node: {
@@ -298,7 +298,7 @@ describe('calls of our own client', () => {
     expect(holding()).toBe(1)
   })
 
-  test('their request id is the call’s, else the client’s, else the node’s', async () => {
+  test('take their request id from the call, then the client, then the node', async () => {
     const ids: (string | undefined)[] = []
     const api = await startApi({
       node: {
@@ -323,7 +323,7 @@ describe('calls of our own client', () => {
     ])
   })
 
-  test('fail as such where no node answers', async () => {
+  test('fail with UNAVAILABLE if no node responds', async () => {
     const others = [
       createHttpServer((_, response) => response.end('hello')),
       createServer((socket) => socket.end('SSH-2.0-OpenSSH_9.9\r\n')),
@@ -340,7 +340,7 @@ describe('calls of our own client', () => {
   })
 })
 
-describe('a connection of calls', () => {
+describe('a call connection', () => {
   test.each([
     ['a token that is not the node’s', frame(KIND.hello, 0, Buffer.from('x')), 'UNAUTHENTICATED'],
     ['an empty token', frame(KIND.hello, 0), 'UNAUTHENTICATED'],
@@ -355,7 +355,7 @@ describe('a connection of calls', () => {
     ],
     ['a call that is cut off', Buffer.concat([HELLO, frame(KIND.call, 1)]), 'INVALID_ARGUMENT'],
     ['a token without end', frame(KIND.hello, 0, new Uint8Array(2_000_000)), 'RESOURCE_EXHAUSTED'],
-  ])('is told of %s, and ended', async (_, bytes, code) => {
+  ])('is notified of %s and closed', async (_, bytes, code) => {
     const lines: string[] = []
     const log = await createLog({ level: 'debug', destination: { write: (l) => lines.push(l) } })
     const caller = new RawCaller(await startApi({ ...ECHO, log }), bytes)
@@ -379,7 +379,7 @@ describe('a connection of calls', () => {
     expect(ran).toBe(false)
   })
 
-  test('random frames harm nobody', async () => {
+  test('survives random frames', async () => {
     const api = await startApi(ECHO)
     const random = fc
       .tuple(
@@ -400,7 +400,7 @@ describe('a connection of calls', () => {
     expect(await api.client.node.swarmConnect({ addr: 'x' })).toMatchObject({ peerId: 'x' })
   })
 
-  test('goes on after a call that fails', async () => {
+  test('stays usable after a failed call', async () => {
     const api = await startApi(ECHO, { requestBytesMax: 200 })
     const broken = callHead({ timeoutMs: 0, requestId: '', traceparent: '', method: CONNECT })
     const caller = new RawCaller(
@@ -418,7 +418,7 @@ describe('a connection of calls', () => {
     await caller.answered(4)
   })
 
-  test('takes so many calls at once', async () => {
+  test('limits the number of concurrent calls', async () => {
     const go = deferred()
     const last = deferred()
     const api = await startApi({
@@ -442,7 +442,7 @@ describe('a connection of calls', () => {
     expect(caller.frames.some(({ id }) => id === 1)).toBe(false)
   })
 
-  test('has deadlines, even if a handler is deaf', async () => {
+  test('enforces deadlines even if a handler ignores the signal', async () => {
     const left = deferred<unknown>()
     const api = await startApi(
       {
@@ -460,13 +460,13 @@ describe('a connection of calls', () => {
     const caller = new RawCaller(api, HELLO, callFrame(1, { addr: 'deaf' }), call)
     expect(await caller.failure(2)).toMatchObject({
       code: 'DEADLINE_EXCEEDED',
-      message: 'not done within 5 ms',
+      message: 'timed out after 5 ms',
     })
     expect(await left.promise).toMatchObject({ code: 'DEADLINE_EXCEEDED' })
     expect(await caller.failure(1)).toMatchObject({ code: 'DEADLINE_EXCEEDED' })
   })
 
-  test('has heartbeats in place of a deadline while a method may wait for room', async () => {
+  test('uses heartbeats instead of a deadline while a method may be waiting for free space', async () => {
     const room = deferred<void>()
     const api = await startApi({
       editing: { unlink: () => room.promise },
@@ -484,7 +484,7 @@ describe('a connection of calls', () => {
     expect(caller.frames.map(({ kind }) => kind)).toContain(KIND.arriving)
   })
 
-  test('keeps the deadlines of calls apart: the first one’s is not the others’', async () => {
+  test('tracks each call’s deadline separately', async () => {
     const go = deferred<void>()
     const api = await startApi({
       node: {
@@ -497,7 +497,7 @@ describe('a connection of calls', () => {
     const quick = callFrame(1, { addr: 'quick', timeoutMs: 20 })
     const caller = new RawCaller(api, HELLO, quick, callFrame(2), callFrame(3, { timeoutMs: 60 }))
     await caller.answered(1)
-    expect(await caller.failure(3)).toMatchObject({ message: 'not done within 60 ms' })
+    expect(await caller.failure(3)).toMatchObject({ message: 'timed out after 60 ms' })
     go.resolve()
     await caller.answered(2)
     // A later call gets its own timer after all earlier ones have ended.
@@ -506,7 +506,7 @@ describe('a connection of calls', () => {
     expect(caller.frames.map(({ id }) => id)).toEqual([1, 3, 2, 4])
   })
 
-  test('that is idle is asked to leave, which loses no call', async () => {
+  test('is asked to close when idle, without losing any call', async () => {
     const keepAliveTimeoutMs = 3_600_000
     const api = await startApi(ECHO, { keepAliveTimeoutMs })
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
@@ -541,12 +541,12 @@ describe('a connection of calls', () => {
       Buffer.concat([HELLO, callFrame(1, { addr: 'x'.repeat(2_000_000) }).subarray(0, 20)]),
       { requestTimeoutMs: 50 },
     ],
-  ])('of a client that %s is hung up on', async (_, bytes, init) => {
+  ])('is closed if its client %s', async (_, bytes, init) => {
     const api = await startApi(ECHO, init)
     await new RawCaller(api, bytes).closed()
   })
 
-  test('that is never between two frames is not hung up on while they come', async () => {
+  test('stays open while frames keep arriving, even if it is always mid-frame', async () => {
     const requestTimeoutMs = 300
     const api = await startApi(ECHO, { requestTimeoutMs })
     const caller = new RawCaller(api, HELLO, callFrame(1))
@@ -567,7 +567,7 @@ describe('a connection of calls', () => {
     await caller.closed()
   })
 
-  test('on a slow line is not hung up on while a frame arrives, and tells the client so', async () => {
+  test('stays open on a slow link while a frame is arriving, and tells the client so', async () => {
     const api = await startApi(ECHO, { requestTimeoutMs: 60_000 })
     const caller = new RawCaller(api, HELLO, callFrame(1))
     await caller.answered(1)
@@ -586,12 +586,12 @@ describe('a connection of calls', () => {
     await caller.answered(3)
   })
 
-  test('whose frame stays on its way is hung up on in the end', async () => {
+  test('is eventually closed if a frame never completes', async () => {
     const api = await startApi(ECHO, { keepAliveTimeoutMs: 2 })
     await new RawCaller(api, HELLO, callFrame(1).subarray(0, 20)).closed()
   })
 
-  test('whose client does not read its answers is not read from', async () => {
+  test('is not read from while its client does not read its responses', async () => {
     let ran = 0
     const api = await startApi({
       node: {

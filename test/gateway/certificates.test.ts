@@ -67,7 +67,7 @@ function isValidAt({ validFrom, validTo }: X509Certificate, timeMs: number): boo
   return Date.parse(validFrom) <= timeMs && timeMs <= Date.parse(validTo)
 }
 
-test('certificates: they cover the virtual hosts of S3', async () => {
+test('certificates: cover S3 virtual hosts', async () => {
   const { signed } = await start(RIGHT_MS)
   const isCovered = (host: string) => signed[0]!.checkHost(host) !== undefined
   expect(['s3.example.org', 'photos.s3.example.org', 'www.example.org'].map(isCovered)).toEqual([
@@ -77,7 +77,7 @@ test('certificates: they cover the virtual hosts of S3', async () => {
   ])
 })
 
-test('certificates: a new address or name gets a new one, and nothing else does', async () => {
+test('certificates: only a new address or name triggers a new certificate', async () => {
   const { certificates, signed, after } = await start(RIGHT_MS)
   await after({ nowMs: RIGHT_MS + DAY_MS })
   expect(signed).toHaveLength(1)
@@ -86,7 +86,7 @@ test('certificates: a new address or name gets a new one, and nothing else does'
   expect((await after({ name: 'attic' })).checkHost('attic.local')).toBeDefined()
 })
 
-test('certificates: while a jump is in doubt, one is valid before and after it', async () => {
+test('certificates: while a clock jump is unconfirmed, the certificate is valid both before and after it', async () => {
   const { after } = await start(RIGHT_MS)
   const nowMs = RIGHT_MS + 400 * DAY_MS
   const certificate = await after({ nowMs, unconfirmedMs: 400 * DAY_MS })
@@ -94,7 +94,7 @@ test('certificates: while a jump is in doubt, one is valid before and after it',
 })
 
 test.each([1_000, RIGHT_MS + 400 * DAY_MS])(
-  'certificates: after a first start at the time %d, the authority is valid and the node gets a valid one',
+  "certificates: after a first start at time %d, the CA and the node's certificate are valid",
   async (nowMs) => {
     const { certificates, after } = await start(nowMs)
     expect(isValidAt(await after({ nowMs: RIGHT_MS }), RIGHT_MS)).toBe(true)
@@ -107,7 +107,7 @@ async function startsWith(...args: Parameters<typeof start>): Promise<string> {
   return (await start(...args)).signed[0]!.fingerprint256
 }
 
-test('certificates: a restart keeps it until it nears expiry, or the authority is replaced', async () => {
+test('certificates: are kept across restarts until they near expiry or the CA is replaced', async () => {
   const disk = new Disk()
   const first = await startsWith(RIGHT_MS, disk)
   expect(await startsWith(RIGHT_MS + 70 * DAY_MS, disk)).toBe(first)
@@ -118,13 +118,13 @@ test('certificates: a restart keeps it until it nears expiry, or the authority i
   expect(await startsWith(RIGHT_MS + 80 * DAY_MS, disk)).not.toBe(renewed)
 })
 
-test('certificates: one that a wrong clock has dated is replaced after a restart', async () => {
+test('certificates: one dated by a wrong clock is replaced after a restart', async () => {
   const disk = new Disk()
   await start(RIGHT_MS + 400 * DAY_MS, disk)
   expect(isValidAt((await start(RIGHT_MS, disk)).signed[0]!, RIGHT_MS)).toBe(true)
 })
 
-test('certificates: temporary addresses and interfaces that come and go keep it', async () => {
+test('certificates: temporary addresses and transient interfaces do not trigger a new one', async () => {
   const disk = new Disk()
   const first = await startsWith(RIGHT_MS, disk, ['fd00::1', 'fd00::aaaa'])
   const { signed, after } = await start(RIGHT_MS, disk)
@@ -157,7 +157,7 @@ test('certificates: a corrupt one is replaced', async () => {
   }
 })
 
-test('certificates: with a full disk it is used at once, and stored later', async () => {
+test('certificates: on a full disk, a new one is used immediately and stored later', async () => {
   const disk = Object.assign(new Disk(), { isFull: true })
   const { signed, after } = await start(RIGHT_MS, disk)
   disk.isFull = false

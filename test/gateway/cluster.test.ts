@@ -30,7 +30,7 @@ const STATUS: Awaited<ReturnType<ClusterControl['status']>> = {
   warnings: [{ message: 'no leader', hint: 'wait', problem: true }],
 }
 
-test('cluster API: a status without a leader and without knowledge of a lag has neither', async () => {
+test('cluster API: the status omits the leader and the lag when they are unknown', async () => {
   const { client } = await startApi({ cluster: { status: async () => STATUS } })
   const answer = await client.cluster.clusterStatus({})
   expect(answer.leader).toBeUndefined()
@@ -44,7 +44,7 @@ test('cluster API: a status without a leader and without knowledge of a lag has 
   })
 })
 
-test('cluster API: the defaults of an invitation are the cluster’s, not the wire’s zeros', async () => {
+test('cluster API: an invitation uses the cluster’s defaults, not the wire format’s zero values', async () => {
   const asked: unknown[] = []
   const { client } = await startApi({
     cluster: {
@@ -63,7 +63,7 @@ test('cluster API: the defaults of an invitation are the cluster’s, not the wi
   })
 })
 
-test('cluster API: joining carries the path to import under only where one was given', async () => {
+test('cluster API: join sends the import path only if one was given', async () => {
   const asked: unknown[] = []
   const { client } = await startApi({
     cluster: {
@@ -96,7 +96,7 @@ test('cluster API: an error keeps its code and its hint', async () => {
   })
 })
 
-test('cluster API: nobody asks without the token of the node', async () => {
+test("cluster API: every call requires the node's token", async () => {
   const { url } = await startApi({ cluster: { status: async () => STATUS } })
   const ask = (token: string) =>
     fetch(`${url}/dps.api.v1.ClusterService/ClusterStatus`, {

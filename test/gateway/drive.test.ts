@@ -60,7 +60,7 @@ async function drive() {
   return { send, call, stream, entries, put, text, collected: () => collected(process) }
 }
 
-test('folders: made, listed in pages with their sizes, moved, removed', async () => {
+test('folders: are created, listed in pages with their sizes, moved and removed', async () => {
   const { call, entries, put } = await drive()
   expect(await call('Mkdir', { path: '/a/b', parents: true })).toMatchObject({ path: '/a/b' })
   await put('/a/b/one', '1')
@@ -108,7 +108,7 @@ test('copies: a file and a whole folder keep their content when the original is 
   expect(await text('/c/b/two')).toBe('two')
 })
 
-test('search: each word must be in the name or its folders, whatever the case and accents', async () => {
+test('search: each word must match the name or its folders, ignoring case and accents', async () => {
   const { call, entries, put } = await drive()
   await call('Mkdir', { path: '/Müller/x', parents: true })
   await call('Mkdir', { path: '/gone' })
@@ -134,7 +134,7 @@ test('search: each word must be in the name or its folders, whatever the case an
   expect(await search({ text: ' ' })).toEqual([])
 })
 
-test('changes: the page follows them from the moment when it begins', async () => {
+test('changes: the page receives them from the moment it starts', async () => {
   const { call, stream } = await drive()
   const changes = stream('FollowChanges', {})
   expect((await changes.next()).value).toMatchObject({ isReset: true })
@@ -183,7 +183,7 @@ const refused: [string, string, string, Record<string, string>, number][] = [
     403,
   ],
 ]
-test.each(refused)('uploads: %s is refused', async (_, method, path, headers, status) => {
+test.each(refused)('uploads: %s is rejected', async (_, method, path, headers, status) => {
   const { send } = await drive()
   const answer = await send(path, 'application/offset+octet-stream', 'body', { method, headers })
   expect(answer.status).toBe(status)

@@ -27,13 +27,13 @@ import {
   type KeptFolderControl,
   type NamespaceFiles,
   type NodeControl,
-  type PeopleControl,
+  type UserControl,
   type PinControl,
   type PolicyControl,
   type QuotaControl,
   type S3KeyControl,
   type ScrubControl,
-  type SetBackControl,
+  type RollbackControl,
 } from '../../src/gateway/index.js'
 import type { PartSizes } from '../../src/gateway/limits/budget.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
@@ -71,9 +71,9 @@ export interface Fakes {
   sessions?: BrowserSessions
   buckets?: Partial<Buckets>
   s3Keys?: Partial<S3KeyControl>
-  people?: Partial<PeopleControl>
+  people?: Partial<UserControl>
   devices?: Partial<DeviceControl>
-  setBacks?: Partial<SetBackControl>
+  setBacks?: Partial<RollbackControl>
   audit?: AuditLog
   ipfs?: Partial<IpfsControl>
   log?: Log
@@ -121,7 +121,10 @@ const NO_TIMEOUTS = {
   unaryTimeoutMs: NEVER_MS,
 }
 
-/** Only the timeouts that `init` sets can fire, so no other one closes a connection that a test waits for. */
+/**
+ * Only the timeouts that `init` sets can fire, so no other one closes a connection that a test
+ * waits for.
+ */
 export async function startApi(
   fakes: Fakes = {},
   init: Partial<ApiServerInit> = {},
@@ -166,7 +169,7 @@ export async function startApi(
         noteIfStale: async () => {},
         ...fakes.copies,
       }),
-      people: scripted(fakes.people ?? NO_PEOPLE, { hasEnded: () => false }),
+      people: scripted(fakes.people ?? NO_PEOPLE, { isRevoked: () => false }),
       sessions: fakes.sessions ?? browserSessions(undefined, undefined, fakes.people),
       ...(fakes.audit && { audit: fakes.audit }),
       ipfs: scripted(fakes.ipfs),
@@ -188,9 +191,9 @@ export async function startApi(
 export function browserSessions(
   clock = { now: () => Date.now() },
   table = memoryTable(),
-  known: Partial<PeopleControl> = NO_PEOPLE,
+  known: Partial<UserControl> = NO_PEOPLE,
 ) {
-  const people = scripted<PeopleControl>(known)
+  const people = scripted<UserControl>(known)
   return new BrowserSessions({ clock, table, people, nodeName: () => 'test' })
 }
 

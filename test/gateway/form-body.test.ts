@@ -25,7 +25,7 @@ async function read(text: string, sizes = [16_384], type = TYPE) {
   return { fields: Object.fromEntries(fields), fileName, file: Buffer.concat(content).toString() }
 }
 
-test('fields and file arrive unchanged, also if they look almost like the boundary', async () => {
+test('fields and file arrive unchanged, even if they resemble the boundary', async () => {
   const text = fc
     .array(fc.constantFrom('\r\n', '\r', '\n', '-', '\r\n--', '\r\n--edg', 'ä', 'x'))
     .map((pieces) => pieces.join(''))
@@ -37,25 +37,25 @@ test('fields and file arrive unchanged, also if they look almost like the bounda
   await fc.assert(property, { numRuns: 300 })
 })
 
-test('the name of a part says whether it is the file', async () => {
+test("a part's name determines whether it is the file", async () => {
   const form = part('key', 'k', '; filename="key"') + part('FILE', 'text') + END
   expect(await read(form)).toEqual({ fields: { key: 'k' }, fileName: '', file: 'text' })
 })
 
 test.each(['Grüße 1.txt', 'C:\\Users\\mira\\Grüße 1.txt', 'a/Grüße 1.txt'])(
-  'the file %s has its name without folders',
+  'folders are stripped from the file name %s',
   async (path) => {
     const { fileName } = await read(part('file', '', `; filename="${path}"`) + END)
     expect(fileName).toBe('Grüße 1.txt')
   },
 )
 
-test('a file is not limited like the fields', async () => {
+test('the size limit for fields does not apply to the file', async () => {
   const file = 'x'.repeat(1_000_000)
   expect((await read(part('file', file) + END, [300_000])).file).toBe(file)
 })
 
-test('a form that ends before the end of its file is refused', async () => {
+test('a form that is truncated inside its file is rejected', async () => {
   const form = `${part('key', 'k')}${part('file', 'content')}--edge`
   for (let length = 0; length < form.length; length++) {
     await expect(read(form.slice(0, length)), `${length}`).rejects.toMatchObject(MALFORMED)
@@ -72,7 +72,7 @@ test.each([
   ['fields that are long together', many(10, 'x'.repeat(7000))],
   ['101 fields', many(101, '')],
   ['a long text before its first part', `${'x'.repeat(200_000)}\r\n`],
-])('a form with %s is refused', async (_, start) => {
+])('a form with %s is rejected', async (_, start) => {
   await expect(read(start + part('file', 'x') + END)).rejects.toMatchObject(MALFORMED)
 })
 

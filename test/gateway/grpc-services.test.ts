@@ -5,7 +5,7 @@ import { Health, ServerReflection } from '../../src/gateway/api/grpc/codec.js'
 import { startApi } from './fakes.js'
 import { http2Sessions } from './http2.js'
 
-test('health follows the node, without a token', async () => {
+test('health reflects the state of the node, and needs no token', async () => {
   let isReady = false
   const { url } = await startApi({ node: { ready: () => isReady } })
   const health = createClient(
@@ -24,7 +24,7 @@ test('health follows the node, without a token', async () => {
   await expect(health.check({ service: 'x' })).rejects.toMatchObject({ code: 5 })
 })
 
-test('health: callers without a token can neither send much nor take the places of others', async () => {
+test('health: callers without a token can neither send large messages nor starve others', async () => {
   const { url } = await startApi({ node: { ready: () => true } })
   const health = createClient(
     Health,
@@ -41,7 +41,7 @@ test('health: callers without a token can neither send much nor take the places 
   await expect.poll(() => health.check({})).toMatchObject({ status: 1 })
 })
 
-test('reflection describes what is asked for, and says what it doesn’t know', async () => {
+test('reflection describes the requested symbols, and reports unknown ones', async () => {
   const { url } = await startApi()
   const reflection = createClient(
     ServerReflection,

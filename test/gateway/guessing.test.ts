@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 
-test('a client with its device cookie logs in while a stranger at its address is refused', async () => {
+test('a client with a device cookie can log in while a stranger at the same address is rejected', async () => {
   const { node, client } = await startPeer('a')
   const { url } = node.api
   const password = 'the right password'
@@ -35,7 +35,7 @@ test('a client with its device cookie logs in while a stranger at its address is
 test.each([
   ['a short secret', 429],
   ['a secret of 24 characters', 200],
-])('after guesses at the S3 key with %s, the right one gets %i', async (secret, status) => {
+])('after guesses at the S3 key with %s, the correct key gets %i', async (secret, status) => {
   const { node } = await startPeer('a', { 's3.access_key': 'admin', 's3.secret_key': secret })
   const send = (secret: string) =>
     new S3Client({ endpoint: node.api.url, id: 'admin', secret }).send('GET', '/')

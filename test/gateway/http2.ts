@@ -3,8 +3,8 @@ import { Http2SessionManager } from '@connectrpc/connect-node'
 import { cleanUp } from '../support/temp.js'
 
 /**
- * Returns connections for a gRPC transport that end before the server does. When a server closes an idle one, the client
- * sometimes throws an error that nobody can catch.
+ * Returns connections for a gRPC transport that end before the server does. When a server closes an
+ * idle one, the client sometimes throws an error that nobody can catch.
  */
 export function http2Sessions(
   baseUrl: string,

@@ -1,4 +1,7 @@
-/** The IPFS gateway, with real contents behind it. `test/interop/kubo.test.ts` compares its answers with Kubo's. */
+/**
+ * The IPFS gateway, with real contents behind it. `test/interop/kubo.test.ts` compares its answers
+ * with Kubo's.
+ */
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CarReader } from '@ipld/car'

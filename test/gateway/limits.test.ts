@@ -80,7 +80,7 @@ async function running(api: TestApi, method: string): Promise<number> {
 }
 
 describe('connections', () => {
-  test('the person with the most loses one, so the owner gets in and keeps hers', async () => {
+  test('the user with the most connections loses one, so the owner can connect and keeps hers', async () => {
     const { api, as } = await withWriter({}, { connectionsMax: 8 })
     const owners = socketTo(api, head('GET /v1/session', auth()))
     await once(owners, 'data')
@@ -90,7 +90,7 @@ describe('connections', () => {
     await once(owners, 'data')
   })
 
-  test('those of a removed token are closed', async () => {
+  test('connections of a removed token are closed', async () => {
     const { api, as, removeTokens } = await withWriter({})
     const socket = socketTo(api, head('GET /v1/session', as(0)))
     await once(socket, 'data')
@@ -102,7 +102,7 @@ describe('connections', () => {
     await bounded('the server closes the connection', once(socket, 'end'))
   })
 
-  test('pipelined calls end with their connection', async () => {
+  test('pipelined calls are aborted when their connection closes', async () => {
     const open = async (_: unknown, options?: { signal?: AbortSignal }) => {
       throw await aborted(options?.signal)
     }
@@ -115,7 +115,7 @@ describe('connections', () => {
 })
 
 describe('calls', () => {
-  test('a stranger who holds all that they can is told to retry, and probes from that address work', async () => {
+  test('an unauthenticated client at its limit is told to retry, and probes from its address still work', async () => {
     // An address gets 10 calls.
     const { api, as } = await withWriter({}, { memory: partsOf(24 * MIB) })
     for (let i = 0; i < 10; i++) socketTo(api, head('POST /v1/session', { 'content-length': '9' }))
@@ -128,7 +128,7 @@ describe('calls', () => {
     expect((await fetch(`${api.url}/v1/session`, { headers: as(0) })).status).toBe(204)
   })
 
-  test('the clients and open files of a person leave room for others', () => {
+  test("one user's clients and open files cannot starve others", () => {
     const handles = new Handles()
     const party = { name: 'user mira' }
     const clients = () => {
@@ -138,17 +138,17 @@ describe('calls', () => {
     const files = () => {
       for (let i = 0; i < 32_768; i++) {
         const client = handles.clientOf('a', { owner: `token ${i % 2}`, party })
-        handles.checkRoom(client)
+        handles.checkHandleLimit(client)
         handles.add({ client } as never)
       }
     }
     expect(files).toThrow('user mira has too many open files')
-    handles.checkRoom(handles.clientOf('a', { owner: 'noor' }))
+    handles.checkHandleLimit(handles.clientOf('a', { owner: 'noor' }))
   })
 })
 
 describe('memory', () => {
-  test('downloads beyond the share of a person wait, those of others don’t, and none is lost', async () => {
+  test("downloads beyond a user's share wait, other users' don’t, and none is lost", async () => {
     const { api, as } = await withWriter({ files: fileOf(bytesOf(8 * MIB), 4 * MIB) })
     const session = sessionTo(api)
     const begun: ClientHttp2Stream[] = []
@@ -165,7 +165,7 @@ describe('memory', () => {
     expect(new Set(await Promise.all(sizes))).toEqual(new Set([8 * MIB]))
   })
 
-  test('uploads beyond the share of a person are not read until others have ended', async () => {
+  test("uploads beyond a user's share are not read until others have finished", async () => {
     let begun = 0
     const namespace = {
       // biome-ignore lint/correctness/useYield: it never ends
@@ -186,7 +186,7 @@ describe('memory', () => {
     await expect.poll(() => begun).toBe(29)
   })
 
-  test('large frames beyond the share wait, and are all answered', async () => {
+  test('large frames beyond the share wait, and all get a response', async () => {
     const { api, tokenOf } = await withWriter({}, { memory: partsOf(24 * MIB) })
     const calls = Array.from({ length: 8 }, (_, i) => {
       const client = new ApiClient({ url: api.url, token: tokenOf(i) })
@@ -197,20 +197,20 @@ describe('memory', () => {
     expect(new Set(await Promise.all(calls))).toEqual(new Set(['UNIMPLEMENTED']))
   })
 
-  test('with the smallest budget, a user lists a folder beside a download', () => {
+  test('with the smallest budget, a user can list a folder during a download', () => {
     setMemoryBudget(MEMORY_BYTES_MIN)
     onTestFinished(() => setMemoryBudget(0))
     const budget = new MemoryBudget()
     const client = { isAwaited: () => true, disconnect: vi.fn() }
     for (const bytes of [4 * MIB, LISTING_BYTES]) {
       const memory = new CallMemory(budget, { name: 'mira' }, client)
-      expect(memory.reserveAnswer(bytes, {})).toBeUndefined()
+      expect(memory.reserveResponse(bytes, {})).toBeUndefined()
       memory.setUnsent(MIB)
     }
     expect(client.disconnect).not.toHaveBeenCalled()
   })
 
-  test('a client that stalls is disconnected only while others of its party wait', async () => {
+  test('a stalled client is disconnected only while others of its party are waiting', async () => {
     vi.useFakeTimers()
     onTestFinished(() => void vi.useRealTimers())
     const budget = new MemoryBudget()
@@ -218,10 +218,10 @@ describe('memory', () => {
     const holder = (label: string, name: string, isAwaited: boolean) => {
       const disconnect = () => {
         gone.push(label)
-        memory.endAnswer()
+        memory.releaseResponse()
       }
       const memory = new CallMemory(budget, { name }, { isAwaited: () => isAwaited, disconnect })
-      return { memory, waiting: memory.reserveAnswer(15 * MIB, {}) }
+      return { memory, waiting: memory.reserveResponse(15 * MIB, {}) }
     }
     holder('of another', 'b', true)
     holder('stalled', 'a', true)
@@ -237,7 +237,7 @@ describe('memory', () => {
     await waiting
   })
 
-  test('answers that nothing has reserved can’t pile up either', async () => {
+  test('responses without a reservation can’t pile up either', async () => {
     const summary = 'x'.repeat(MIB)
     const node = { health: async () => ({ ok: true, summary, problems: [] }) as never }
     const { api, as } = await withWriter({ node }, { memory: partsOf(24 * MIB) })
@@ -253,8 +253,8 @@ describe('memory', () => {
   })
 })
 
-describe('the size of messages', () => {
-  test('a method takes only small messages, and few items, unless it is listed', async () => {
+describe('message sizes', () => {
+  test('a method accepts only small messages with few items, unless it is allowlisted', async () => {
     const { url, client } = await startApi()
     const refused = { code: 'RESOURCE_EXHAUSTED' }
     await expect(client.namespace.mkdir({ path: 'x'.repeat(70_000) })).rejects.toMatchObject(

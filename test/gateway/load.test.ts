@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
-test('what a command loads to call a node has neither the server nor the client of streams', async () => {
+test('the code that a command loads to call a node includes neither the server nor the streaming client', async () => {
   const { metafile } = await build({
     absWorkingDir: ROOT,
     entryPoints: ['src/client/index.ts'],

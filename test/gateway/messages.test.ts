@@ -130,7 +130,7 @@ describe('messages: are the same for client and node', () => {
     )
   })
 
-  test.each(methods.map(({ output }) => output))('answer %s', (desc) => {
+  test.each(methods.map(({ output }) => output))('response %s', (desc) => {
     fc.assert(
       fc.property(messageOf(desc), (message) => {
         const sent = create(desc, message)
@@ -151,7 +151,7 @@ test('messages: fields of a newer node are ignored', () => {
   expect(decode('IdRequest', bytes)).toEqual({})
 })
 
-test('messages: an enum value of a newer node is empty', () => {
+test('messages: an unknown enum value from a newer node decodes as empty', () => {
   const expected = { kind: '', sizeBytes: 7 }
   for (const kind of [99, -1]) {
     const sent = create(PathEntrySchema, { kind: kind as never, sizeBytes: 7n })
@@ -181,17 +181,17 @@ describe('messages: the schema', () => {
   const namesOf = (type: ScalarType) =>
     fields.filter(({ scalar }) => scalar === type).map(({ name }) => name)
 
-  test('has fractions only in rates, ratios, and latencies below a millisecond', () => {
+  test('uses floats only for rates, ratios and sub-millisecond latencies', () => {
     const fractional =
       /_rate$|^(rate_)?bytes_per_second$|^(reliability|load|done)$|^(latency|rtt|write)_ms(_max)?$/
     expect(namesOf(ScalarType.DOUBLE).filter((name) => !fractional.test(name))).toEqual([])
   })
 
-  test('has int64, which is a bigint, only for nanoseconds', () => {
+  test('uses int64, which is a bigint, only for nanoseconds', () => {
     expect(new Set(namesOf(ScalarType.INT64))).toEqual(new Set(['mtime_ns', 'ctime_ns']))
   })
 
-  test('has no string for a kind, state, role, level or mode', () => {
+  test('never uses a string for a kind, state, role, level or mode', () => {
     const closed = /(^|_)(kind|state|role|level|mode)$/
     expect(namesOf(ScalarType.STRING).filter((name) => closed.test(name))).toEqual([])
   })
@@ -206,7 +206,7 @@ describe('messages: the schema', () => {
   })
 })
 
-test('messages: malformed bytes are an error, whatever they are', () => {
+test('messages: any malformed input is an error', () => {
   fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       try {
@@ -218,7 +218,7 @@ test('messages: malformed bytes are an error, whatever they are', () => {
   )
 })
 
-test('messages: an error that is not ours keeps its code and text', () => {
+test('messages: a foreign error keeps its code and text', () => {
   expect(errorFromConnect({ code: 'not_found', message: 'gone' })).toMatchObject({
     code: 'NOT_FOUND',
     message: 'gone',

@@ -33,7 +33,7 @@ async function* bytesOf(text: string): AsyncGenerator<Uint8Array> {
 }
 
 describe('files over HTTP', () => {
-  test('PUT puts, GET gives the bytes with their entity tag and version', async () => {
+  test('PUT stores a file, and GET returns its bytes with the ETag and version', async () => {
     const { http, namespace } = await api()
     const put = await http('PUT', '/a%20b.txt?mode=384', { body: 'hello world' })
     expect(put.status).toBe(200)
@@ -55,7 +55,7 @@ describe('files over HTTP', () => {
     expect(same.status).toBe(304)
   })
 
-  test('PUT under a condition: only where nothing is, only over what was seen', async () => {
+  test('conditional PUT: only where nothing exists, or only over the expected version', async () => {
     const { http, namespace } = await api()
     const fresh = { body: 'one', headers: { 'if-none-match': '*' } }
     expect((await http('PUT', '/a', fresh)).status).toBe(200)
@@ -80,7 +80,7 @@ describe('files over HTTP', () => {
     expect((await http('GET', '/a')).status).toBe(404)
   })
 
-  test('DELETE removes a folder with its files only if it is asked to', async () => {
+  test('DELETE removes a non-empty folder only if asked to', async () => {
     const { http, namespace } = await api()
     await namespace.mkdir('/d/e', { parents: true })
     expect((await http('DELETE', '/d')).status).toBe(412)
@@ -88,7 +88,7 @@ describe('files over HTTP', () => {
     await expect(namespace.stat('/d')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('a folder takes what is put into it under a name that is given', async () => {
+  test('a PUT to a folder stores the file under the given name', async () => {
     const { http, namespace } = await api()
     await namespace.mkdir('/d')
     expect((await http('PUT', '/d/', { body: 'x' })).status).toBe(412)
@@ -105,12 +105,12 @@ describe('files over HTTP', () => {
     ['a name that points elsewhere', 'GET', '/a/%2e%2e', 400],
     ['another method', 'POST', '/a', 405],
   ]
-  test.each(wrong)('%s is refused', async (_what, method, path, status) => {
+  test.each(wrong)('%s is rejected', async (_what, method, path, status) => {
     const { statusOf } = await api()
     expect(await statusOf(method, path)).toBe(status)
   })
 
-  test('an upload that breaks off puts nothing', async () => {
+  test('an interrupted upload stores nothing', async () => {
     const { client, namespace } = await api()
     async function* broken(): AsyncGenerator<Uint8Array> {
       yield Buffer.from('half of')
@@ -122,7 +122,7 @@ describe('files over HTTP', () => {
 })
 
 describe('the namespace service', () => {
-  test('every method comes through, with its errors', async () => {
+  test('every method is forwarded, along with its errors', async () => {
     const { client } = await api()
     const { namespace } = client
     expect(await namespace.mkdir({ path: '/a/b', parents: true, mode: 0o700 })).toMatchObject({
@@ -161,14 +161,14 @@ describe('the namespace service', () => {
     await expect(namespace.statPath({ path: '/a' })).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  test('a path that the node sees itself is put by it; its failures say so', async () => {
+  test('the node itself stores a path that it can see, and its errors say so', async () => {
     const { client } = await api()
     const source = { path: '/nowhere/at/all', dev: '', ino: '' }
     const putting = collect(client.namespace.putPath({ source, path: '/x' }))
     await expect(putting).rejects.toMatchObject({
       code: 'NOT_FOUND',
       reason: 'NEEDS_UPLOAD',
-      hint: 'upload its bytes instead',
+      hint: 'upload the file instead',
     })
   })
 })

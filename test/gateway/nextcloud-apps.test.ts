@@ -1,6 +1,7 @@
 /**
- * The requests of Nextcloud's phone apps, with answers read as the apps read them. Nobody has run the apps: this follows the
- * sources of NextcloudKit (July 2026), the iOS app and the Android library (August 2026). Also what other clients rely on.
+ * The requests of Nextcloud's phone apps, with answers read as the apps read them. Nobody has run
+ * the apps: this follows the sources of NextcloudKit (July 2026), the iOS app and the Android
+ * library (August 2026). Also what other clients rely on.
  */
 import { hash } from 'node:crypto'
 import { beforeAll, describe, expect, test } from 'vitest'
@@ -85,7 +86,10 @@ async function filesOnIos(answer: { status: number; text: string }) {
   })
 }
 
-/** The Android app cuts its own address off each `href`, and crashes if one of these properties is there but empty. */
+/**
+ * The Android app cuts its own address off each `href`, and crashes if one of these properties is
+ * there but empty.
+ */
 async function filesOnAndroid(answer: { status: number; text: string }) {
   return (await responsesIn(answer)).map((response) => {
     const found = at(response, 'd:propstat').find((each) => / 200 /.test(textAt(each, 'd:status')!))
@@ -142,7 +146,7 @@ const namesIn = async (answer: Promise<{ status: number; text: string }>) =>
   (await filesOnIos(await answer)).map(({ href }) => href.replace(/.*\/(?=.)/, ''))
 
 describe('the iOS app', () => {
-  test('logs in: it polls by a query, and asks for JSON only with a header', async () => {
+  test('logs in: it polls with a query string, and requests JSON only with a header', async () => {
     const { poll, login } = JSON.parse((await send('POST', '/index.php/login/v2')).text)
     const ask = () => send('POST', `${new URL(poll.endpoint).pathname}?token=${poll.token}`)
     expect((await ask()).status).toBe(404)
@@ -221,7 +225,7 @@ describe('the iOS app', () => {
     ])
   })
 
-  test('sets and lists favourites, which are the stars of the person', async () => {
+  test("sets and lists favourites, which are the user's stars", async () => {
     await upload('/ann/liked/a')
     const like = (value: number) =>
       send('PROPPATCH', `${HOME}/ann/liked/a`, {}, setting(`<oc:favorite>${value}</oc:favorite>`))
@@ -256,7 +260,7 @@ describe('the media page', () => {
     await upload('/bob/secret.jpg', { ...asOwner(), 'x-oc-mtime': NOON + 4 })
   })
 
-  test('of the iOS app gets a range of dates, the newest first, and then each file by its id', async () => {
+  test('of the iOS app gets a date range, newest first, and then each file by id', async () => {
     const range =
       is('d:getlastmodified', 'lte', '2020-05-01T14:00:04+02:00') +
       is('d:getlastmodified', 'gte', '2020-05-01T12:00:02Z')
@@ -274,7 +278,7 @@ describe('the media page', () => {
     }
   })
 
-  test('of the Android app finds that SEARCH is allowed, and goes back in time page by page', async () => {
+  test('of the Android app detects that SEARCH is allowed, and pages back in time', async () => {
     const { status, headers } = await send('OPTIONS', DAV)
     expect([status, headers.get('allow')?.split(', ')]).toEqual([
       200,
@@ -307,7 +311,7 @@ describe('the media page', () => {
     expect(await namesIn(search(folders))).toEqual(['deep/'])
   })
 
-  test('a search that is too large, unknown or outside of the folders is refused', async () => {
+  test('a search that is too large, unknown or outside the folders is rejected', async () => {
     const refused = [
       search(`<d:or>${'<d:is-collection/>'.repeat(100)}</d:or>`),
       search(is('d:displayname', 'like', 'a'.repeat(1025))),
@@ -327,7 +331,7 @@ describe('other clients', () => {
     (await list(path, headers, prop('oc:checksums'))).text.match(/(?<=SHA1:)\w+/g) ?? []
   const RCLONE = { 'user-agent': 'rclone/v1.76.1' }
 
-  test('rclone gets the SHA-1 of files that came in another way, and never an outdated one', async () => {
+  test('rclone gets the SHA-1 of files uploaded by other means, and never a stale one', async () => {
     const put = (name: string, text: string) =>
       send('PUT', `/v1/files/ann/sums/${name}`, asOwner(), text)
     await upload('/ann/sums/a', {}, 'one')
@@ -365,13 +369,13 @@ describe('other clients', () => {
     expect(await sha1Of('/ann/sums/a')).toEqual([hash('sha1', 'six')])
   })
 
-  test('the desktop client never sees the time 0, for which it skips a file', async () => {
+  test('the desktop client never sees a timestamp of 0, which would make it skip the file', async () => {
     await upload('/ann/old')
     await send('PROPPATCH', `${HOME}/ann/old`, {}, setting('<d:lastmodified>0</d:lastmodified>'))
     expect(await filesOnAndroid(await list('/ann/old'))).toMatchObject([{ modifiedS: 1 }])
   })
 
-  test('a listing has any depth, and 1 by default', async () => {
+  test('a listing supports any depth, and defaults to 1', async () => {
     await upload('/ann/tree/a/b/c')
     const names = (headers: object) => namesIn(list('/ann/tree', headers))
     expect(await names({})).toEqual(['tree/', 'a/'])
@@ -383,7 +387,7 @@ describe('other clients', () => {
     )
   })
 
-  test('a folder is not said to be missing because one below it goes away during the listing', async () => {
+  test('a folder is not reported missing when a subfolder disappears during the listing', async () => {
     async function* list(path: string) {
       if (path !== '/top') throw new DpsError('NOT_FOUND', path)
       yield [{ path: '/top/gone', kind: 'directory' }]
@@ -395,7 +399,7 @@ describe('other clients', () => {
   })
 
   test.for(['/remote.php/webdav', HOME])(
-    'at %s, OPTIONS checks the login, and a bare token ends a lock',
+    'at %s, OPTIONS checks the login, and a bare token releases a lock',
     async (root) => {
       expect((await send('OPTIONS', root, { authorization: '' })).status).toBe(401)
       expect((await send('OPTIONS', root)).headers.get('dav')).toMatch(/^1, 2, 3/)
@@ -409,7 +413,7 @@ describe('other clients', () => {
     },
   )
 
-  test('OCS answers in XML by default, also with errors', async () => {
+  test('OCS responds in XML by default, including errors', async () => {
     const ocs = async (path: string, headers = {}) => {
       const { status, text } = await send('GET', `/ocs/v1.php/${path}`, headers)
       const root = await parseXmlTree(text)

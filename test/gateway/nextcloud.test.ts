@@ -56,7 +56,7 @@ async function appFor(path: string, wanted = {}) {
   return appWith((await owner.devices.addAppDevice({ paths: [path], ...wanted })).secret)
 }
 
-test('an app behind a proxy gets one token after a person has granted it, and logs out', async () => {
+test('an app behind a proxy gets one token after a user grants access, and logs out', async () => {
   const nobody = appWith('')
   // Only then does the desktop client choose this way to log in.
   expect(
@@ -79,10 +79,12 @@ test('an app behind a proxy gets one token after a person has granted it, and lo
 
   const limited = new ApiClient({ ...peers[0]!.node.api, token: (await appFor('/login')).secret })
   cleanUp(() => limited.close())
-  await expect(limited.devices.addAppDevice({ ticket, paths: ['/'] })).rejects.toThrow("can't give")
+  await expect(limited.devices.addAppDevice({ ticket, paths: ['/'] })).rejects.toThrow(
+    "can't grant",
+  )
   const granted = await owner.devices.addAppDevice({ ticket, name: 'pixel', readOnly: true })
   expect(granted.secret).toBe('')
-  await expect(limited.devices.addAppDevice({ ticket })).rejects.toThrow('used already')
+  await expect(limited.devices.addAppDevice({ ticket })).rejects.toThrow('already used')
   const { id } = JSON.parse(`${Buffer.from(ticket.split('.')[0], 'base64url')}`)
   for (const seen of [ticket, id]) expect((await ask(seen)).status).toBe(404)
   const answers = (await Promise.all([ask(), ask()])).sort((a, b) => a.status - b.status)
@@ -101,7 +103,7 @@ test('an app behind a proxy gets one token after a person has granted it, and lo
   expect(await appWith((await owner.access.createToken({})).secret).status(...logout)).toBe(403)
 })
 
-test('a ticket expires, and nobody can change what it says', () => {
+test('a ticket expires and cannot be tampered with', () => {
   let nowMs = 0
   const logins = new AppLogins({ monotonicMs: () => nowMs })
   const [a, b] = ['a', 'b'].map((app) => logins.begin({ app, address: '::1' }).ticket)
@@ -111,7 +113,7 @@ test('a ticket expires, and nobody can change what it says', () => {
   expect(logins.find(a!)).toBeUndefined()
 })
 
-test('the requests of the Android app: it checks the server, and continues an upload at another node', async () => {
+test('the requests of the Android app: it checks the server, and resumes an upload on another node', async () => {
   const app = await appFor('/phone')
   await owner.namespace.setQuota({ path: '/phone', limitBytes: 1000 })
   const json = async (path: string) => JSON.parse((await app.send('GET', path)).text)
@@ -171,7 +173,7 @@ test('the requests of the Android app: it checks the server, and continues an up
   expect(trash.flatMap(({ versions }) => versions)).toEqual([])
 })
 
-test('damaged, incomplete and outdated uploads replace nothing', { tags: 'slow' }, async () => {
+test('corrupt, incomplete and stale uploads replace nothing', { tags: 'slow' }, async () => {
   const app = await appFor('/checks')
   const destination = `${FILES}/checks/a`
   const sum = (text: string, type = 'SHA256') => ({ 'oc-checksum': `${type}:${hash(type, text)}` })
@@ -212,7 +214,7 @@ test('damaged, incomplete and outdated uploads replace nothing', { tags: 'slow' 
   )
 })
 
-test('chunks are private, hidden, expire, and count for the quota also without a destination', async () => {
+test('chunks are private and hidden, expire, and count towards the quota even without a destination', async () => {
   const [app, other] = [await appFor('/small'), await appFor('/')]
   await owner.namespace.setQuota({ path: '/small', limitBytes: 1000 })
   expect(await app.status('MKCOL', `${UPLOADS}/large`, { 'oc-total-length': '1001' })).toBe(507)
@@ -235,7 +237,7 @@ test('chunks are private, hidden, expire, and count for the quota also without a
   expect(await app.status('PUT', `${UPLOADS}/a/2`, {}, 'x')).toBe(404)
 })
 
-test('permissions, sizes and tags of folders follow the rights of the person', async () => {
+test("folder permissions, sizes and tags reflect the user's permissions", async () => {
   await owner.access.setUser({ name: 'ann', isNew: true, role: 'writer', paths: ['/team/ann'] })
   const [app, all] = [await appFor('/team/ann', { user: 'ann' }), await appFor('/')]
   const own = `${FILES}/team/ann`
@@ -251,7 +253,7 @@ test('permissions, sizes and tags of folders follow the rights of the person', a
   const [id] = await all.values(`${FILES}/team/secret.jpg`, 'oc:fileid')
   const preview = `/index.php/core/preview?fileId=${id}`
   expect((await all.send('GET', preview)).text).toContain('secret.jpg has no preview')
-  expect((await app.send('GET', preview)).text).toContain('there is no such file')
+  expect((await app.send('GET', preview)).text).toContain('file not found')
   expect(await app.status('GET', '/index.php/core/preview.png?file=/team/secret.jpg')).toBe(403)
   expect(await app.status('COPY', `${own}/a`, { destination: `${FILES}/team/b` })).toBe(403)
 
@@ -263,7 +265,7 @@ test('permissions, sizes and tags of folders follow the rights of the person', a
   expect(await app.status('MKCOL', `${UPLOADS}/a`)).toBe(403)
 })
 
-test('a file gets the copies of its folder, also if its chunks were stored for another one', async () => {
+test("a file gets its folder's number of copies, even if its chunks were stored for another folder", async () => {
   await owner.namespace.mkdir({ path: '/safe' })
   const app = await appFor('/scratch', { paths: ['/scratch', '/safe'] })
   await owner.durability.setPolicy({ name: 'single', needed: 1, shards: 1 })

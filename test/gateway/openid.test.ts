@@ -1,4 +1,7 @@
-/** Logins with an account at another server. `oidc-provider`, which is certified for OpenID Connect, plays that server. */
+/**
+ * Logins with an account at another server. `oidc-provider`, which is certified for OpenID Connect,
+ * plays that server.
+ */
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import Provider from 'oidc-provider'
@@ -82,7 +85,7 @@ async function world({ isVerified = true, claim = 'email', users = [USER] } = {}
   return { url, issuer, browser, logIn }
 }
 
-test('a user logs in with an account at another server', async () => {
+test('a user logs in with an account on another server', async () => {
   const { url, issuer, browser, logIn } = await world()
   const about = await browser.open(`${url}/v1/openid`)
   expect(await about.json()).toEqual({ provider: new URL(issuer).host })
@@ -98,17 +101,17 @@ test('a user logs in with an account at another server', async () => {
 })
 
 test.each([
-  ['somebody who is no user', {}, 'eve@example.org', 'is no user of this drive'],
+  ['somebody who is no user', {}, 'eve@example.org', 'is not a user of this drive'],
   ['an address that was not verified', { isVerified: false }, MIRA, 'has not verified'],
-  ['a statement without the name', { claim: 'nickname' }, MIRA, 'has sent no'],
-])('%s is refused', async (_, options, name, reason) => {
+  ['a statement without the name', { claim: 'nickname' }, MIRA, 'did not send the'],
+])('%s is rejected', async (_, options, name, reason) => {
   const { url, browser, logIn } = await world(options)
   const back = await logIn(name)
   expect([back.status, await back.text()]).toEqual([401, expect.stringContaining(reason)])
   expect((await browser.open(`${url}/v1/session`)).status).toBe(401)
 })
 
-test('a login that has begun ends after ten minutes, and after one answer', async () => {
+test('a pending login expires after ten minutes or after one response', async () => {
   const { issuer } = await world()
   let nowMs = 0
   const settings = { issuer, clientId: 'drive', clientSecret: 'secret', claim: 'email' }
@@ -124,12 +127,12 @@ test('a login that has begun ends after ten minutes, and after one answer', asyn
   expect(await isLookedAt(second.state)).toBe(false)
 })
 
-test('only an address needs to be verified', async () => {
+test('only an email address needs to be verified', async () => {
   const { logIn } = await world({ isVerified: false, claim: 'sub' })
   expect((await logIn(MIRA)).status).toBe(200)
 })
 
-test('a server that was away is asked again, and one with TLS must use it everywhere', async () => {
+test('a server that was unreachable is retried, and one with TLS must use it everywhere', async () => {
   const issuer = 'https://id.example'
   const about = { issuer, authorization_endpoint: `${issuer}/login` }
   const asking = vi.spyOn(globalThis, 'fetch').mockImplementation(async () => Response.json(about))

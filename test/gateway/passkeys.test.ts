@@ -56,7 +56,7 @@ test('a passkey works once with each challenge', async () => {
   expect(await accepts(proof)).toBe(false)
 })
 
-test('a used challenge does not work again in another spelling', async () => {
+test('a used challenge cannot be replayed in another encoding', async () => {
   const { node, prove, accepts } = world()
   const challenge = node.createChallenge()
   expect(await accepts(prove({ challenge }))).toBe(true)
@@ -72,13 +72,13 @@ test.each([
   expect(await accepts(prove())).toBe(true)
 })
 
-test('the passkey is found among the others of its user, and works without TLS', async () => {
+test("the passkey is found among its user's other passkeys, and works without TLS", async () => {
   const { known, prove, accepts } = world()
   const all = [{ ...world().known[0]!, id: Buffer.from('my key') }, ...known]
   expect(await accepts(prove({ origin: `http://${HOST}` }), all)).toBe(true)
 })
 
-test('a challenge ends after five minutes, and must come from this node', async () => {
+test('a challenge expires after five minutes, and must come from this node', async () => {
   const { node, prove, accepts, wait } = world()
   const [first, second] = [node.createChallenge(), node.createChallenge()]
   wait(5 * 60_000 - 1)
@@ -100,14 +100,14 @@ test.each<[string, Change]>([
   ['for a new passkey', { type: 'webauthn.create' }],
   ['without a finger or PIN', { flags: 1 }],
   ['without a touch', { flags: 4 }],
-])('a signature %s is refused, and uses up no challenge', async (_, change) => {
+])('a signature %s is rejected without consuming the challenge', async (_, change) => {
   const { node, prove, accepts } = world()
   const challenge = node.createChallenge()
   expect(await accepts(prove({ ...change, challenge }))).toBe(false)
   expect(await accepts(prove({ challenge }))).toBe(true)
 })
 
-test('a signature of another key, and nonsense, are refused', async () => {
+test('garbage and signatures from another key are rejected', async () => {
   const { prove, accepts } = world()
   expect(await accepts({ ...prove(), signature: world().prove().signature })).toBe(false)
   expect(await accepts({ ...prove(), clientData: '' })).toBe(false)

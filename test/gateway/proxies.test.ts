@@ -1,4 +1,7 @@
-/** A node behind a reverse proxy. The tests send what a proxy would; `test/interop/proxies.test.ts` has real ones. */
+/**
+ * A node behind a reverse proxy. The tests send what a proxy would; `test/interop/proxies.test.ts`
+ * has real ones.
+ */
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -80,7 +83,7 @@ describe('the sender of a request', () => {
   })
 })
 
-test('a stranger behind the proxy locks out nobody, and the audit log has both addresses', {
+test('an attacker behind the proxy cannot lock anyone out, and the audit log records both addresses', {
   tags: 'slow',
 }, async () => {
   const { node, client } = await startPeer('a', BEHIND)
@@ -106,7 +109,7 @@ test('a stranger behind the proxy locks out nobody, and the audit log has both a
   expect(entries.map(({ from }) => from)).toEqual(expect.arrayContaining([ANN, STRANGER]))
 })
 
-test('links, logins and S3 have the public address', async () => {
+test('links, logins and S3 use the public address', async () => {
   const { node, client } = await startPeer('a', { ...BEHIND, 'api.public_url': `${PUBLIC}/` })
   await client.namespace.mkdir({ path: '/photos' })
   const link = await client.access.createToken({
@@ -130,7 +133,7 @@ test('links, logins and S3 have the public address', async () => {
   expect((await ask(signed, { 'x-forwarded-for': ANN }, 'PUT', 'a')).status).toBe(200)
 })
 
-test('metrics need a token through any proxy, also one that the node doesn’t know', async () => {
+test('metrics require a token through any proxy, even an unknown one', async () => {
   const unknown = await startApi()
   expect((await ask(`${unknown.url}/metrics`, {})).status).toBe(200)
   expect((await ask(`${unknown.url}/metrics`, { 'x-forwarded-for': ANN })).status).toBe(401)
@@ -139,7 +142,7 @@ test('metrics need a token through any proxy, also one that the node doesn’t k
   expect((await ask(`${url}/metrics`, { 'x-forwarded-for': '127.0.0.1' })).status).toBe(401)
 })
 
-test('forwarding headers make no foreign host or origin the node’s own', async () => {
+test('forwarding headers cannot pass off a foreign host or origin as the node’s own', async () => {
   const { url } = await startApi({}, { publicUrl: PUBLIC, trustedProxies: ['127.0.0.1'] })
   const live = async (headers: Headers) =>
     (await ask(`${url}/live`, { ...from(ANN), ...headers })).status
@@ -148,13 +151,13 @@ test('forwarding headers make no foreign host or origin the node’s own', async
   expect(await live({ origin: 'https://evil.test', 'x-forwarded-host': 'evil.test' })).toBe(403)
 })
 
-test('the web app loads behind a proxy that the node doesn’t know, so it can say what is wrong', async () => {
+test('the web app loads behind an unknown proxy, so that it can explain the problem', async () => {
   const { url } = await startApi()
   expect((await ask(url, { accept: 'text/html', origin: PUBLIC })).status).toBe(200)
   expect((await ask(url, { accept: 'text/html', host: 'drive.test' })).status).toBe(403)
 })
 
-test('our own client makes its calls by HTTP if a proxy is in between', async () => {
+test('our own client falls back to HTTP calls behind a proxy', async () => {
   const { node } = await startPeer('a', BEHIND)
   const proxy = createServer((asked, response) => {
     const { method, headers } = asked
@@ -181,6 +184,6 @@ test.each([
   ['api.public_url', 'https://ann:secret@drive.test'],
   ['api.trusted_proxies', 'caddy'],
   ['api.trusted_proxies', '10.0.0.0/33'],
-])('%s refuses %s', (key, value) => {
+])('%s rejects %s', (key, value) => {
   expect(() => parseSetting(key, value)).toThrow(key)
 })

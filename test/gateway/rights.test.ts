@@ -1,6 +1,7 @@
 /**
- * Every method of the API, called by everybody, over the shared connection, Connect, gRPC and plain HTTP. The file
- * `golden/rights.txt` says who may call what. After a change on purpose: UPDATE_GOLDEN=1.
+ * Every method of the API, called by everybody, over the shared connection, Connect, gRPC and plain
+ * HTTP. The file `golden/rights.txt` says who may call what. After a change on purpose:
+ * UPDATE_GOLDEN=1.
  */
 import { createHash, createHmac } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -126,7 +127,7 @@ async function codeOf(call: () => ReturnType<Call>): Promise<string> {
   }
 }
 
-test('everybody may call what their role and folders allow, and nothing else', async () => {
+test('every caller may call only what their role and folders allow', async () => {
   const { people, secrets } = everybody()
   const { url } = await startApi({ people, node: { stop: () => {} } })
   const lines = new Map<string, string[]>()
@@ -163,7 +164,7 @@ test('everybody may call what their role and folders allow, and nothing else', a
   expect(text).toBe(readFileSync(GOLDEN, 'utf8'))
 })
 
-test('an open file can be used only while its path can be', async () => {
+test('an open file can be used only while its path is accessible', async () => {
   const { people, secrets } = everybody()
   const named = { path: '/a/b', file: { committed: { version: 1 }, attributes: {} } }
   const handle = () => ({ named, client: { waits: 0 } }) as unknown as Handle
@@ -180,7 +181,7 @@ test('an open file can be used only while its path can be', async () => {
   client.close()
 })
 
-test('a reader can close a file that was opened as a writer, but not change it', async () => {
+test('a reader can close a file that they opened as a writer, but cannot change it', async () => {
   const { people, secrets } = everybody()
   const written: number[] = []
   const file = {
@@ -208,7 +209,7 @@ test('a reader can close a file that was opened as a writer, but not change it',
   expect(written).toEqual([7])
 })
 
-test('an upload goes on only while its path may be used', async () => {
+test('an upload continues only while its path is accessible', async () => {
   const { people, secrets } = everybody()
   const pathOf = async (id: string) => `/${id}/b`
   const { url } = await startApi({ people, uploads: { pathOf } })
@@ -227,7 +228,7 @@ test('an upload goes on only while its path may be used', async () => {
   }
 })
 
-test('a token creates none that is valid for longer', async () => {
+test('a token cannot create a token that outlives it', async () => {
   const { people, secrets, tokens } = everybody()
   const expiresAtMs = Date.now() + 3_600_000
   for (const [id, token] of tokens) tokens.set(id, { ...token, expiresAtMs })
@@ -279,7 +280,7 @@ test('a program with a token sees and changes only the tokens and links that it 
   expect((await results(all.text)).codes).toEqual(Array(3).fill('NOT_FOUND'))
 })
 
-test('nobody can use up the tokens of the cluster', async () => {
+test("nobody can exhaust the cluster's tokens", async () => {
   const { people, secrets, tokens } = everybody()
   const [some] = tokens.values()
   for (let i = 0; i < 1000; i++) tokens.set(`${i}`, { ...some!, user: 'folder' })
@@ -296,7 +297,9 @@ test('nobody can use up the tokens of the cluster', async () => {
   expect(await codeOf(() => owner.access.createToken({}))).toBe('OK')
 })
 
-/** Calls `read`, `write` and `manage` over each protocol. Paths are `/a`, or `/b` for the last one. */
+/**
+ * Calls `read`, `write` and `manage` over each protocol. Paths are `/a`, or `/b` for the last one.
+ */
 type Protocol = (url: string, who: string, token: string) => Record<string, () => Promise<unknown>>
 
 const withToken =
@@ -371,7 +374,7 @@ function signedHeaders(url: string, method: string, path: string, id: string) {
   }
 }
 
-test('a page in a bucket can’t run scripts, which could use the session of a browser', async () => {
+test("a page in a bucket can’t run scripts, which could use the browser's session", async () => {
   const none = new Map<string, string>()
   const headers = new Map([['content-type', 'text/html']])
   const details = encodeDetails({ etag: 'e', headers, metadata: none, tags: none })
@@ -439,7 +442,7 @@ const ALLOWED: Record<string, string[]> = {
   nobody: [],
 }
 
-test.each(Object.keys(PROTOCOLS))('each role has the same rights over %s', async (name) => {
+test.each(Object.keys(PROTOCOLS))('each role has the same permissions over %s', async (name) => {
   const { people, secrets } = everybody()
   const find = async (id: string) => {
     if (id === 'nobody') return undefined
@@ -458,7 +461,7 @@ test.each(Object.keys(PROTOCOLS))('each role has the same rights over %s', async
   }
 })
 
-test('the open session and the running calls of a removed user end', async () => {
+test('removing a user revokes their open session and aborts their running calls', async () => {
   const { people, secrets } = everybody()
   const listeners: (() => void)[] = []
   let isRemoved = false
@@ -494,7 +497,7 @@ test('the open session and the running calls of a removed user end', async () =>
   expect(await codeOf(() => client.access.whoAmI({}))).toBe('UNAUTHENTICATED')
 })
 
-test('1,000 failed logins cost the node only a few checks of a password', {
+test('1,000 failed logins cost the node only a few password checks', {
   tags: 'slow',
 }, async () => {
   const { people } = everybody()

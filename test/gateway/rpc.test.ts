@@ -100,7 +100,7 @@ describe.each(transports)('rpc over %s', (_, make) => {
     })
   })
 
-  test('the handler is cancelled when the client of a unary call leaves', async () => {
+  test('the handler is cancelled when the client of a unary call disconnects', async () => {
     const entered = deferred()
     const left = deferred<unknown>()
     const { url } = await startApi({
@@ -120,7 +120,7 @@ describe.each(transports)('rpc over %s', (_, make) => {
     expect(await left.promise).toMatchObject({ code: 'CANCELLED' })
   })
 
-  test('the handler is cancelled, and its finally runs, when the reader of a stream leaves', async () => {
+  test('the handler is cancelled, and its finally block runs, when the reader of a stream disconnects', async () => {
     const left = deferred<unknown>()
     const cleaned = deferred()
     const { url } = await startApi({
@@ -151,7 +151,7 @@ describe.each(transports)('rpc over %s', (_, make) => {
     await cleaned.promise
   })
 
-  test('a deadline of the client ends the handler and is told as DEADLINE_EXCEEDED', async () => {
+  test('a client deadline cancels the handler and is reported as DEADLINE_EXCEEDED', async () => {
     const left = deferred<unknown>()
     let hasArrived = false
     const { url } = await startApi({
@@ -175,7 +175,7 @@ describe.each(transports)('rpc over %s', (_, make) => {
 })
 
 describe('rpc: deadlines', () => {
-  test('a unary call without one has the default, even if its handler is deaf', async () => {
+  test('a unary call without one gets the default, even if its handler ignores the signal', async () => {
     const { client } = await startApi(
       { node: { id: () => new Promise(() => {}) } },
       { unaryTimeoutMs: 50 },
@@ -183,7 +183,7 @@ describe('rpc: deadlines', () => {
     await expect(client.node.id({})).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' })
   })
 
-  test('a stream has none but the client’s', async () => {
+  test('a stream has only the client’s deadline', async () => {
     const { client } = await startApi(
       {
         node: {
@@ -203,7 +203,7 @@ describe('rpc: deadlines', () => {
     ).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' })
   })
 
-  test('a client that leaves a stream early cancels the handler', async () => {
+  test('a client that abandons a stream cancels the handler', async () => {
     const left = deferred<unknown>()
     const { client } = await startApi({
       node: {
@@ -220,7 +220,7 @@ describe('rpc: deadlines', () => {
     expect(await left.promise).toMatchObject({ code: 'CANCELLED' })
   })
 
-  test('a reader that stops reading a stream holds its handler back', async () => {
+  test('a reader that stops reading a stream applies backpressure to its handler', async () => {
     let sent = 0
     const ended = deferred()
     const { url } = await startApi({
@@ -268,7 +268,7 @@ describe('rpc: deadlines', () => {
 })
 
 describe('rpc: content methods', () => {
-  test('publish options are passed on, zero being absent', async () => {
+  test('publish options are forwarded, with zero meaning unset', async () => {
     const asked: unknown[] = []
     const { client } = await startApi({
       files: {
@@ -344,7 +344,7 @@ describe('rpc: content methods', () => {
     }
   })
 
-  test('a publish in batches: what is in a folder comes together with its root', async () => {
+  test("a publish in batches: a folder's entries arrive together with its root", async () => {
     const { client } = await startApi({
       files: {
         async *publishPaths() {
@@ -365,7 +365,7 @@ describe('rpc: content methods', () => {
     expect(names).toEqual([below.slice(0, 256), [...below.slice(256), 'd'], ['e'], 'notice'])
   })
 
-  test('progress comes no more often than asked for, everything else always', async () => {
+  test('progress is throttled to the requested rate, and other events are always sent', async () => {
     const files: Fakes['files'] = {
       async *fetch(): AsyncGenerator<FetchEvent> {
         for (let i = 0; i < 1000; i++) yield { type: 'progress', doneBytes: i, totalBytes: 1000 }
@@ -405,7 +405,7 @@ describe('rpc: content methods', () => {
     ])
   })
 
-  test('entries of a new directory are checked', async () => {
+  test('entries of a new directory are validated', async () => {
     const asked: unknown[] = []
     const { client } = await startApi({
       files: {
@@ -434,7 +434,7 @@ describe('rpc: content methods', () => {
     }
   })
 
-  test('pins are told with times that people read', async () => {
+  test('pins are reported with human-readable times', async () => {
     const { client } = await startApi({
       files: {
         async *pins() {
@@ -451,7 +451,7 @@ describe('rpc: content methods', () => {
     ])
   })
 
-  test('a bad CID is INVALID_ARGUMENT before any service is asked', async () => {
+  test('an invalid CID is INVALID_ARGUMENT before any service is called', async () => {
     const { client } = await startApi()
     const expected = { code: 'INVALID_ARGUMENT', exitCode: 2 }
     const cid = 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWKPbdG'
@@ -464,7 +464,7 @@ describe('rpc: content methods', () => {
     ).rejects.toMatchObject(expected)
   })
 
-  test('collect and verify pass their options and events', async () => {
+  test('collect and verify forward their options and events', async () => {
     const asked: unknown[] = []
     const { client } = await startApi({
       collector: {
@@ -492,7 +492,7 @@ describe('rpc: content methods', () => {
     })
   })
 
-  test('a failure in the middle of a stream keeps what came before', async () => {
+  test('a mid-stream failure preserves the earlier messages', async () => {
     const { client } = await startApi({
       files: {
         async *publishPaths() {
@@ -535,14 +535,14 @@ test('rpc: plain JSON needs nothing but a POST', async () => {
   expect(got.status).toBe(405)
 })
 
-test('rpc: a message that is too large is refused', async () => {
+test('rpc: an oversized message is rejected', async () => {
   const { client } = await startApi({}, { requestBytesMax: 1000 })
   await expect(client.node.swarmConnect({ addr: 'x'.repeat(2000) })).rejects.toMatchObject({
     code: 'RESOURCE_EXHAUSTED',
   })
 })
 
-test('rpc: stop is answered before the node is stopped', async () => {
+test('rpc: stop responds before the node stops', async () => {
   const stopped = deferred()
   const { client, server } = await startApi({ node: { stop: stopped.resolve } })
   await client.node.stop({})
@@ -555,7 +555,7 @@ test('rpc: stop is answered before the node is stopped', async () => {
   })
 })
 
-test('rpc: running calls learn that the node stops', async () => {
+test('rpc: running calls are notified that the node is stopping', async () => {
   const left = deferred<unknown>()
   const entered = deferred()
   const id = async ({ signal }: AbortOptions = {}) => {
@@ -576,7 +576,7 @@ test('rpc: running calls learn that the node stops', async () => {
   })
 })
 
-test('rpc: an abort of the caller leaves as its reason', async () => {
+test('rpc: a call aborted by the caller throws the abort reason', async () => {
   const { client } = await startApi({ node: { id: () => new Promise(() => {}) } })
   const reason = new DpsError('CANCELLED', 'enough')
   const controller = new AbortController()
@@ -585,7 +585,7 @@ test('rpc: an abort of the caller leaves as its reason', async () => {
   await expect(call).rejects.toBe(reason)
 })
 
-test('rpc: calls are logged at debug, bugs at error', async () => {
+test('rpc: calls are logged at debug level, and bugs at error level', async () => {
   const lines: string[] = []
   const log = await createLog({ level: 'debug', destination: { write: (l) => lines.push(l) } })
   const { client } = await startApi({
@@ -620,7 +620,7 @@ async function* take<T>(items: AsyncIterable<T>, count: number): AsyncGenerator<
   }
 }
 
-test('rpc: both services are served whole', async () => {
+test('rpc: every method of both services is served', async () => {
   const { url } = await startApi()
   for (const { typeName, methods } of [NodeService, ContentService]) {
     for (const { name } of methods) {
@@ -635,7 +635,7 @@ test('rpc: both services are served whole', async () => {
   }
 })
 
-describe('the short way of unary calls', () => {
+describe('the fast path for unary calls', () => {
   const ask = (url: string, body: Uint8Array, headers: Record<string, string> = {}) =>
     fetch(`${url}/dps.api.v1.NodeService/SwarmConnect`, {
       method: 'POST',
@@ -643,7 +643,7 @@ describe('the short way of unary calls', () => {
       body: Buffer.from(body),
     })
 
-  test('what is no message is refused, and so is a deadline that is no number', async () => {
+  test('rejects a malformed message and a non-numeric deadline', async () => {
     const { url } = await startApi({ node: { swarmConnect: async () => 'x' } })
     for (const [body, headers] of [
       [new Uint8Array([0x0a, 0xff]), {}],
@@ -656,7 +656,7 @@ describe('the short way of unary calls', () => {
     }
   })
 
-  test('a message that is too large is refused, announced or not', async () => {
+  test('rejects an oversized message, whether or not its length is declared', async () => {
     const { url, client } = await startApi(
       { node: { swarmConnect: async () => 'x' } },
       { requestBytesMax: 1_000 },
@@ -679,7 +679,7 @@ describe('the short way of unary calls', () => {
     expect(((await answer.json()) as { code: string }).code).toBe('resource_exhausted')
   })
 
-  test('a client that asks more at once than the node has connections waits its turn', async () => {
+  test('a client with more concurrent calls than the node has connections waits its turn', async () => {
     const id = async () => {
       await delay(5)
       return IDENTITY
@@ -696,7 +696,7 @@ describe('the short way of unary calls', () => {
     expect(warnings).toEqual([])
   })
 
-  test('a caller that gives up, or waits too long, says so', async () => {
+  test('a caller that cancels or times out gets the corresponding error', async () => {
     const arrived = deferred()
     const { client } = await startApi({
       node: {

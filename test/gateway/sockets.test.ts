@@ -53,7 +53,7 @@ async function expectAlive(api: TestApi): Promise<void> {
   await expect.poll(async () => (await fetch(`${api.url}/ready`)).status).toBe(200)
 }
 
-test('sockets: random bytes harm nobody', async () => {
+test('sockets: random bytes are harmless', async () => {
   const api = await startApi(READY)
   await fc.assert(
     fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
@@ -65,7 +65,7 @@ test('sockets: random bytes harm nobody', async () => {
   await expectAlive(api)
 })
 
-test('sockets: random HTTP/2 frames harm nobody, and hold no connection', async () => {
+test('sockets: random HTTP/2 frames are harmless, and keep no connection open', async () => {
   const api = await startApi(READY, { keepAliveTimeoutMs: 100 })
   const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
   const frame = fc
@@ -87,7 +87,7 @@ test('sockets: random HTTP/2 frames harm nobody, and hold no connection', async 
   await expectAlive(api)
 })
 
-test('sockets: requests almost right harm nobody', async () => {
+test('sockets: slightly malformed requests are harmless', async () => {
   const api = await startApi({ ...READY, files: fileOf(bytesOf(100)) })
   const word = fc.constantFrom(
     'GET',
@@ -133,7 +133,7 @@ test('sockets: requests almost right harm nobody', async () => {
   await expectAlive(api)
 })
 
-describe('sockets: refused at once', () => {
+describe('sockets: rejected immediately', () => {
   test.each([
     ['no Host', 'GET /ready HTTP/1.1\r\n\r\n', /^HTTP\/1.1 400 /],
     ['no Host, HTTP/1.0', 'GET /ready HTTP/1.0\r\n\r\n', /^HTTP\/1.1 403 /],
@@ -171,7 +171,7 @@ describe('sockets: refused at once', () => {
     await expectAlive(api)
   })
 
-  test('foreign authorities over HTTP/2, and tokens that are missing', async () => {
+  test('foreign authorities over HTTP/2, and missing tokens', async () => {
     const api = await startApi({ ...READY, files: fileOf(bytesOf(10)) })
     const session = connectHttp2(api.url)
     const ask = (headers: Record<string, string>) =>
@@ -235,14 +235,14 @@ describe('sockets: slow clients are bounded', () => {
       `POST /dps.api.v1.NodeService/Id HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${TOKEN}\r\ncontent-type: application/json\r\ncontent-length: 10\r\n\r\n{`,
       request,
     ],
-  ])('one that %s is hung up on', async (_, bytes, init) => {
+  ])('a client that %s is disconnected', async (_, bytes, init) => {
     const api = await startApi(READY, init)
     // Resolves only when the server closes the connection.
     await exchange(api, bytes)
     await expectAlive(api)
   })
 
-  test('a drip of header bytes does not keep a connection', async () => {
+  test('trickling header bytes does not keep a connection open', async () => {
     const api = await startApi(READY, headers)
     const socket = connect(api.server.port, '127.0.0.1')
     socket.on('error', () => {})
@@ -253,7 +253,7 @@ describe('sockets: slow clients are bounded', () => {
     await closedByServer(socket)
   })
 
-  test('another machine that stops in the headers of a request without TLS is disconnected', async () => {
+  test('a remote client that stalls in the request headers without TLS is disconnected', async () => {
     const listener = new ApiListener(
       {
         connection: (socket) =>
@@ -271,7 +271,7 @@ describe('sockets: slow clients are bounded', () => {
     await closedByServer(socket)
   })
 
-  test('a drip into a large message does not keep a connection for ever', async () => {
+  test('trickling a large message does not keep a connection open forever', async () => {
     const api = await startApi(READY, request)
     const socket = connect(api.server.port, '127.0.0.1').on('error', () => {})
     socket.write(
@@ -290,7 +290,7 @@ describe('sockets: slow clients are bounded', () => {
     await closedByServer(socket)
   })
 
-  test('a drip into the preface does not keep a connection', async () => {
+  test('trickling the preface does not keep a connection open', async () => {
     const api = await startApi(READY, { headersTimeoutMs: 100 })
     const socket = connect(api.server.port, '127.0.0.1')
     socket.on('error', () => {})
@@ -302,7 +302,7 @@ describe('sockets: slow clients are bounded', () => {
     expect(at).toBeLessThan(preface.length)
   })
 
-  test('an upload may take its time', async () => {
+  test('an upload is allowed to be slow', async () => {
     let hasArrived = false
     const api = await startApi(
       {
@@ -331,7 +331,7 @@ describe('sockets: slow clients are bounded', () => {
     expect(outcome).toMatchObject({ sizeBytes: 20 })
   })
 
-  test('connections that show no token make room for those of the owner', async () => {
+  test("unauthenticated connections are evicted in favour of the owner's", async () => {
     const api = await startApi(READY, { connectionsMax: 20 })
     const http = new Agent({ keepAlive: true, maxSockets: 1 })
     cleanUp(() => http.destroy())
@@ -383,7 +383,7 @@ describe('sockets: slow clients are bounded', () => {
     await expect(api.client.node.id({})).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
   })
 
-  test('connections beyond the limit are closed, and room is made again', async () => {
+  test('connections beyond the limit are closed, and slots become available again', async () => {
     const api = await startApi(READY, { connectionsMax: 5 })
     const sockets: Socket[] = []
     let closed = 0
@@ -406,8 +406,8 @@ describe('sockets: slow clients are bounded', () => {
   })
 })
 
-describe('sockets: the life of the server', () => {
-  test('a taken port is an error that names it', async () => {
+describe('sockets: server lifecycle', () => {
+  test('a port that is in use gives an error with its number', async () => {
     const squatter = createServer()
     await new Promise<void>((resolve) => squatter.listen(0, '127.0.0.1', resolve))
     const { port } = squatter.address() as { port: number }
@@ -419,18 +419,18 @@ describe('sockets: the life of the server', () => {
     await new Promise((resolve) => squatter.close(resolve))
   })
 
-  test('an address of another machine is an error', async () => {
+  test("binding to another machine's address is an error", async () => {
     await expect(startApi({}, { host: '192.0.2.1' })).rejects.toMatchObject({
       code: 'FAILED_PRECONDITION',
     })
   })
 
-  test('it listens on loopback alone unless told otherwise', async () => {
+  test('it listens only on loopback by default', async () => {
     const { url } = await startApi()
     expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+$/)
   })
 
-  test('IPv6 has its brackets', async () => {
+  test('IPv6 addresses are enclosed in brackets', async () => {
     const { url, client } = await startApi(
       { node: { id: async () => ({}) as never } },
       { host: '::1' },
@@ -455,7 +455,7 @@ describe('sockets: the life of the server', () => {
     await bounded('the server stops', api.server.stop())
   })
 
-  test('stopping what was never started, or twice, is fine', async () => {
+  test('stopping twice, or without starting, is harmless', async () => {
     const quiet = { onChange: () => {} }
     const services = { files: {}, collector: {}, verifier: {}, node: {}, namespace: {} }
     const components = { ...services, people: quiet, sessions: quiet } as never
@@ -470,7 +470,7 @@ describe('sockets: the life of the server', () => {
   })
 })
 
-test('a body that is read slowly stays with its sender, even if its beginning came with the headers', async () => {
+test('a slowly read body applies backpressure, even if its first bytes arrived with the headers', async () => {
   const sizeBytes = 32 * 1024 * 1024
   let mostBytes = 0
   const listener = new ApiListener(

@@ -150,7 +150,7 @@ async function start() {
 }
 
 describe('ApplyChanges', () => {
-  test('makes each kind of change, and answers with the id and version that it has left', async () => {
+  test('applies each kind of change, and responds with the resulting id and version', async () => {
     const { top, device } = await start()
     const large = randomBytes(MIB, 1)
     const made = [
@@ -190,7 +190,7 @@ describe('ApplyChanges', () => {
     expect(await device.stat(`${top}/l`)).toBeUndefined()
   })
 
-  test('refuses each bad change alone', async () => {
+  test('rejects each invalid change individually', async () => {
     const { top, device } = await start()
     await device.make([mkdir(`${top}/d`), mkdir(`${top}/small`), file(`${top}/a`, 'a')])
     await peer.client.namespace.setQuota({ path: `${top}/small`, limitBytes: 10 })
@@ -232,7 +232,7 @@ describe('ApplyChanges', () => {
     expect(log).toMatch(/SyncService\/ApplyChanges[^}]*\/gone[^}]*OK/)
   })
 
-  test('makes the changes that need no room on a full disk', async () => {
+  test('applies changes that need no free space on a full disk', async () => {
     const { top, device } = await start()
     vi.spyOn(Write.prototype, 'addSmall').mockRejectedValue(new DiskFullError('/secret is full'))
     const answer = await device.apply([file(`${top}/a`, 'a'), mkdir(`${top}/d`)])
@@ -240,7 +240,7 @@ describe('ApplyChanges', () => {
     expect(answer.outcomes[0]!.failure!.message).not.toContain('secret')
   })
 
-  test('takes 1,000 files with 4 MiB in a few commands, and no more', async () => {
+  test('accepts at most 1,000 files totalling 4 MiB, in a few commands', async () => {
     const { top, device } = await start()
     const parentId = (await device.stat(top)).id
     const changes = Array.from({ length: 1000 }, (_, i) => {
@@ -263,7 +263,7 @@ describe('ApplyChanges', () => {
   })
 })
 
-test('reads name the id and version that they want', async () => {
+test('reads specify the expected id and version', async () => {
   const { top, device } = await start()
   await device.make([file(`${top}/a`, 'a'), file(`${top}/large`, randomBytes(3 * MIB, 9))])
   await device.make([file(`${top}/empty`, '')])
@@ -289,7 +289,7 @@ test('reads name the id and version that they want', async () => {
   expect([await check(`${top}/b`), await check(`${top}/a/b`)]).toEqual([undefined, undefined])
 })
 
-test('a listing with an id fails if another folder has the path, or gets it meanwhile', async () => {
+test('a listing by id fails if another folder has the path, or takes it during the listing', async () => {
   const { top, device } = await start()
   const path = `${top}/d`
   await device.make([mkdir(path), file(`${path}/a`, 'a')])
@@ -309,7 +309,7 @@ test('a listing with an id fails if another folder has the path, or gets it mean
 })
 
 describe('uploadChange', () => {
-  test('stores only the chunks that have changed, again and again', async () => {
+  test('stores only the changed chunks, across repeated edits', async () => {
     const { top, device } = await start()
     const path = `${top}/large`
     let bytes: Uint8Array = randomBytes(12 * MIB, 2)
@@ -338,7 +338,7 @@ describe('uploadChange', () => {
       'ranges in any order',
       [{ offset: 3 * MIB, length: 3 * MIB }, Buffer.from('x'), { offset: 0, length: 6 * MIB }],
     ],
-  ])('makes a file of %s', async (_, parts) => {
+  ])('builds a file from %s', async (_, parts) => {
     const { top, device } = await start()
     const old = randomBytes(6 * MIB, 3)
     await device.upload(`${top}/a`, [old])
@@ -349,7 +349,7 @@ describe('uploadChange', () => {
     expect(sha256(await device.read(`${top}/a`))).toBe(sha256(Buffer.concat(pieces)))
   })
 
-  test('changes nothing after a bad range, a conflict, a full quota or an error of its source', async () => {
+  test('changes nothing after an invalid range, a conflict, a full quota or a source error', async () => {
     const { top, device } = await start()
     const path = `${top}/a`
     await device.make([file(path, 'old')])
@@ -370,13 +370,14 @@ describe('uploadChange', () => {
       yield randomBytes(5 * MIB, 9)
       await owner.make([file(path, 'theirs')])
     }
-    // The node may not have noticed the end of the upload before, whose bytes count for the quota until then.
+    // The node may not have noticed the end of the upload before, whose bytes count for the quota
+    // until then.
     await peer.client.namespace.setQuota({ path: top, limitBytes: 16 * MIB })
     expect(await codeOf(path, overtaken())).toBe('ABORTED')
     expect(`${await device.read(path)}`).toBe('theirs')
   })
 
-  test('refuses a body that ends inside a part', async () => {
+  test('rejects a body that is truncated inside a part', async () => {
     const head = Buffer.from(`01${'05'.padStart(16, '0')}${'0'.repeat(16)}`, 'hex')
     const { url, token } = peer.node.api
     for (const body of [head.subarray(0, 9), Buffer.concat([head, Buffer.from('four')])]) {
@@ -387,7 +388,7 @@ describe('uploadChange', () => {
   })
 })
 
-describe('one undo takes back a pass', () => {
+describe('one undo reverts a pass', () => {
   const FIRST = [mkdir('/d'), file('/d/x', 'x'), file('/a', 'a'), file('/b', 'b'), link('/l', 'a')]
   const swap = (a: string, b: string) => [move(a, '/tmp'), move(b, a), move('/tmp', b)]
   const within = (top: string, edits: Edit[]) =>
@@ -452,7 +453,7 @@ describe('one undo takes back a pass', () => {
     ).toEqual([])
   })
 
-  test('whose calls and uploads run at the same time', async () => {
+  test('whose calls and uploads run concurrently', async () => {
     const { top, device } = await start()
     await device.make(within(top, FIRST), 'first')
     const before = await device.tree(top)
@@ -465,7 +466,7 @@ describe('one undo takes back a pass', () => {
     expect(await device.tree(top)).toEqual(before)
   })
 
-  test('but nothing that another caller has changed, also with the same pass', async () => {
+  test("but not another caller's changes, even in the same pass", async () => {
     const { top, device, invite } = await start()
     const other = await invite()
     await other.make([file(`${top}/theirs`, 'theirs')], 'same')
@@ -475,7 +476,7 @@ describe('one undo takes back a pass', () => {
     expect(await device.tree(top)).toEqual(before)
   })
 
-  test('but keeps an edit of somebody else between its own changes', async () => {
+  test("but keeps someone else's edit between its own changes", async () => {
     const { top, device } = await start()
     await device.make([file(`${top}/a`, 'old')])
     await device.make([file(`${top}/a`, 'mine')], 'pass')
@@ -485,7 +486,7 @@ describe('one undo takes back a pass', () => {
     expect(`${await device.read(`${top}/a`)}`).toBe('theirs')
   })
 
-  test('but keeps a new folder with a file that can’t go back', async () => {
+  test('but keeps a new folder with a file that can’t be moved back', async () => {
     const { top, device } = await start()
     await device.make([file(`${top}/a`, 'old')])
     await device.make(within(top, [mkdir('/n'), mkdir('/n/m')]), 'pass')
@@ -497,7 +498,7 @@ describe('one undo takes back a pass', () => {
   })
 })
 
-test('every way to add or change an entry gives it and the folders above a higher version', async () => {
+test('every way of adding or changing an entry increases its version and those of its ancestors', async () => {
   const { top } = await start()
   const { namespace, versions, history, edit } = peer.client
   const [from, folder] = [`${top}/from`, `${top}/in/here`]
@@ -560,7 +561,7 @@ describe('a position', () => {
   const write = (node: LocalPeer, name: string, count = 1) =>
     deviceOf(node.client).make(Array.from({ length: count }, (_, i) => mkdir(`/${name}${i}`)))
 
-  test('stays in the past across restarts, but not after a restore, however the log grows', async () => {
+  test('stays in the history across restarts, but not after a restore, however much the log grows', async () => {
     const first = await startPeer('restored')
     await write(first, 'early')
     const early = await positionOf(first)
@@ -594,7 +595,7 @@ describe('a position', () => {
     expect(await deviceOf(client).stat('/late')).toBeUndefined()
   })
 
-  test('is in the past on every member and after elections, where an absent holder fails only its files', async () => {
+  test('is in the history on every member and after elections, and an offline holder fails only its own files', async () => {
     const peers = await startPeers(3)
     const [a, b, c] = peers as [LocalPeer, LocalPeer, LocalPeer]
     const [device, away] = [deviceOf(b.client), deviceOf(c.client)]

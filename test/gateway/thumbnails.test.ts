@@ -15,7 +15,10 @@ const hex = (text: string) => Buffer.from(text, 'hex')
 const jpeg = (sizeBytes = 10) => pictureOf(Buffer.concat([hex('ffd8')], sizeBytes))
 const JOB = { type: 'exif', bytes: new Uint8Array() } as const
 
-/** A folder like `dist/`, whose decoder runs this code for each `job`. It responds with `reply(text, residentBytes)`. */
+/**
+ * A folder like `dist/`, whose decoder runs this code for each `job`. It responds with
+ * `reply(text, residentBytes)`.
+ */
 function distWith(code: string): string {
   const dist = tempDir()
   mkdirSync(join(dist, 'decoders/libvips'), { recursive: true })
@@ -30,11 +33,11 @@ function distWith(code: string): string {
 
 function thumbnailsBy(code: string) {
   const { kept, table } = memoryTable()
-  const machine = { hasRoom: true, memoryBytes: 200 * MIB }
+  const machine = { hasFreeSpace: true, memoryBytes: 200 * MIB }
   const thumbnails = new Thumbnails({
     table,
     decoders: decoderFilesIn(distWith(code)),
-    hasRoom: async () => machine.hasRoom,
+    hasFreeSpace: async () => machine.hasFreeSpace,
     memoryBytes: () => machine.memoryBytes,
   })
   onTestFinished(() => thumbnails.stop())
@@ -44,7 +47,7 @@ function thumbnailsBy(code: string) {
 /** `run` returns the response as text. */
 function processWith(code: string, timeoutMs = 20_000) {
   const decoder = new DecoderProcess(decoderFilesIn(distWith(code)).script, timeoutMs)
-  onTestFinished(() => decoder.end())
+  onTestFinished(() => decoder.kill())
   const run = async (memoryBytes = 500 * MIB) => {
     const bytes = await decoder.run(JOB, { memoryBytes })
     return bytes && Buffer.from(bytes).toString()
@@ -52,14 +55,14 @@ function processWith(code: string, timeoutMs = 20_000) {
   return { decoder, run }
 }
 
-test('a decoder is reused, until it has grown large', async () => {
+test('a decoder is reused until it uses too much memory', async () => {
   const { run } = processWith(
     `globalThis.jobs = (globalThis.jobs ?? 0) + 1; reply(String(jobs), jobs * ${100 * MIB})`,
   )
   expect([await run(), await run(), await run(), await run()]).toEqual(['1', '2', '3', '1'])
 })
 
-test('a decoder ends when it is idle', async () => {
+test('a decoder exits when it is idle', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
   const pid = Number(await processWith('reply(String(process.pid))').run())
@@ -70,7 +73,7 @@ test('a decoder ends when it is idle', async () => {
   await vi.waitFor(() => expect(signal).toThrow(), 10_000)
 })
 
-test('a decoder does not get the environment of the node', async () => {
+test("a decoder does not inherit the node's environment", async () => {
   vi.stubEnv('VAULT_SECRET', 'secret')
   onTestFinished(() => void vi.unstubAllEnvs())
   expect(await processWith('reply(String(process.env.VAULT_SECRET))').run()).toBe('undefined')
@@ -90,7 +93,7 @@ test.skipIf(process.platform !== 'linux')(
   },
 )
 
-test('a file that cannot be read in time does not count as damaged', async () => {
+test('a file whose read times out is not treated as corrupt', async () => {
   const { decoder } = processWith(
     "process.send({ type: 'read', range: { offset: 0, length: 1 } })",
     2_000,
@@ -106,7 +109,7 @@ test('a file that cannot be read in time does not count as damaged', async () =>
   })
 })
 
-test('a picture is tried again if the machine was short of memory', async () => {
+test('an image is retried if the machine was low on memory', async () => {
   const { thumbnails, machine } = thumbnailsBy("reply('a')")
   machine.memoryBytes = 100 * MIB
   await expect(thumbnails.get('a', jpeg())).rejects.toMatchObject({ code: 'UNAVAILABLE' })
@@ -114,7 +117,7 @@ test('a picture is tried again if the machine was short of memory', async () => 
   expect(await thumbnails.get('a', jpeg())).toHaveLength(1)
 })
 
-test('a picture is tried again if the node was stopped while it made the thumbnail', async () => {
+test('an image is retried if the node was stopped while generating its thumbnail', async () => {
   const begun = join(tempDir(), 'begun')
   const { kept, thumbnails } = thumbnailsBy(
     `require('node:fs').writeFileSync(${JSON.stringify(begun)}, '')`,
@@ -126,7 +129,7 @@ test('a picture is tried again if the node was stopped while it made the thumbna
   expect(kept.size).toBe(0)
 })
 
-test('a picture that ends the decoder gets no thumbnail, and the next one gets its own', async () => {
+test('an image that crashes the decoder gets no thumbnail, but the next image does', async () => {
   const { thumbnails, kept, machine } = thumbnailsBy(
     "if (job.bytes.length > 100) throw new Error('damaged'); reply('a')",
   )
@@ -138,20 +141,20 @@ test('a picture that ends the decoder gets no thumbnail, and the next one gets i
   expect(await thumbnails.get('next', jpeg())).toHaveLength(1)
   leaving.abort()
   await expect(waiting).rejects.toThrow()
-  machine.hasRoom = false
+  machine.hasFreeSpace = false
   expect(await thumbnails.get('another', jpeg())).toHaveLength(1)
   // A failure is not stored, because the machine may have caused it.
   expect([...kept.keys()]).toEqual(['good', 'next'])
 })
 
-test('a picture that fails in a used decoder is tried in a new one', async () => {
+test('an image that fails in a reused decoder is retried in a new one', async () => {
   const { thumbnails } = thumbnailsBy(
     "reply(globalThis.isUsed ? '' : 'a'); globalThis.isUsed = true",
   )
   for (const cid of ['first', 'second']) expect(await thumbnails.get(cid, jpeg())).toHaveLength(1)
 })
 
-test('a missing decoder is named, and the picture is tried again later', async () => {
+test('a missing decoder is reported, and the image is retried later', async () => {
   const { thumbnails, kept } = thumbnailsBy('')
   const missing: string[] = []
   const onMissing = (decoder: string) => missing.push(decoder)
@@ -160,18 +163,18 @@ test('a missing decoder is named, and the picture is tried again later', async (
   expect([missing, kept.size]).toEqual([['ffmpeg', 'libheif'], 0])
 })
 
-test('a library in the folder of the user replaces that of the package', () => {
+test("a library in the user's folder overrides the packaged one", () => {
   const [dist, own] = [distWith(''), join(distWith(''), 'decoders')]
   const found = (folder: string) => findLibrary(decoderFilesIn(dist, folder), 'libvips')
   expect(found(own)).toBe(join(own, 'libvips/vips-node.js'))
   expect(found(tempDir())).toBe(join(dist, 'decoders/libvips/vips-node.js'))
 })
 
-test('a purge removes all records of a picture, also one that is finished after it', async () => {
+test('a purge removes all records of an image, even one that is finished after the purge', async () => {
   const { table, kept } = memoryTable()
   const cache = new PictureCache({
     table,
-    hasRoom: async () => true,
+    hasFreeSpace: async () => true,
     isPurged: async (cid) => cid === 'late',
   })
   for (const cid of ['purged', 'late', 'other']) {
@@ -182,17 +185,21 @@ test('a purge removes all records of a picture, also one that is finished after 
   expect([...kept.keys()]).toEqual(['other', 'other/preview', 'other/taken'])
 })
 
-test('on a small disk, previews take only their part of a tenth of it', async () => {
+test('on a small disk, previews use only their share of a tenth of its capacity', async () => {
   const { table, kept } = memoryTable()
-  const cache = new PictureCache({ table, hasRoom: async () => true, diskBytes: async () => 1e6 })
+  const cache = new PictureCache({
+    table,
+    hasFreeSpace: async () => true,
+    diskBytes: async () => 1e6,
+  })
   for (const cid of 'abcde') await cache.put('preview', cid, new Uint8Array(10_000))
   expect([...kept.keys()]).toEqual(['c/preview', 'd/preview', 'e/preview'])
 })
 
-test('the oldest previews give way by their bytes, also after a restart, and nothing else is read or removed', async () => {
+test('the oldest previews are evicted by size, even after a restart, and nothing else is read or removed', async () => {
   const { table, kept, queues, listed } = memoryTable()
   const bytesMax = { thumbnail: 1e6, preview: 35_000, taken: 0 }
-  const open = () => new PictureCache({ table, hasRoom: async () => true, bytesMax })
+  const open = () => new PictureCache({ table, hasFreeSpace: async () => true, bytesMax })
   const previews = () => [...kept.keys()].filter((key) => key.endsWith('/preview'))
   for (const cids of ['abcde', 'fghij']) {
     const cache = open()
@@ -209,9 +216,9 @@ test.each([
   ['thumbnail', 400],
   ['preview', 200],
   ['taken', 40],
-] as const)('by default, the records of the kind %s take %d MB', async (kind, megabytes) => {
+] as const)('by default, records of kind %s may use %d MB', async (kind, megabytes) => {
   const { table, kept } = memoryTable()
-  const cache = new PictureCache({ table, hasRoom: async () => true })
+  const cache = new PictureCache({ table, hasFreeSpace: async () => true })
   // With its key and its place in the queue, a record takes 1 MB.
   const value = new Uint8Array(1e6 - 180)
   for (let at = 0; at < megabytes + 5; at++) await cache.put(kind, `cid${at}`, value)

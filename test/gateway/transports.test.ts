@@ -207,7 +207,10 @@ const TRANSPORTS: [string, Transported][] = [
   ['our own client', ownClient],
 ]
 
-/** These are answered before anything happens, or by the server itself. They don't wait for services. */
+/**
+ * These are answered before anything happens, or by the server itself. They don't wait for
+ * services.
+ */
 const NEVER_WAITS = [
   'NodeService/Stop',
   'AccessService/WhoAmI',
@@ -306,7 +309,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
       ['to a foreign host', { token: TOKEN, host: 'evil.example' }, 'PERMISSION_DENIED'],
     )
   }
-  test.each(refused)('%s is refused', async (_, sent, code) => {
+  test.each(refused)('%s is rejected', async (_, sent, code) => {
     const { fakes, entered } = alike(neverEnds)
     const found = await failures(await startApi(fakes), sent)
     expect(codes(found)).toEqual(all(code))
@@ -314,7 +317,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
     expect(entered).toEqual([])
   })
 
-  test('that fails tells the code, reason, message, hint and exit code', async () => {
+  test('that fails reports the code, reason, message, hint and exit code', async () => {
     const { fakes } = alike(async () => {
       throw new DpsError('FAILED_PRECONDITION', 'offline ünïcode', {
         reason: 'NEEDS_UPLOAD',
@@ -334,7 +337,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
     }
   })
 
-  test('ends at its deadline, even if its handler ignores the signal', async () => {
+  test('times out at its deadline, even if its handler ignores the signal', async () => {
     const { fakes, entered } = alike(() => new Promise(() => {}))
     const api = await startApi(fakes)
     const found = await failures(api, { token: TOKEN, headers: deadline(100) }, waiting)
@@ -346,7 +349,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
     for (const { name, signal } of entered) expect(signal.reason.code, name).toMatch(code)
   })
 
-  test('is cancelled when its client leaves', async () => {
+  test('is cancelled when its client disconnects', async () => {
     const { fakes, entered } = alike(neverEnds)
     const api = await startApi(fakes, ROOM_FOR_ALL)
     const { signal, abort } = controllerOf()
@@ -360,7 +363,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
     }
   })
 
-  test('learns that the node stops', async () => {
+  test('is notified that the node is stopping', async () => {
     const { fakes, entered } = alike(neverEnds)
     // On a busy machine, the answers need their time.
     const api = await startApi(fakes, { ...ROOM_FOR_ALL, stopGraceMs: 60_000 })
@@ -372,7 +375,7 @@ describe.each(TRANSPORTS)('every call over %s', (transport, { calls, call, deadl
       expect(message, name).toBe('the node is stopping')
   })
 
-  test('passes on its request id and its trace', async () => {
+  test('propagates its request id and trace', async () => {
     const { fakes, entered } = alike(async () => {
       throw new DpsError('NOT_FOUND', 'x')
     })

@@ -41,7 +41,7 @@ function get(url: string, path: string, headers: Record<string, string> = {}, me
 
 const html = { accept: 'text/html,*/*' }
 
-test('the web app: every address of a page shows it, without a token', async () => {
+test('the web app: is served at every page URL, without a token', async () => {
   const { url } = await startWithApp()
   for (const path of ['/', '/photos/summer', '/index.html', '/notes.md']) {
     const page = await get(url, path, html)
@@ -54,7 +54,7 @@ test('the web app: every address of a page shows it, without a token', async () 
   }
 })
 
-test('the web app: files with a hash in their name are kept for ever, and sent compressed', async () => {
+test('the web app: files with a hash in their name are cached forever, and sent compressed', async () => {
   const { url } = await startWithApp()
   const path = '/assets/app-1a2b.js'
   const plain = await get(url, path)
@@ -86,7 +86,7 @@ test.each([
   '/assets/.../x.txt',
   '//etc/passwd.txt',
   '/assets/app-1a2b.js%00.txt',
-])('the web app: %s is not a file of it', async (path) => {
+])('the web app: %s is not one of its files', async (path) => {
   const { url } = await startWithApp()
   const answer = await get(url, path)
   expect(answer.status).toBe(404)
@@ -101,14 +101,14 @@ test('the web app: programs get an error for an unknown path', async () => {
   expect((await get(url, '/photos', html, 'POST')).status).toBe(401)
 })
 
-test('the web app: without its files, there is a plain page', async () => {
+test('the web app: falls back to a plain page if its files are missing', async () => {
   const { url } = await startApi({}, { webDir: tempDir() })
   const { status, bytes } = await get(url, '/', html)
   expect(status).toBe(200)
   expect(bytes.toString()).toContain('This node is running')
 })
 
-test('the web app: learns how commands are typed, and strangers learn no paths', async () => {
+test('the web app: is told how commands are invoked, but no paths are revealed to strangers', async () => {
   const commandForm = {
     program: 'node /home/ann/dps-node.cjs',
     nodeFlag: ' --data-dir /home/ann/d',

@@ -45,7 +45,7 @@ const list = async (path: string, options: Options = {}) => {
   return answer.status === 207 ? hrefs(answer.text) : answer.status
 }
 
-test('people see their folders only, with their passwords', async () => {
+test('users log in with their passwords and see only their own folders', async () => {
   await send('MKCOL', '/team/')
   await send('MKCOL', '/secret/')
   await send('PUT', '/team/größe & <x>.txt', { body: 'text' })
@@ -68,7 +68,7 @@ test('people see their folders only, with their passwords', async () => {
   expect(await list('/', { login: 'ann:wrong password' })).toBe(401)
 })
 
-test('a lock on one node holds on all, and for everything in the folder', async () => {
+test('a lock taken on one node applies on all nodes, and to everything in the folder', async () => {
   await send('MKCOL', '/locked/')
   await send('PUT', '/locked/a', { body: 'one' })
   const body =
@@ -88,7 +88,7 @@ test('a lock on one node holds on all, and for everything in the folder', async 
   expect((await send('PUT', '/locked/a', { body: 'three' })).status).toBe(204)
 })
 
-test('locks end when their holder may no longer write, and those of others stay', {
+test("locks are released when their holder loses write access, and other users' locks remain", {
   tags: 'slow',
 }, async () => {
   const { client, node } = peers[0]!
@@ -121,7 +121,7 @@ test('locks end when their holder may no longer write, and those of others stay'
   expect(await put('stays')).toBe(423)
 })
 
-test('a file that arrives without its length is stored only if it is complete', async () => {
+test('a file sent without a length is stored only if it is complete', async () => {
   const upload = (length: string) =>
     new Promise<number | undefined>((resolve, reject) => {
       const authorization = `Basic ${Buffer.from(`x:${token}`).toString('base64')}`
@@ -157,7 +157,7 @@ test('only Finder sees the files that it writes for itself', async () => {
   expect(await list('/mac/', { headers: { ...headers, depth: '1' } })).toEqual(['/dav/mac/'])
 })
 
-test('XML that would need much memory is refused', async () => {
+test('XML that would need too much memory is rejected', async () => {
   const ask = async (properties: string, before = '') => {
     const body = `${before}<propfind xmlns="DAV:"><prop>${properties}</prop></propfind>`
     return (await send('PROPFIND', '/', { body, headers: { depth: '0' } })).status
@@ -171,7 +171,7 @@ test('XML that would need much memory is refused', async () => {
   expect(await ask(`<a0:x ${many}/>`)).toBe(400)
 })
 
-test('a folder is listed although a program has written something else as properties', async () => {
+test('a folder is listed even if a program has stored invalid data as its properties', async () => {
   await send('MKCOL', '/broken/')
   for (const text of ['[[1, 2]]', '[null]', '{}', 'null', 'no JSON']) {
     const value = Buffer.from(text)
@@ -180,7 +180,7 @@ test('a folder is listed although a program has written something else as proper
   }
 })
 
-test('after too many guesses the right password is refused too, but not from a known address', {
+test('after too many guesses, even the correct password is rejected, except from a known address', {
   tags: 'slow',
 }, async () => {
   const password = 'correct horse staple'
@@ -206,7 +206,7 @@ test('after too many guesses the right password is refused too, but not from a k
   expect(new Set(await Promise.all(together))).toEqual(new Set([207]))
 })
 
-test('conditions count for every change', async () => {
+test('preconditions apply to every change', async () => {
   await send('MKCOL', '/conditions/')
   const { headers } = await send('PUT', '/conditions/a', { body: 'first' })
   const etag = headers.get('etag')!
@@ -248,7 +248,7 @@ test('conditions count for every change', async () => {
   expect((await Promise.all(racing)).map(({ status }) => status).sort()).toEqual([204, 412, 412])
 })
 
-test('a folder reports its used and free space, also under a quota', async () => {
+test('a folder reports its used and free space, even under a quota', async () => {
   await send('MKCOL', '/space/')
   await send('PUT', '/space/a', { body: 'x'.repeat(300) })
   const body =

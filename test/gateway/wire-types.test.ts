@@ -1,4 +1,7 @@
-/** Clients of other languages get integers, enums and wrappers. The node's handlers get numbers and strings. */
+/**
+ * Clients of other languages get integers, enums and wrappers. The node's handlers get numbers and
+ * strings.
+ */
 import { Code, createClient, type Transport } from '@connectrpc/connect'
 import { createConnectTransport } from '@connectrpc/connect-node'
 import { describe, expect, test, vi } from 'vitest'
@@ -40,11 +43,11 @@ async function start() {
 describe.each([
   ['protobuf', true],
   ['JSON', false],
-])('a client of Connect with %s', (_, useBinaryFormat) => {
+])('a Connect client with %s', (_, useBinaryFormat) => {
   const transportTo = (baseUrl: string): Transport =>
     createConnectTransport({ baseUrl, httpVersion: '1.1', useBinaryFormat })
 
-  test('sends and gets integers and enums', async () => {
+  test('sends and receives integers and enums', async () => {
     const { url, join } = await start()
     const request = { kind: NodeKind.PART_TIME, capacityBytes: BigInt(LARGEST) }
     const answer = await createClient(ClusterService, transportTo(url)).join(request, { headers })
@@ -52,7 +55,7 @@ describe.each([
     expect(answer.imported).toBe(2n ** 40n)
   })
 
-  test('gets rounded numbers, in the wrapper of the method', async () => {
+  test("receives rounded numbers in the method's wrapper", async () => {
     const client = createClient(DurabilityService, transportTo((await start()).url))
     const { status } = await client.scrubStatus({}, { headers })
     expect(status).toEqual({
@@ -66,7 +69,7 @@ describe.each([
     })
   })
 
-  test('is told which field has a value that the node refuses', async () => {
+  test('is told which field has a value that the node rejects', async () => {
     const { url, join } = await start()
     const cluster = createClient(ClusterService, transportTo(url))
     const edit = createClient(EditService, transportTo(url))
@@ -100,7 +103,7 @@ test('JSON has 64-bit integers as strings and enums by name, and requests may ha
   expect(join.mock.calls.map(([, given]) => given)).toMatchObject([options, options])
 })
 
-test('JSON with an unknown field or name of an enum value is refused, and not read as the default', async () => {
+test('JSON with an unknown field or enum name is rejected, not read as the default', async () => {
   const { post } = await start()
   expect(await post('AccessService/CreateToken', { role: 'reader' })).toMatchObject({
     code: 'invalid_argument',
@@ -117,7 +120,7 @@ test('JSON with an unknown field or name of an enum value is refused, and not re
   })
 })
 
-test('our own client has numbers and strings, and no wrapper', async () => {
+test('our own client uses numbers and strings, with no wrapper', async () => {
   const { client, join } = await start()
   const answer = await client.cluster.join({ kind: 'part-time', capacityBytes: LARGEST })
   expect(join.mock.calls[0]![1]).toMatchObject({ kind: 'part-time', capacityBytes: LARGEST })

@@ -17,7 +17,9 @@ function pem(certificate: Uint8Array): string {
   return `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----\n`
 }
 
-/** Creates an authority, and lets OpenSSL check a certificate that it has signed for these hosts. */
+/**
+ * Creates an authority, and lets OpenSSL check a certificate that it has signed for these hosts.
+ */
 function verify(hosts: string[], ...options: string[]): string {
   const dir = tempDir()
   const root = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
@@ -43,7 +45,7 @@ test('OpenSSL accepts a node’s certificate for its names and addresses', () =>
   expect(verify(hosts, '-verify_hostname', 'other')).toContain('hostname mismatch')
 })
 
-test('the authority can’t sign for other web sites', () => {
+test('the CA can’t sign for other websites', () => {
   expect(verify(['bank.example.com'])).toContain('permitted subtree violation')
   expect(verify(['8.8.8.8'])).toContain('permitted subtree violation')
   const hosts = ['nas', 'x.nas', 'a.local', '10.1.2.3', '172.31.0.1', 'fd00::1', '::1']

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { parseXml } from '../../src/gateway/http/xml.js'
 import { parseXmlTree } from '../../src/parsing/index.js'
 
-test('XML is read without its attributes, prefixes, comments and indentation', async () => {
+test('XML is parsed without its attributes, prefixes, comments and indentation', async () => {
   const text = `<?xml version="1.0"?>
     <s3:Delete xmlns:s3='urn:a>b'>
       <!-- <Quiet>true</Quiet> -->
@@ -35,11 +35,11 @@ test.each([
   '<!DOCTYPE A><A/>',
   '<!DOCTYPE A [<!ENTITY e "x">]><A/>',
   `<A>${'<B>'.repeat(40)}${'</B>'.repeat(40)}</A>`,
-])('%s is refused as a document A', async (text) => {
+])('%s is rejected as a document A', async (text) => {
   await expect(parseXml(text, 'A')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 })
 
-test('names that objects have in JavaScript are only names', async () => {
+test('names of JavaScript object properties are treated as ordinary names', async () => {
   const found = await parseXml('<A><__proto__><B>1</B></__proto__></A>', 'A')
   expect(Object.keys(found)).toEqual(['__proto__'])
   expect([found.B, found.constructor]).toEqual([undefined, undefined])
@@ -58,7 +58,7 @@ test.each([
   expect(await parseXml(`<A><Key>${written}</Key></A>`, 'A')).toEqual({ Key: [key] })
 })
 
-test('other work goes on while long documents are read, one after the other', async () => {
+test('long documents are parsed one at a time without blocking other work', async () => {
   const key = '😀&\r'.repeat(10_000)
   const long = `<A><Key>${'😀&amp;&#13;'.repeat(10_000)}</Key></A>`
   const order: string[] = []
@@ -83,7 +83,7 @@ test('a document has at most 100,000 elements and attributes', async () => {
   await expect(withPairs(50_000)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 })
 
-test('the description of a router is read although its name is not escaped', async () => {
+test("a router's description is parsed even if its name is not escaped", async () => {
   const text = '<root><name>A&B box</name><url>/c?a=1&amp;b</url></root>'
   const { children } = await parseXmlTree(text, { isLenient: true })
   expect(children).toMatchObject([{ children: ['A&B box'] }, { children: ['/c?a=1&b'] }])

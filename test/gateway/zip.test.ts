@@ -47,7 +47,7 @@ async function world() {
 }
 
 describe.skipIf(!has('python3', '--version') || !has('unzip', '-v'))('zip files', () => {
-  test('a folder comes as a zip file with names, modes, times and links', async () => {
+  test('a folder downloads as a zip file with names, modes, times and symlinks', async () => {
     const { namespace, put, zipOf } = await world()
     await namespace.mkdir('/été/empty', { parents: true })
     await put('/été/a\\..\\b.txt', Buffer.from('hello'))
@@ -74,7 +74,7 @@ describe.skipIf(!has('python3', '--version') || !has('unzip', '-v'))('zip files'
     expect(lstatSync(join(out, 'été/large')).mtimeMs).toBe(Date.UTC(2024, 1, 29, 12))
   })
 
-  test('only some entries of a folder', async () => {
+  test("a subset of a folder's entries", async () => {
     const { put, zipOf, url } = await world()
     for (const name of ['a', 'b', 'c']) await put(`/${name}`, Buffer.from(name))
     const { file } = await zipOf('/?zip&only=a&only=c')

@@ -31,7 +31,7 @@ async function alertsOf({ client }: LocalPeer) {
   return (await client.monitor.listSafeguards({})).safeguards.find(({ id }) => id === 'alerts')!
 }
 
-test('alerts: a node still sends them when the one that was given the webhook is gone', {
+test('alerts: are still sent when the node that was given the webhook is gone', {
   tags: 'slow',
 }, async () => {
   const webhook = await startWebhook()
@@ -57,22 +57,25 @@ test('alerts: a node still sends them when the one that was given the webhook is
   expect(webhook.got).toEqual([message, message])
 })
 
-test('alerts: a channel that fails says why, is not saved, and does not count', async () => {
+test('alerts: a failing channel reports why, is not saved, and does not count', async () => {
   const webhook = await startWebhook()
   const peer = await startPeer('home', { 'alerts.webhook': `http://${webhook.host}/setting` })
   const { monitor } = peer.client
   const mail = 'mira@example.org'
   webhook.status = 404
   for (const [request, why] of [
-    [{ webhook: `http://${webhook.host}/planted` }, 'the webhook answered with status 404'],
-    [{ webhook: `https://${webhook.host}/planted` }, "its port doesn't speak TLS"],
-    [{ webhook: 'http://127.0.0.1:2/planted' }, 'nothing listens at its port'],
-    [{ webhook: 'file:///planted' }, 'must be an address like https://'],
-    [{ mail: 'mira', mailServer: 'smtp://127.0.0.1:2' }, 'must be like mira@example.org'],
-    [{ mail }, 'the mail server must be like'],
+    [{ webhook: `http://${webhook.host}/planted` }, 'the webhook responded with status 404'],
+    [{ webhook: `https://${webhook.host}/planted` }, "its port doesn't support TLS"],
+    [{ webhook: 'http://127.0.0.1:2/planted' }, 'the connection was refused'],
+    [{ webhook: 'file:///planted' }, 'must be a URL like https://'],
+    [{ mail: 'mira', mailServer: 'smtp://127.0.0.1:2' }, 'must look like mira@example.org'],
+    [{ mail }, 'the mail server must look like'],
     [{ mail, mailServer: 'smtp://a:p@planted#1@127.0.0.1:2' }, 'as %2F %3F %23 %25'],
-    [{ mail, mailServer: 'smtp://a:planted%@127.0.0.1:2' }, "can't be used to send mail"],
-    [{ mail, mailServer: `smtps://a:planted@${webhook.host}` }, 'TLS fails at this port'],
+    [{ mail, mailServer: 'smtp://a:planted%@127.0.0.1:2' }, "can't send mail through"],
+    [
+      { mail, mailServer: `smtps://a:planted@${webhook.host}` },
+      'the TLS connection failed on this port',
+    ],
   ] as const) {
     const error = await monitor.setAlertChannel(request).catch((error) => error)
     expect(error.message).toContain(why)
@@ -94,5 +97,7 @@ test('alerts: a channel that fails says why, is not saved, and does not count', 
   expect((await run(peer, 'alerts rm webhook')).code).toBe(0)
   await monitor.testAlertChannel({ kind: 'webhook' })
   expect(webhook.got.slice(-2).map(({ path }) => path)).toEqual(['/shared', '/setting'])
-  expect((await run(peer, 'alerts rm webhook')).stderr).toContain('is a setting of this node')
+  expect((await run(peer, 'alerts rm webhook')).stderr).toContain(
+    "is configured in this node's settings",
+  )
 })

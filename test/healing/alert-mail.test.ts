@@ -49,7 +49,7 @@ async function startServer(options: SMTPServerOptions = {}) {
   return { mails, host: `127.0.0.1:${(server.server.address() as AddressInfo).port}` }
 }
 
-test('mail: an alert arrives, and so does its end', async () => {
+test('mail: an alert is delivered, and so is its resolution', async () => {
   const { mails, host } = await startServer()
   const mailServer = `smtp://drive:a%20b%2Fc@${host}`
   const receiver = mailReceiver({ mail, mailSender: 'drive@example.org', mailServer })
@@ -64,26 +64,26 @@ test('mail: an alert arrives, and so does its end', async () => {
   const [raised, cleared] = mails.map(({ text }) => text)
   expect(raised).toContain('Subject: attic does not answer\r\n')
   expect(raised).toContain('What to do: start it, or remove it: dps-node node remove attic\r\n')
-  expect(cleared).toContain('Subject: Solved: attic does not answer\r\n')
+  expect(cleared).toContain('Subject: Resolved: attic does not answer\r\n')
 })
 
-test('mail: failures say what is wrong', async () => {
+test('mail: failures explain what is wrong', async () => {
   const { mails, host } = await startServer()
   const receiver = (mailServer: string, to = mail) =>
     mailReceiver({ mail: to, mailSender: '', mailServer })
   await expect(receiver('').check?.(signal)).rejects.toThrow('alerts.mail_server is not set')
   await expect(receiver(`smtp://drive:wrong@${host}`).check?.(signal)).rejects.toThrow(
-    `${host} refuses the login: 535 wrong password`,
+    `${host} rejected the login: 535 wrong password`,
   )
   await expect(receiver(`smtp://${host}`).send(message, signal)).rejects.toThrow(
-    `${host} refuses the mail: 530`,
+    `${host} rejected the email: 530`,
   )
   const toStranger = receiver(`smtp://drive:a%20b%2Fc@${host}`, 'noor@example.org')
   await expect(toStranger.send(message, signal)).rejects.toThrow(
-    `${host} refuses the mail: 550 nobody is called noor@example.org`,
+    `${host} rejected the email: 550 nobody is called noor@example.org`,
   )
   await expect(receiver(`smtps://drive:a%20b%2Fc@${host}`).check?.(signal)).rejects.toThrow(
-    `${host} can't be used to send mail: `,
+    `can't send mail through ${host}: `,
   )
   expect(mails).toEqual([])
 })

@@ -7,7 +7,7 @@ import { ManualTime } from '../support/manual-time.js'
 
 const alert: Alert = { id: 'away/p1', level: 'warning', message: 'gone', hint: '', node: 'p1' }
 
-test('alerts: a receiver gets the beginning and the end, and again after a failure', async () => {
+test('alerts: a receiver is notified when one fires and resolves, with a retry after a failure', async () => {
   const time = new ManualTime()
   const cluster = { clusterId: 'c', peerId: 'a', leader: 'a', alerts: [alert] }
   const sent: string[] = []
@@ -38,7 +38,7 @@ test('alerts: a receiver gets the beginning and the end, and again after a failu
   await at(35)
   expect(sent).toEqual(['raised away/p1 1970-01-01T00:00:30.000Z'])
   expect(sender.problems()).toMatchObject([
-    { message: "alerts don't reach alerts.webhook: it is down" },
+    { message: "can't send alerts to alerts.webhook: it is down" },
   ])
   isDown = false
   await at(60)
@@ -55,7 +55,7 @@ test('alerts: a receiver gets the beginning and the end, and again after a failu
   await sender.stop()
 })
 
-test('alerts: a device that flaps causes three messages a day, and what lasts is still told', async () => {
+test('alerts: a flapping device causes three messages a day, and persistent problems are still reported', async () => {
   const time = new ManualTime()
   const cluster = { clusterId: 'c', peerId: 'a', leader: 'a', alerts: [] as Alert[] }
   const sent: string[] = []

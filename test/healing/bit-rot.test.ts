@@ -1,5 +1,8 @@
 // @module-tag full
-/** When the only copy of a file has rotted, people put their original again. That must not be skipped as unchanged. */
+/**
+ * When the only copy of a file has rotted, people put their original again. That must not be
+ * skipped as unchanged.
+ */
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
@@ -44,7 +47,7 @@ async function rotted(first: LocalPeer, name: string): Promise<LocalPeer> {
   return holder
 }
 
-test('the holder lists a rotted file at once, and a put of the unchanged original mends it', async () => {
+test('the holder lists a file with bit rot immediately, and a put of the unchanged original repairs it', async () => {
   const first = await startPeer('n0')
   const put = await putOn(first)
   const putSound = await putOn(first, '/sound')
@@ -56,10 +59,10 @@ test('the holder lists a rotted file at once, and a put of the unchanged origina
   expect.soft((await run(holder, 'repair', 'ls')).stdout).toMatch(/^lost .* \/f\n/)
   expect(await put(holder)).toMatchObject({ code: 0 })
   expect(await get(holder)).toMatchObject({ code: 0 })
-  expect((await run(holder, 'repair', 'ls')).stdout).toBe('no file is lost or at risk\n')
+  expect((await run(holder, 'repair', 'ls')).stdout).toBe('no files are lost or at risk\n')
 })
 
-test('other members learn of a rotted file without a daily check, and a put there mends it', async () => {
+test('other members learn of bit rot without a daily check, and a put on one of them repairs it', async () => {
   const [other, first] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const put = await putOn(first)
   const holder = await rotted(first, 'n1')
@@ -72,7 +75,7 @@ test('other members learn of a rotted file without a daily check, and a put ther
   expect(await get(again)).toMatchObject({ code: 0 })
 })
 
-test('damage on a node that is no holder, as in a kept folder, is no loss', async () => {
+test('corruption on a node that is not a holder, as in a kept folder, is not data loss', async () => {
   const [other, holder] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   await putOn(holder)
   const { entry } = await other.client.namespace.statPath({ path: '/f' })

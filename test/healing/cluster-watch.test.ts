@@ -61,7 +61,7 @@ test('watch: sends everything first, and then only what has changed', async () =
   await expect(third, 'nothing has changed').rejects.toThrow()
 })
 
-test('watch: a nearly full disk raises an alert only if the overflow makes no room on it', () => {
+test('watch: a nearly full disk raises an alert only if overflow frees no space on it', () => {
   const time = new ManualTime()
   const vault = { name: 'v', isOverflow: true, takesOverflow: true, coldBytes: 0 } as WatchedVault
   const disk = { id: 'd', path: '/d', state: 'ok', capacityBytes: 100, usedBytes: 91, leftBytes: 9 }
@@ -94,7 +94,7 @@ test('watch: a nearly full disk raises an alert only if the overflow makes no ro
     time.goTo(time.nowMs + minutes * 60_000)
     return watch.cluster().alerts.map(({ message }) => message)
   }
-  const full = ['The disk of a is nearly full, and no files move to the vault v']
+  const full = ['The disk on a is nearly full, and files are not moving to cold storage in v']
   expect(alertsAfter(60), 'at rest').toEqual([])
   expect(watch.cluster().fullInMs).toBeUndefined()
   space.freeBytes = 1

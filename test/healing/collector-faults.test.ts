@@ -7,7 +7,7 @@ import { DiskFullError, DpsError } from '../../src/base/index.js'
 import { buildSegment, cidOf } from '../../src/content/index.js'
 import { Collector } from '../../src/healing/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
-import { JoinedChunkStore } from '../../src/store/disks/joined-chunk-store.js'
+import { JoinedChunkStore } from '../../src/store/multi-disk/joined-chunk-store.js'
 import { type ChunkStore, type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { Roots } from '../../src/store/references/roots.js'
 import { openStore } from '../store/level-support.js'
@@ -43,7 +43,7 @@ async function world(store: ChunkStore, { path = tempDir(), isFull = false } = {
   return { meta, references, gc }
 }
 
-test('a recount that fails is repeated before anything is freed', async () => {
+test('a failed recount is retried before anything is freed', async () => {
   const store = await disk()
   const { references, gc } = await world(store)
   const [kept, parts] = [chunks(5), chunks(2)]
@@ -70,7 +70,10 @@ test('a recount that fails is repeated before anything is freed', async () => {
   expect(await store.has(digestsOf(kept))).not.toContain(false)
 })
 
-/** Returns a `meta/` with 600 rows in a sublevel. Ten of the first are in a table that is away until `mend`. */
+/**
+ * Returns a `meta/` with 600 rows in a sublevel. Ten of the first are in a table that is away until
+ * `mend`.
+ */
 async function metaWithHole(
   store: ChunkStore,
   sublevel: string,
@@ -97,7 +100,7 @@ async function metaWithHole(
   return { ...it, some, mend: () => renameSync(aside, table) }
 }
 
-test('roots whose requests for a count are in a table that cannot be opened are not freed', async () => {
+test('roots whose count requests are in a table that cannot be opened are not freed', async () => {
   const store = await disk()
   const it = await metaWithHole(store, 'refs-work', (references, some) =>
     references.place(cidsOf(some)),
@@ -108,7 +111,7 @@ test('roots whose requests for a count are in a table that cannot be opened are 
   expect(await store.has(digestsOf(it.some))).not.toContain(false)
 })
 
-test('a page of the incomplete contents has no hole', async () => {
+test('a page of incomplete objects has no gaps', async () => {
   const it = await metaWithHole(await disk(), 'incomplete', (references, some) =>
     references.incomplete.add(cidsOf(some)),
   )
@@ -128,7 +131,7 @@ test('a purge on a full disk frees all parts of the garbage', async () => {
   expect(await gc({ erases: true })).toMatchObject({ chunks: 1200 })
 })
 
-test('garbage is freed while meta/ refuses writes, and nothing else', async () => {
+test('garbage, and nothing else, is freed while meta/ rejects writes', async () => {
   const store = await disk()
   const { meta, references, gc } = await world(store)
   const [kept, released, leased] = [chunks(2), chunks(3), chunks(1)]
@@ -155,7 +158,7 @@ test('garbage is freed while meta/ refuses writes, and nothing else', async () =
   expect((await references.unreferenced.totals()).size).toBe(1)
 })
 
-test('a collection fails if a full meta/ keeps it from counting a release', async () => {
+test('garbage collection fails if a full meta/ prevents it from counting a release', async () => {
   const store = await disk()
   const { meta, references, gc } = await world(store)
   const released = chunks(1)
@@ -169,7 +172,7 @@ test('a collection fails if a full meta/ keeps it from counting a release', asyn
   await expect(gc()).rejects.toThrow('meta/ is full')
 })
 
-test('garbage on a disk that did not answer is freed later, and the other disk is not read again meanwhile', async () => {
+test('garbage on an unresponsive disk is freed later, without rereading the other disk in the meantime', async () => {
   const { store, first, second } = await twoDisks()
   const { references, gc } = await world(store)
   const [kept, released] = [chunks(50), chunks(3)]
@@ -197,19 +200,19 @@ test('garbage on a disk that did not answer is freed later, and the other disk i
   expect(await gc()).toMatchObject({ chunks: 23 })
 })
 
-test('a purge fails while one disk is too full to free its chunks, and erases on the others', async () => {
+test('a purge fails while one disk is too full to free its chunks, but still erases the data on the others', async () => {
   const { store, first, second } = await twoDisks()
   const { gc } = await world(store)
   await first.put(chunks(1))
   await second.put(chunks(1))
   const full = vi.spyOn(first, 'collect').mockRejectedValue(new DiskFullError('full'))
-  await expect(gc({ erases: true })).rejects.toThrow('some garbage was not freed')
+  await expect(gc({ erases: true })).rejects.toThrow('some garbage could not be freed')
   expect([(await second.stats()).chunks, second.unerased()]).toEqual([0, undefined])
   full.mockRestore()
   expect(await gc({ erases: true })).toMatchObject({ chunks: 1 })
 })
 
-test('a purge fails if the reclaim of one disk finds damage, and erases on the others', async () => {
+test('a purge fails if reclaiming one disk finds corruption, but still erases the data on the others', async () => {
   const { store, first, second } = await twoDisks()
   const { gc } = await world(store)
   for (const disk of [first, second]) await disk.put(chunks(1))
@@ -218,7 +221,7 @@ test('a purge fails if the reclaim of one disk finds damage, and erases on the o
   expect([first.unerased(), second.unerased()]).toEqual([expect.anything(), undefined])
 })
 
-test('a purge whose reclaim has failed erases the same records at the next collection', async () => {
+test('a purge whose reclaim failed erases the same records at the next collection', async () => {
   const store = await disk()
   const { gc } = await world(store)
   await store.put(chunks(2))

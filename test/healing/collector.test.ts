@@ -47,14 +47,14 @@ test('collect: a dry run frees nothing', async () => {
   expect(await store.has([dead.digest])).toEqual([true])
 })
 
-test('collect: two concurrent runs both end, and count each chunk once', async () => {
+test('collect: two concurrent runs both finish, and count each chunk once', async () => {
   const { collector } = await world()
   const runs = await Promise.all([all(collector.collect()), all(collector.collect())])
   const chunks = runs.map((events) => (summary(events) as { chunks: number }).chunks)
   expect(chunks.sort()).toEqual([0, 1])
 })
 
-test('collect: a caller that leaves early stops the run, and the next one works', {
+test('collect: a caller that exits early stops the run, and the next run works', {
   tags: 'slow',
 }, async () => {
   const { store, collector } = await world()
@@ -96,7 +96,7 @@ test('collect: background runs keep the newest cached chunks and free the oldest
   expect(await store.has([kept.digest])).toEqual([true])
 })
 
-test('collect: reports the space of interrupted work, and frees it on request', async () => {
+test('collect: reports the space used by interrupted work, and frees it on request', async () => {
   const { store, references, collector, dead } = await world()
   const lease = await references.openLease({ ttlMs: 3_600_000, purpose: 'get', subject: 'c' })
   const [late] = [randomChunk(500)]

@@ -1,4 +1,7 @@
-/** Files move from fuller nodes to emptier ones, with little movement and never at the cost of safety. */
+/**
+ * Files move from fuller nodes to emptier ones, with little movement and never at the cost of
+ * safety.
+ */
 import { expect, test } from 'vitest'
 import { movesAwayFrom, nextMoves } from '../../src/healing/copies/balance.js'
 import { Balancer, type BalancerComponents } from '../../src/healing/copies/balancer.js'
@@ -57,7 +60,7 @@ test('balance: a new node gets its share, and no more than that moves', async ()
   expect(after.d).toBeLessThanOrEqual(9)
 })
 
-test('balance: nothing moves if each node must have everything', async () => {
+test('balance: nothing moves if every node must hold everything', async () => {
   const copies = filled('ab', 10)
   copies.set('b', { capacityBytes: 2 * GIB, freeBytes: GIB })
   expect(await settle(copies)).toBe(0)
@@ -73,7 +76,7 @@ test('balance: files whose copies are in one zone move first', async () => {
   expect(await settle(copies)).toBe(0)
 })
 
-test('balance: extents with a missing or silent copy stay where they are', async () => {
+test('balance: extents with a missing or unresponsive copy are not moved', async () => {
   const copies = filled('abc', 18)
   copies.set('d', { capacityBytes: GIB, freeBytes: GIB })
   copies.set('a', { capacityBytes: GIB, freeBytes: GIB / 2, answers: false, takes: false })
@@ -83,7 +86,7 @@ test('balance: extents with a missing or silent copy stay where they are', async
   }
 })
 
-test('balance: a node can give away files to fuller ones, but never its copy alone', async () => {
+test('balance: a node can move files to fuller nodes, but never drops its copy without a replacement', async () => {
   const copies = filled('abcd', 16)
   copies.set('a', { capacityBytes: 100 * GIB })
   const { members, index, state } = copies
@@ -98,7 +101,7 @@ test('balance: a node can give away files to fuller ones, but never its copy alo
   expect(await movesAwayFrom('a', GIB, { members, index, state })).toEqual([])
 })
 
-test('balance: a node is relieved although its last report still names a disk that has gone', async () => {
+test('balance: a node is relieved even if its last report still lists a disk that is gone', async () => {
   const copies = new TestCopies('ab')
   copies.put('file', 16 * MIB, 'a', '1-copies')
   copies.set('a', { answers: false, takes: false, absence: 'disk' })

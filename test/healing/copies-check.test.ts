@@ -7,7 +7,7 @@ import { randomChunk } from '../support/chunk-store-suite.js'
 import { ManualTime } from '../support/manual-time.js'
 import { cleanUp, eventually } from '../support/temp.js'
 
-test('the daily check gets through a hundred versions of an image in a month, once it knows them', async () => {
+test('the daily check covers a hundred versions of an image in a month, once it knows them', async () => {
   const stored = 10_000_000
   const found = { checked: 0, damaged: 0, repaired: 0 }
   const position = { reason: 'placed', cid: cidOf('chunk', randomChunk(1).digest) }

@@ -14,9 +14,10 @@ const MINUTE_MS = 60_000
 const GB = 1e9
 
 /**
- * Members: `a` answers and votes, `a*` is away and waited for, `a!` is away for too long, `(a)` doesn't vote, `a=` is
- * full. Capital letters are part-time nodes. Extents of 1 GB: `ab?` is confirmed on a and pending on b.
- * `2abc` has slices on a, b and c, two of which are needed. `a!` has a policy with one copy.
+ * Members: `a` answers and votes, `a*` is away and waited for, `a!` is away for too long, `(a)`
+ * doesn't vote, `a=` is full. Capital letters are part-time nodes. Extents of 1 GB: `ab?` is
+ * confirmed on a and pending on b. `2abc` has slices on a, b and c, two of which are needed. `a!`
+ * has a policy with one copy.
  */
 function healthOf(members: string, extents: string[], rateBytesPerSecond = 0): FilesHealth {
   const all = new Map<string, CopyMember>()
@@ -52,88 +53,121 @@ function healthOf(members: string, extents: string[], rateBytesPerSecond = 0): F
   return filesHealth({ groups, members: all, rateBytesPerSecond })
 }
 
-const MISSING_NODE = 'Some copies are missing: start the missing node again, or add a node'
+const MISSING_NODE = 'Some copies are missing: bring the offline machine back, or add another'
 
 test.each([
-  [['a'], '0: Only this node has its files'],
-  [['a', 'a'], '0: Only this node has its files'],
-  [['a b', 'ab'], '1: Any 1 node may fail, but then files can only be read'],
-  [['a b c', 'abc'], '2: Any 1 node may fail. If 2 fail, files can only be read'],
-  [['a b (c)', 'abc'], '2: Any 2 nodes may fail, but then files can only be read'],
-  [['a b c', 'abc', 'abc?'], '1: Any 1 node may fail (2 again in less than a minute)'],
+  [['a'], '0: Your files are stored on this machine only'],
+  [['a', 'a'], '0: Your files are stored on this machine only'],
+  [['a b', 'ab'], '1: The drive can tolerate the loss of 1 machine, but it would become read-only'],
+  [
+    ['a b c', 'abc'],
+    '2: The drive can tolerate the loss of 1 machine. If 2 fail, it will become read-only',
+  ],
+  [
+    ['a b (c)', 'abc'],
+    '2: The drive can tolerate the loss of 2 machines, but it would become read-only',
+  ],
+  [
+    ['a b c', 'abc', 'abc?'],
+    '1: The drive can tolerate the loss of 1 machine. Copying will finish in under a minute, and your files will then survive the loss of 2 machines',
+  ],
   [
     ['a b c', 'abc', 'ab?c?'],
-    '0: No node may fail (2 again in about 2 min): some files have no copy to spare',
+    '0: Some files have no redundancy. Copying will finish in about 2 min, and your files will then survive the loss of 2 machines',
   ],
-  [['a b c d e', 'abc', 'ade'], '2: Any 2 nodes may fail'],
+  [['a b c d e', 'abc', 'ade'], '2: The drive can tolerate the loss of 2 machines'],
   [
     ['a b c*', 'abc'],
-    `1: 1 of 3 nodes is offline. If another one fails, files can only be read. ${MISSING_NODE}`,
+    `1: 1 of 3 machines is offline. If another machine fails, the drive will become read-only. ${MISSING_NODE}`,
   ],
-  [['a b* c*', 'abc'], '0: 2 of 3 nodes are offline. Files can only be read: too few nodes answer'],
-  [['a b c*', 'c'], "-1: Some files can't be read: 1 of 3 nodes is offline"],
-  [['a b (P*)', 'P'], "-1: Some files can't be read: 1 of 3 nodes is offline"],
-  [['a* (P)', 'aP'], '0: 1 of 2 nodes is offline. Files can only be read: too few nodes answer'],
+  [
+    ['a b* c*', 'abc'],
+    '0: 2 of 3 machines are offline. The drive is read-only: too few machines are online',
+  ],
+  [['a b c*', 'c'], "-1: Some files can't be read: 1 of 3 machines is offline"],
+  [['a b (P*)', 'P'], "-1: Some files can't be read: 1 of 3 machines is offline"],
+  [
+    ['a* (P)', 'aP'],
+    '0: 1 of 2 machines is offline. The drive is read-only: too few machines are online',
+  ],
   [['a (P)', 'aP'], '0: The drive runs on one machine'],
-  [['a b c d e f', '4abcdef'], '2: Any 2 nodes may fail'],
-  [['a b c d e f', '4abcdef?', 'abc'], '1: Any 1 node may fail (2 again in less than a minute)'],
+  [['a b c d e f', '4abcdef'], '2: The drive can tolerate the loss of 2 machines'],
+  [
+    ['a b c d e f', '4abcdef?', 'abc'],
+    '1: The drive can tolerate the loss of 1 machine. Copying will finish in under a minute, and your files will then survive the loss of 2 machines',
+  ],
   [
     ['a b c d e* f*', '4abcdef'],
-    '0: 2 of 6 nodes are offline. No node may fail (1 again in about 10 min): some files have no copy to spare',
+    '0: 2 of 6 machines are offline. Some files have no redundancy. Copying will finish in about 10 min, and your files will then survive the loss of 1 machine',
   ],
   [
     ['a b c d e* f*', '4abcdab'],
-    `1: 2 of 6 nodes are offline. If another one fails, files can only be read. ${MISSING_NODE}`,
+    `1: 2 of 6 machines are offline. If another machine fails, the drive will become read-only. ${MISSING_NODE}`,
   ],
   [
     ['a b c d*', '3abcd'],
-    `0: 1 of 4 nodes is offline. No node may fail: some files have no copy to spare. ${MISSING_NODE}`,
+    `0: 1 of 4 machines is offline. Some files have no redundancy. ${MISSING_NODE}`,
   ],
-  [['a b c d* e* f*', '4abcdef'], "-1: Some files can't be read: 3 of 6 nodes are offline"],
-  [['a b c d', '2abc'], '1: Any 1 node may fail'],
+  [['a b c d* e* f*', '4abcdef'], "-1: Some files can't be read: 3 of 6 machines are offline"],
+  [['a b c d', '2abc'], '1: The drive can tolerate the loss of 1 machine'],
   // Copies on part-time nodes don't count, but files can be read from them.
-  [['a b (P)', 'abP'], '1: Any 1 node may fail, but then files can only be read'],
-  [['a b c (P*)', 'abcP'], '2: Any 1 node may fail. If 2 fail, files can only be read'],
+  [
+    ['a b (P)', 'abP'],
+    '1: The drive can tolerate the loss of 1 machine, but it would become read-only',
+  ],
+  [
+    ['a b c (P*)', 'abcP'],
+    '2: The drive can tolerate the loss of 1 machine. If 2 fail, it will become read-only',
+  ],
   [
     ['a b* c (P)', 'bP'],
-    `0: 1 of 4 nodes is offline. No node may fail (1 again in about 11 min): some files have no copy to spare`,
+    `0: 1 of 4 machines is offline. Some files have no redundancy. Copying will finish in about 11 min, and your files will then survive the loss of 1 machine`,
   ],
   // `repair ls` lists nothing here, because the file has what its policy demands.
-  [['a b c', 'a!'], '0: No node may fail: some files have a policy with one copy'],
+  [['a b c', 'a!'], '0: Some files have no redundancy: their policy keeps only one copy'],
   // A removed node is no member.
-  [['a b', 'c'], '-1: Some files are lost: no member has them'],
-  [['a b c*', '2cde'], '-1: Some files are lost: no member has them. 1 of 3 nodes is offline'],
+  [['a b', 'c'], '-1: Some files are lost: no machine has a complete copy'],
+  [
+    ['a b c*', '2cde'],
+    '-1: Some files are lost: no machine has a complete copy. 1 of 3 machines is offline',
+  ],
   // Disks don't help if nodes are missing.
   [
     ['a b', '2abc'],
-    '0: No node may fail: some files have no copy to spare. 2+1 needs a third node: add 1 node, or choose another policy',
+    '0: Some files have no redundancy. The 2+1 policy needs a third machine: add 1 machine, or choose another policy',
   ],
   [
     ['a b c d', '4abcdab'],
-    '1: Any 1 node may fail. 4+2 needs 6 nodes, not 4: add 2 nodes, or choose another policy',
+    '1: The drive can tolerate the loss of 1 machine. The 4+2 policy needs 6 machines, not 4: add 2 machines, or choose another policy',
   ],
   // The copies of d are made again on e when it has been away for 10 more minutes.
   [
     ['a b c d* e', 'abd'],
-    '1: 1 of 5 nodes is offline. Any 1 node may fail (2 again in about 11 min)',
+    '1: 1 of 5 machines is offline. The drive can tolerate the loss of 1 machine. Copying will finish in about 11 min, and your files will then survive the loss of 2 machines',
   ],
   [
     ['a b c d! e', 'abd'],
-    '1: 1 of 5 nodes is offline. Any 1 node may fail (2 again in less than a minute)',
+    '1: 1 of 5 machines is offline. The drive can tolerate the loss of 1 machine. Copying will finish in under a minute, and your files will then survive the loss of 2 machines',
   ],
-  [['a b c= d= e=', 'ab'], '1: Any 1 node may fail. There is no room for more copies: add a disk'],
+  [
+    ['a b c= d= e=', 'ab'],
+    '1: The drive can tolerate the loss of 1 machine. There is not enough free space for more copies: add a disk',
+  ],
   // 1 MB is free on d, and 1 GB must be copied.
-  [['a= b= c= d~', 'ab'], '1: Any 1 node may fail. There is no room for more copies: add a disk'],
+  [
+    ['a= b= c= d~', 'ab'],
+    '1: The drive can tolerate the loss of 1 machine. There is not enough free space for more copies: add a disk',
+  ],
   [
     ['a= b= c= d= e=', 'abc'],
-    '2: Any 2 nodes may fail. There is no room to replace a lost node: add a disk',
+    '2: The drive can tolerate the loss of 2 machines. There is not enough free space to restore redundancy if a machine fails: add a disk',
   ],
 ])('health: %s', ([members, ...extents], expected) => {
   const { failuresTolerated, summary } = healthOf(members!, extents)
   expect(`${failuresTolerated}: ${summary}`).toBe(expected)
 })
 
-test('health: says how much is left, and for how long', () => {
+test('health: reports how much is left, and how long it will take', () => {
   expect(healthOf('a b c d', ['abc', 'ab?', 'd'], 100e6)).toMatchObject({
     failuresTolerated: 0,
     failuresToleratedAfterRepair: 2,
@@ -145,7 +179,7 @@ test('health: says how much is left, and for how long', () => {
   expect(healthOf('a b c', ['abc'])).toMatchObject({ leftBytes: 0, secondsLeft: undefined })
 })
 
-test('health: copies that nobody can send are not promised', () => {
+test('health: does not promise copies that no node can send', () => {
   expect(healthOf('a b c d*', ['abc', 'd'])).toMatchObject({
     failuresTolerated: -1,
     failuresToleratedAfterRepair: -1,
@@ -170,11 +204,11 @@ test('health: a node whose disk hangs counts neither as a copy nor as a spare vo
   expect(healthWith(extentOn(['a', 'b', 'c']), { answers: false, absence: 'disk' })).toMatchObject({
     failuresTolerated: 1,
     summary:
-      '1 of 3 nodes has a disk that does not answer. If another one fails, changes may stop. Some copies are missing: check that disk',
+      '1 of 3 machines has a disk that is not responding. If another machine fails, the drive may become read-only. Some copies are missing: check that disk',
   })
 })
 
-test('health: files are readable if each holder lacks another one', () => {
+test('health: files are readable if each holder is missing a different one', () => {
   const toleratedWith = (...lacked: number[]) => {
     const holders = lacked.map((file, at): Holder => {
       return { peerId: 'abc'[at]!, state: 'confirmed', missing: [Uint8Array.of(file)] }
@@ -187,7 +221,7 @@ test('health: files are readable if each holder lacks another one', () => {
   ])
 })
 
-test('health: lost files that are only in the trash are reported apart', () => {
+test('health: lost files that are only in the trash are reported separately', () => {
   const past = ['past:default', 'base:past:2+1']
   expect(healthWith(extentOn(['gone'], { policies: past }))).toMatchObject({
     failuresTolerated: 2,

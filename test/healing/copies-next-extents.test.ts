@@ -1,5 +1,6 @@
 /**
- * The leader changes the holders of the most endangered extents first, and only a limited number at a time.
+ * The leader changes the holders of the most endangered extents first, and only a limited number at
+ * a time.
  */
 import { expect, test } from 'vitest'
 import { failuresToleratedBy } from '../../src/healing/copies/plan.js'
@@ -20,7 +21,7 @@ test('copies: all extents get three holders, and nothing more is done', () => {
   expect(copies.look()).toBe(0)
 })
 
-test('copies: a policy like 2-copies says how many there are', () => {
+test('copies: a policy like 2-copies sets the number of copies', () => {
   const copies = new TestCopies('abcdef')
   copies.put('precious', 1, 'a', '5-copies')
   copies.put('scratch', 1, 'a', '1-copies')
@@ -61,7 +62,7 @@ test('copies: the extents with the fewest copies come first', () => {
   expect(left.map(([holders]) => holders)).not.toContain('abc')
 })
 
-test('copies: after the loss of a node all its extents are whole again', () => {
+test('copies: all extents of a lost node regain full redundancy', () => {
   const copies = new TestCopies('abcdef')
   for (let i = 0; i < 60; i++) copies.put(`large ${i}`, 64 * MIB, 'abcdef'[i % 6]!)
   const settle = () => {
@@ -78,7 +79,7 @@ test('copies: after the loss of a node all its extents are whole again', () => {
   expect(shown.reduce((sum, [, extents]) => sum + extents, 0)).toBe(60)
 })
 
-test('copies: another node gets the slice of a lost one, and a node gets no second one that helps nothing', () => {
+test("copies: a lost node's slice goes to another node, and no node gets a useless second slice", () => {
   const copies = new TestCopies('abcde')
   copies.put('file', 60 * MIB, 'a')
   copies.look()
@@ -147,7 +148,7 @@ test('copies: former holders keep their slices while others have two, and count 
   expect(failuresTolerated()).toBe(2)
 })
 
-test('copies: a slice that two nodes have counts once', () => {
+test('copies: a slice held by two nodes counts once', () => {
   const { copies, holders, failuresTolerated } = withoutTwoSlices('abcdefgh')
   copies.look()
   const [, , , , successor] = holders().replaceAll('?', '').split(' ') as string[]
@@ -157,7 +158,7 @@ test('copies: a slice that two nodes have counts once', () => {
   expect(failuresTolerated()).toBe(1)
 })
 
-test('copies: a node with two slices that loses bytes must confirm both again', () => {
+test('copies: a node with two slices that loses data must confirm both again', () => {
   const { copies, extent, holders } = withoutTwoSlices()
   copies.look()
   copies.confirm()
@@ -179,7 +180,7 @@ test('copies: no node gets a second slice while a busy node has none', () => {
   expect(Object.keys(busy.shown())).toContain('abcdef')
 })
 
-test('copies: the only free node gets a lost slice, although two former members had one', () => {
+test('copies: the only free node gets a lost slice, even though two former members had one', () => {
   const { copies, holders, failuresTolerated } = withoutTwoSlices('abcdefg')
   for (const peerId of 'ef') copies.members.delete(peerId)
   copies.look()

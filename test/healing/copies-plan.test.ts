@@ -10,10 +10,9 @@ import { member } from './copies-support.js'
 const STATES = { '+': 'confirmed', '?': 'pending', '-': 'leaving' } as const
 
 /**
- * Plans with a short notation. Members: `a` works, `a*` doesn't answer, `a!` has been away for too long, `a-` works and must leave,
- * `a#` is full.
- * Capital letters are part-time nodes.
- * Holders: `a+` is confirmed, `a?` pending, `a-` leaving, and `a~` confirmed but lacks files.
+ * Plans with a short notation. Members: `a` works, `a*` doesn't answer, `a!` has been away for too
+ * long, `a-` works and must leave, `a#` is full. Capital letters are part-time nodes. Holders: `a+`
+ * is confirmed, `a?` pending, `a-` leaving, and `a~` confirmed but lacks files.
  */
 function plan(members: string, holders: string, copies = 3): string | undefined {
   const all = new Map<string, CopyMember>()

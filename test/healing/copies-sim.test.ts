@@ -1,8 +1,9 @@
 // @module-tag full
 /**
- * Random clusters with the real planner and commands, and a simulated disk for each node. Nodes are lost for good, go
- * away and return, join, are drained, and get new disks, while files are put and removed. After each step, a checker
- * that knows only the disks compares them with what the cluster promises.
+ * Random clusters with the real planner and commands, and a simulated disk for each node. Nodes are
+ * lost for good, go away and return, join, are drained, and get new disks, while files are put and
+ * removed. After each step, a checker that knows only the disks compares them with what the cluster
+ * promises.
  */
 import { expect, test } from 'vitest'
 import { type Bug, CopiesSimulation } from './copies-simulation.js'
@@ -14,7 +15,7 @@ const BUG_SEEDS = 100
 const TIMEOUT_MS = 600_000
 
 test(
-  'copies: no promise is broken in random clusters',
+  'copies: no guarantee is violated in random clusters',
   () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       expect(new CopiesSimulation(seed).run(), `seed ${seed}`).toBeUndefined()

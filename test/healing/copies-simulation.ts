@@ -1,6 +1,6 @@
 /**
- * A cluster in memory. The planner, the health and the commands are real. Nodes are sets of extents that they have
- * on disk. One step is ten seconds.
+ * A cluster in memory. The planner, the health and the commands are real. Nodes are sets of extents
+ * that they have on disk. One step is ten seconds.
  */
 
 import { type FilesHealth, filesHealth } from '../../src/healing/copies/health.js'
@@ -108,7 +108,9 @@ export class CopiesSimulation {
     return this.#check()
   }
 
-  /** Releases a drained node as soon as there is any other holder, whether that one answers or not. */
+  /**
+   * Releases a drained node as soon as there is any other holder, whether that one answers or not.
+   */
   #releaseDrained(extents: ExtentPlacement[]): void {
     const isDrained = (peerId: string) => this.#nodes.get(peerId)?.record.draining === true
     for (const [extent, { version, holders }] of this.#extents()) {
@@ -151,7 +153,8 @@ export class CopiesSimulation {
   /** The faults stop. Then every file must get all its copies, and drained nodes must be empty. */
   #settle(): string | undefined {
     for (const node of this.#all('offline')) this.#setState(node, 'online')
-    // With enough other nodes, lost ones must be replaced even if nobody removes them from the cluster.
+    // With enough other nodes, lost ones must be replaced even if nobody removes them from the
+    // cluster.
     const staying = this.#all('online').filter(({ record }) => !record.draining).length
     const wanted = [...this.#extents().values()].map((extent) => copiesWanted(policiesOf(extent)))
     if (wanted.some((copies) => copies > staying)) this.#lost.clear()
@@ -227,7 +230,10 @@ export class CopiesSimulation {
       : undefined
   }
 
-  /** The disk of a running node is replaced. The node reports the lost extents before the next event. */
+  /**
+   * The disk of a running node is replaced. The node reports the lost extents before the next
+   * event.
+   */
   #wipe({ record, disk }: SimNode): void {
     const { peerId } = record
     const extents = [...disk.keys()].filter((extent) => this.#extents().has(extent))

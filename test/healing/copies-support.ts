@@ -70,7 +70,9 @@ export class TestCopies {
     }
   }
 
-  /** Gives the extent of a file one slice on each of these nodes. @returns the number of the extent */
+  /**
+   * Gives the extent of a file one slice on each of these nodes. @returns the number of the extent
+   */
   slice(name: string, peerIds: string, needed: number): number {
     const extent = contentOf(this.state, fileId(name))!.extent!
     const { version, sizeBytes } = extentOf(this.state, extent)!

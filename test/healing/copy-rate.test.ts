@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { CopyRate } from '../../src/healing/copies/rate.js'
 import { ManualTime } from '../support/manual-time.js'
 
-test('the rate of copying is an average of the last minute, without pauses', () => {
+test('the copy rate is averaged over the last minute, excluding pauses', () => {
   const time = new ManualTime()
   const rate = new CopyRate(time.clock)
   const copy = (seconds: number, bytes: number) => {

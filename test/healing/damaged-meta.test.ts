@@ -1,4 +1,6 @@
-/** Collections on a `meta/` with one flipped bit. LevelDB checks no checksum, so it reports nothing. */
+/**
+ * Collections on a `meta/` with one flipped bit. LevelDB checks no checksum, so it reports nothing.
+ */
 import {
   existsSync,
   readdirSync,
@@ -37,7 +39,10 @@ const [SHARED, OF_A, OF_B, OF_C] = ['shared', 'a', 'b', 'c'].map(chunkOf) as [
 const fileOf = (own: NewChunk) =>
   buildSegment([SHARED, own].map(({ digest, bytes }) => ({ digest, sizeBytes: bytes.length })))
 
-/** The files `a` and `b` are pinned, and share a chunk. `b` is also placed. A former cluster has placed {@link OF_C}. */
+/**
+ * The files `a` and `b` are pinned, and share a chunk. `b` is also placed. A former cluster has
+ * placed {@link OF_C}.
+ */
 async function world() {
   const path = join(tempDir(), 'meta')
   const store = await openStore(tempDir())
@@ -147,12 +152,13 @@ test.each(Object.keys(CASES))('damaged meta/: nothing needed is freed: %s', asyn
   await it.expectKept()
   expect(failure).toMatchObject(DAMAGED)
   await meta.close()
-  // The next start rebuilds it. Nobody knows what LevelDB has dropped, so a person must confirm the pins.
+  // The next start rebuilds it. Nobody knows what LevelDB has dropped, so a person must confirm the
+  // pins.
   dropCopy(it.path)
   expect((await it.start()).meta.damage(), 'after a restart').toMatchObject(DAMAGED)
 })
 
-test('damaged meta/: a start that finds no pin in one copy still looks pins up', async () => {
+test('damaged meta/: pins are still looked up if one copy has none at startup', async () => {
   const { path, start, b, expectKept } = await world()
   await withLevel(path, (db) => db.clear({ gt: Buffer.from('!pins!'), lt: Buffer.from('!pins"') }))
   const { references, gc } = await start()
@@ -163,7 +169,7 @@ test('damaged meta/: a start that finds no pin in one copy still looks pins up',
 const pinsOf = async (references: References) =>
   new Map((await all(references.pins())).map((pin) => [formatCid(pin.cid), pin.expiresAt]))
 
-test('damaged meta/: a start rebuilds it, and frees nothing until a person has accepted that pins may be lost', async () => {
+test('damaged meta/: is rebuilt at startup, and nothing is freed until an operator accepts that pins may be lost', async () => {
   const { path, store, start, a, b } = await world()
   // In so small a database, a pin and its copy share a block.
   await flip(path, 'pins', formatCid(b.cid), VALUE + 3)
@@ -181,7 +187,7 @@ test('damaged meta/: a start rebuilds it, and frees nothing until a person has a
   expect(await store.has([OF_A.digest])).toEqual([true])
 })
 
-test('damaged meta/: no root is lost with all tables, and none returns', async () => {
+test('damaged meta/: losing all tables neither loses nor resurrects a root', async () => {
   const { path, start, a, former } = await world()
   const before = await start()
   await before.references.unpin(a.cid)
@@ -194,7 +200,7 @@ test('damaged meta/: no root is lost with all tables, and none returns', async (
   expect((await all(references.former({ of: 'a cluster' }))).flat()).toEqual<CID[]>([former])
 })
 
-test('damaged meta/: the copies of the roots make up for a corrupt block, without a person', async () => {
+test('damaged meta/: the copies of the roots cover a corrupt block, without manual intervention', async () => {
   const { path, start, a, b, former, expectKept } = await world()
   const before = await start()
   // These rows lie between the roots and their copies.
@@ -219,7 +225,7 @@ test('damaged meta/: the copies of the roots make up for a corrupt block, withou
   await expectKept()
 })
 
-test('damaged meta/: a repair saves a hidden pin, and leaves a whole database alone', async () => {
+test('damaged meta/: a repair recovers a hidden pin, and leaves an intact database alone', async () => {
   const { path, start, a, b } = await world()
   await (await start({ isAsked: true })).meta.close()
   expect(existsSync(`${path}.damaged`)).toBe(false)
@@ -270,7 +276,7 @@ test.each([
   expect(await store.has([digestOf(c.cid), garbage.digest])).toEqual([true, true])
 })
 
-test('damaged meta/: each collection checks the tables that have a row and its copy', async () => {
+test('damaged meta/: each collection checks the tables that contain a row and its copy', async () => {
   const { path, store, start, a } = await world()
   await compact(path)
   const { references, gc } = await start()
@@ -286,7 +292,7 @@ test('damaged meta/: each collection checks the tables that have a row and its c
   expect(await store.has([OF_A.digest])).toEqual([true])
 })
 
-test('damaged meta/: what a cluster or a lease keeps is still kept after a repair', async () => {
+test('damaged meta/: data retained by a cluster or a lease is still retained after a repair', async () => {
   const { path, store, start, b, expectKept } = await world()
   const before = await start()
   await before.references.setPlacedBy('the cluster')
@@ -303,7 +309,7 @@ test('damaged meta/: what a cluster or a lease keeps is still kept after a repai
   expect((await all(references.former({ of: 'the cluster' }))).flat()).toEqual<CID[]>([b.cid])
 })
 
-test('the compressed tables of a large meta/ count as whole', async () => {
+test('the compressed tables of a large meta/ count as intact', async () => {
   const path = tempDir()
   const meta = await openMeta(path)
   const rows = Array.from({ length: 20_000 }, (_, i) => `${i}`.repeat(1 + (i % 40)))

@@ -31,7 +31,9 @@ async function blocksOf(slice: CID, store: MemoryChunkStore): Promise<CID[]> {
   return blocks
 }
 
-/** A cluster of three nodes that has one file with the policy 2+1. This node has one of the slices. */
+/**
+ * A cluster of three nodes that has one file with the policy 2+1. This node has one of the slices.
+ */
 async function sliced() {
   const it = await NamespaceWorld.create()
   const { metadata } = it
@@ -59,7 +61,7 @@ async function sliced() {
   }
 }
 
-test('each damaged block of a slice is replaced, whether or not another node has it', {
+test('each corrupt block of a slice is replaced, whether or not another node has it', {
   tags: 'slow',
 }, async () => {
   const { it, slice, isConfirmed } = await sliced()
@@ -82,7 +84,7 @@ test('each damaged block of a slice is replaced, whether or not another node has
 test.each([
   { who: 'a node that is no holder', isHolder: false },
   { who: 'a holder that has not noticed its loss', isHolder: true },
-])('a slice is calculated although $who has its manifest', async ({ isHolder }) => {
+])('a slice is reconstructed even though $who has its manifest', async ({ isHolder }) => {
   const { it, slice, extent, record } = await sliced()
   const { store, metadata } = it
   const remains = new MemoryChunkStore()
@@ -122,7 +124,7 @@ test.each([
   expect(nowhere.length > 0).toBe(isHolder)
 })
 
-test('damage elsewhere on a disk does not put a file in doubt that needs its slice', async () => {
+test('corruption elsewhere on a disk does not cast doubt on a file that needs its slice', async () => {
   const { it, root } = await sliced()
   it.others[0]!.isOnline = false
   it.hasQuarantined = true

@@ -14,7 +14,7 @@ const run = ({ dataDir }: LocalPeer, args: string, text = '') =>
 
 const volumeOf = ({ dataDir }: LocalPeer) => join(dataDir, 'disk', 'chunks', '0'.repeat(16))
 
-test('files in a damaged volume are not called lost on any member, and are not given up', async () => {
+test('files in a corrupt volume are not reported as lost on any member, and are not given up', async () => {
   const [other, first] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   await run(first, 'put - /one --policy 1-copies', 'one copy')
   await run(first, 'put - /two', 'two copies')
@@ -27,14 +27,14 @@ test('files in a damaged volume are not called lost on any member, and are not g
     )
     expect((await run(peer, 'repair ls')).stderr).not.toContain('give-up')
     const { stdout } = await run(peer, 'status')
-    expect(stdout).toMatch(/^Some files can't be read: a disk is damaged or away/)
+    expect(stdout).toMatch(/^Some files can't be read: a disk is damaged or not mounted/)
     expect(stdout).not.toContain('are lost')
     expect(await run(peer, 'repair give-up --force')).toMatchObject({ code: 3, stdout: '' })
   }
-  expect((await run(other, 'cat /one')).stderr).toContain('a disk of n1 is damaged or away')
+  expect((await run(other, 'cat /one')).stderr).toContain('a disk on n1 is damaged or not mounted')
 })
 
-test('a node that is alone waits for no peer in a repair, and names the real obstacles', async () => {
+test("a standalone node doesn't wait for peers during a repair, and reports the real obstacles", async () => {
   const first = await startPeer('n0')
   await run(first, 'put - /small', 'small')
   await run(first, 'put - /large', 'large'.repeat(500_000))
@@ -46,7 +46,7 @@ test('a node that is alone waits for no peer in a repair, and names the real obs
     return status.stdout.includes('is incomplete') && status
   })
   expect(code).toBe(3)
-  expect(stdout).not.toContain('start the nodes')
+  expect(stdout).not.toMatch(/start the (offline )?(nodes|machines)/)
   const fetch = vi.spyOn(FetchSession.prototype, 'fetch')
   cleanUp(() => fetch.mockRestore())
   expect((await run(peer, 'verify --repair')).stdout).toMatch(/[1-9]\d* damaged, 0 repaired/)

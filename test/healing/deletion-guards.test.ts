@@ -1,11 +1,14 @@
-/** Garbage collection and `disk retire` assert their invariants before they delete, and log what they delete. */
+/**
+ * Garbage collection and `disk retire` assert their invariants before they delete, and log what
+ * they delete.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { buildSegment, cidOf, formatCid } from '../../src/content/index.js'
 import { Collector } from '../../src/healing/index.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
-import { JoinedChunkStore } from '../../src/store/disks/joined-chunk-store.js'
+import { JoinedChunkStore } from '../../src/store/multi-disk/joined-chunk-store.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { ReferenceCounts } from '../../src/store/references/reference-counts.js'
 import { cli } from '../cli/support.js'
@@ -71,7 +74,7 @@ test('garbage collection logs one line for each batch, with its reason', async (
   ])
 })
 
-test('a root that the counts have missed halts garbage collection until a restart has recounted', async () => {
+test('a root missed by the reference counts halts garbage collection until a restart recounts', async () => {
   const { store, references, collector, gc, start } = await collectorWorld()
   const parts = [randomChunk(20), randomChunk(20)]
   const file = await buildSegment(parts.map(({ digest }) => ({ digest, sizeBytes: 20 })))
@@ -90,7 +93,7 @@ test('a root that the counts have missed halts garbage collection until a restar
   expect(await store.has(digestsOf(kept))).not.toContain(false)
 })
 
-test('a root whose count is only pending is not a failed assertion', async () => {
+test('a root whose count is merely pending does not fail an assertion', async () => {
   const { store, references } = await collectorWorld()
   const chunk = randomChunk(20)
   await store.put([chunk])
@@ -117,7 +120,7 @@ test.each([
   expect(await store.has([chunk.digest])).toEqual([true])
 })
 
-test('a node whose garbage collection has halted keeps running, and its health has a warning', async () => {
+test('a node whose garbage collection has halted keeps running, with a health warning', async () => {
   const { client, dataDir } = await startPeer('home')
   const run = (...args: string[]) => cli(args, { env: { DPS_PATH: dataDir } })
   const file = join(tempDir(), 'note')
@@ -144,7 +147,7 @@ async function twoDisks() {
   return { disks, chunk, own: join(root, 'disk'), linesOf }
 }
 
-test('a disk is not erased if the copying has skipped a chunk', async () => {
+test('a disk is not erased if the copy skipped a chunk', async () => {
   const { disks, chunk, own, linesOf } = await twoDisks()
   const copy = vi
     .spyOn(JoinedChunkStore.prototype, 'copyFrom')

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { Drains, type DrainsComponents } from '../../src/healing/copies/drains.js'
 
-test('drain: gives up if other nodes fetch a file for a long time and never get it', async () => {
+test('drain: gives up if other nodes keep failing to fetch a file', async () => {
   const node = { state: 'online', leaving: false, draining: false, kind: 'full-time' }
   const holders = [
     { peerId: 'a', state: 'leaving' },
@@ -35,7 +35,7 @@ test('drain: gives up if other nodes fetch a file for a long time and never get 
   }
   await expect(waiting()).rejects.toMatchObject({
     code: 'RESOURCE_EXHAUSTED',
-    message: expect.stringContaining('5.0 MB are still on a'),
+    message: expect.stringContaining('5.0 MB could not be moved off a'),
   })
   expect(looks).toBeGreaterThan(2)
 })

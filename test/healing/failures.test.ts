@@ -55,18 +55,18 @@ function failures(drilled: string[] = []) {
   )
 }
 
-test('what if: a zone means its nodes, and the only disk of a node means the node', () => {
+test("what if: a zone stands for its nodes, and a node's only disk stands for the node", () => {
   const simulate = (what: object) => failures().simulate({ ...NOTHING, ...what })
   expect(simulate({ zone: 'House' }).failed).toEqual(['a', 'b'])
   expect(simulate({ disk: 'y' }).failed).toEqual(['b'])
   expect(simulate({ disk: 'x1' })).toMatchObject({ failed: [], votersLeft: 3 })
-  expect(() => simulate({ disk: 'x' })).toThrow('several disks have an id that begins with "x"')
+  expect(() => simulate({ disk: 'x' })).toThrow('several disks have an id that starts with "x"')
   expect(() => simulate({ zone: 'Moon' })).toThrow('no node is in the zone "Moon"')
   expect(() => simulate({ nodes: ['d'] })).toThrow('no member matches d')
-  expect(() => simulate({})).toThrow('nothing was named that fails')
+  expect(() => simulate({})).toThrow('specify a node, zone or disk whose failure to simulate')
 })
 
-test('drill: runs for two minutes, and only if another node may fail meanwhile', async () => {
+test('drill: runs for two minutes, and only if the cluster can tolerate another failure meanwhile', async () => {
   const drilled: string[] = []
   const all = failures(drilled)
   expect(await all.drill('b', 0)).toEqual({ peerId: 'b', untilMs: 121_000 })
@@ -74,6 +74,6 @@ test('drill: runs for two minutes, and only if another node may fail meanwhile',
   const risky = failures(drilled)
   risky.simulate = () =>
     ({ summary: 'bad', votersLeft: 2, votersNeeded: 2, failuresTolerated: 0 }) as never
-  await expect(risky.drill('b', 0)).rejects.toThrow('a drill is too dangerous now: bad')
+  await expect(risky.drill('b', 0)).rejects.toThrow('a drill would be too risky right now: bad')
   expect(drilled).toHaveLength(1)
 })

@@ -78,7 +78,9 @@ class Meta extends MetaOnDisk {
   }
 }
 
-/** A store that counts the chunks that are looked at, and that has a second disk which can be away. */
+/**
+ * A store that counts the chunks that are looked at, and that has a second disk which can be away.
+ */
 class Store extends MemoryChunkStore {
   reads = 0
   away = new Set<string>()
@@ -180,7 +182,7 @@ async function fill(it: World, count: number) {
   await lease.suspend()
 }
 
-test('freeing a file, evicting, a start and a status read the same in a large store as in a small one', async () => {
+test('freeing a file, eviction, startup and status read no more in a large store than in a small one', async () => {
   const readsWith = async (count: number) => {
     const it = await world({ cacheBytesMax: 2 * count * CHUNK_BYTES })
     const { cid, blocks } = await file()
@@ -212,7 +214,7 @@ test('freeing a file, evicting, a start and a status read the same in a large st
   expect(await readsWith(150)).toEqual(await readsWith(5))
 })
 
-test('a lease that stays open does not make collections read again what it covers', async () => {
+test('a long-lived lease does not make collections reread what it covers', async () => {
   const readsWith = async (count: number) => {
     const it = await world()
     const lease = await it.references.openLease({ ttlMs: DAY_MS, purpose: 'put', isVolatile: true })
@@ -227,7 +229,7 @@ test('a lease that stays open does not make collections read again what it cover
   expect(await readsWith(600)).toBe(await readsWith(1))
 })
 
-test('a cached chunk that gets a reference leaves the cache, and is garbage when that ends', async () => {
+test('a cached chunk that gains a reference leaves the cache, and becomes garbage when it is released', async () => {
   const it = await world()
   const { cid, blocks } = await file()
   await it.cache.note(cid)
@@ -243,7 +245,7 @@ test('a cached chunk that gets a reference leaves the cache, and is garbage when
   expect(await it.stored()).toBe(0)
 })
 
-test('a content that is shared under a long lease is cache when the lease has ended', async () => {
+test('an object shared under a long lease counts as cache once the lease is released', async () => {
   const it = await world()
   const { cid, blocks } = await file()
   const lease = await it.references.openLease({ ttlMs: DAY_MS, purpose: 'publish' })
@@ -256,7 +258,7 @@ test('a content that is shared under a long lease is cache when the lease has en
   expect(await it.stored()).toBe(blocks.length)
 })
 
-test('eviction frees the oldest chunks, and ends their sharing', async () => {
+test('eviction frees the oldest chunks, and stops sharing them', async () => {
   const it = await world({ cacheBytesMax: 2 * CHUNK_BYTES })
   const read = chunks(3)
   await it.store.put(read)
@@ -269,7 +271,7 @@ test('eviction frees the oldest chunks, and ends their sharing', async () => {
   expect(isShared).toEqual([false, true, true])
 })
 
-test('eviction takes a content whole with its first block, so that no chunk outlives the record of it', async () => {
+test('eviction removes a whole object with its first block, so that no chunk outlives its record', async () => {
   const [old, recent] = [await file(), await file()]
   const bytes = [...old.blocks, ...recent.blocks].reduce((sum, each) => sum + each.bytes.length, 0)
   const it = await world({ cacheBytesMax: bytes - 1 })
@@ -283,7 +285,7 @@ test('eviction takes a content whole with its first block, so that no chunk outl
   expect(await it.stored()).toBe(recent.blocks.length)
 })
 
-describe('no garbage stays, and no file goes,', () => {
+describe('no garbage is left, and no file is lost,', () => {
   test.each(['crash', 'power cut', 'full disk'])('after a %s at any write', async (fault) => {
     for (let writes = 0, isDone = false; !isDone; writes++) {
       const it = await world()
@@ -314,7 +316,7 @@ describe('no garbage stays, and no file goes,', () => {
     }
   })
 
-  test('when a disk was away, without a read of the whole store', async () => {
+  test('when a disk was offline, without scanning the whole store', async () => {
     const it = await world()
     const [old, removed, failed] = [chunks(300), chunks(1), chunks(1)]
     await it.store.put([...old, ...removed])
@@ -356,7 +358,7 @@ describe('no garbage stays, and no file goes,', () => {
     expect(await it.gc()).toMatchObject({ chunks: 1 })
   })
 
-  test('when the queue names a chunk that is needed', async () => {
+  test('when the queue lists a chunk that is still needed', async () => {
     const it = await world()
     const { cid, blocks } = await file()
     await it.store.put(blocks)
@@ -368,7 +370,7 @@ describe('no garbage stays, and no file goes,', () => {
   })
 })
 
-test('a full disk frees much garbage in parts, so that the groups stay small', {
+test('a full disk frees a lot of garbage in batches, so that the groups stay small', {
   tags: 'slow',
 }, async () => {
   const store = new MemoryChunkStore()

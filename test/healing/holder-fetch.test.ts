@@ -45,8 +45,8 @@ async function wiped(put: (process: Process) => Promise<unknown>) {
   return { it, other }
 }
 
-describe('holders complete themselves', () => {
-  test('healing fetches nothing more while it pauses for users', async () => {
+describe('holders fetch their missing data', () => {
+  test('healing stops fetching while it is paused for user traffic', async () => {
     const { it, other } = await wiped((process) => put(process, '/large', 40))
     it.members.push(other)
     let resume = () => {}
@@ -82,7 +82,7 @@ describe('holders complete themselves', () => {
     expect(await collected(node)).toBe(0)
   })
 
-  test('what no member has is reported with its path, and fetched when one with it returns', async () => {
+  test('a file that no member has is reported with its path, and fetched when a member that has it returns', async () => {
     const { it, other } = await wiped((process) => put(process, '/lost'))
     const node = await it.start()
     const [problem] = await eventually('it is reported', async () => {
@@ -96,7 +96,7 @@ describe('holders complete themselves', () => {
     expect(node.holderFetch.problems()).toEqual([])
   })
 
-  test('a lost file is fetched at once when it is put again on another node', async () => {
+  test('a lost file is fetched immediately when it is put again on another node', async () => {
     const { it, other } = await wiped((process) => put(process, '/lost'))
     const node = await it.start()
     await eventually('it is reported', () => node.holderFetch.problems().length > 0)
@@ -109,7 +109,7 @@ describe('holders complete themselves', () => {
     await eventually('it is complete', () => isComplete(node))
   })
 
-  test('a file of which one chunk was lost is no longer lost when that chunk is back', async () => {
+  test('a file with one lost chunk is no longer lost once that chunk is recovered', async () => {
     const { it, other } = await wiped((process) => put(process, '/large', 3))
     const blocks = await Promise.all(
       (await collect(other.list())).map(async ({ digest }) => ({
@@ -127,7 +127,7 @@ describe('holders complete themselves', () => {
     expect(await lostFiles()).toBe(0)
   })
 
-  test('a node that is stopped while it fetches goes on with the rest', async () => {
+  test('a node that is stopped during a fetch resumes with the rest', async () => {
     const { it, other } = await wiped((process) => put(process, '/large', 20))
     it.members.push(other)
     let requests = 0
@@ -151,7 +151,7 @@ describe('holders complete themselves', () => {
     expect(requests - before).toBe((await other.stats()).chunks - chunks)
   })
 
-  test('a damaged chunk is replaced', async () => {
+  test('a corrupt chunk is replaced', async () => {
     const it = await NamespaceWorld.create()
     const first = await it.start()
     const cid = parseCid(await put(first, '/a'))
@@ -166,7 +166,7 @@ describe('holders complete themselves', () => {
     expect(await collect(it.store.damaged())).toEqual([])
   })
 
-  test('the files of a disk that is lost while the node runs are fetched at once', async () => {
+  test('the files on a disk that fails while the node is running are fetched immediately', async () => {
     const it = await NamespaceWorld.create()
     const node = await it.start()
     const cid = parseCid(await put(node, '/a'))
@@ -229,7 +229,7 @@ describe('holders complete themselves', () => {
     await eventually('it is confirmed', isConfirmed)
   })
 
-  test('a pending holder confirms a file that a put of its own has completed', async () => {
+  test('a pending holder confirms a file that was completed by its own put', async () => {
     const { source, it, node, cid, isConfirmed } = await pending()
     await eventually('it is reported', () => node.holderFetch.problems().length > 0)
     const lease = await node.references.openLease({ ttlMs: 1e6, purpose: 'put' })
@@ -240,7 +240,7 @@ describe('holders complete themselves', () => {
     await eventually('it is confirmed', isConfirmed)
   })
 
-  test('a new holder confirms an extent when it has all of its files, and so relieves the former one', async () => {
+  test('a new holder confirms an extent once it has all its files, which releases the previous holder', async () => {
     const source = await NamespaceWorld.create()
     const putter = await source.start()
     const files = [await put(putter, '/a'), await put(putter, '/b')].map(parseCid)
@@ -282,7 +282,7 @@ describe('holders complete themselves', () => {
   })
 
   test.each([[['me']], [['me', 'second']]])(
-    'a holder that stays reads its copy before others are released: %j',
+    'a remaining holder reads its copy before others are released: %j',
     async (staying) => {
       const [it, other] = [await NamespaceWorld.create(), await NamespaceWorld.create()]
       const node = await it.start()

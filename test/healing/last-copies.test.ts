@@ -42,7 +42,7 @@ function cluster() {
 }
 
 test.for(['leaving', 'pending'])(
-  'a holder that was dropped for one lost file keeps the others until they were fetched: %s',
+  'a holder that was dropped for one lost file keeps the others until they have been fetched: %s',
   async (state) => {
     const { placeOn, confirm, withdraw, keeps } = cluster()
     if (state === 'pending') withdraw()
@@ -54,7 +54,7 @@ test.for(['leaving', 'pending'])(
   },
 )
 
-test('a file that its last holder has lost is kept also on a full disk, unless it was removed', async () => {
+test('a file that its last holder has lost is kept even on a full disk, unless it was removed', async () => {
   const { placeOn, confirm, reported, keeps } = cluster()
   placeOn('b')
   confirm('b')

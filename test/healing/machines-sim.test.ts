@@ -1,7 +1,8 @@
 /**
- * Random households with the real planner, balancer, health and commands: a server with one member for each disk, spares
- * that sleep, and sometimes a second full-time machine. Disks and machines are destroyed whenever the health allows it,
- * and a complete spare takes over. A checker that knows only the disks compares them with what was promised.
+ * Random households with the real planner, balancer, health and commands: a server with one member
+ * for each disk, spares that sleep, and sometimes a second full-time machine. Disks and machines
+ * are destroyed whenever the health allows it, and a complete spare takes over. A checker that
+ * knows only the disks compares them with what was promised.
  */
 import { expect, test } from 'vitest'
 import { nextMoves } from '../../src/healing/copies/balance.js'
@@ -238,7 +239,7 @@ class Household {
   }
 }
 
-test('machines: no promise is broken in random households', { timeout: 600_000 }, () => {
+test('machines: no guarantee is violated in random households', { timeout: 600_000 }, () => {
   for (let seed = 1; seed <= SEEDS; seed++)
     expect(new Household(seed).run(), `seed ${seed}`).toBeUndefined()
 })

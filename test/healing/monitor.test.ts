@@ -50,7 +50,7 @@ const disk = {
   capacityBytes: 100,
 }
 
-test('alerts: say what is wrong, the most urgent first', () => {
+test('alerts: explain what is wrong, most urgent first', () => {
   const files = {
     failuresTolerated: 0,
     failuresToleratedAfterRepair: 1,
@@ -69,15 +69,17 @@ test('alerts: say what is wrong, the most urgent first', () => {
   ]
   const alerts = alertsOf({ files, nodes, isLeaderless: false, damagedBlocks: 1 })
   expect(alerts.map(({ level, message }) => `${level}: ${message}`)).toEqual([
-    'critical: No node may fail now',
-    "critical: 1 block of the history can't be verified",
-    'warning: attic does not answer',
-    'warning: The clock of bench is 2 min fast',
-    'warning: The disk of bench is nearly full',
+    "critical: No redundancy: the drive can't tolerate the loss of a machine",
+    "critical: 1 block of the version history can't be verified",
+    'warning: attic is offline or unreachable',
+    'warning: The clock on bench is 2 min fast',
+    'warning: The disk on bench is nearly full',
   ])
   expect(new Set(alerts.map(({ id }) => id)).size).toBe(alerts.length)
   const leaderless = alertsOf({ files, nodes, isLeaderless: true, damagedBlocks: 0 })
-  expect(leaderless.map(({ message }) => message)).not.toContain('No node may fail now')
+  expect(leaderless.map(({ message }) => message)).not.toContain(
+    "No redundancy: the drive can't tolerate the loss of a machine",
+  )
   expect(leaderless[0]).toMatchObject({ id: 'no-leader', level: 'critical' })
   const quiet = {
     files: { ...files, failuresTolerated: 1 },
@@ -89,14 +91,14 @@ test('alerts: say what is wrong, the most urgent first', () => {
   expect(alertsOf(alone), 'a single node needs no warning').toEqual([])
 })
 
-test('alerts: tell two nodes with the same name apart', () => {
+test('alerts: distinguish two nodes with the same name', () => {
   const nodes = [node('a', { name: 'vm' }), node('b', { name: 'vm', state: 'offline' })]
   const { peerId } = nodes[1]!
   expect(
     alertsOf({ files: undefined, nodes, isLeaderless: false, damagedBlocks: 0 }),
   ).toMatchObject([
     {
-      message: `vm (${peerId}) does not answer`,
+      message: `vm (${peerId}) is offline or unreachable`,
       hint: expect.stringContaining(`remove ${peerId}`),
     },
   ])
@@ -107,7 +109,7 @@ const alertsFor = (...nodes: WatchedNode[]) =>
     ({ message, hint }) => `${message}; ${hint}`,
   )
 
-test('alerts: name each node that does not answer, also before it counts as offline', () => {
+test('alerts: list each unresponsive node, even before it counts as offline', () => {
   expect(
     alertsFor(
       node('a', { state: 'offline' }),
@@ -116,9 +118,9 @@ test('alerts: name each node that does not answer, also before it counts as offl
       node('d', { state: 'draining' }),
     ),
   ).toEqual([
-    'a does not answer; start it, or remove it: dps-node node remove a',
-    'b does not answer; start it',
-    'c does not answer; start it, or remove it: dps-node node remove c',
+    'a is offline or unreachable; start it, or remove it: dps-node node remove a',
+    'b is offline or unreachable; start it',
+    'c is offline or unreachable; start it, or remove it: dps-node node remove c',
   ])
 })
 
@@ -126,14 +128,14 @@ test('alerts: a disk is not nearly full because of its cache', () => {
   const withCache = (cacheBytes: number) =>
     alertsFor(node('a', { disks: [{ ...disk, leftBytes: 5 }], space: { cacheBytes } as never }))
   expect(withCache(6)).toEqual([])
-  expect(withCache(4)).toEqual([expect.stringContaining('The disk of a is nearly full')])
+  expect(withCache(4)).toEqual([expect.stringContaining('The disk on a is nearly full')])
 })
 
 function sample(timeMs: number, usedBytes: number): ClusterSample {
   return { timeMs, inRate: 10, outRate: 20, writeMsMax: timeMs % 7, writeMs: 1, usedBytes }
 }
 
-test('samples: the last hour in detail, older ones as averages, and never more than a limit', () => {
+test('samples: the last hour is kept in detail and older ones as averages, up to a limit', () => {
   const samples = new Samples()
   const DAYS = 3
   const endMs = DAYS * 24 * HOUR_MS
@@ -155,7 +157,7 @@ test('samples: the last hour in detail, older ones as averages, and never more t
   expect(new Samples().fullInMs(240)).toBeUndefined()
 })
 
-test('moves: running ones first, and finished ones with their end', () => {
+test('moves: running ones come first, and finished ones include their end time', () => {
   const moves = new Moves()
   moves.update([{ peerId: 'a', pendingBytes: 10 }], 1)
   moves.update([{ peerId: 'a', pendingBytes: 4 }], 2)
@@ -166,7 +168,7 @@ test('moves: running ones first, and finished ones with their end', () => {
   expect(moves.list()).toMatchObject([{ peerId: 'b' }, { peerId: 'a', endedAtMs: 3, leftBytes: 0 }])
 })
 
-test('the check of the history goes on where it was, and reads all blocks while one is damaged', async () => {
+test('the history check resumes where it left off, and reads all blocks while one is corrupt', async () => {
   vi.useFakeTimers({ now: 1.8e12 - (1.8e12 % (24 * HOUR_MS)) })
   onTestFinished(() => void vi.useRealTimers())
   const rows = new Map<string, Uint8Array>()

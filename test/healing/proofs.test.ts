@@ -17,7 +17,7 @@ async function world() {
   return { chunks, own, other, audit: { nonce, ranges, extents: EXTENTS } }
 }
 
-test('proofs: a node with all chunks proves all of them, with other answers for each nonce', async () => {
+test('proofs: a node with all chunks proves all of them, with different responses for each nonce', async () => {
   const { own, other, audit } = await world()
   const answer = await prove(other, decodeChallenge(encodeChallenge(audit)), {})
   expect(await failedExtents(own, audit, answer, {})).toEqual([])
@@ -25,7 +25,7 @@ test('proofs: a node with all chunks proves all of them, with other answers for 
   expect(await failedExtents(own, again, answer, {})).toEqual([7, 8, 9])
 })
 
-test('proofs: a damaged chunk fails, and is quarantined so that it is repaired', async () => {
+test('proofs: a corrupt chunk fails, and is quarantined for repair', async () => {
   const { chunks, own, other, audit } = await world()
   other.damage(chunks[2]!.digest)
   const answer = await prove(other, audit, {})

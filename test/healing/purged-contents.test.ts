@@ -30,24 +30,27 @@ async function withSecret() {
 
 async function warningOf({ client }: Pick<LocalPeer, 'client'>): Promise<string | undefined> {
   const { health } = await client.node.status({})
-  return health?.problems.find(({ message }) => message.startsWith('purged bytes'))?.message
+  return health?.problems.find(({ message }) => message.startsWith('data from purged files'))
+    ?.message
 }
 
-test('a purge whose bytes are left is named by the health, and goes on after a restart', async () => {
+test('an incomplete purge is reported by the health check, and continues after a restart', async () => {
   const it = await withSecret()
   const spy = vi
     .spyOn(LevelChunkStore.prototype, 'reclaim')
     .mockResolvedValue({ reclaimedBytes: 0 })
   cleanUp(() => spy.mockRestore())
   await it.client.history.purge({ path: '/secret' })
-  await eventually('the health warns', async () => (await warningOf(it))?.includes('not rewritten'))
+  await eventually('the health warns', async () =>
+    (await warningOf(it))?.includes('not been rewritten'),
+  )
   await it.node.stop()
   spy.mockRestore()
   await startPeer('purge', {}, it.dataDir)
   await eventually('the bytes are gone', it.isErased)
 })
 
-test('a purge erases what an interrupted upload has saved, also under an earlier name', async () => {
+test('a purge erases what an interrupted upload has saved, even under an earlier name', async () => {
   const { client, dataDir } = await withSecret()
   const chunk = randomChunk(256 * 1024)
   const draft = { path: '/secret', name: '' }
@@ -70,7 +73,7 @@ test('a purge erases what an interrupted upload has saved, also under an earlier
   await eventually('the bytes are gone', async () => !(await isOnDisk().catch(() => true)))
 })
 
-test('a purge waits for a disk that is away', async () => {
+test('a purge waits for an offline disk', async () => {
   const it = await withSecret()
   const [path, aside] = [tempDir(), join(tempDir(), 'aside')]
   await it.client.disks.addDisk({ path, capacityBytes: 2 ** 30 })
@@ -81,7 +84,7 @@ test('a purge waits for a disk that is away', async () => {
   await eventually('the health warns', async () => (await warningOf(peer))?.includes(path))
 })
 
-test('a purge erases the records that a repair of the index has brought back', async () => {
+test('a purge erases the records that an index repair has resurrected', async () => {
   const it = await withSecret()
   const spy = vi.spyOn(ChunkIndex.prototype, 'isEmptied').mockResolvedValueOnce(false)
   cleanUp(() => spy.mockRestore())
@@ -90,7 +93,7 @@ test('a purge erases the records that a repair of the index has brought back', a
   expect(spy).toHaveBeenCalledTimes(2)
 })
 
-test('a collection that comes before that of a purge erases too', async () => {
+test("a collection that runs before the purge's own also erases the data", async () => {
   const spy = vi.spyOn(PurgedContents.prototype, 'start').mockResolvedValue()
   cleanUp(() => spy.mockRestore())
   const it = await withSecret()

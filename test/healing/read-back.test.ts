@@ -10,8 +10,8 @@ import { cleanUp } from '../support/temp.js'
 const cidOfText = (text: string) => cidOf('chunk', sha256(Buffer.from(text)))
 
 /**
- * Each holder is written as `MACHINE:DRIVE,DRIVE`, followed by an optional fault. With `needed`, the holders have the
- * slices of an erasure code.
+ * Each holder is written as `MACHINE:DRIVE,DRIVE`, followed by an optional fault. With `needed`,
+ * the holders have the slices of an erasure code.
  */
 async function isProven(holders: string[], { needed = 0, allowsOneDisk = false, vault = '' } = {}) {
   const record = {

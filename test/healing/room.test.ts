@@ -1,7 +1,7 @@
 /** The queue in front of a full disk, with a simulated disk and simulated time. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DiskFullError, systemTime } from '../../src/base/index.js'
-import { type OverflowOutlook, WaitingPuts } from '../../src/healing/space/room.js'
+import { type OverflowOutlook, WaitingPuts } from '../../src/healing/space/waiting-puts.js'
 import { silentLog } from '../../src/observability/index.js'
 import type { ChunkPutOptions, NewChunk } from '../../src/store/index.js'
 import { MIB } from '../support/data.js'
@@ -46,7 +46,7 @@ async function fullDisk(outlook?: OverflowOutlook) {
   return { disk, put, after }
 }
 
-test('without an overflow, a put gets the room of the garbage, and otherwise fails at once', async () => {
+test('without overflow, a put reclaims space from garbage, or else fails immediately', async () => {
   const { disk, put, after } = await fullDisk()
   disk.garbageMib = 3
   put('a', 2)
@@ -58,7 +58,7 @@ test('without an overflow, a put gets the room of the garbage, and otherwise fai
   expect(disk.collections).toBe(collections)
 })
 
-test('puts wait in their order, small ones pass, and a cancelled one leaves', async () => {
+test('puts wait in order, small ones skip the queue, and a cancelled one leaves it', async () => {
   const { disk, put, after } = await fullDisk(MOVING)
   const cancel = new AbortController()
   disk.freeMib = 1.5
@@ -89,7 +89,7 @@ test.each([
   expect(await after(300)).toEqual([`b ${reason}`])
 })
 
-test('room that comes rarely is handed out evenly', async () => {
+test('space that is rarely freed is distributed evenly', async () => {
   const { disk, put, after } = await fullDisk(MOVING)
   for (let i = 0; i < 100; i++) put('a', 1)
   await after(50_000)

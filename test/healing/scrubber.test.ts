@@ -1,4 +1,7 @@
-/** The regular check of all chunks: its pace, its progress over restarts, and what happens with damage. */
+/**
+ * The regular check of all chunks: its pace, its progress over restarts, and what happens with
+ * damage.
+ */
 import { expect, test, vi } from 'vitest'
 import { Scrubber, type VerifyEvent } from '../../src/healing/index.js'
 import { silentLog } from '../../src/observability/index.js'
@@ -45,7 +48,7 @@ async function world() {
   return { store, chunks, scrubber, until, repairs, time, clock }
 }
 
-test('scrub: reads the chunks evenly over the period, also after a restart, and begins again', async () => {
+test('scrub: spreads reads evenly over the period, even after a restart, and then starts over', async () => {
   const { scrubber, until, time } = await world()
   const first = scrubber()
   await first.start()
@@ -72,7 +75,7 @@ test('scrub: reads the chunks evenly over the period, also after a restart, and 
   await second.stop()
 })
 
-test('scrub: a node that was off catches up only a minute after its start', async () => {
+test('scrub: a node that was off waits a minute after startup before catching up', async () => {
   const { scrubber, store, time, until } = await world()
   const first = scrubber()
   await first.start()
@@ -88,7 +91,7 @@ test('scrub: a node that was off catches up only a minute after its start', asyn
   await second.stop()
 })
 
-test('scrub: goes on after a clock that was ahead', async () => {
+test('scrub: continues after the clock was ahead', async () => {
   const { scrubber, until, clock } = await world()
   clock.aheadMs = 400 * DAY_MS
   const it = scrubber()
@@ -100,7 +103,7 @@ test('scrub: goes on after a clock that was ahead', async () => {
   await it.stop()
 })
 
-test('scrub: damaged chunks are counted, and repaired at once', async () => {
+test('scrub: corrupt chunks are counted, and repaired immediately', async () => {
   const { store, chunks, scrubber, until, repairs } = await world()
   for (const { digest } of chunks.slice(0, 20)) store.damage(digest)
   const one = scrubber()

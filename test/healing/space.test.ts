@@ -82,7 +82,7 @@ async function setUp(last: readonly { digest: Uint8Array }[] = []) {
 
 const chunks = (count: number, seed: number) => randomBytes(count * CHUNK, seed)
 
-test('space: after a slow measurement, nobody waits for the next, and only a change starts it', async () => {
+test("space: after a slow measurement, callers don't wait for the next one, and only a change triggers it", async () => {
   const { ofMeter, time } = await setUp()
   let changes = 0
   const meter = new SpaceMeter({ ...ofMeter, changes: () => changes }, { peerId: SELF })
@@ -100,7 +100,7 @@ test('space: after a slow measurement, nobody waits for the next, and only a cha
   await eventually('it has measured again', () => meter.latest()?.filesBytes === 1)
 })
 
-test('space: a measurement during which the machine has slept puts the next one off by an hour at most', async () => {
+test('space: sleeping during a measurement delays the next one by at most an hour', async () => {
   const { ofMeter, time } = await setUp()
   let changes = 0
   const meter = new SpaceMeter({ ...ofMeter, changes: () => changes }, { peerId: SELF })
@@ -120,7 +120,7 @@ test('space: a measurement during which the machine has slept puts the next one 
   }
 })
 
-test('space: for dashboards, many new files are counted with rests, in which a caller passes', async () => {
+test('space: for dashboards, many new files are counted with pauses that let another caller through', async () => {
   const { ofMeter, references, store, time } = await setUp()
   const chunks = Array.from({ length: 600 }, () => randomChunk(10))
   await store.put(chunks)
@@ -144,7 +144,7 @@ test('space: for dashboards, many new files are counted with rests, in which a c
   expect(steps).toHaveBeenCalledTimes(1)
 })
 
-test('space: each chunk counts once, for the reason that keeps it', async () => {
+test('space: each chunk is counted once, under the reason it is kept', async () => {
   const { namespace, references, store, put, chunksUsed } = await setUp()
   // The old version shares three of its four chunks with the current one.
   await put('/a', Buffer.concat([chunks(3, 1), chunks(1, 2)]))
@@ -166,14 +166,14 @@ test('space: each chunk counts once, for the reason that keeps it', async () => 
   })
 })
 
-test('space: the last copies of a file, which no collection frees, count as files', async () => {
+test('space: the last copies of a file, which are never collected, count as files', async () => {
   const last = randomChunk(2 * CHUNK)
   const { store, chunksUsed } = await setUp([last])
   await store.put([last, randomChunk(CHUNK)])
   expect(await chunksUsed()).toEqual({ filesBytes: 2, garbageBytes: 1 })
 })
 
-test('space: new files are no garbage when a full disk keeps them from being counted', async () => {
+test('space: new files are not garbage when a full disk prevents them from being counted', async () => {
   const { references, store, put, chunksUsed } = await setUp()
   vi.spyOn(references, 'settle').mockRejectedValue(new DiskFullError('the disk is full'))
   await store.put([randomChunk(CHUNK)])
@@ -183,7 +183,7 @@ test('space: new files are no garbage when a full disk keeps them from being cou
   expect(await chunksUsed()).toEqual({ filesBytes: 5, versionsBytes: 3, garbageBytes: 1 })
 })
 
-test('space: a large past is read again only after a large change, also after a restart', {
+test('space: a large history is reread only after a large change, even after a restart', {
   tags: 'slow',
 }, async () => {
   const { namespace, references, placementSync, ofMeter, put } = await setUp()
@@ -222,7 +222,7 @@ describe('background collections', () => {
     return { ...all, pass }
   }
 
-  test('free deleted files within minutes, also those that were read here, and keep the cache', async () => {
+  test('free deleted files within minutes, including those read on this node, and keep the cache', async () => {
     const { namespace, store, cache, put, chunksUsed, pass } = await running()
     await cache.note(await put('/read', chunks(2, 1)))
     await put('/unread', chunks(3, 2))
@@ -250,7 +250,7 @@ describe('background collections', () => {
     expect(await chunksUsed()).toEqual({ garbageBytes: 2 })
   })
 
-  test('free the cache within seconds after the disk became full', async () => {
+  test('free the cache within seconds of the disk filling up', async () => {
     let isFull = false
     const { store, cache, chunksUsed, pass } = await running(() => isFull)
     const foreign = randomChunk(CHUNK)
@@ -276,7 +276,7 @@ describe('background collections', () => {
   })
 })
 
-test('a node with a full disk reads, lists and gets what other nodes have, and refuses to pin it', async () => {
+test('a node with a full disk can read, list and get files from other nodes, but refuses to pin them', async () => {
   const other = await setUp()
   const bytes = chunks(200, 1)
   const cid = await other.put('/f', bytes)

@@ -21,7 +21,7 @@ import {
   publicPaths,
   type Row,
 } from '../../src/metadata/index.js'
-import { Draft } from '../../src/metadata/machine/draft.js'
+import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import { epochWrites } from '../../src/metadata/machine/epochs.js'
 import { bytesOfKey, RecordDraft } from '../../src/metadata/machine/index.js'
 import { PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
@@ -118,7 +118,7 @@ async function follower(world: NamespaceWorld): Promise<Process> {
   return node
 }
 
-test('placements: a start reads the same at any size, and finds what has changed meanwhile', async () => {
+test('placements: startup reads the same amount at any size, and finds what changed in the meantime', async () => {
   const readsAt = async (files: number) => {
     const world = await NamespaceWorld.create()
     const { state } = world.metadata
@@ -142,7 +142,7 @@ test('placements: a start reads the same at any size, and finds what has changed
   expect(await readsAt(4_200)).toBeLessThan(1.2 * (await readsAt(1_050)))
 })
 
-test('placements: neither a restart nor a snapshot compares everything', async () => {
+test('placements: neither a restart nor a snapshot triggers a full comparison', async () => {
   withoutCheck()
   const world = await NamespaceWorld.create()
   const { state } = world.metadata
@@ -183,7 +183,7 @@ test.each([
   expect(await awaitedBy(await follower(world))).toEqual(await placedIn(state))
 })
 
-test('placements: a content that a put has failed to place is not behind the saved position', async () => {
+test('placements: an object that a put failed to place is not skipped by the saved position', async () => {
   withoutCheck()
   const world = await NamespaceWorld.create()
   const { metadata } = world
@@ -219,7 +219,7 @@ test('placements: one wake-up of the check finds all rows that the node has lost
   expect(await collect(node.references.placed())).toEqual([])
 })
 
-test('placements: the check goes on after a restart, and ends when its longest list has ended', async () => {
+test('placements: the check resumes after a restart, and finishes with its longest list', async () => {
   const state = new NamespaceState()
   fill(state, 300, { sizeBytes: EXTENT_BYTES })
   const strays = Array.from({ length: 600 }, (_, i) => cidOfBytes(fileId(`stray ${i}`)))
@@ -240,12 +240,12 @@ test('placements: the check goes on after a restart, and ends when its longest l
   ])
 })
 
-test('changes: the state keeps a limited number, and says so if it lacks some', () => {
+test('changes: the state keeps a limited number, and reports when some are missing', () => {
   const state = new NamespaceState()
   const start = endOfPage(latestLedgerPage(state))
   putText(state, '/a', 'a')
   expect(ledgerKeysSince(state, start)).toHaveLength(3)
-  const draft = new Draft(state)
+  const draft = new StateTransaction(state)
   const changing = new RecordDraft(draft)
   for (let index = 0; index < 70_000; index++) noteChange(changing, { key: 'x', index, timeMs: 0 })
   changing.save()
@@ -254,7 +254,7 @@ test('changes: the state keeps a limited number, and says so if it lacks some', 
   expect(ledgerKeysSince(draft, endOfPage(latestLedgerPage(draft)))).toEqual([])
 })
 
-test('extents: a start reads only the changed ones, unless the saved index does not fit', async () => {
+test('extents: startup reads only the changed ones, unless the saved index does not match', async () => {
   const metadata = new SoloMetadata()
   const { state } = metadata
   const backup = new NamespaceState()
@@ -288,7 +288,7 @@ test('extents: a start reads only the changed ones, unless the saved index does 
   expect(await readsOfStart()).toBeGreaterThan(500)
 })
 
-test('extents: all are read once a day, also if the node never runs for so long, or its clock was ahead', async () => {
+test('extents: all are read once a day, even if the node never runs that long or its clock was ahead', async () => {
   const metadata = new SoloMetadata()
   fill(metadata.state, 300, { sizeBytes: EXTENT_BYTES })
   const [table, reads] = [memoryTable(), readsOf(metadata.state)]
@@ -315,7 +315,7 @@ test('extents: all are read once a day, also if the node never runs for so long,
   expect(found).toEqual([true, false, true, false, true, true, false])
 })
 
-test('past versions: a count that stops says so, also among delete markers, and has the totals', async () => {
+test('past versions: a truncated count is flagged, even among delete markers, and includes the totals', async () => {
   const state = new NamespaceState()
   state.run({ type: 'setUndoWindow', windowMs: 1_000 })
   for (const text of ['one', 'two', 'six', 'ten']) putText(state, '/a', text)
@@ -336,7 +336,7 @@ test('past versions: a count that stops says so, also among delete markers, and 
   })
 })
 
-test('past versions: a step passes over some that stay, and continues there after a restart', async () => {
+test('past versions: a step skips some retained versions, and resumes there after a restart', async () => {
   const metadata = new SoloMetadata()
   const { state } = metadata
   state.run({ type: 'setUndoWindow', windowMs: 1_000 })
@@ -373,7 +373,7 @@ test('past versions: a step passes over some that stay, and continues there afte
   expect(reads()).toBeGreaterThan(count)
 })
 
-test('kept folders: a new file in a large one is fetched without a look at the others', async () => {
+test('kept folders: a new file in a large folder is fetched without scanning the others', async () => {
   const metadata = new SoloMetadata()
   fill(metadata.state, 2_100)
   const added = cidOfBytes(fileId('new'))
@@ -478,7 +478,7 @@ async function muchLater(_: unknown, worker: PacedWorker): Promise<void> {
   await worker.settled().finally(() => later.mockRestore())
 }
 
-test('kept folders: a start fetches what has come meanwhile, and counts and releases later', async () => {
+test('kept folders: startup fetches newly added files, and defers counting and releasing', async () => {
   const { state, run, isKept } = await keeper()
   const unchanged = await run()
   expect(unchanged.rows).toBeLessThan(20)
@@ -498,14 +498,14 @@ test('kept folders: a start fetches what has come meanwhile, and counts and rele
   expect((await run()).rows).toBeLessThan(20)
 })
 
-test('kept folders: a start finds new files however the path was written', async () => {
+test('kept folders: startup finds new files however the path was spelled', async () => {
   const { state, run, isKept } = await keeper('/kept/')
   putText(state, '/kept/new', 'new')
   await run()
   expect(isKept('new')).toBe(true)
 })
 
-test('kept folders: without a change no look is planned, until the state is replaced', async () => {
+test('kept folders: without a change, no scan is scheduled until the state is replaced', async () => {
   const { run } = await keeper()
   const { rows } = await run(async (_, worker, feed) => {
     await eventually('it is idle', () => worker.status().state === 'idle')
@@ -516,7 +516,7 @@ test('kept folders: without a change no look is planned, until the state is repl
   expect(rows).toBeGreaterThan(2_100)
 })
 
-test('kept folders: all is read if the state has another past, or the saved look is old or damaged', async () => {
+test('kept folders: everything is rescanned if the history has diverged, or the saved scan is stale or corrupt', async () => {
   const { state, lead, run, table } = await keeper()
   const backup = new NamespaceState()
   backup.install(state)
@@ -533,7 +533,7 @@ test('kept folders: all is read if the state has another past, or the saved look
   expect((await run(muchLater)).rows).toBeGreaterThan(2_100)
 })
 
-test('status: passes over the public files of a folder that is removed, or outside of the scope', async () => {
+test('status: skips the public files of a folder that is removed or out of scope', async () => {
   const state = new NamespaceState()
   state.run({ type: 'setUndoWindow', windowMs: DAY_MS })
   fill(state, 1_000, { folder: '/many', policy: 'public' })
@@ -546,7 +546,7 @@ test('status: passes over the public files of a folder that is removed, or outsi
   expect(reads()).toBeLessThan(400)
 })
 
-test('sizes of folders: a listing reads no entry below them', async () => {
+test('sizes of folders: a listing reads none of their entries', async () => {
   const world = await NamespaceWorld.create()
   const { state } = world.metadata
   const { namespace } = await follower(world)

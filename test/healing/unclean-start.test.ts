@@ -44,12 +44,12 @@ async function collect(collector: Collector): Promise<void> {
   }
 }
 
-test('collector: after an unclean stop nothing is freed until the others have their files', async () => {
+test('collector: after an unclean shutdown, nothing is freed until the other nodes have their files', async () => {
   const { store, complete, members, start } = await nodeWithGarbage()
   const chunks = async () => (await store.stats()).chunks
   await expect(collect(await start(true))).rejects.toMatchObject({
     code: 'UNAVAILABLE',
-    message: expect.stringContaining('2 other nodes have not confirmed their files'),
+    message: expect.stringContaining('2 other nodes have not confirmed having all files'),
   })
   complete.add('b')
   // A clean stop in between changes nothing.
@@ -63,7 +63,7 @@ test('collector: after an unclean stop nothing is freed until the others have th
   await collect(await start(false))
 })
 
-test('collector: after a clean stop it waits for nobody', async () => {
+test("collector: after a clean shutdown, it doesn't wait for other nodes", async () => {
   const { store, start } = await nodeWithGarbage()
   await collect(await start(false))
   expect((await store.stats()).chunks).toBe(0)

@@ -8,7 +8,7 @@ import { eventually } from '../support/temp.js'
 const run = ({ dataDir }: LocalPeer, args: string, text = '') =>
   cli([...args.split(' '), '--data-dir', dataDir], { stdin: [Buffer.from(text)] })
 
-test('while a holder is off, a limited token lists its own files, and give-up spares a file that a cache has', async () => {
+test('while a holder is offline, a restricted token lists its own files, and give-up spares a cached file', async () => {
   const peers = await startPeers(3, {
     'cluster.suspect_after': 2000,
     'cluster.offline_after': 4000,
@@ -27,9 +27,9 @@ test('while a holder is off, a limited token lists its own files, and give-up sp
     cli(['repair', 'ls', path, '--node', reader.node.api.url], { env: { DPS_TOKEN: secret } })
   for (const path of ['/', '/mira']) {
     const { stdout } = await listAs(path)
-    expect(stdout).toMatch(/^unavailable .* \/mira\/cached +waits for n2\n$/)
+    expect(stdout).toMatch(/^unavailable .* \/mira\/cached +waiting for n2\n$/)
   }
-  expect((await listAs('/other')).stderr).toContain('no access')
+  expect((await listAs('/other')).stderr).toContain('does not have access')
 
   expect(await run(reader, 'repair give-up --force')).toMatchObject({ code: 3, stdout: '' })
   const { stdout } = await run(reader, 'repair give-up --unavailable --force')

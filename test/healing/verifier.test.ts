@@ -53,7 +53,7 @@ const damages = (events: readonly VerifyEvent[]) =>
   events.filter((event) => event.type === 'damaged')
 const summary = (events: readonly VerifyEvent[]) => events.at(-1)
 
-test('verify: reads every chunk of an undamaged store', async () => {
+test('verify: reads every chunk of an intact store', async () => {
   const { store, references, cid } = await world()
   const verifier = new Verifier({ store, references })
   const events = await all(verifier.verify())
@@ -63,7 +63,7 @@ test('verify: reads every chunk of an undamaged store', async () => {
   expect(summary(await all(verifier.verify({ cid })))).toMatchObject({ checked: 4, damaged: 0 })
 })
 
-test('verify: a file that is released and freed after it was listed is not missing', async () => {
+test('verify: a file that is released and freed after being listed is not reported as missing', async () => {
   const { store, references, cid, refetch } = await world()
   const roots = await all(references.keptRoots())
   vi.spyOn(references, 'keptRoots').mockImplementation(() => each(roots))
@@ -73,7 +73,7 @@ test('verify: a file that is released and freed after it was listed is not missi
   expect(damages(await all(verifier.verify({ quick: true, repair: true })))).toEqual([])
 })
 
-test('verify: each run names a damaged chunk and the files that need it', async () => {
+test('verify: each run reports a corrupt chunk and the files that need it', async () => {
   const { store, references, chunks } = await world()
   const { digest } = chunks[1]!
   store.damage(digest)
@@ -87,7 +87,7 @@ test('verify: each run names a damaged chunk and the files that need it', async 
   }
 })
 
-test('verify: a chunk with a valid CRC but the wrong digest is damaged', async () => {
+test('verify: a chunk with a valid CRC but the wrong digest is corrupt', async () => {
   const { store, references, chunks } = await world()
   await store.quarantine(chunks[0]!.digest, 'to be replaced')
   await store.put([{ ...chunks[0]!, bytes: Buffer.from('a lie') }])
@@ -96,7 +96,7 @@ test('verify: a chunk with a valid CRC but the wrong digest is damaged', async (
   expect(await store.has([chunks[0]!.digest])).toEqual([false])
 })
 
-test('verify: a missing pinned chunk is damage', async () => {
+test('verify: a missing pinned chunk counts as corruption', async () => {
   const { store, references, chunks, cid } = await world()
   const { digest } = chunks[2]!
   await store.collect(
@@ -133,7 +133,7 @@ test('verify --repair: after repairing a root, checks everything below it', asyn
   expect(summary(events)).toEqual({ type: 'summary', checked: 4, damaged: 2, repaired: 2 })
 })
 
-test('verify: a private file is checked and named by its path, and repaired from members only', async () => {
+test('verify: a private file is checked, reported by its path, and repaired only from members', async () => {
   const { store, references, chunks, cid, refetch } = await world()
   await references.unpin(cid)
   await references.place([cid])
@@ -168,7 +168,7 @@ test('verify: a private file is checked and named by its path, and repaired from
   expect(asked).toEqual([true, true, false])
 })
 
-test('verify: damage is repaired without a look at all roots, which only a failed repair needs once', async () => {
+test('verify: corruption is repaired without scanning all roots; only a failed repair needs one scan', async () => {
   const { store, references, cid, chunks, refetch } = await world()
   const allRoots = vi.spyOn(references, 'keptRoots')
   const fetch = vi.fn(async (wanted: CID, { root }: { root: CID }) => {
@@ -188,7 +188,7 @@ test('verify: damage is repaired without a look at all roots, which only a faile
   expect(allRoots).toHaveBeenCalledTimes(1)
 })
 
-test('verify: the roots can be checked in parts, each root once', async () => {
+test('verify: the roots can be checked in batches, each root once', async () => {
   const { store, references, chunks, refetch } = await world()
   const lease = await references.openLease({ ttlMs: 1000, purpose: 'keep' })
   const cids = chunks.map(({ digest }) => cidOf('chunk', digest))
@@ -211,7 +211,7 @@ test('verify: the roots can be checked in parts, each root once', async () => {
   expect(sums).toEqual({ calls: 9, checked: 4 + 1 + 3 + 3, repaired: 1 })
 })
 
-test('verify --repair: waits for many chunks at once, and for each only once', async () => {
+test('verify --repair: waits for many chunks concurrently, and only once for each', async () => {
   const { store, references, chunks } = await world()
   for (const { digest } of chunks) store.damage(digest)
   for (let i = 0; i < 5; i++) await references.place([cidOf('manifest', randomChunk().digest)])

@@ -57,7 +57,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     'two of three: files can only be read, and nothing is repaired',
     simulate('abc', ['abc'], 'ab'),
     {
-      summary: 'Nothing is lost, but files could only be read',
+      summary: 'No files would be lost, but the drive would become read-only',
       votersLeft: 1,
       failuresTolerated: 0,
       copyBytes: 0,
@@ -69,7 +69,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     'the only holders of something',
     simulate('abcde', ['ab', 'cde'], 'ab'),
     {
-      summary: "Some files couldn't be read until it is back",
+      summary: 'Some files would be unreadable until the failed hardware is back online',
       unreadableBytes: GB,
       votersLeft: 3,
       failuresTolerated: -1,
@@ -92,7 +92,7 @@ test.each(cases)('what if: %s', (_, outcome, expected) => {
   expect(outcome).toMatchObject(expected)
 })
 
-test('what if: less room is left', () => {
+test('what if: less free space is left', () => {
   const { usableBytes, usableBytesThen } = simulate('abcdef', ['abc'], 'a')
   expect(usableBytes / 1e12).toBeCloseTo(2)
   expect(usableBytesThen / 1e12).toBeCloseTo(5 / 3)

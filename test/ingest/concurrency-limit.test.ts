@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ConcurrencyLimit } from '../../src/ingest/concurrency-limit.js'
 
-test('a source waits while two pieces of its bytes are being worked on', async () => {
+test('a source waits while two of its pieces are being processed', async () => {
   const limit = new ConcurrencyLimit()
   let fail = (_: Error) => {}
   limit.add(new Promise(() => {}))
@@ -10,12 +10,12 @@ test('a source waits while two pieces of its bytes are being worked on', async (
       fail = reject
     }),
   )
-  let hasRoom = false
+  let hasCapacity = false
   const waiting = limit.acquire().then(() => {
-    hasRoom = true
+    hasCapacity = true
   })
   await new Promise((resolve) => setImmediate(resolve))
-  expect(hasRoom).toBe(false)
+  expect(hasCapacity).toBe(false)
   fail(new Error('the disk failed'))
   await waiting
 })

@@ -8,7 +8,10 @@ import { cleanUp } from '../support/temp.js'
 
 const MIB = 1024 * 1024
 
-/** Returns also the kinds of blocks in each call of the store, and the number of bytes that were hashed. */
+/**
+ * Returns also the kinds of blocks in each call of the store, and the number of bytes that were
+ * hashed.
+ */
 async function ingest(bytes: Uint8Array, options: IngestOptions = {}) {
   const hashes = new HashPool({ workers: 1 })
   cleanUp(() => hashes.close())
@@ -30,13 +33,13 @@ async function ingest(bytes: Uint8Array, options: IngestOptions = {}) {
   return { file, puts, hashedBytes: hashed.reduce((sum, [piece]) => sum + piece.length, 0) }
 }
 
-test('ingest: the chunks and the manifest of a short stream take one call of the store', async () => {
+test('ingest: the chunks and manifest of a short stream are stored in one call', async () => {
   const { puts } = await ingest(randomBytes(MIB / 2))
   expect(puts).toEqual([['chunk', 'chunk', 'manifest']])
 })
 
 test.each([MIB, 5 * MIB])(
-  'ingest: a hash that the source has is not repeated (%i bytes)',
+  'ingest: a hash supplied by the source is not recomputed (%i bytes)',
   async (size) => {
     const bytes = randomBytes(size)
     const plain = await ingest(bytes)

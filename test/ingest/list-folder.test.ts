@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { listFolder } from '../../src/ingest/index.js'
 import { tempFolder } from '../support/files.js'
 
-test('list folder: every entry once, in byte order of the names; links are not followed', async () => {
+test('list folder: lists every entry once, in byte order, without following symlinks', async () => {
   const folder = await tempFolder()
   const names = Array.from({ length: 300 }, (_, i) => `f${i}`)
   await Promise.all(names.map((name) => writeFile(join(folder, name), name)))
@@ -22,7 +22,7 @@ test('list folder: every entry once, in byte order of the names; links are not f
   expect(found).toEqual(['Z/', 'again@', ...names.sort()])
 })
 
-test('list folder: an entry that is deleted meanwhile is reported; a missing folder is an error', async () => {
+test('list folder: a concurrently deleted entry is reported, and a missing folder is an error', async () => {
   const folder = await tempFolder()
   await writeFile(join(folder, 'a'), '')
   const pages = await listFolder(folder)

@@ -27,7 +27,7 @@ async function publish(paths: string[], options: PublishOptions = {}) {
   return { names, ...summaryOf(events) }
 }
 
-test('publish filter: a .dpsignore applies below its folder, and a subfolder cannot undo it', async () => {
+test('publish filter: a .dpsignore applies below its folder, and a subfolder cannot override it', async () => {
   const root = await site({
     '.dpsignore': '\uFEFF*.key\r\n!public.key\r\nbuild/\r\n/top\r\nsub/deep/x\r\n',
     'a.key': '',
@@ -60,7 +60,7 @@ test('publish filter: a pattern matches a name in either Unicode form', async ()
   expect((await publish([root])).names).toEqual(['site/other'])
 })
 
-test('publish filter: `hidden` includes hidden entries, but not those that are listed', async () => {
+test('publish filter: `hidden` includes hidden entries, except ignored ones', async () => {
   const root = await site({ '.dpsignore': '.env\n.dpsignore', '.env': '', '.well-known/a': '' })
   expect((await publish([root])).names).toEqual([])
   expect((await publish([root], { hidden: true })).names).toEqual(['site/.well-known/a'])

@@ -23,7 +23,7 @@ function lesson() {
 }
 
 describe.skipIf(!canMakeLan())('classroom', () => {
-  test('four nodes make the publisher send at most two copies', async () => {
+  test('the publisher sends at most two copies to four nodes', async () => {
     const { lan, teacher, path, isSavedIn } = lesson()
     const publisher = await teacher.spawnNode()
     const pupils = await Promise.all([1, 2, 3, 4].map(() => lan.machine().spawnNode()))
@@ -38,7 +38,7 @@ describe.skipIf(!canMakeLan())('classroom', () => {
     expect(teacher.sentBytes()).toBeLessThan(2 * SIZE_BYTES)
   })
 
-  test('so do temporary peers, even if one comes late and knows only the CID', async () => {
+  test('the same holds for temporary peers, even if one joins late and knows only the CID', async () => {
     const { lan, teacher, path, isSavedIn } = lesson()
     const { ticket } = await publishTemporarily([path], { prefix: teacher.prefix })
     const fetch = async (target: string) => {
@@ -53,7 +53,7 @@ describe.skipIf(!canMakeLan())('classroom', () => {
     expect(teacher.sentBytes()).toBeLessThan(2 * SIZE_BYTES)
   })
 
-  test('a node and a temporary peer outlast a cable that is out for longer than their timeout', async () => {
+  test('a node and a temporary peer survive a link outage longer than their timeout', async () => {
     const { lan, teacher, path, isSavedIn } = lesson()
     const { ticket } = await publishTemporarily([path], { prefix: teacher.prefix })
     const [first, second] = [tempDir(), tempDir()]

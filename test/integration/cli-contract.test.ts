@@ -101,7 +101,7 @@ describe('start', () => {
       `  dps-node cluster invite --data-dir ${dataDir}`,
       '  dps-node --help',
       '',
-      'To fetch what you publish, without joining your drive, others start with:',
+      'To fetch files you publish without joining your drive, others can run this:',
       `  dps-node --bootstrap ${addr}`,
       '',
       `Version    dps-node ${VERSION}`,
@@ -133,7 +133,7 @@ describe('start', () => {
     expect(await again.ended).toBe(0)
   })
 
-  test('start: a busy port is an error that names it', async () => {
+  test('start: reports a port that is in use', async () => {
     const server = createServer().listen(0, '127.0.0.1')
     await new Promise((resolve) => server.once('listening', resolve))
     const { port } = server.address() as { port: number }
@@ -184,7 +184,7 @@ describe('start', () => {
     await node.stop()
   })
 
-  test('start: a data directory of a newer version is refused and left as it is', async () => {
+  test('start: rejects a data directory from a newer version and leaves it unchanged', async () => {
     const dataDir = tempDir()
     expect((await runCli(['init', '--data-dir', dataDir])).code).toBe(0)
     await writeFile(join(dataDir, 'version.json'), '{"dataFormat":99}\n')
@@ -206,7 +206,7 @@ describe('start', () => {
     }
   })
 
-  test('start: bad values name their key, the value and what is accepted', async () => {
+  test('start: errors for invalid values show the key, the value and the accepted values', async () => {
     const dataDir = tempDir()
     const flag = await runCli(['start', '--api', 'nonsense', '--data-dir', dataDir])
     expectError(flag, 2)
@@ -225,7 +225,7 @@ describe('start', () => {
     expect(file.stderr).toContain('network.listen')
   })
 
-  test('start: a flag overrides the environment, then the file', async () => {
+  test('start: a flag overrides the environment, which overrides the file', async () => {
     const dataDir = tempDir()
     await runCli(['init', '--data-dir', dataDir])
     await writeFile(join(dataDir, 'config.toml'), '[node]\nname = "file"\nzone = "file"\n')
@@ -246,7 +246,8 @@ describe('start', () => {
     const node = await startNode()
     const { code } = await node.run(['stop'])
     expect(code).toBe(0)
-    // The process also ends if the command doesn't wait, so check first that the data directory is already free.
+    // The process also ends if the command doesn't wait, so check first that the data directory is
+    // already free.
     expect(['api.json', 'lock'].filter((name) => existsSync(join(node.dataDir, name)))).toEqual([])
     await eventually('the process is gone', () => !node.running)
     const second = await node.run(['stop'])
@@ -265,7 +266,7 @@ describe('commands', () => {
     node = await startNode()
   })
 
-  test('usage: unknown commands, options and values are exit 2 with the nearest known', async () => {
+  test('usage: unknown commands, options and values exit with 2 and suggest the closest match', async () => {
     const command = await node.run(['pubish', 'x'])
     expectError(command, 2, /publish/)
     const option = await node.run(['publish', '--only-hsh', 'x'])
@@ -390,7 +391,7 @@ describe('commands', () => {
     expect(cids.size).toBe(4)
   })
 
-  test('publish: the same bytes again are stored once', async () => {
+  test('publish: identical content is stored only once', async () => {
     const path = join(source, 'twice')
     await writeRandomFile(path, 2 * MIB, 12)
     const first = await publish(node, [path])
@@ -400,7 +401,7 @@ describe('commands', () => {
     expect(second.added[0]!.newBytes).toBe(0)
   })
 
-  test('cat: any range, every notation of a CID, and paths below a folder', async () => {
+  test('cat: supports any range, every CID notation, and paths inside a folder', async () => {
     const folder = join(source, 'ranges')
     mkdirSync(folder)
     const bytes = randomBytes(3 * CHUNK_BYTES + 17, 13)
@@ -586,7 +587,7 @@ describe('commands', () => {
     expect((await node.ok(['pin', 'ls'])).stdout).not.toContain(cid)
   })
 
-  test('interrupt: Ctrl-C ends a command with exit code 130 and keeps finished work', async () => {
+  test('interrupt: Ctrl-C stops a command with exit code 130 and keeps finished work', async () => {
     const big = join(source, 'big')
     await writeRandomFile(big, 600 * MIB, 19)
     const command = spawnCli(['publish', '--json', big, '--data-dir', node.dataDir])
@@ -626,7 +627,7 @@ describe('commands', () => {
     expect((await node.run(['diag', 'healthy'])).code).toBe(0)
   })
 
-  test('API: refuses a missing token, a foreign Host and web pages, with exit code 12', async () => {
+  test('API: rejects a missing token, a foreign Host and requests from web pages, with exit code 12', async () => {
     const route = `${node.api}/v1/content/zz`
     const headers = { authorization: `Bearer ${node.token}` }
     expect((await fetch(route)).status).toBe(401)
@@ -745,7 +746,7 @@ describe('verify', () => {
     await server.stop()
   })
 
-  test('verify: publishing the bytes again stores the damaged chunk again', async () => {
+  test('verify: republishing the content restores a corrupt chunk', async () => {
     const node = new TestNode({ spawnsCommands: true }, tempDir('dps-node-'))
     await node.ok(['init'])
     const source = tempDir()
@@ -814,14 +815,15 @@ describe('swarm', () => {
   })
 })
 
-test('lifecycle: SIGTERM during work ends the node cleanly, without losing data', async () => {
+test('lifecycle: SIGTERM under load shuts the node down cleanly, without losing data', async () => {
   const node = await startNode()
   const source = tempDir()
   await writeRandomFile(join(source, 'small'), MIB, 51)
   await writeRandomFile(join(source, 'big'), 80 * MIB, 52)
   const { cid } = await publish(node, [join(source, 'small')])
   const command = spawnCli(['publish', '-', '--data-dir', node.dataDir])
-  // The input never ends. A fast machine would publish a file while the node waits for its running calls.
+  // The input never ends. A fast machine would publish a file while the node waits for its running
+  // calls.
   command.stdin!.on('error', () => {}).write(await readFile(join(source, 'big')))
   const ended = new Promise((resolve) => command.once('close', resolve))
   await eventually('bytes are stored', async () => (await status(node)).content.bytes > 30 * MIB)

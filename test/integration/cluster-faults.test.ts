@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * Clusters of real processes that lose their leader, their network, their disk and bytes of their log,
- * while clients go on. What the clients saw must be linearizable.
+ * Clusters of real processes that lose their leader, their network, their disk and bytes of their
+ * log, while clients go on. What the clients saw must be linearizable.
  */
 
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -34,11 +34,11 @@ test('a cluster of five continues after losing its leader and another member', a
   printFailOvers('5 nodes, kill -9 of the leader and another', failOversMs)
 })
 
-describe('a divided network', () => {
+describe('a network partition', () => {
   const able = canMakeHosts()
   if (!able) console.log('hosts: SKIPPED, they need root and network namespaces')
 
-  test.skipIf(!able)("the majority continues, the minority doesn't answer", async () => {
+  test.skipIf(!able)("the majority continues, and the minority doesn't respond", async () => {
     const hosts = new Hosts(3, cleanUp)
     const cluster = await TestCluster.start(3, (at) => ({
       prefix: hosts.prefix(at),
@@ -67,40 +67,43 @@ describe('a divided network', () => {
   })
 })
 
-describe('a disk that is full', () => {
+describe('a full disk', () => {
   const able = canMount()
   if (!able) console.log('full disk of a member: SKIPPED, it needs root and the right to mount')
 
-  test.skipIf(!able)('a member with a full disk delays nobody, and returns', async () => {
-    const disk = smallDisk(256 * MIB)!
-    const cluster = await TestCluster.start(3, (at) =>
-      at === 0 ? { dataDir: join(disk, 'dps') } : {},
-    )
-    const [full, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
-    const load = new Load(cluster, () => others)
-    await load.begin(cluster)
-    const filler = join(disk, 'filler')
-    fillWith(filler)
-    const filledMs = performance.now()
-    await load.recovered(filledMs)
-    // More than fits into what LevelDB had opened already.
-    await eventually('the full member says so', () => {
-      // The file system may release blocks that it had reserved.
-      fillWith(filler, 'a')
-      return /disk|space|ENOSPC/i.test(full.log)
-    })
-    await load.recovered(performance.now())
-    rmSync(filler)
-    await full.kill('SIGKILL')
-    await full.start()
-    await cluster.whole()
-    const registers = load.registers
-    for (const key of registers.keys) await registers.read(cluster.client(full), key)
-    await load.end()
-  })
+  test.skipIf(!able)(
+    'a member with a full disk does not delay the others, and recovers',
+    async () => {
+      const disk = smallDisk(256 * MIB)!
+      const cluster = await TestCluster.start(3, (at) =>
+        at === 0 ? { dataDir: join(disk, 'dps') } : {},
+      )
+      const [full, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
+      const load = new Load(cluster, () => others)
+      await load.begin(cluster)
+      const filler = join(disk, 'filler')
+      fillWith(filler)
+      const filledMs = performance.now()
+      await load.recovered(filledMs)
+      // More than fits into what LevelDB had opened already.
+      await eventually('the full member says so', () => {
+        // The file system may release blocks that it had reserved.
+        fillWith(filler, 'a')
+        return /disk|space|ENOSPC/i.test(full.log)
+      })
+      await load.recovered(performance.now())
+      rmSync(filler)
+      await full.kill('SIGKILL')
+      await full.start()
+      await cluster.whole()
+      const registers = load.registers
+      for (const key of registers.keys) await registers.read(cluster.client(full), key)
+      await load.end()
+    },
+  )
 })
 
-test('a member with a damaged log elects no leader until the log is repaired', async () => {
+test('a member with a corrupt log does not count towards an election quorum until the log is repaired', async () => {
   const cluster = await TestCluster.start(3)
   const load = new Load(cluster)
   await load.begin(cluster)
@@ -125,7 +128,7 @@ test('a member with a damaged log elects no leader until the log is repaired', a
   await load.end()
 })
 
-test('one damaged byte in the log of one of two voters stops no writes', async () => {
+test('one corrupt byte in the log of one of two voters does not block writes', async () => {
   const cluster = await TestCluster.start(2)
   const load = new Load(cluster)
   await load.begin(cluster)

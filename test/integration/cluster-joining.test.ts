@@ -12,7 +12,7 @@ const STEP_MS = 25
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-test('joining: a node that is killed while it joins loses no files, and leaves no dead member', async () => {
+test('joining: a node killed while joining loses no files and leaves no dead member', async () => {
   const spawnAt = async () => spawnNode({ listen: `/ip4/127.0.0.1/tcp/${await freePort()}` })
   const [a, b] = await Promise.all([spawnAt(), spawnAt()])
   const path = join(tempDir(), 'mine')

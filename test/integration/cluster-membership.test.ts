@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * Members of a cluster of real processes join, leave and are removed, and the cluster is recovered after the
- * loss of a majority. Each node keeps the files that it has published.
+ * Members of a cluster of real processes join, leave and are removed, and the cluster is recovered
+ * after the loss of a majority. Each node keeps the files that it has published.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
@@ -62,7 +62,7 @@ async function sent(node: TestNode, name: string): Promise<string> {
   return (await publish(node, [path])).cid
 }
 
-test('membership: a new node is a cluster of one with a fixed id, running or not', async () => {
+test('membership: a new node is a single-node cluster with a fixed id, whether or not it is running', async () => {
   const node = await spawnAt('alone')
   const [running] = [await statusOf(node)]
   expect(running).toMatchObject({ leader: node.peerId, role: 'voter', mode: 'hybrid' })
@@ -113,15 +113,17 @@ test('membership: three nodes join, and their roles and number change', async ()
   await a.ok(['cluster', 'demote', 'b'])
   const demoted = await untilRoles(c, { ...voters, [b.peerId]: 'learner' })
   expect(demoted.members.find(({ peerId }) => peerId === b.peerId)?.wantedRole).toBe('learner')
-  expect(demoted.warnings[0]?.message).toContain('only 2 nodes vote')
+  expect(demoted.warnings[0]?.message).toContain('only 2 voting nodes')
   const refusal = await a.run(['cluster', 'transfer', 'b'])
-  expect(refusal.stderr).toContain('is a learner: only a voter can lead')
+  expect(refusal.stderr).toContain('is a learner, and only a voter can become the leader')
   await b.ok(['cluster', 'promote', b.peerId.slice(0, 20)])
   await untilRoles(a, voters)
 
   // The leader leaves: the others go on, and it is alone with what it had.
   const { stdout } = await c.ok(['cluster', 'leave'])
-  expect(stdout).toMatch(new RegExp(`^left ${clusterId}; this node is now \\w+, a cluster of one`))
+  expect(stdout).toMatch(
+    new RegExp(`^left ${clusterId}; this node is now \\w+, a single-node cluster`),
+  )
   const alone = await untilRoles(c, { [c.peerId]: 'voter' })
   expect(alone.clusterId).not.toBe(clusterId)
   expect((await c.ok(['cat', pinned.c])).stdout).toBe(`of ${c.peerId}`)
@@ -147,7 +149,7 @@ test('membership: three nodes join, and their roles and number change', async ()
   await untilRoles(b, { [a.peerId]: 'voter', [b.peerId]: 'voter' })
 })
 
-test('membership: invalid, expired, used and foreign tokens are refused', async () => {
+test('membership: invalid, expired, used and foreign tokens are rejected', async () => {
   const [a, b, c] = (await Promise.all(['a', 'b', 'c'].map(spawnAt))) as [
     TestNode,
     TestNode,
@@ -170,10 +172,10 @@ test('membership: invalid, expired, used and foreign tokens are refused', async 
   // An invitation to a cluster that its members are no longer in.
   const stale = await invite(b)
   await b.ok(['cluster', 'join', '--full-time', await invite(a)])
-  await refused(c, stale, 'not in the cluster of the token', 4)
+  await refused(c, stale, 'not in the cluster that issued the invitation', 4)
   // A member of two can't just go elsewhere.
   const other = await spawnAt('other')
-  await refused(c, await invite(other), 'other members that it would lose', 1)
+  await refused(c, await invite(other), 'other members, which it would lose', 1)
   expect((await statusOf(b)).clusterId).not.toBe(before.clusterId)
   for (const node of [a, b, c]) {
     const files = `${node.log}${(await node.ok(['diag'])).stdout}`
@@ -181,7 +183,7 @@ test('membership: invalid, expired, used and foreign tokens are refused', async 
   }
 })
 
-test('membership: a stranger may only ask to join, and not often', async () => {
+test('membership: a stranger can only send join requests, which are rate-limited', async () => {
   const a = await spawnAt('a')
   const { clusterId } = await statusOf(a)
   const stranger = await startHost()
@@ -207,17 +209,17 @@ test('membership: a stranger may only ask to join, and not often', async () => {
   }
 })
 
-test('membership: after the loss of two of three members, the third one recovers, and they can join again', async () => {
+test('membership: after losing two of three members, the third recovers and they can rejoin', async () => {
   const cluster = await TestCluster.start(3)
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
   const { clusterId } = await statusOf(a)
   const pinned = await sent(a, 'kept')
-  expect((await a.run(['cluster', 'recover', '--force'])).stderr).toContain('that is a majority')
+  expect((await a.run(['cluster', 'recover', '--force'])).stderr).toContain('which is a majority')
   await Promise.all([b.kill(), c.kill()])
 
   const asked = await a.run(['cluster', 'recover'])
   expect(asked.code).toBe(1)
-  expect(asked.stderr).toContain('changes that only the others have are lost')
+  expect(asked.stderr).toContain('changes that exist only on the other voters will be lost')
   expect((await statusOf(a)).clusterId).toBe(clusterId)
 
   const { stdout } = await a.ok(['cluster', 'recover', '--force', '--json'])
@@ -229,7 +231,8 @@ test('membership: after the loss of two of three members, the third one recovers
   expect(alone.clusterId).toBe(recovered.clusterId)
   expect((await a.ok(['pin', 'ls'])).stdout).toContain(pinned)
 
-  // They were not dead: a majority of the old cluster, which stops writing when it learns of the new one.
+  // They were not dead: a majority of the old cluster, which stops writing when it learns of the
+  // new one.
   await Promise.all([b.start(), c.start()])
   for (const old of [b, c]) {
     await untilStatus(old, /another machine has taken over/)
@@ -246,7 +249,7 @@ test('membership: after the loss of two of three members, the third one recovers
   expect((await statusOf(a)).clusterId).toBe(recovered.clusterId)
 })
 
-test('membership: members may store on each other, strangers may not; a member with a new address is found', async () => {
+test('membership: members can store on each other but strangers cannot; a member is found at its new address', async () => {
   const cluster = await TestCluster.start(3)
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
   const path = join(tempDir(), 'copied')

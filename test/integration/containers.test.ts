@@ -1,5 +1,8 @@
 // @module-tag full
-/** The services of `deploy/compose.yaml` and the pods of `deploy/kubernetes.yaml` form a cluster, as their README says. */
+/**
+ * The services of `deploy/compose.yaml` and the pods of `deploy/kubernetes.yaml` form a cluster, as
+ * their README says.
+ */
 import { execFile } from 'node:child_process'
 import { chmodSync, chownSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -66,7 +69,7 @@ print(s3.get_object(Bucket='uploads', Key='a')['Body'].read().decode())
 `
 
 test.skipIf(!canRun || pythonWithBoto === undefined || !hasProgram('restic'))(
-  'containers: the service of "Move from MinIO" serves boto3 and restic without a further step',
+  'containers: the service in "Move from MinIO" serves boto3 and restic without extra setup',
   async () => {
     const [, diff = ''] = /```diff\n(.*?)```/s.exec(
       readFileSync(join(ROOT, 'docs/how-to/minio.md'), 'utf8'),
@@ -119,7 +122,7 @@ function newVolume(fsGroup: number): string {
 }
 
 test.skipIf(!canRun)(
-  'containers: pods join by the Secret, and return at new addresses',
+  'containers: pods join using the Secret, and reconnect from new addresses',
   async () => {
     const { metadata, spec } = documentsOf('kubernetes.yaml').find(
       ({ kind }) => kind === 'StatefulSet',
@@ -156,8 +159,8 @@ test.skipIf(!canRun)(
     await put(first, 'before')
     await Promise.all(pods.map((pod) => pod.stop()))
 
-    // Kubernetes starts a pod when the one before it is ready. So the first one must be ready without a majority, and
-    // now it has the token of its own cluster.
+    // Kubernetes starts a pod when the one before it is ready. So the first one must be ready
+    // without a majority, and now it has the token of its own cluster.
     const again = [await up(0, 3), await up(1, 0), await up(2, 1)] as const
     await again[2].until('the file', () => again[2].exec('dps-node', 'cat', '/file'))
     expect(await again[1].exec('dps-node', 'cat', '/file')).toBe('before')

@@ -1,5 +1,8 @@
 // @module-tag full
-/** Files get more than one copy by themselves, and can be read after the loss of the node that took them. */
+/**
+ * Files get more than one copy by themselves, and can be read after the loss of the node that took
+ * them.
+ */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { describeTree, MIB, writeRandomFile } from '../support/data.js'
@@ -27,14 +30,16 @@ async function putFolder(node: TestNode, sizes: readonly number[]): Promise<Map<
 
 const SIZES = [0, 1, 5_000, 70 * MIB, ...Array(40).fill(20_000)]
 
-test('copies: any 1 of 3 nodes may fail, also the one that took all files', async () => {
+test('copies: any 1 of 3 nodes can be lost, even the one that received all files', async () => {
   const cluster = await TestCluster.start(3)
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)
   await eventually('2 nodes may fail', async () => (await failuresTolerated(second)) === 2, {
     timeoutMs: 120_000,
   })
-  expect((await third.ok(['status'])).stdout).toMatch(/^Any 1 node may fail\. /)
+  expect((await third.ok(['status'])).stdout).toMatch(
+    /^The drive can tolerate the loss of 1 machine\. /,
+  )
   expect(
     JSON.parse((await third.ok(['stat', '/folder/3', '--json'])).stdout).failuresTolerated,
   ).toBe(2)
@@ -48,7 +53,7 @@ test('copies: any 1 of 3 nodes may fail, also the one that took all files', asyn
   for (const node of [second, third]) await expectWhole(node, original)
 })
 
-test('put: a nearly full node gets no files while others have room, whoever takes the put', async () => {
+test('put: a nearly full node gets no files while others have free space, whichever node handles the put', async () => {
   const small = { env: { DPS_STORE_CAPACITY: '64MiB' } }
   const cluster = await TestCluster.start(4, (index) => (index === 3 ? small : {}))
   const nearlyFull = cluster.nodes[3]!
@@ -72,7 +77,7 @@ test('put: a nearly full node gets no files while others have room, whoever take
   }
 })
 
-test('node remove: a node leaves when nothing is left on it, and no file loses a copy', async () => {
+test('node remove: a node leaves once it is drained, and no file loses a copy', async () => {
   const cluster = await TestCluster.start(4)
   const [first, second, ...others] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)
@@ -93,7 +98,7 @@ const SOON = {
   DPS_CLUSTER_REPAIR_AFTER: '2s',
 }
 
-test('copies: after the loss of a node they are made again, and another one may be lost', async () => {
+test('copies: are rebuilt after losing a node, so that losing another is tolerated', async () => {
   const cluster = await TestCluster.start(4, () => ({ env: SOON }))
   const [first, second, third, fourth] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)

@@ -27,7 +27,7 @@ function untilListed(node: TestNode, state: string) {
   return eventually(`the device is ${state}`, probe, SLOWLY)
 }
 
-test('a device uses the drive, runs also while it is offline, and is told that it was removed', async () => {
+test('a device uses the drive, keeps running while it is offline, and is notified of its removal', async () => {
   const node = await spawnNode({ listen: `/ip4/127.0.0.1/tcp/${await freePort()}` })
   const dataDir = tempDir()
   mkdirSync(join(dataDir, 'sync'))
@@ -58,7 +58,7 @@ test('a device uses the drive, runs also while it is offline, and is told that i
   // Each computer undoes its own changes.
   await node.ok(['mkdir', '/later'])
   await laptop.ok(['undo'])
-  expect((await laptop.run(['undo'])).stderr).toContain('no change of this device')
+  expect((await laptop.run(['undo'])).stderr).toContain('this device has no changes')
   const trash = (await node.ok(['trash', 'ls', '--all'])).stdout
   expect(trash).not.toContain('later')
   expect(trash).toContain('by device laptop')
@@ -98,7 +98,7 @@ test('a device uses the drive, runs also while it is offline, and is told that i
   expect(readdirSync(dataDir)).not.toContain('device.json')
 })
 
-test('joining stops the node of the laptop, and keeps its files until the device leaves', async () => {
+test("joining stops the laptop's node, and keeps its files until the device leaves", async () => {
   const [node, own] = await Promise.all([spawnNode(), spawnNode()])
   await own.ok(['put', '-', '/mine'], { input: 'mine' })
   const code = await inviteDevice(node)
@@ -110,7 +110,7 @@ test('joining stops the node of the laptop, and keeps its files until the device
   expect(await own.kill('SIGCONT')).toBe(0)
   expect((await own.ok(['ls'])).stdout).toBe('')
   const again = await new TestDevice(tempDir()).run(['device', 'join', code])
-  expect(again.stderr).toContain('this code was used already')
+  expect(again.stderr).toContain('this code has already been used')
   expect(await listedBy(node)).toMatchObject([{ name: 'attic' }])
 
   await own.ok(['device', 'leave'])
@@ -118,7 +118,7 @@ test('joining stops the node of the laptop, and keeps its files until the device
   expect((await own.ok(['cat', '/mine'])).stdout).toBe('mine')
 })
 
-test('a device changes its node when it dies or is silent, and learns of new members', async () => {
+test('a device fails over when its node dies or stops responding, and discovers new members', async () => {
   const cluster = await TestCluster.start(1, () => ({ flags: ['--name', 'a'] }))
   const a = cluster.nodes[0]!
   const laptop = await pairDevice(a)
@@ -160,7 +160,7 @@ test.skipIf(!canMakeHosts())(
     const laptop = await pairDevice(node, { prefix: hosts.prefix(1) })
     const moved = hosts.address(50)
     hosts.setAddress(0, moved)
-    expect((await laptop.run(['ls'])).stderr).toContain('no node of the drive can be reached')
+    expect((await laptop.run(['ls'])).stderr).toContain('the drive is unreachable')
     const env = { DPS_NETWORK_MDNS: 'true' }
     await eventually('the node is found', () => laptop.ok(['ls'], { env }))
     expect(readFileSync(join(laptop.dataDir, 'device.json'), 'utf8')).toContain(`/ip4/${moved}/`)

@@ -18,7 +18,7 @@ async function healthOf(node: TestNode) {
   return JSON.parse((await node.ok(['status', '--json'])).stdout).health
 }
 
-test('disks: a wiped disk is healed, and the files of a retired one move to other disks and nodes', async () => {
+test("disks: a wiped disk is healed, and a retired disk's files move to other disks and nodes", async () => {
   const cluster = await TestCluster.start(2)
   const [a, b] = cluster.nodes as [TestNode, TestNode]
   const [one, two, three] = [tempDir(), tempDir(), tempDir()]
@@ -74,6 +74,6 @@ test('disks: a wiped disk is healed, and the files of a retired one move to othe
   const out = join(tempDir(), 'out')
   const some = await runCli(['salvage', a.dataDir, '--to', out])
   expect(some.code).toBe(3)
-  expect(some.stderr).toContain(`also had the disk ${three}`)
+  expect(some.stderr).toContain(`also used the disk ${three}`)
   expect((await runCli(['salvage', a.dataDir, three, '--to', out])).code).toBe(0)
 })

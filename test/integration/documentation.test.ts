@@ -63,7 +63,7 @@ async function oneNode() {
   return { node, home, address, nodes: { only: { dataDir: node.dataDir, home } } }
 }
 
-test('documentation: the commands of the pages for users work as they stand', async () => {
+test('documentation: the commands in the user guides work as written', async () => {
   const names = ['desktop', 'laptop', 'nas']
   const cluster = await TestCluster.start(3, (index) => ({ flags: ['--name', names[index]!] }))
   const nodes = Object.fromEntries(
@@ -104,7 +104,10 @@ test('documentation: the first steps in the README work', async () => {
     other: { dataDir: join(tempDir(), 'other'), home: tempDir() },
     laptop: { dataDir: join(tempDir(), 'laptop'), home: homeWithLetter() },
   }
-  const adapt = replacing({ 'get dps1…': 'get dps1… --listen /ip4/127.0.0.1/tcp/0' })
+  const adapt = replacing({
+    'get dps1…': 'get dps1… --listen /ip4/127.0.0.1/tcp/0',
+    '/media/usb': tempDir(),
+  })
   expect(await runPage('README.md', { nodes, adapt })).toEqual([])
   expect(readFileSync(join(nodes.second.home, 'photo.jpg'), 'utf8')).toBe('a photo')
   expect(readFileSync(join(nodes.other.home, 'plan.txt'), 'utf8')).toBe('a plan')
@@ -154,7 +157,7 @@ test('documentation: the commands of the reference pages work', async () => {
   expect(problems).toEqual([])
 })
 
-test('documentation: restored members catch up or step aside, and a clone is named', async () => {
+test('documentation: restored members catch up or fence themselves, and a clone is reported', async () => {
   const cluster = await TestCluster.start(3, (index) => ({ flags: ['--name', `node${index}`] }))
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
   const copyOf = ({ dataDir }: TestNode) => {
@@ -198,7 +201,7 @@ test('documentation: restored members catch up or step aside, and a clone is nam
   await Promise.all([a.start(), b.start()])
   await a.ok(['mkdir', '/new'])
   await c.start()
-  await says(c, 'this node has stepped aside')
+  await says(c, 'this node has stopped participating')
   const nodes = {
     majority: { dataDir: a.dataDir, home: tempDir() },
     diverged: { dataDir: c.dataDir, home: tempDir() },
@@ -208,7 +211,7 @@ test('documentation: restored members catch up or step aside, and a clone is nam
   expect((await b.ok(['cat', '/rescued/letter.txt'])).stdout).toBe('a letter')
 })
 
-test('documentation: the commands for S3 work', async ({ skip }) => {
+test('documentation: the S3 commands work', async ({ skip }) => {
   if (spawnSync('sh', ['-c', 'command -v aws']).status !== 0) return skip('there is no `aws`')
   const { address, nodes } = await oneNode()
   const adapt = (page: string) =>
@@ -225,7 +228,7 @@ test('documentation: the commands for S3 work', async ({ skip }) => {
   expect(await runPage('docs/how-to/s3.md', { nodes, adapt })).toEqual([])
 })
 
-test('documentation: the commands for mounts work', async ({ skip }) => {
+test('documentation: the mount commands work', async ({ skip }) => {
   if (noMountReason !== undefined) return skip(noMountReason)
   const { node, home, nodes } = await oneNode()
   const mnt = tempDir()
@@ -244,7 +247,7 @@ test('documentation: the commands for mounts work', async ({ skip }) => {
   expect(readFileSync(join(home, 'report.odt'), 'utf8')).toBe('a report')
 })
 
-test('documentation: wrong output and unknown words are noticed', () => {
+test('documentation: wrong output and unknown words are detected', () => {
   const text = '<!-- on nas -->\n```console\n$ dps-node cat z…\nhello…\n```\n'
   const [block] = commandBlocks(text)
   expect(block).toMatchObject({ line: 3, on: 'nas', commands: 'dps-node cat z…' })
@@ -253,7 +256,7 @@ test('documentation: wrong output and unknown words are noticed', () => {
   expect(hasLine('oh, hello\n', block!.output[0]!)).toBe(false)
 })
 
-test('documentation: each block of commands is run, or says why not', () => {
+test('documentation: each command block is run, or states why it is skipped', () => {
   const run = [...CLUSTER_PAGES, ...ONE_NODE_PAGES, ...OTHER_PAGES]
   for (const page of allPages()) {
     const text = readPage(page)

@@ -1,9 +1,10 @@
 // @module-tag full
 /**
- * Files outlive machines: six nodes in three zones, each with two disks, lose a zone, a disk, bytes on a disk, a node
- * that is drained, the space on a disk, and the power of all machines at once.
+ * Files outlive machines: six nodes in three zones, each with two disks, lose a zone, a disk, bytes
+ * on a disk, a node that is drained, the space on a disk, and the power of all machines at once.
  *
- * `npm run endurance` does the same with 5 GiB, in which 10,000 files are small and others have 1 GiB.
+ * `npm run endurance` does the same with 5 GiB, in which 10,000 files are small and others have 1
+ * GiB.
  */
 
 import { mkdir, open, readdir, rm } from 'node:fs/promises'
@@ -93,8 +94,8 @@ async function untilTolerated(
 }
 
 /**
- * Flips a byte in those of the first chunks of the first large file that the node has, in the files of its databases.
- * Returns what `verify --repair` then says.
+ * Flips a byte in those of the first chunks of the first large file that the node has, in the files
+ * of its databases. Returns what `verify --repair` then says.
  */
 async function flipBytes(node: TestNode, secondDisk: string, count: number) {
   stage('bytes on a disk change')
@@ -246,7 +247,7 @@ async function fillDisk(node: TestNode, reader: TestNode): Promise<void> {
 }
 
 test(
-  'endurance: files with three copies outlive zones, disks and power cuts',
+  'endurance: files with three copies survive zone failures, disk failures and power cuts',
   async () => {
     const { cluster, secondDisks, expectWholeAt } = await clusterWithFiles('default')
     const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
@@ -286,7 +287,7 @@ test(
 )
 
 test(
-  'endurance: files at 4+2 outlive zones, disks and power cuts',
+  'endurance: files at 4+2 survive zone failures, disk failures and power cuts',
   async () => {
     const { cluster, secondDisks, expectWholeAt } = await clusterWithFiles('4+2')
     const [, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]

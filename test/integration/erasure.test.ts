@@ -1,5 +1,8 @@
 // @module-tag full
-/** Erasure coded files on real nodes can be read after failures, and lost slices are calculated again. */
+/**
+ * Erasure coded files on real nodes can be read after failures, and lost slices are calculated
+ * again.
+ */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { describeTree, MIB, writeRandomFile } from '../support/data.js'
@@ -35,7 +38,7 @@ async function failuresTolerated(node: TestNode): Promise<number> {
   return JSON.parse((await node.ok(['status', '--json'])).stdout).health.failuresTolerated
 }
 
-test('erasure: with 4+2, everything can be read without any two of six nodes', async () => {
+test('erasure: with 4+2, everything is readable with any two of six nodes down', async () => {
   const cluster = await TestCluster.start(3)
   await cluster.add(3)
   const [first, second, third, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
@@ -80,7 +83,7 @@ const SOON = {
 
 const SMALL_DISK = { DPS_STORE_CAPACITY: '128MiB' }
 
-test('erasure: a lost slice is calculated again', async () => {
+test('erasure: a lost slice is reconstructed', async () => {
   const cluster = await TestCluster.start(4, (): SpawnOptions => ({ env: SOON }))
   const [first, second, third, fourth] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   const original = await put(first, '2+1', [6 * MIB])

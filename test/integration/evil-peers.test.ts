@@ -59,7 +59,8 @@ async function evilPeer(init: { onRetrieve: (typeof lies)[keyof typeof lies] }):
 async function expectGood(content: Content): Promise<void> {
   const memory = watchMemory(victim)
   const before = victim.rss()
-  // Stalled for one chunk after the other, a get would take several minutes, and be ended as one that hangs.
+  // Stalled for one chunk after the other, a get would take several minutes, and be ended as one
+  // that hangs.
   const got = await get(victim, content.cid, join(out, content.name))
   const peak = memory.stop()
   expect(await sha256OfFile(join(out, content.name))).toBe(content.sha256)
@@ -74,15 +75,16 @@ beforeAll(async () => {
   good = await spawnNode({ env: { DPS_EXCHANGE_UPLOAD_LIMIT: String(16 * MIB) } })
   victim = await spawnNode({ bootstrap: good.addrs })
   await victim.connectedTo(good)
-  // The first get allocates memory for slabs and compiled code. It runs here, so that the tests below don't
-  // count this memory.
+  // The first get allocates memory for slabs and compiled code. It runs here, so that the tests
+  // below don't count this memory.
   await expectGood(await newContent())
 })
 
-// A peer that sends no valid bytes may be reported in several ways, but never as a peer that has sent some.
+// A peer that sends no valid bytes may be reported in several ways, but never as a peer that has
+// sent some.
 for (const [name, lie] of Object.entries(lies)) {
   if (name === 'honest') continue
-  test(`evil peers: a get ends in spite of ${name}`, async () => {
+  test(`evil peers: a get finishes despite ${name}`, async () => {
     const content = await newContent()
     const evil = await evilPeer({ onRetrieve: lie })
     await evil.provide(content.cid)
@@ -101,12 +103,13 @@ test('evil peers: all of them at once', async () => {
     await untilProvided(victim, content.cid, evil)
   }
   await expectGood(content)
-  // Peers that served the victim well before are asked first, so not every evil peer gets a request.
+  // Peers that served the victim well before are asked first, so not every evil peer gets a
+  // request.
   expect(evils.some(({ asked }) => asked > 0)).toBe(true)
   await Promise.all(evils.map((evil) => evil.stop()))
 })
 
-test('evil peers: the next get avoids a peer that sent wrong bytes', async () => {
+test('evil peers: the next get avoids a peer that sent corrupt data', async () => {
   const evil = await evilPeer({ onRetrieve: lies.wrongBytes })
   const contents = [await newContent(), await newContent(4 * MIB)]
   for (const { cid } of contents) {
@@ -156,7 +159,7 @@ test('evil peers: endless streams with any content do no harm', async () => {
   await expectGood(await newContent(MIB))
 })
 
-test('evil peers: a peer that never reads its answers uses only one window of memory', async () => {
+test('evil peers: a peer that never reads its responses uses only one window of memory', async () => {
   const name = 'popular'
   await writeRandomFile(join(source, name), 8 * MIB, 1)
   const bytes = randomBytes(8 * MIB, 1)
@@ -217,11 +220,11 @@ describe('manifests', () => {
   })
 
   for (const made of manifests) {
-    test(`evil peers: a manifest with ${made.what} is refused before anything is written`, () =>
+    test(`evil peers: a manifest with ${made.what} is rejected before anything is written`, () =>
       expectRefused(evil, made))
   }
 
-  test('evil peers: refused chunks left no damage', async () => {
+  test('evil peers: rejected chunks leave no corruption', async () => {
     expect((await verify(victim)).damaged).toBe(0)
     await healthy(victim)
     await evil.stop()
@@ -257,7 +260,7 @@ async function filesBelow(folder: string): Promise<string[]> {
   return entries.filter((entry) => !entry.isDirectory()).map(({ name }) => name)
 }
 
-test('evil peers: without a provider, get fails in time with exit code 4', async () => {
+test('evil peers: without a provider, get fails promptly with exit code 4', async () => {
   const { cid } = await publish(good, [
     '--only-hash',
     join(source, 'content 0'),
@@ -270,7 +273,7 @@ test('evil peers: without a provider, get fails in time with exit code 4', async
   expect(existsSync(join(out, 'none'))).toBe(false)
 })
 
-test('evil peers: with unreachable providers, get fails in time with exit code 1', async () => {
+test('evil peers: with unreachable providers, get fails promptly with exit code 1', async () => {
   const { cid } = await publish(good, [
     '--only-hash',
     join(source, 'content 0'),
@@ -287,7 +290,7 @@ test('evil peers: with unreachable providers, get fails in time with exit code 1
   expect(result.bytes.length).toBe(0)
 })
 
-test('evil peers: if all providers send wrong bytes, get fails in time and keeps nothing', async () => {
+test('evil peers: if all providers send corrupt data, get fails promptly and keeps nothing', async () => {
   const { cid } = await publish(good, [
     '--only-hash',
     join(source, 'content 0'),
@@ -308,7 +311,7 @@ test('evil peers: if all providers send wrong bytes, get fails in time and keeps
 })
 
 test('evil peers: the log has one line for each of them, with its name', async () => {
-  const lines = victim.log.split('\n').filter((line) => line.includes('broke the protocol'))
+  const lines = victim.log.split('\n').filter((line) => line.includes('violated the protocol'))
   expect(lines.length).toBeGreaterThan(0)
   expect(victim.log).not.toContain('\u001b[2J')
 })

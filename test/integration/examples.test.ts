@@ -1,5 +1,8 @@
 // @module-tag full
-/** Runs the programs in `examples/`. They import the built package by its name, and must end by themselves. */
+/**
+ * Runs the programs in `examples/`. They import the built package by its name, and must end by
+ * themselves.
+ */
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -39,7 +42,9 @@ test('examples: a program stores files in a running node, and follows the change
   expect((await node.ok(['cat', `${folder}/store-and-follow.mjs`])).stdout).toBe(`${source}`)
 })
 
-test('examples: a Python client made from the protos stores, lists and reads', async ({ skip }) => {
+test('examples: a Python client generated from the protos stores, lists and reads files', async ({
+  skip,
+}) => {
   skip(!existsSync(join(VENV, 'installed.txt')), 'install it with: .ci/install grpc-python')
   const node = await spawnNode()
   const generated = tempDir()

@@ -1,5 +1,8 @@
 // @module-tag full
-/** What the members of a cluster record about their work for each other: trace ids, and their contribution. */
+/**
+ * What the members of a cluster record about their work for each other: trace ids, and their
+ * contribution.
+ */
 import { randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
@@ -24,7 +27,7 @@ function traced(nodes: readonly TestNode[], id: string, method: string) {
   )
 }
 
-test('trace: a put and a get leave their trace id on each node that takes part', async () => {
+test('trace: a put and a get record their trace id on each participating node', async () => {
   const env = { DPS_LOG_LEVEL: 'debug', DPS_LOG_FORMAT: 'json' }
   const cluster = await TestCluster.start(3, () => ({ env }))
   const leader = await cluster.leader()
@@ -67,7 +70,7 @@ test('trace: a put and a get leave their trace id on each node that takes part',
   for (const { id } of objects) await traced(others, id, 'store')
 })
 
-test('contribution: what a member has stored, served and proved survives a restart', async () => {
+test("contribution: a member's stored, served and proved totals survive a restart", async () => {
   const cluster = await TestCluster.start(2)
   const [first, second] = cluster.nodes as [TestNode, TestNode]
   const contribution = async (node: TestNode) =>

@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * The single executable, as a user without root and without Node.js. Building it downloads Node.js from the registry of
- * npm, once. `DPS_TEST_EXECUTABLE=FILE` names one that is built already.
+ * The single executable, as a user without root and without Node.js. Building it downloads Node.js
+ * from the registry of npm, once. `DPS_TEST_EXECUTABLE=FILE` names one that is built already.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -43,7 +43,10 @@ function openFolder(): string {
   return folder
 }
 
-/** A new home folder, and a shell of its user. @param before words that run as root, such as those of a host */
+/**
+ * A new home folder, and a shell of its user. @param before words that run as root, such as those
+ * of a host
+ */
 function newUser({ before = [] as string[], isInstalled = true } = {}) {
   const home = openFolder()
   const tmp = openFolder()
@@ -67,7 +70,10 @@ function newUser({ before = [] as string[], isInstalled = true } = {}) {
   return { home, tmp, dataDir: join(home, '.dps'), unpacked, fallback, prefix, sh }
 }
 
-/** Hosts with one network, on which nodes run with their default settings. Their processes end with the test. */
+/**
+ * Hosts with one network, on which nodes run with their default settings. Their processes end with
+ * the test.
+ */
 function newHosts(count: number): Hosts {
   const hosts = new Hosts(count, cleanUp)
   for (let at = 0; at < count; at++) {
@@ -93,7 +99,7 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     }
   }, 600_000)
 
-  test('it is installed as the docs say, and runs the quick start of the README', async () => {
+  test('installs as documented, and runs the README quick start', async () => {
     const hosts = newHosts(4)
     const first = newUser({ before: hosts.prefix(0), isInstalled: false })
     const laptop = newUser({ before: hosts.prefix(1) })
@@ -111,6 +117,7 @@ describe.skipIf(!canMakeHosts())('executable', () => {
       /^## Quick start$.*?(?=^## )/ms
         .exec(page)![0]
         .replaceAll('npx dps-node', 'dps-node')
+        .replaceAll('/media/usb/vault', './usb-disk')
         .replace(/npm start( --(?= ))?|^dps-node(?= --)/gm, 'started')
         .replaceAll('/ip4/…', `/ip4/${hosts.address(0)}/tcp/…`)
     expect(await runPage('README.md', { nodes, adapt })).toEqual([])
@@ -126,7 +133,7 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     expect(invitation).toContain(`scp "${first.home}/.local/bin/dps-node" HOST:dps-node\n`)
   })
 
-  test('as a service it serves the web app, also when its files are replaced', async () => {
+  test('serves the web app as a service, even after its files are replaced', async () => {
     const hosts = newHosts(1)
     const user = newUser({ before: hosts.prefix(0) })
     const { sh, home, unpacked } = user
@@ -161,23 +168,26 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     expect(await get(`/v1/shared/${/#share=(\S+)/.exec(link)![1]}?preview`)).toMatch(/^200 /)
   })
 
-  test.skipIf(noMountReason !== undefined || !hasProgram('fusermount3'))('it mounts', async () => {
-    const { mode } = fs.statSync('/dev/fuse')
-    fs.chmodSync('/dev/fuse', 0o666)
-    cleanUp(() => fs.chmodSync('/dev/fuse', mode & 0o777))
-    const { sh, home } = newUser({ before: newHosts(1).prefix(0) })
-    cleanUp(() => void spawnSync('umount', ['--lazy', join(home, 'drive')]))
-    await sh('started; mkdir drive; dps-node mount drive; echo text >drive/file')
-    expect(await sh('dps-node umount drive >/dev/null; dps-node cat /file')).toBe('text\n')
-  })
+  test.skipIf(noMountReason !== undefined || !hasProgram('fusermount3'))(
+    'mounts the drive',
+    async () => {
+      const { mode } = fs.statSync('/dev/fuse')
+      fs.chmodSync('/dev/fuse', 0o666)
+      cleanUp(() => fs.chmodSync('/dev/fuse', mode & 0o777))
+      const { sh, home } = newUser({ before: newHosts(1).prefix(0) })
+      cleanUp(() => void spawnSync('umount', ['--lazy', join(home, 'drive')]))
+      await sh('started; mkdir drive; dps-node mount drive; echo text >drive/file')
+      expect(await sh('dps-node umount drive >/dev/null; dps-node cat /file')).toBe('text\n')
+    },
+  )
 
-  test('node.memory bounds its heap', async () => {
+  test('node.memory limits the heap', async () => {
     const env = { DPS_NODE_MEMORY: '300MiB' }
     const { node, runtime } = await spawnObservedNode({ ...withExecutable(executable), env })
     expect(await runtime()).toMatchObject({ pid: node.pid, heapLimitBytes: 300 * 2 ** 20 })
   })
 
-  test('first starts may run at once, and a later one mends what was changed', async () => {
+  test('first starts can run concurrently, and a later start repairs modified files', async () => {
     const { sh, unpacked } = newUser()
     const versions = await Promise.all([1, 2, 3].map(() => sh('dps-node --version')))
     expect(versions).toEqual(Array(3).fill(expect.stringMatching(/^dps-node \d[^\n]*\n$/)))
@@ -187,7 +197,7 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     expect(await sh('dps-node --version')).toBe(versions[0])
   })
 
-  test('it removes another build only after a week without use', async () => {
+  test('removes another build only after it has been unused for a week', async () => {
     const { sh, unpacked } = newUser()
     const ages = { '0.1.0-0123456789abcdef': 8, '0.1.1-0123456789abcdef': 6, node_modules: 8 }
     await sh(`mkdir -p -m 700 ${unpacked}; cd ${unpacked}; mkdir ${Object.keys(ages).join(' ')}`)
@@ -200,17 +210,14 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     expect(left).toEqual(['0.1.1-0123456789abcdef', 'node_modules'])
   })
 
-  test.for(['ro', 'noexec', 'size=1m'])(
-    'it runs with a home that is mounted %s',
-    async (option) => {
-      const { sh, home, fallback } = newUser()
-      const mount = `mount -t tmpfs -o uid=${NOBODY},mode=700,${option} none ${home} && exec "$@"`
-      await sh('dps-node init --data-dir $TMPDIR/data', ['unshare', '-m', 'sh', '-c', mount, 'sh'])
-      expect(fs.statSync(fallback).mode & 0o777).toBe(0o700)
-    },
-  )
+  test.for(['ro', 'noexec', 'size=1m'])('runs with a home directory mounted %s', async (option) => {
+    const { sh, home, fallback } = newUser()
+    const mount = `mount -t tmpfs -o uid=${NOBODY},mode=700,${option} none ${home} && exec "$@"`
+    await sh('dps-node init --data-dir $TMPDIR/data', ['unshare', '-m', 'sh', '-c', mount, 'sh'])
+    expect(fs.statSync(fallback).mode & 0o777).toBe(0o700)
+  })
 
-  test('it takes no code from where others may write', async () => {
+  test('does not load code from locations that others can write to', async () => {
     const { sh, tmp, unpacked, fallback } = newUser()
     await sh(`mkdir -p -m 777 ${unpacked}`)
     // The loader of this package tries such a module when the compiled one is not wanted.
@@ -222,7 +229,7 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     expect([fs.readdirSync(unpacked).length, fs.readdirSync(fallback).length]).toEqual([0, 1])
   })
 
-  test('it prints the licences of its parts', async () => {
+  test('prints the licences of its components', async () => {
     const { sh } = newUser()
     expect(await sh('dps-node --help')).toContain('dps-node --licenses')
     const text = await sh('dps-node --licenses')

@@ -1,5 +1,8 @@
 // @module-tag full
-/** Data directories and disks on file systems that are missing mmap, links, permissions or stable inode numbers. */
+/**
+ * Data directories and disks on file systems that are missing mmap, links, permissions or stable
+ * inode numbers.
+ */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +47,7 @@ async function healthOf(node: TestNode): Promise<string> {
 const read = async (node: TestNode) => (await node.ok(['cat', '/file'])).stdout
 
 describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
-  test('without mmap, init, disk add and disk protect refuse the folder and leave it empty', async () => {
+  test('without mmap, init, disk add and disk protect reject the folder and leave it empty', async () => {
     const folder = folderIn(mergerfsMount(WITHOUT_MMAP).path)
     const node = await spawnNode()
     for (const { code, stderr } of [
@@ -58,7 +61,7 @@ describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
     expect(readdirSync(folder)).toEqual([])
   })
 
-  test('a disk that is remounted without mmap is refused unchanged, and works again with it', async () => {
+  test('a disk remounted without mmap is rejected and left unchanged, and works again with mmap', async () => {
     const pool = mergerfsMount(WITH_MMAP)
     const folder = folderIn(pool.path)
     const node = await spawnNode()
@@ -79,7 +82,7 @@ describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
     expect(await read(node)).toBe(TEXT)
   })
 
-  test('so is a data directory, and the new mounts are not taken for a restore', async () => {
+  test('the same holds for a data directory, and remounts are not mistaken for a restore', async () => {
     const pool = mergerfsMount(WITH_MMAP)
     const node = await spawnNode({ dataDir: folderIn(pool.path) })
     await node.ok(['put', '-', '/file'], { input: TEXT })
@@ -94,7 +97,7 @@ describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
     expect(await read(node)).toBe(TEXT)
   })
 
-  test('a restored directory does not pass for the original', async () => {
+  test('a restored directory is not mistaken for the original', async () => {
     const folder = folderIn(mergerfsMount(WITH_MMAP).path)
     await renewStamp(folder)
     restoreFromBackup(folder)
@@ -103,7 +106,7 @@ describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
 })
 
 describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
-  const MISSING_DISK = /a disk of its pool[\s\S]*mount all disks[\s\S]*verify --repair --force/
+  const MISSING_DISK = /a disk in its pool[\s\S]*remount all disks[\s\S]*verify --repair --force/
 
   /** Starts a node whose data directory has its files on both disks. */
   async function nodeOnPool(extra = WITH_MMAP) {
@@ -121,24 +124,27 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
     ['with witnesses', WITH_MMAP, true],
     ['without a record, as from 0.2.0', WITH_MMAP, false],
     ['on a pool that hides its branches', `${WITH_MMAP},xattr=nosys`, true],
-  ])('a data directory is refused unchanged until it returns: %s', async (_, extra, hasRecord) => {
-    const { node, disk, kept } = await nodeOnPool(extra)
-    await node.stop()
-    if (!hasRecord) rmSync(join(node.dataDir, 'dps-pool'), { recursive: true })
-    disk.unmount()
-    const before = filesIn(kept)
-    await expect(node.start()).rejects.toThrow(MISSING_DISK)
-    expect(filesIn(kept)).toEqual(before)
-    disk.mount()
-    await node.start()
-    expect(await read(node)).toBe(TEXT)
-  })
+  ])(
+    'a data directory is rejected and left unchanged until the disk returns: %s',
+    async (_, extra, hasRecord) => {
+      const { node, disk, kept } = await nodeOnPool(extra)
+      await node.stop()
+      if (!hasRecord) rmSync(join(node.dataDir, 'dps-pool'), { recursive: true })
+      disk.unmount()
+      const before = filesIn(kept)
+      await expect(node.start()).rejects.toThrow(MISSING_DISK)
+      expect(filesIn(kept)).toEqual(before)
+      disk.mount()
+      await node.start()
+      expect(await read(node)).toBe(TEXT)
+    },
+  )
 
-  test('a running node stops, and starts without the disk once that is drained', async () => {
+  test('a running node stops, and starts without the disk once it has been drained', async () => {
     const { node, disk, kept, lost } = await nodeOnPool()
     disk.unmount()
     await eventually('the stop', () => !node.running)
-    expect(node.log).toContain('the node stops: a part of')
+    expect(node.log).toContain('stopping the node: part of')
     expect(await node.kill()).toBeGreaterThan(0)
     disk.mount()
     drain(lost, kept)
@@ -147,7 +153,7 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
     expect(await read(node)).toBe(TEXT)
   })
 
-  test('only --force accepts the loss, and the disk is refused if it returns after all', async () => {
+  test('only --force accepts the loss, and the disk is rejected if it returns later', async () => {
     const { node, disk, kept, lost } = await nodeOnPool()
     await node.stop()
     // Only a file that leaves no trace in a database is lost.
@@ -161,17 +167,20 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'ro', 'dps', disk.path])
     await expect(node.ok(['verify', '--repair'])).rejects.toThrow(MISSING_DISK)
     const { stderr } = await node.ok(['verify', '--repair', '--force'])
-    expect(stderr).toContain(`accepted the loss of a part of ${node.dataDir} (`)
+    expect(stderr).toContain(`accepted the loss of part of ${node.dataDir} (`)
     await node.start()
     expect(await read(node)).toBe(TEXT)
     await expect(node.ok(['verify', '--repair', '--force'])).rejects.toThrow('on a stopped node')
     await node.stop()
     disk.mount()
-    await expect(node.start()).rejects.toThrow('mixes two different versions')
+    await expect(node.start()).rejects.toThrow('contains a mix of two different versions')
   })
 
   describe('after the loss is accepted', () => {
-    /** Stops the node if it runs, and loses the second disk with exactly those files that match the shell patterns. */
+    /**
+     * Stops the node if it runs, and loses the second disk with exactly those files that match the
+     * shell patterns.
+     */
     async function lose(
       { node, disk, kept, lost }: Awaited<ReturnType<typeof nodeOnPool>>,
       patterns: string,
@@ -214,7 +223,7 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
       await node.ok(['put', '-', '/new'], { input: 'new' })
     })
 
-    test('lost chunks return from a vault, and files without a backup are listed', async () => {
+    test('lost chunks are restored from a vault, and files without a backup are listed', async () => {
       const pool = await nodeOnPool()
       const { node } = pool
       await addVault(node)
@@ -233,7 +242,7 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
       const { node } = pool
       const { vault, words } = await addVault(node)
       await lose(pool, 'raft disk/chunks/*/0*')
-      expect((await accept(node)).stderr).toContain('starts with an empty drive')
+      expect((await accept(node)).stderr).toContain('is starting with an empty drive')
       await node.start()
       await node.ok(['vault', 'rebuild', vault], { input: words })
       expect(await read(node)).toBe(TEXT)
@@ -260,7 +269,7 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
 })
 
 describe.skipIf(!canMountExfat())('exFAT', () => {
-  test('a node works, warns about its keys, and does not claim a restore after a new mount', async () => {
+  test('a node works, warns about its keys, and does not report a restore after a remount', async () => {
     const disk = exfatDisk()
     const node = await spawnNode({ dataDir: join(disk.path, 'dps') })
     await node.ok(['put', '-', '/file'], { input: TEXT })
@@ -269,13 +278,13 @@ describe.skipIf(!canMountExfat())('exFAT', () => {
     disk.mount()
     await node.start()
     expect(await read(node)).toBe(TEXT)
-    expect(await healthOf(node)).toContain("can't keep a folder private")
+    expect(await healthOf(node)).toContain("doesn't support private folders")
     await eventually('the warning', () => node.log.includes("can't tell whether"))
     expect(node.log).not.toContain('was restored')
     await node.stop()
   })
 
-  test('a restored directory does not pass for the original, although it has the same ctime', async () => {
+  test('a restored directory is not mistaken for the original, even with the same ctime', async () => {
     const disk = exfatDisk()
     const folder = folderIn(disk.path)
     await renewStamp(folder)
@@ -285,16 +294,16 @@ describe.skipIf(!canMountExfat())('exFAT', () => {
 })
 
 test.skipIf(!canMountWith('ntfs-3g'))(
-  'on NTFS, the log and the health say that the keys and an added disk are open to other users',
+  'on NTFS, the log and health report warn that other users can access the keys and an added disk',
   async () => {
     const node = await spawnNode({ dataDir: join(ntfsMount(), 'dps') })
     const disk = folderIn(ntfsMount())
     await node.ok(['disk', 'add', disk])
     const health = await healthOf(node)
     for (const folder of [node.dataDir, disk])
-      expect(health).toMatch(new RegExp(`${folder} \\S+ can't keep a folder private`))
-    expect(node.log).toContain("can't keep a folder private")
-    expect(node.log).not.toContain('corrected')
+      expect(health).toMatch(new RegExp(`${folder} \\S+ doesn't support private folders`))
+    expect(node.log).toContain("doesn't support private folders")
+    expect(node.log).not.toMatch(/corrected|permissions have been fixed/)
     await node.stop()
   },
 )

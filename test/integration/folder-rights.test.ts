@@ -1,7 +1,8 @@
 // @module-tag full
 /**
- * The rights matrix: a person with a writable and a read-only folder, in each nesting, over every protocol. The owner
- * compares the drive before and after each attempt, so a refusal counts only if nothing has changed.
+ * The rights matrix: a person with a writable and a read-only folder, in each nesting, over every
+ * protocol. The owner compares the drive before and after each attempt, so a refusal counts only if
+ * nothing has changed.
  */
 import * as fs from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -182,9 +183,9 @@ function overS3({ s3 }: Person): Protocol {
 }
 
 /**
- * A mount has the rights of its node's owner, so people use WebDAV instead. To test the calls that a mount makes, this
- * one gets a data directory with the person's token. It would fetch files by CID, which a person with only some
- * folders can't, so reading and copying use open files directly.
+ * A mount has the rights of its node's owner, so people use WebDAV instead. To test the calls that
+ * a mount makes, this one gets a data directory with the person's token. It would fetch files by
+ * CID, which a person with only some folders can't, so reading and copying use open files directly.
  */
 async function overMount({ token, client: { edit } }: Person): Promise<Protocol> {
   const dataDir = tempDir()
@@ -283,7 +284,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     await expect.poll(tree).toEqual(expected)
   })
 
-  test('over sync, which keeps refused changes on the computer and reports them', async () => {
+  test('over sync, which keeps rejected changes locally and reports them', async () => {
     await reset()
     const { device } = person
     const local = join(tempDir(), 'synced')
@@ -327,7 +328,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     expect(localTree(local)).toEqual(await tree())
   })
 
-  test('no other method changes the read-only folder, also not through a folder above it', async () => {
+  test('no other method changes the read-only folder, even through a parent folder', async () => {
     await reset()
     await owner.namespace.setQuota({ path: top, limitBytes: 2 ** 30 })
     await owner.durability.setPolicy({ name: 'single', needed: 1, shards: 1 })
@@ -386,7 +387,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     expect((await tree())[`${nameOf(writable)}/old`]).toBe(`${readOnly} b`)
   })
 
-  test('uploads in parts work in the writable folder', async () => {
+  test('multipart uploads work in the writable folder', async () => {
     await reset()
     const headers = {
       authorization: `Bearer ${person.token}`,
@@ -412,7 +413,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     expect(await driveTree(owner, writable)).toMatchObject({ tus: 't', s3: 's', chunks: 'c' })
   })
 
-  test('the person can’t release a lock that covers the read-only folder', async () => {
+  test('the user can’t release a lock that covers the read-only folder', async () => {
     await reset()
     const asOwner = davSender('/dav', `x:${(await apiFile()).token}`)
     const token = (await asOwner('LOCK', top, {}, LOCK)).headers.get('lock-token')!
@@ -423,7 +424,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     await asOwner('UNLOCK', top, { 'lock-token': token })
   })
 
-  test('Nextcloud apps are told what they may do', async () => {
+  test('Nextcloud apps receive their permissions', async () => {
     await reset()
     const send = davSender(`/remote.php/dav/files/${user}`, `${user}:${person.token}`)
     const body =
@@ -437,7 +438,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
   })
 })
 
-test('tokens, links, devices and S3 keys follow their person', async () => {
+test("tokens, links, devices and S3 keys inherit their user's permissions", async () => {
   const flags = ['--path', '/dan', '--path', '/shared']
   const person = await addPerson({ user: 'dan', flags })
   const { access } = person.client

@@ -1,5 +1,8 @@
 // @module-tag slow
-/** The recorded cluster of each release, with its device and its vault, is read, changed and restored. */
+/**
+ * The recorded cluster of each release, with its device and its vault, is read, changed and
+ * restored.
+ */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
@@ -31,8 +34,8 @@ test.runIf(IS_RECORDING)('format: records the cluster of a new release', async (
 })
 
 /**
- * Three years later, on a machine that has run for even longer. So the nodes believe the date, and all that can expire
- * has expired, whatever the date and the uptime of this machine are.
+ * Three years later, on a machine that has run for even longer. So the nodes believe the date, and
+ * all that can expire has expired, whatever the date and the uptime of this machine are.
  */
 function openYearsLater(): void {
   const [now, uptime] = [Date.now, os.uptime]
@@ -61,7 +64,10 @@ function startMember(root: string, name: string, ...others: LocalPeer[]): Promis
   return startPeer(name, flags, join(root, name))
 }
 
-/** Sync notices a folder that was copied, and would forget its state. After an update, the folder is the same. */
+/**
+ * Sync notices a folder that was copied, and would forget its state. After an update, the folder is
+ * the same.
+ */
 async function settleDevice(root: string, { node }: LocalPeer): Promise<void> {
   const [dataDir, local] = [join(root, 'device'), join(root, 'folder')]
   await writeDeviceFile(dataDir, { ...readDeviceFile(dataDir), nodes: nodesAt(node.addrs()) })
@@ -104,7 +110,7 @@ async function restoredFiles(home: Home) {
 describe.each(fixtureNames('cluster'))('format: %s', (name) => {
   beforeEach(openYearsLater)
 
-  test('the members and the device go on where they have stopped', async () => {
+  test('the members and the device resume where they left off', async () => {
     const { root, facts, vault } = unpack(name)
     const a = await startMember(root, 'a')
     const b = await startMember(root, 'b', a)
@@ -132,7 +138,8 @@ describe.each(fixtureNames('cluster'))('format: %s', (name) => {
     for (const path of ['ä.txt', 'removed']) await home.ok(`restore /files/letters/${path}`)
     await home.put({ 'synced/added': 'added' })
     await settleDevice(root, a)
-    // Only the recorded state tells these changes from a conflict, and from a file that is new in the drive.
+    // Only the recorded state tells these changes from a conflict, and from a file that is new in
+    // the drive.
     writeTree(join(root, 'folder'), { edited: 'after the update' })
     rmSync(join(root, 'folder', 'folder', 'deleted'))
     await onDevice(root, 'sync run')
@@ -151,14 +158,14 @@ describe.each(fixtureNames('cluster'))('format: %s', (name) => {
     expect(await restoredFiles(home)).toEqual(changed)
   })
 
-  test('the vault alone restores the files, and rebuilds a cluster that goes on with it', async () => {
+  test('the vault alone is enough to restore the files and rebuild a cluster that keeps using it', async () => {
     const { facts, vault } = unpack(name)
     const home = new Home(await startPeer('next'), vault)
     expect(await restoredFiles(home)).toEqual(facts.tree)
     const rebuilt = await home.run(`vault rebuild ${vault.place.location}`)
     expect(rebuilt).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('the overflow again'),
+      stderr: expect.stringContaining('the overflow vault again'),
     })
     expect(await driveTree(home.peer.client, '/files')).toEqual(facts.tree)
     await checkBuckets(new S3Client(await home.peer.client.s3.createKey({})), facts)

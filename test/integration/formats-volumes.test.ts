@@ -1,5 +1,8 @@
 // @module-tag slow
-/** A recorded disk with closed volumes can be read, changed and reclaimed. See docs/internals/hacking.md#changing-the-format. */
+/**
+ * A recorded disk with closed volumes can be read, changed and reclaimed. See
+ * docs/internals/hacking.md#changing-the-format.
+ */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -10,7 +13,10 @@ import { all, newChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const SIZES = [100, 5000, 140_000]
-/** They were put in this order. Then the first was freed, the second purged, and the third quarantined. */
+/**
+ * They were put in this order. Then the first was freed, the second purged, and the third
+ * quarantined.
+ */
 const CHUNKS = Array.from({ length: 18 }, (_, i) =>
   newChunk(Buffer.alloc(SIZES[i % SIZES.length]!, `chunk ${i}, `)),
 )

@@ -1,7 +1,7 @@
 // @module-tag slow
 /**
- * The recorded node can be read and changed. Data from before the first release is refused, with a way out.
- * See docs/internals/hacking.md#changing-the-format.
+ * The recorded node can be read and changed. Data from before the first release is refused, with a
+ * way out. See docs/internals/hacking.md#changing-the-format.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
@@ -17,7 +17,10 @@ import { ROOT, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 import { exactTree, localTree, writeTree } from '../support/trees.js'
 
-/** The fixture also has what is usually kept elsewhere: a vault with its words, an export, and the journal of a mount. */
+/**
+ * The fixture also has what is usually kept elsewhere: a vault with its words, an export, and the
+ * journal of a mount.
+ */
 const elsewhere = (dataDir: string, name = '') => join(dataDir, 'elsewhere', name)
 
 async function checkOthers(node: TestNode): Promise<void> {
@@ -78,7 +81,7 @@ test('formats: the recorded node opens, with its files', async () => {
   await checkOthers(node)
 })
 
-test('formats: the directory of a build from before the number is refused', async () => {
+test('formats: a directory from a build that predates format numbers is rejected', async () => {
   const dataDir = tempDir()
   writeTree(dataDir, { 'version.json': '{"format":1}' })
   const { stderr } = await runCli(['start', '--data-dir', dataDir])
@@ -88,8 +91,9 @@ test('formats: the directory of a build from before the number is refused', asyn
 const git = (...args: string[]) => spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' })
 
 /**
- * Stands in for npm. With this clone's packages one folder above it, the build leaves out the web app. The old decoders
- * for thumbnails are no longer among these packages, so their worker is emptied.
+ * Stands in for npm. With this clone's packages one folder above it, the build leaves out the web
+ * app. The old decoders for thumbnails are no longer among these packages, so their worker is
+ * emptied.
  */
 const NPM = `npm() {
   case "$*" in
@@ -99,7 +103,7 @@ const NPM = `npm() {
   esac
 }`
 
-test('formats: format 5 is refused untouched, and the command in the hint gets its files', async ({
+test('formats: format 5 is rejected and left unchanged, and the suggested command recovers its files', async ({
   skip,
 }) => {
   const dataDir = unpack(5)
@@ -119,7 +123,7 @@ test('formats: format 5 is refused untouched, and the command in the hint gets i
   expect((await node.ok(['cat', '/files/letters/a.txt'])).stdout).toBe('second')
 })
 
-test('formats: --version names the commit and the format', async () => {
+test('formats: --version prints the commit and the format', async () => {
   const commit = existsSync(join(ROOT, '.git')) && git('rev-parse', 'HEAD').stdout?.slice(0, 8)
   const { stdout } = await runCli(['--version'])
   expect(stdout.replace('-dirty', '')).toContain(

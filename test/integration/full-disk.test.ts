@@ -77,7 +77,7 @@ function expectFull(result: RunResult): void {
 }
 
 test.skipIf(!CAN_MOUNT)(
-  'full disk: reports it, loses nothing, and works again after gc',
+  'full disk: is reported, loses no data, and works again after gc',
   async () => {
     const node = await spawnNode({
       dataDir: join(smallDisk(DISK_BYTES)!, 'dps'),
@@ -118,7 +118,7 @@ test.skipIf(!CAN_MOUNT)(
   },
 )
 
-test.skipIf(!CAN_MOUNT)('full disk: filled by another program, to the last byte', async () => {
+test.skipIf(!CAN_MOUNT)('full disk: completely filled by another program', async () => {
   const disk = smallDisk(DISK_BYTES)!
   // Nothing held back: the database itself meets the end of the disk in the middle of a write.
   const node = await spawnNode({ dataDir: join(disk, 'dps'), env: { DPS_STORE_RESERVE: '0' } })
@@ -167,7 +167,7 @@ test.skipIf(!CAN_MOUNT)('full disk: filled by another program, to the last byte'
 })
 
 test.skipIf(!CAN_MOUNT)(
-  'full disk: with the defaults, a small one gives most to files, and survives a crash at its last byte',
+  'full disk: by default, a small disk is mostly available for files, and survives a crash when full',
   async () => {
     const disk = smallDisk(256 * MIB)!
     const node = await spawnNode({ dataDir: join(disk, 'dps') })
@@ -193,7 +193,7 @@ test.skipIf(!CAN_MOUNT)(
   },
 )
 
-test('full disk: a node respects its capacity, and gc makes room', async () => {
+test('full disk: a node respects its capacity, and gc frees space', async () => {
   const node = new TestNode({ env: { DPS_STORE_CAPACITY: String(96 * MIB) } }, tempDir('dps-node-'))
   await node.start()
   const source = tempDir('dps-source-')
@@ -215,7 +215,7 @@ test('full disk: a node respects its capacity, and gc makes room', async () => {
 })
 
 test.runIf(existsSync('/dev/full'))(
-  'full disk: a node goes on without its output and its log',
+  'full disk: a node keeps running when it cannot write its output or log',
   async () => {
     const dataDir = join(tempDir('dps-node-'), 'data')
     ensureBuilt()

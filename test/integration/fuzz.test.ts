@@ -7,7 +7,8 @@ import { ensureBuilt, ROOT } from '../support/processes.js'
 test('fuzz: the command attacks a node, which continues to serve', () => {
   ensureBuilt()
   const args = [join(ROOT, 'test/fuzz/main.mjs'), '--seconds', '5', '--seed', '1']
-  // The test doesn't check speed, which depends on the machine. It only checks that the fuzzer works.
+  // The test doesn't check speed, which depends on the machine. It only checks that the fuzzer
+  // works.
   const fuzz = spawnSync(process.execPath, [...args, '--ready-ms', '60000'], { encoding: 'utf8' })
   expect(fuzz.stdout + fuzz.stderr).toMatch(/^seed 1, 5 s\nfine: \d+ \w+/)
   expect(fuzz.status).toBe(0)

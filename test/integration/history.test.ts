@@ -30,7 +30,7 @@ async function verified(node: TestNode) {
 }
 
 test(
-  'history: the chains of all members are equal after leaders were killed under load',
+  'history: all members have identical chains after leaders are killed under load',
   async () => {
     const cluster = await TestCluster.start(3, () => ({ env: { DPS_HISTORY_INTERVAL: '1s' } }))
     const [first] = cluster.nodes as [TestNode]
@@ -94,7 +94,7 @@ test(
   20_000 * BLOCKS,
 )
 
-test('history: paths can be read as they were', async () => {
+test('history: earlier versions of paths can be read', async () => {
   const node = await spawnNode()
   const text = async (args: string[]) => (await node.ok(args)).stdout
   await node.ok(['mkdir', '/notes'])
@@ -138,7 +138,7 @@ test('history: paths can be read as they were', async () => {
     expect.objectContaining({ path: '/notes/a.txt', firstHeight: 1, lastHeight: 1 }),
     expect.objectContaining({ path: '/b.txt', firstHeight: 2, lastHeight: 3 }),
   ])
-  expect(await text(['purge', cid, '--force'])).toContain('for good\n')
+  expect(await text(['purge', cid, '--force'])).toContain('permanently\n')
   const purged = await node.run(['cat', '/notes/a.txt', '--at', '1'])
   expect(purged.stderr).toMatch(/this version of \/notes\/a.txt was purged on 20/)
   expect(await text(['history', 'verify'])).toMatch(
@@ -151,13 +151,15 @@ test('history: paths can be read as they were', async () => {
   const early = await node.run(['ls', '/', '--at', before])
   expect([early.code, early.stderr]).toEqual([
     4,
-    expect.stringContaining('no block is kept from before'),
+    expect.stringContaining('the history keeps no state from before'),
   ])
   const wrong = await node.run(['ls', '/', '--at', 'yesterday'])
   expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining('2026-12-22 09:00')])
 })
 
-test('history: blocks can be read, made and checked without a running node', async ({ skip }) => {
+test('history: blocks can be read, created and verified without a running node', async ({
+  skip,
+}) => {
   const cluster = await TestCluster.start(1)
   const [node] = cluster.nodes as [TestNode]
   expect((await node.ok(['history', 'ls'])).stderr).toContain('there are no blocks yet')

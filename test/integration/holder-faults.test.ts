@@ -24,7 +24,7 @@ async function holdersOf(node: TestNode, path: string): Promise<string[]> {
   return lastLine<{ holders: string[] }>(stdout).holders
 }
 
-test('put: goes on while a node hangs, and when the disk of another one is full', async () => {
+test("put: continues while one node hangs, and when another's disk is full", async () => {
   // The smallest possible capacity. The others have no limit.
   const envOf = (at: number): Record<string, string> =>
     at === 3 ? { DPS_STORE_CAPACITY: '64MiB' } : {}
@@ -52,7 +52,7 @@ test('put: goes on while a node hangs, and when the disk of another one is full'
   expect(lastLine<{ content: { bytes: number } }>(stdout).content.bytes).toBeLessThan(65 * MIB)
 })
 
-test('get: goes on when a node that sends the file dies', async () => {
+test('get: continues when a node dies while sending the file', async () => {
   const { cluster, first } = await startFour()
   const file = join(tempDir(), 'file')
   // One extent, so that three nodes have all of it.
@@ -72,7 +72,8 @@ test('get: goes on when a node that sends the file dies', async () => {
   for await (const piece of (await cluster.client(reader).downloadPath('/a')).body) {
     hash.update(piece)
     if (victim !== undefined) continue
-    // Kills any of the holders. The file is far from complete, because the reader waits for this loop.
+    // Kills any of the holders. The file is far from complete, because the reader waits for this
+    // loop.
     victim = cluster.others(reader)[1]!
     await victim.kill('SIGKILL')
   }

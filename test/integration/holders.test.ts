@@ -8,7 +8,7 @@ import { MIB, sha256, writeRandomFile } from '../support/data.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-test('holders: an emptied disk is filled again, also when the node is killed meanwhile', async () => {
+test('holders: a wiped disk is refilled, even if the node is killed in the process', async () => {
   const cluster = await TestCluster.start(3)
   const [first, second, third] = cluster.nodes
   const file = join(tempDir(), 'file')

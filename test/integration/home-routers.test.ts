@@ -1,5 +1,7 @@
 // @module-tag full
-/** Clusters whose members are behind home routers, as network namespaces that translate addresses. */
+/**
+ * Clusters whose members are behind home routers, as network namespaces that translate addresses.
+ */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -30,7 +32,7 @@ function statusWith(node: TestNode, text: string): Promise<string> {
 }
 
 test.skipIf(!hasHomes)(
-  'members behind two routers work together through a third member, without any setting',
+  'members behind two routers communicate through a third member without configuration',
   async () => {
     const internet = new Internet(cleanUp)
     const routers = { changesPorts: true }
@@ -50,12 +52,14 @@ test.skipIf(!hasHomes)(
       return stdout.split('\n').some((line) => line.includes(`through ${server.peerId}`))
     })
     await eventually('health', async () =>
-      (await ben.ok(['status', '--verbose'])).stdout.startsWith('Any 1 node may fail'),
+      (await ben.ok(['status', '--verbose'])).stdout.startsWith(
+        'The drive can tolerate the loss of 1 machine',
+      ),
     )
   },
 )
 
-test.skipIf(!hasHomes)('members punch holes in their routers, and then need no relay', async () => {
+test.skipIf(!hasHomes)('members use hole punching, and then need no relay', async () => {
   const internet = new Internet(cleanUp)
   const [s, a, b] = [internet.server('s'), internet.home('a'), internet.home('b')]
   const start = ({ prefix }: typeof s) => spawnNode({ prefix, listen })
@@ -66,7 +70,7 @@ test.skipIf(!hasHomes)('members punch holes in their routers, and then need no r
   // The list shows the oldest connection, so the relayed ones are closed by then.
   const isDirect = async () => (await ben.ok(['swarm', 'peers'])).stdout.includes(`/${a.address}/`)
   await eventually('a direct connection', isDirect, PATIENT)
-  await statusWith(ben, 'Any 1 node may fail')
+  await statusWith(ben, 'The drive can tolerate the loss of 1 machine')
 
   await server.kill()
   // Raft and the files need a connection each, so the remaining one must arrange another.
@@ -76,27 +80,30 @@ test.skipIf(!hasHomes)('members punch holes in their routers, and then need no r
   expect((await ben.ok(['cat', '/after'])).bytes.equals(input)).toBe(true)
 })
 
-test.skipIf(!hasHomes)('a cloud node learns whether its router lets others in', async () => {
-  const internet = new Internet(cleanUp)
-  const home = internet.home('a')
-  const [server, anna] = await Promise.all([
-    spawnNode({ prefix: internet.server('s').prefix, listen, flags: ['--name', 'hub'] }),
-    spawnNode({ prefix: home.prefix, listen, flags: cloud }),
-  ])
-  const outside = `/ip4/${home.address}/tcp/4101`
-  await statusWith(anna, 'Reachable  unknown')
-  await anna.ok(['cluster', 'join', '--full-time', await invite(server)])
-  const closed = await statusWith(anna, `could not connect to ${outside}`)
-  expect(closed).toContain('Reachable  no: ')
-  expect(closed).not.toContain(`Address    ${outside}`)
+test.skipIf(!hasHomes)(
+  'a cloud node detects whether its router allows inbound connections',
+  async () => {
+    const internet = new Internet(cleanUp)
+    const home = internet.home('a')
+    const [server, anna] = await Promise.all([
+      spawnNode({ prefix: internet.server('s').prefix, listen, flags: ['--name', 'hub'] }),
+      spawnNode({ prefix: home.prefix, listen, flags: cloud }),
+    ])
+    const outside = `/ip4/${home.address}/tcp/4101`
+    await statusWith(anna, 'Reachable  unknown')
+    await anna.ok(['cluster', 'join', '--full-time', await invite(server)])
+    const closed = await statusWith(anna, `could not connect to ${outside}`)
+    expect(closed).toContain('Reachable  no: ')
+    expect(closed).not.toContain(`Address    ${outside}`)
 
-  internet.forward('a', 4101)
-  const open = await statusWith(anna, `Reachable  yes: hub has connected to ${outside}`)
-  expect(open).toContain(`Address    ${outside}`)
-  await statusWith(anna, 'Router     no router answers UPnP')
-  const knowsIt = async () => (await server.ok(['swarm', 'addrs'])).stdout.includes(outside)
-  await eventually('the address at the other member', knowsIt, PATIENT)
-})
+    internet.forward('a', 4101)
+    const open = await statusWith(anna, `Reachable  yes: hub connected to ${outside}`)
+    expect(open).toContain(`Address    ${outside}`)
+    await statusWith(anna, 'Router     no router responded to UPnP')
+    const knowsIt = async () => (await server.ok(['swarm', 'addrs'])).stdout.includes(outside)
+    await eventually('the address at the other member', knowsIt, PATIENT)
+  },
+)
 
 test.skipIf(!hasUpnp)(
   'with UPnP, the router forwards the port while a cloud node runs',
@@ -112,7 +119,7 @@ test.skipIf(!hasUpnp)(
       spawnNode({ prefix: home.prefix, listen: '/ip4/0.0.0.0/tcp/5000' }),
     ])
     const outside = `/ip4/${home.address}/tcp/4101`
-    const status = await statusWith(anna, `has connected to ${outside}`)
+    const status = await statusWith(anna, `connected to ${outside}`)
     expect(status).toContain(`Router     forwards ${outside} to this node`)
     expect(status).toContain(`Address    ${outside}`)
     expect(internet.forwarded('a')).toEqual([expect.stringContaining('192.168.1.10:4101')])
@@ -121,7 +128,7 @@ test.skipIf(!hasUpnp)(
   },
 )
 
-test.skipIf(!hasUpnp)('two nodes in one home get different ports, also with UPnP 1', async () => {
+test.skipIf(!hasUpnp)('two nodes in one home get different ports, even with UPnP 1', async () => {
   const internet = new Internet(cleanUp)
   const { prefix, address } = internet.home('a')
   internet.addAddress('a', '192.168.1.11')

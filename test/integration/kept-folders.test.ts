@@ -5,7 +5,7 @@ import { jsonLines, type TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-test('pin add PATH: a folder stays readable without all other nodes', async () => {
+test('pin add PATH: a folder stays readable with all other nodes offline', async () => {
   const cluster = await TestCluster.start(3)
   const [laptop, ...others] = cluster.nodes as [TestNode, TestNode, TestNode]
   const first = others[0] as TestNode

@@ -61,7 +61,7 @@ function addedIn(stdout: string): Added[] {
   return jsonLines<Added>(whole).filter(({ event }) => event === 'added')
 }
 
-test('kill -9: everything that was printed as added is complete', async () => {
+test('kill -9: everything reported as added is complete', async () => {
   const random = seededRandom(seed)
   const node = new TestNode({}, tempDir('dps-node-'))
   await node.ok(['init'])
@@ -148,7 +148,7 @@ const IN_FLIGHT_BYTES_MAX = 48 * MIB
 // Of manifests.
 const EXTRA_BYTES_MAX = MIB
 
-test('kill -9: an interrupted get continues', async () => {
+test('kill -9: an interrupted get resumes', async () => {
   const random = seededRandom(seed + 1)
   const source = tempDir('dps-source-')
   const out = tempDir('dps-out-')
@@ -188,8 +188,8 @@ test('kill -9: an interrupted get continues', async () => {
     expect(await sha256OfFile(target), context).toBe(expected)
     expect(got).toMatchObject({ cid, sizeBytes: TRANSFER_BYTES })
     resumedBytes += got.resumedBytes
-    // The bytes that the client had already must not be sent again. The server counts the bytes that it
-    // sends.
+    // The bytes that the client had already must not be sent again. The server counts the bytes
+    // that it sends.
     const again = servedAfter - servedBefore
     expect(again, context).toBeLessThanOrEqual(TRANSFER_BYTES - got.resumedBytes + EXTRA_BYTES_MAX)
     expect(again, context).toBeGreaterThanOrEqual(TRANSFER_BYTES - got.resumedBytes)

@@ -1,5 +1,8 @@
 // @module-tag full
-/** Nodes, members and devices on LANs as people have them: they find each other, and their connections repair themselves. */
+/**
+ * Nodes, members and devices on LANs as people have them: they find each other, and their
+ * connections repair themselves.
+ */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -22,7 +25,9 @@ async function publish(node: TestNode, sizeBytes = 100_000) {
   return { cid, bytes }
 }
 
-/** Fetches with a single command, which must survive whatever happens to the connections meanwhile. */
+/**
+ * Fetches with a single command, which must survive whatever happens to the connections meanwhile.
+ */
 async function expectFetch(node: TestNode, file: { cid: string; bytes: Buffer }): Promise<void> {
   const { bytes } = await node.ok(['cat', file.cid, '--timeout', `${PATIENCE_MS}ms`])
   expect(bytes.equals(file.bytes)).toBe(true)
@@ -63,19 +68,23 @@ describe.skipIf(!hasLan)('discovery', () => {
     ['only private IPv6', ['fd00:1::10/64'], ['fd00:1::20/64']],
     ['only public IPv6', ['2a00:1::10/64'], ['2a00:1::20/64']],
     ['only link-local IPv6', [], []],
-  ])('nodes with default settings meet on a LAN with %s', async (_, first, second) => {
-    const lan = new Lan()
-    const machines = [
-      lan.machine({ addresses: first }),
-      lan.machine({ addresses: second }),
-    ] as const
-    // Otherwise the link-local IPv6 addresses would do in every case. These machines also show that IPv6 is optional.
-    if (first[0]?.includes('.')) {
-      for (const machine of machines) machine.exec('sysctl -qw net.ipv6.conf.all.disable_ipv6=1')
-    }
-    const [a, b] = await meet(...machines)
-    await expectFetch(b, await publish(a))
-  })
+  ])(
+    'nodes with default settings discover each other on a LAN with %s',
+    async (_, first, second) => {
+      const lan = new Lan()
+      const machines = [
+        lan.machine({ addresses: first }),
+        lan.machine({ addresses: second }),
+      ] as const
+      // Otherwise the link-local IPv6 addresses would do in every case. These machines also show that
+      // IPv6 is optional.
+      if (first[0]?.includes('.')) {
+        for (const machine of machines) machine.exec('sysctl -qw net.ipv6.conf.all.disable_ipv6=1')
+      }
+      const [a, b] = await meet(...machines)
+      await expectFetch(b, await publish(a))
+    },
+  )
 
   test('two nodes form a cluster on a LAN with only link-local IPv6', async () => {
     const lan = new Lan()
@@ -84,7 +93,7 @@ describe.skipIf(!hasLan)('discovery', () => {
     await expectSharedDrive(b, a, '/file')
   })
 
-  test('a node that started without a cable meets the others when it is plugged in', async () => {
+  test('a node that started unplugged discovers the others once it is plugged in', async () => {
     const lan = new Lan()
     const [first, second] = [lan.machine(), lan.machine()]
     second.unplug()
@@ -93,7 +102,7 @@ describe.skipIf(!hasLan)('discovery', () => {
     await b.connectedTo(a)
   })
 
-  test('health warns if mDNS works on no interface', async () => {
+  test('health warns if mDNS does not work on any interface', async () => {
     const machine = new Lan().machine()
     await occupy(machine, `dgram.createSocket('udp6').bind(5353, ready)`)
     const node = await machine.spawnNode()
@@ -102,16 +111,16 @@ describe.skipIf(!hasLan)('discovery', () => {
     )
   })
 
-  test('without peers, a fetch says what the node has tried', async () => {
+  test('without peers, a fetch reports what the node tried', async () => {
     const lan = new Lan()
     const { cid } = await publish(await lan.machine().spawnNode(NO_MDNS))
     const bootstrap = ['/ip4/192.168.1.10/tcp/9']
     const node = await lan.machine().spawnNode({ bootstrap })
     await eventually('the failed dial', () => node.log.includes('connection refused'))
     const { stderr } = await node.run(['cat', cid, '--timeout', '3s'])
-    expect(stderr).toContain('mDNS on eth0 (IPv4), eth0 (IPv6): no peers answered')
+    expect(stderr).toContain('mDNS on eth0 (IPv4), eth0 (IPv6): no peers responded')
     expect(stderr).toContain(`bootstrap: cannot connect to ${bootstrap[0]}: connection refused`)
-    expect(stderr).toContain('no peers are known')
+    expect(stderr).toContain('no previously known peers')
   })
 })
 
@@ -154,11 +163,12 @@ describe.skipIf(!hasLan)('changed addresses', () => {
     await laptop.ok(['ls'])
   })
 
-  test('a slow connection stays open while the sender has nothing but heartbeats to hear', async () => {
+  test('a slow connection stays open while the sender receives only heartbeats', async () => {
     const lan = new Lan()
     const machines = [lan.machine(), lan.machine()] as const
     const [publisher, fetcher] = await meet(...machines)
-    // At this rate, neither a ping nor enough data for a window update gets through within the limit for silence.
+    // At this rate, neither a ping nor enough data for a window update gets through within the
+    // limit for silence.
     const file = await publish(publisher, 150_000)
     machines[0].limit('32kbit', 2000, '3kb')
     await expectFetch(fetcher, file)
@@ -169,7 +179,8 @@ describe.skipIf(!hasLan)('changed addresses', () => {
 describe.skipIf(!hasLan)('unreachable addresses', () => {
   /** Starts a node that announces addresses which drop all packets, before the one that works. */
   function spawnWithDeadEnds(machine: LanMachine, bootstrap: string[] = []): Promise<TestNode> {
-    // With this interface, the dead addresses look as near as the one that works, and sorting doesn't help.
+    // With this interface, the dead addresses look as near as the one that works, and sorting
+    // doesn't help.
     machine.addDeadEnd('vpn', '10.0.0.1/8')
     machine.exec('ip link set vpn arp off')
     const dead = [1, 2, 3, 4, 5, 6].map((number) => `10.${number}.0.1`)
@@ -177,7 +188,7 @@ describe.skipIf(!hasLan)('unreachable addresses', () => {
     return machine.spawnNode({ bootstrap, env: { ...NO_MDNS.env, DPS_NETWORK_ANNOUNCE: announce } })
   }
 
-  test('the first fetch from a provider that the DHT has named works', async () => {
+  test('the first fetch from a provider found through the DHT succeeds', async () => {
     const lan = new Lan()
     const hub = await lan.machine().spawnNode(NO_MDNS)
     const bootstrap = hub.addrs.filter((addr) => addr.includes('192.168'))
@@ -224,7 +235,7 @@ describe.skipIf(!hasLan)('the default IPv6 listener', () => {
     return code === 0 && (await visitor.run(['ping', peerId])).code === 0
   }
 
-  test('admits strangers only from private addresses and from its subnet, unless it was configured', async () => {
+  test('admits strangers only from private addresses and its own subnet, unless explicitly configured', async () => {
     const lan = new Lan()
     const home = lan.machine({ addresses: ['2a00:1::10/64'] })
     const [node, neighbour, privately, outsider] = await Promise.all([
@@ -244,7 +255,7 @@ describe.skipIf(!hasLan)('the default IPv6 listener', () => {
     expect(await isAdmitted(neighbour, onlyIpv4)).toBe(false)
   })
 
-  test('admits a member from anywhere, and still no stranger', async () => {
+  test('admits members from anywhere, but still rejects strangers', async () => {
     const lan = new Lan()
     const home = lan.machine({ addresses: ['2a00:1::10/64'] })
     const travelling = lan.machine({ addresses: ['2a00:1::30/64'] })
@@ -262,7 +273,7 @@ describe.skipIf(!hasLan)('the default IPv6 listener', () => {
     expect(await isAdmitted(outsider, node)).toBe(false)
   })
 
-  test('is optional: the node also starts if it cannot be opened', async () => {
+  test('is optional: the node starts even if it cannot be opened', async () => {
     const machine = new Lan().machine()
     await occupy(
       machine,

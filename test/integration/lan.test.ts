@@ -13,7 +13,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 const hasCurl = spawnSync('curl', ['--version']).error === undefined
 
 test.skipIf(!canMakeHosts() || !hasCurl)(
-  'the owner opens the drive to the local network, until the owner closes it',
+  'the drive is accessible on the local network from when the owner opens it until they close it',
   async () => {
     const hosts = new Hosts(2, cleanUp)
     const [server, laptop] = [hosts.prefix(0), hosts.prefix(1)]
@@ -44,7 +44,7 @@ test.skipIf(!canMakeHosts() || !hasCurl)(
     await Promise.all([once(other, 'exit'), other.kill()])
 
     const { stdout } = await node.ok(['web', '--lan'])
-    expect(stdout).toContain(`In your network https://${hosts.control(0)}:4180/#login=`)
+    expect(stdout).toContain(`On your network https://${hosts.control(0)}:4180/#login=`)
     expect(stdout).toContain(`Also at ${url}, https://10.8.0.1:4180\n`)
     const trusted = join(tempDir(), 'drive.crt')
     writeFileSync(trusted, authority())

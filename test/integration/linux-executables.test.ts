@@ -1,7 +1,8 @@
 // @module-tag full
 /**
- * The two executables that an x64 machine builds for Linux: what they need from the system, and that the one for arm64
- * works under emulation. Building them downloads Node.js and the native addons from npm, once.
+ * The two executables that an x64 machine builds for Linux: what they need from the system, and
+ * that the one for arm64 works under emulation. Building them downloads Node.js and the native
+ * addons from npm, once.
  */
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -58,7 +59,7 @@ describe.skipIf(!isLinuxX64).for([
     program = arch === 'arm64' ? emulated(executable) : executable
   }, 600_000)
 
-  test('has its own addons, and needs the glibc that the docs state', ({ skip }) => {
+  test('has its own addons, and requires the documented glibc version', ({ skip }) => {
     if (cannotRun !== undefined) skip(cannotRun)
     if (!hasProgram('readelf')) skip('binutils is missing')
     const addons = addonsOf(program)
@@ -78,14 +79,15 @@ describe.skipIf(!isLinuxX64).for([
     expect(page).toContain(`needs glibc ${glibcNeededBy(essential)} `)
     expect(page).toContain(`QUIC needs glibc ${glibcNeededBy(quic)};`)
 
-    // Without LD_BIND_NOW, a symbol that the injection has lost would fail only when it is first called.
+    // Without LD_BIND_NOW, a symbol that the injection has lost would fail only when it is first
+    // called.
     const load = 'for (const path of process.argv.slice(1)) process.dlopen({ exports: {} }, path)'
     execFileSync(program, ['--as-node', '-e', load, ...addons], { env: { LD_BIND_NOW: '1' } })
   })
 
   if (arch !== 'arm64') return
 
-  test('stores files, makes a thumbnail, and joins an x64 node', async ({ skip }) => {
+  test('stores files, generates a thumbnail, and joins an x64 node', async ({ skip }) => {
     if (cannotRun !== undefined) skip(cannotRun)
     const flags = ['--listen', '/ip4/127.0.0.1/udp/0/quic-v1']
     const [arm, x64] = await Promise.all([
@@ -113,7 +115,7 @@ describe.skipIf(!isLinuxX64).for([
   })
 })
 
-test('a build fails if a native addon does not exist for its system', () => {
+test('a build fails if a native addon is missing for its platform', () => {
   const code = `import { installAddons } from './scripts/executable/addons.mjs'
     installAddons(['@chainsafe/libp2p-quic'], { platform: 'linux', arch: 'arm' })`
   const install = () =>

@@ -1,5 +1,7 @@
 // @module-tag full
-/** Files that can't be read: every check fails, one command lists them, and another gives them up. */
+/**
+ * Files that can't be read: every check fails, one command lists them, and another gives them up.
+ */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -15,7 +17,7 @@ async function listed(node: TestNode): Promise<string[]> {
   return lines.map((line) => JSON.parse(line)).map(({ state, path }) => `${state} ${path}`)
 }
 
-test('lost files: all checks fail until the files are given up', async () => {
+test('lost files: all checks fail until the loss is accepted', async () => {
   const env = { DPS_CLUSTER_SUSPECT_AFTER: '1s' }
   const cluster = await TestCluster.start(3, (at) => ({ env, flags: ['--name', `n${at}`] }))
   const [a, , c] = cluster.nodes as [TestNode, TestNode, TestNode]
@@ -36,7 +38,7 @@ test('lost files: all checks fail until the files are given up', async () => {
 
   const name = `n${cluster.nodes.indexOf(holder)}`
   expect((await other.run(['cat', '/one'])).stderr).toContain(
-    `is on ${name}, which does not answer`,
+    `is on ${name}, which is not responding`,
   )
 
   // The holder returns while the question is open.
@@ -50,7 +52,7 @@ test('lost files: all checks fail until the files are given up', async () => {
     ['repair', 'give-up', '--unavailable', '--data-dir', other.dataDir],
     asked,
   )
-  expect(stderr).toContain('/one stays: it can be read again')
+  expect(stderr).toContain('/one was kept because it is readable again')
   await holder.kill()
 
   // The holder returns with an empty disk. The state still names it, because it was the last one.

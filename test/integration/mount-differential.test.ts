@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * Random system calls by two users must give the same results in a mount as on the local disk, and leave the same tree.
- * `DPS_TEST_SEED` repeats a run, and `DPS_TEST_RUNS` makes it longer.
+ * Random system calls by two users must give the same results in a mount as on the local disk, and
+ * leave the same tree. `DPS_TEST_SEED` repeats a run, and `DPS_TEST_RUNS` makes it longer.
  */
 import { execFile, execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
@@ -19,7 +19,10 @@ const SEED = Number(process.env.DPS_TEST_SEED ?? 1)
 const RUNS = Number(process.env.DPS_TEST_RUNS ?? 10)
 const TEAM = 2000
 
-/** The table of differences from a disk: the error of a call that the mount refuses, or a field of `stat` that differs. */
+/**
+ * The table of differences from a disk: the error of a call that the mount refuses, or a field of
+ * `stat` that differs.
+ */
 const DIFFERENCES = new Map(
   [
     ...fs
@@ -72,7 +75,7 @@ describe.skipIf(noMountReason !== undefined)(
     }
 
     test.for([1, 2] as const)(
-      'are the same through %i of two mounts',
+      'behave identically through %i of two mounts',
       { timeout: 3_600_000 },
       async (count) => {
         const property = fc.asyncProperty(
@@ -92,7 +95,7 @@ describe.skipIf(noMountReason !== undefined)(
       },
     )
 
-    test('differ as the docs say', async () => {
+    test('differ as documented', async () => {
       const refused = CALL_NAMES.filter((call) => DIFFERENCES.get(call) !== undefined)
       const places: Record<string, object> = {
         link: { path: 'a', to: 'b' },

@@ -57,7 +57,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       await eventually('the host sees new files', () => existsSync(at(here, 'later')))
     })
 
-    test('a machine that was cut off does not overwrite a shared file that another one has used', async () => {
+    test('a partitioned machine does not overwrite a shared file that another machine has used', async () => {
       const { hosts, folders } = mounted
       const [here, there] = await followers()
       const at = (host: number, name: string) => join(folders[host]!, name)
@@ -79,7 +79,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
     })
 
     // The last test, because the nodes that it starts again end with it.
-    test('after kill -9 of leader, node and server, a file is whole and has what was synced', async () => {
+    test('after kill -9 of leader, node and server, a file is intact and contains all synced data', async () => {
       const { cluster, folders } = mounted
       await cluster.whole()
       const [here, there] = await followers()
@@ -125,7 +125,10 @@ const DIGITS = 8
 /** Several calls of the mount, and several chunks. */
 const FILE_BYTES = 1_600_000
 
-/** Overwrites a file in place again and again, each time with its next number, and prints the numbers that it has synced. */
+/**
+ * Overwrites a file in place again and again, each time with its next number, and prints the
+ * numbers that it has synced.
+ */
 const WRITER = `
 import errno, itertools, os, select, sys
 for version in itertools.count(1):

@@ -2,7 +2,8 @@
 /**
  * Two machines have the same cluster as a folder.
  *
- * `MINUTES=60 npm run endurance:mount` keeps both at work for an hour, and prints their memory each minute.
+ * `MINUTES=60 npm run endurance:mount` keeps both at work for an hour, and prints their memory each
+ * minute.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -95,7 +96,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       }
     })
 
-    test('one host has what tar, git and rsync write on the other', async ({ skip }) => {
+    test('one host sees what tar, git and rsync write on the other', async ({ skip }) => {
       const archive = join(tempDir(), 'archive.tar')
       must('tar', 'cf', archive, '-C', SOURCE, '.')
       mkdirSync(join(here, 'code'))

@@ -10,7 +10,7 @@ import { spawnNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 
 test.skipIf(noMountReason !== undefined)(
-  `mount (${noMountReason ?? 'offline'}): files stay readable without the majority`,
+  `mount (${noMountReason ?? 'offline'}): files stay readable without a quorum`,
   async () => {
     const [a, b] = await Promise.all([spawnNode(), spawnNode()])
     const token = (await a.ok(['cluster', 'invite'])).stdout.trim()

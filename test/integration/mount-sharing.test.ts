@@ -1,5 +1,8 @@
 // @module-tag full
-/** Two machines, and other protocols, use the files of a mount. The differential test has the rules for one machine. */
+/**
+ * Two machines, and other protocols, use the files of a mount. The differential test has the rules
+ * for one machine.
+ */
 import { execFile, execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -51,7 +54,7 @@ describe.skipIf(noMountReason !== undefined)(`two mounts (${noMountReason ?? 'tw
     }
   })
 
-  test('a lock stays with its file on both machines, and not with its name', async () => {
+  test('a lock follows its file, not its name, on both machines', async () => {
     expect((await shell(MOVED_LOCK, ...newFolder())).split('\n')).toEqual([
       'moved: locked locked',
       'old name: free free',
@@ -60,7 +63,7 @@ describe.skipIf(noMountReason !== undefined)(`two mounts (${noMountReason ?? 'tw
     ])
   })
 
-  test('of two machines that create a lock file at the same time, one gets the lock', async () => {
+  test('when two machines race to create a lock file, only one gets the lock', async () => {
     const both = newFolder()
     for (let round = 0; round < 5; round++) {
       const lock = (folder: string) =>
@@ -69,7 +72,7 @@ describe.skipIf(noMountReason !== undefined)(`two mounts (${noMountReason ?? 'tw
     }
   })
 
-  test('a program follows its folder to a place that its machine has not seen', async () => {
+  test('a program follows its folder to a location that its machine has not seen yet', async () => {
     const [here, there] = newFolder()
     fs.mkdirSync(join(here, 'work'))
     const move = 'mkdir -p "$2/new/deep"; mv "$2/work" "$2/new/deep/"; sleep 1'
@@ -77,7 +80,7 @@ describe.skipIf(noMountReason !== undefined)(`two mounts (${noMountReason ?? 'tw
     expect(fs.readFileSync(join(there, 'new/deep/work/file'), 'utf8')).toBe('text\n')
   })
 
-  test('a new file whose place another machine has taken is reported or kept', async () => {
+  test('a new file whose path was taken by another machine is reported or kept', async () => {
     const [here, there] = newFolder()
     fs.mkdirSync(join(here, 'empty'))
     const [gone, taken] = ['empty/file', 'taken'].map((name) => fs.openSync(join(here, name), 'w'))
@@ -107,7 +110,7 @@ describe.skipIf(noMountReason !== undefined)(`two mounts (${noMountReason ?? 'tw
       expect(await python(ATTRIBUTES, join(local, copy, 'file'))).toBe("user.colour b'blue'\n")
   })
 
-  test('a hook that is not executable does not count', async () => {
+  test('a hook that is not executable is ignored', async () => {
     const [here] = newFolder()
     const script = 'cd "$1"; echo "exit 1" > hook; test ! -x hook; chmod +x hook; test -x hook'
     await shell(`${script}; mkdir "$2/ipfs"`, here, mounts[0]!)
@@ -172,7 +175,7 @@ describe.skipIf(noMountReason !== undefined)(
       }
     })
 
-    test('that is locked stays so after a crash of the server', async () => {
+    test('stays locked after a server crash', async () => {
       const node = await spawnNode()
       const [here, there] = [await mountNode(node), await mountNode(node)]
       const script = `exec 8> "$1/new" ; flock 8; echo > "$1/old"; exec 9< "$1/old"; flock 9
@@ -181,7 +184,7 @@ describe.skipIf(noMountReason !== undefined)(
       expect(await shell(script, here, there, `${mountServerOf(here)}`)).toBe('locked\nlocked\n')
     })
 
-    test('is not committed in part when a child of its program closes it', async () => {
+    test('is not partially committed when a child process closes it', async () => {
       const node = await spawnNode()
       const path = join(await mountNode(node), 'large')
       const file = fs.openSync(path, 'w')

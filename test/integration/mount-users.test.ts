@@ -26,7 +26,7 @@ function folderForAll(): string {
 }
 
 test.skipIf(!hasFuse3 || !isReadable)(
-  'an ordinary user mounts the cluster, and only this user sees it',
+  'an ordinary user can mount the cluster, and only that user sees it',
   async () => {
     const { mode } = statSync('/dev/fuse')
     chmodSync('/dev/fuse', 0o666)
@@ -52,7 +52,7 @@ test.skipIf(!hasFuse3 || !isReadable)(
 )
 
 test.skipIf(!hasFuse3 || noMountReason !== undefined)(
-  'mount(8) mounts the cluster with the options of a line in /etc/fstab',
+  'mount(8) mounts the cluster with options from /etc/fstab',
   async () => {
     const node = await spawnNode()
     const text = join(tempDir(), 'text')
@@ -61,7 +61,8 @@ test.skipIf(!hasFuse3 || noMountReason !== undefined)(
     await node.ok(['put', text, '/photos/text'])
     const folder = folderForAll()
     const options = `data-dir=${node.dataDir},ro,allow_other,_netdev`
-    // `mount` looks for `-t fuse.dps-node` only in the folders of the system, and here it isn't installed.
+    // `mount` looks for `-t fuse.dps-node` only in the folders of the system, and here it isn't
+    // installed.
     const args = ['-t', 'fuse', `${BIN}#dps:/photos`, folder, '-o', options]
     cleanUp(() => void spawnSync('umount', ['-l', folder]))
     const mounted = spawnSync('mount', args, { encoding: 'utf8' })

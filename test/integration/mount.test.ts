@@ -38,7 +38,7 @@ import { eventually, tempDir } from '../support/temp.js'
 const BYTES = 4 * 1024 * 1024
 
 describe.skipIf(noMountReason !== undefined)(`mount (${noMountReason ?? 'a real folder'})`, () => {
-  test('a mounted folder has the files of the cluster, and shows changes by others', async () => {
+  test("a mounted folder shows the cluster's files and changes made by others", async () => {
     const node = await spawnNode()
     const source = join(ROOT, 'src/base')
     await node.ok(['put', '-r', source, '/code'])
@@ -66,7 +66,7 @@ describe.skipIf(noMountReason !== undefined)(`mount (${noMountReason ?? 'a real 
   })
 
   test.skipIf(!hasProgram('python3'))(
-    'a write that waits is appended once, also if a signal arrives',
+    'a blocked write is appended once, even if a signal arrives',
     async () => {
       const node = await spawnNode()
       const path = join(await mountNode(node), 'log')
@@ -85,7 +85,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     },
   )
 
-  test('a program that stands in a removed folder changes nothing else', async () => {
+  test('a program whose working directory was removed changes nothing else', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     writeFileSync(join(folder, 'taxes'), 'precious')
@@ -123,7 +123,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     expect(readdirSync(join(folder, 'build'))).toEqual(['new'])
   })
 
-  test('the attributes of a deleted open file are its own', async () => {
+  test('a deleted open file keeps its own attributes', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const text = join(tempDir(), 'text')
@@ -143,7 +143,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     }
   })
 
-  test('the folder .history has the past, and --at shows only the past', async () => {
+  test('the .history folder shows history, and --at shows only an earlier state', async () => {
     const node = await spawnNode()
     const text = join(tempDir(), 'text')
     writeFileSync(text, 'before')
@@ -162,7 +162,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     expect(() => writeFileSync(join(past, 'text'), 'x')).toThrow('EROFS')
   })
 
-  test('programs change files as on a disk, and the cluster has the result', async () => {
+  test('programs modify files as on a local disk, and the cluster stores the result', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const at = (...names: string[]) => join(folder, ...names)
@@ -237,7 +237,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     expect(() => unlinkSync(join(folder, 'file'))).toThrow('EROFS')
   })
 
-  test('holes take no space, and a change of a file of 100 GB stores a chunk', async () => {
+  test('holes take no space, and a change to a 100 GB file stores one chunk', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const storedBytes = async () =>
@@ -256,7 +256,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     expect(stdout).toBe('\0\0xx')
   })
 
-  test('open files survive a crash of the server, and lost writes are reported', async () => {
+  test('open files survive a server crash, and lost writes are reported', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const crash = () => process.kill(mountServerOf(folder), 'SIGKILL')
@@ -273,7 +273,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     expect(readdirSync(folder)).toContain('kept')
   })
 
-  test('a file is old or new after two crashes of the server, and its program is told', async () => {
+  test('a file has its old or new content after two server crashes, and its program is notified', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const path = join(folder, 'file')
@@ -298,12 +298,13 @@ os.kill(${node.pid}, signal.SIGCONT)`
     await eventually('it is committed', () => isCommitted('new content'))
   })
 
-  test("a program can't go on with the old content when node and server have crashed together", async () => {
+  test("a program can't continue with stale content after the node and server crash together", async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const path = join(folder, 'file')
     writeFileSync(path, 'old content')
-    // Not this process: it would take the open file along into the new node, which then waits for itself.
+    // Not this process: it would take the open file along into the new node, which then waits for
+    // itself.
     const program = spawn('python3', ['-c', WRITER, path], { stdio: ['pipe', 'pipe', 'inherit'] })
     let said = ''
     program.stdout.on('data', (text) => {
@@ -320,7 +321,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     expect(readFileSync(path, 'utf8')).toBe('old content')
   })
 
-  test('others see a file old or new, and a reader keeps the version that it has opened', async () => {
+  test('others see either the old or the new file, and a reader keeps the version it opened', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const path = join(folder, 'file')
@@ -359,7 +360,7 @@ os.kill(${node.pid}, signal.SIGCONT)`
     closeSync(reader)
   })
 
-  test('a node that is killed loses nothing that was synced, and the mount goes on', async () => {
+  test('a killed node loses no synced data, and the mount keeps working', async () => {
     const node = await spawnNode()
     const folder = await mountNode(node)
     const file = openSync(join(folder, 'file'), 'w+')

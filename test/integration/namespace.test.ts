@@ -63,7 +63,7 @@ async function collect(node: TestNode): Promise<Freed> {
   return lastLine<Freed>((await node.ok(['gc', '--json'])).stdout)
 }
 
-test('namespace: every command, through a node and on the directory alone', async () => {
+test('namespace: every command works through a node and directly on the data directory', async () => {
   const node = await spawnNode({ spawnsCommands: true })
   const source = tempDir('dps-source-')
   mkdirSync(join(source, 'photos', 'old'), { recursive: true })
@@ -155,7 +155,7 @@ test('namespace: getting a private file reveals nothing to the swarm', async () 
 
 const KILLS = 4
 
-test('kill -9 during put: each file is complete or missing, and no chunks are left', async () => {
+test('kill -9 during put: each file is complete or absent, and no chunks leak', async () => {
   const random = seededRandom(seed)
   const node = new TestNode({}, tempDir('dps-node-'))
   await node.ok(['init'])
@@ -232,7 +232,7 @@ test('kill -9 during put: each file is complete or missing, and no chunks are le
   expect(cut).toBeGreaterThanOrEqual(KILLS / 4)
 })
 
-test('namespace: members see the same tree, and read files of each other', async () => {
+test("namespace: members see the same tree, and can read each other's files", async () => {
   const [first, second] = await Promise.all([spawnNode(), spawnNode()])
   const { token } = lastLine<{ token: string }>(
     (await first!.ok(['cluster', 'invite', '--json'])).stdout,

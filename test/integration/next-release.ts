@@ -1,6 +1,7 @@
 /**
- * Builds a later release from these sources, as docs/internals/hacking.md tells a developer to make one. Its files have a
- * colour: a further field of a sealed record and of the API, with a command and a method that set it.
+ * Builds a later release from these sources, as docs/internals/hacking.md tells a developer to make
+ * one. Its files have a colour: a further field of a sealed record and of the API, with a command
+ * and a method that set it.
  */
 import { FEATURE_LEVEL } from '../../src/base/index.js'
 import { packageVersion } from '../../src/config/index.js'
@@ -73,7 +74,7 @@ const CHANGES: SourceChange[] = [
     'src/gateway/api/edit-service.ts',
     'setUserAttribute: {',
     `setColour: {
-      verb: 'write', paths: itsPath,
+      verb: 'write', paths: requestPath,
       run: ({ path, colour }, call) => editing.setColour(path, colour, call.options),
     },
     $&`,

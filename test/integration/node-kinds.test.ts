@@ -1,5 +1,8 @@
 // @module-tag full
-/** Two nodes and a witness survive the loss of either node, and a part-time node may sleep at any time. */
+/**
+ * Two nodes and a witness survive the loss of either node, and a part-time node may sleep at any
+ * time.
+ */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { MIB, sha256, writeRandomFile } from '../support/data.js'
@@ -16,7 +19,7 @@ interface NodeLine {
   partTime: boolean
 }
 
-test('witness: either of two nodes may fail, and the cluster goes on', async () => {
+test('witness: the cluster continues if either of two nodes fails', async () => {
   const cluster = await TestCluster.start(4, undefined, ['', 'witness', 'part-time'])
   const [first, second, witness, laptop] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   const folder = tempDir()
@@ -45,7 +48,7 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
     )
 
   for (const [i, node] of cluster.nodes.entries()) await put(node, `from-${i}`, (i + 1) * MIB)
-  await tolerates(second, 'Any 1 node may fail')
+  await tolerates(second, 'The drive can tolerate the loss of 1 machine')
   await eventually('the extra copies are made, and the witness is empty', async () => {
     const [extra, none] = [await nodeOf(laptop), await nodeOf(witness)]
     return extra.placedBytes === 10 * MIB && none.placedBytes === 0
@@ -59,7 +62,7 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
   // The part-time node sleeps, which changes nothing.
   await laptop.kill('SIGKILL')
   await put(first, 'while-it-sleeps')
-  await tolerates(second, 'Any 1 node may fail')
+  await tolerates(second, 'The drive can tolerate the loss of 1 machine')
 
   for (const [lost, left] of [
     [first, second],
@@ -72,7 +75,7 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
     await readAll(left)
     await put(left, `without-${lost === first ? 'first' : 'second'}`)
     await lost.restart()
-    await tolerates(left, 'Any 1 node may fail')
+    await tolerates(left, 'The drive can tolerate the loss of 1 machine')
   }
 
   await laptop.restart()

@@ -93,10 +93,10 @@ test.skipIf(!hasNamespaces())(
     await program('put', 'package.json', '/shared/a.json')
     expect(await program('ls', '/shared')).toContain('a.json')
     expect(JSON.parse(await program('cat', '/shared/a.json')).name).toBe('dps-node')
-    await expect(program('ls', '/other')).rejects.toThrow(/has no access to \/other/)
+    await expect(program('ls', '/other')).rejects.toThrow(/does not have access to \/other/)
     const wrong = { ...env, DPS_CA: '0'.repeat(64) }
     const stranger = there(process.execPath, ['bin/dps-node.cjs', 'ls', '/shared'], wrong)
-    await expect(stranger).rejects.toThrow(/not from the cluster that DPS_CA names/)
+    await expect(stranger).rejects.toThrow(/not issued by the certificate authority in DPS_CA/)
 
     if (!existsSync(CHROMIUM) || spawnSync('certutil', ['-h']).error !== undefined) {
       skip('its end needs chromium and certutil')

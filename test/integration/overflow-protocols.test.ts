@@ -1,5 +1,8 @@
 // @module-tag full
-/** Files that are larger than the disk arrive by every protocol, and cold files are changed without fetching them. */
+/**
+ * Files that are larger than the disk arrive by every protocol, and cold files are changed without
+ * fetching them.
+ */
 import { hash } from 'node:crypto'
 import { copyFile, open, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -219,7 +222,7 @@ test.each(Object.keys(WAYS_IN))('%s: a file streams through a smaller disk', asy
 })
 
 test.skipIf(noMountReason !== undefined || !canMount())(
-  'two files at once stream through the mount of a node whose disk is really small',
+  'two files stream concurrently through the mount of a node with a very small real disk',
   async () => {
     const node = await spawnNode({ dataDir: join(smallDisk(256 * MIB)!, 'node') })
     await new TestVault().addTo(node, '--overflow')

@@ -1,8 +1,8 @@
 // @module-tag full
 /**
- * A drive that is much larger than its disks, on real S3 stores. With `DPS_TEST_OVERFLOW=full`, three disks of 512 MiB
- * take 10 GiB, among them a file of 3 GiB. That needs about 45 GB in the temporary folder. Otherwise the disks have
- * 160 MiB, of which about a third is left for files.
+ * A drive that is much larger than its disks, on real S3 stores. With `DPS_TEST_OVERFLOW=full`,
+ * three disks of 512 MiB take 10 GiB, among them a file of 3 GiB. That needs about 45 GB in the
+ * temporary folder. Otherwise the disks have 160 MiB, of which about a third is left for files.
  */
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -26,13 +26,19 @@ import { TestVault } from '../support/vault-commands.js'
 const IS_FULL = process.env.DPS_TEST_OVERFLOW === 'full'
 const DISK_BYTES = (IS_FULL ? 512 : 160) * MIB
 const TIMEOUT_MS = IS_FULL ? 3 * HOUR_MS : HOUR_MS / 6
-/** For each way into the drive, in disks: the size of its large file, and that of its others together. */
+/**
+ * For each way into the drive, in disks: the size of its large file, and that of its others
+ * together.
+ */
 const LOADS = IS_FULL
   ? { rclone: [6, 4], mount: [2, 3], sync: [2, 3] }
   : { rclone: [2, 0.125], mount: [0.5, 0], sync: [0.5, 0] }
 const SMALL_FILES = IS_FULL ? 300 : 20
 
-/** Another member takes the place of the vault's writer only after half a minute. So the small trial waits for that once. */
+/**
+ * Another member takes the place of the vault's writer only after half a minute. So the small trial
+ * waits for that once.
+ */
 const STORES = [
   {
     name: 'a Garage of three nodes',
@@ -64,7 +70,10 @@ class Drive {
   readonly hashes = new Map<string, string>()
   sizeBytes = 0
 
-  /** Writes the files for one way into a new local folder, lets `copy` bring them into the drive, and deletes them. */
+  /**
+   * Writes the files for one way into a new local folder, lets `copy` bring them into the drive,
+   * and deletes them.
+   */
   async add(way: keyof typeof LOADS, copy: (folder: string) => Promise<unknown>): Promise<void> {
     const [large, others] = LOADS[way] as [number, number]
     const folder = join(tempDir(), way)
@@ -103,7 +112,7 @@ async function coldBytes({ vaults }: ApiClient): Promise<number> {
 
 for (const { name, command, start, killsWriter } of STORES) {
   test.skipIf(skipReason || !hasServer(command))(
-    `three small disks take many times their size while nodes fail, and ${name} gives the drive back`,
+    `three small disks accept many times their capacity while nodes fail, and ${name} restores the drive`,
     { timeout: TIMEOUT_MS },
     async () => {
       const slowly = { timeoutMs: TIMEOUT_MS }
@@ -167,7 +176,8 @@ for (const { name, command, start, killsWriter } of STORES) {
       )
       expect(await drive.cidsAt(client)).toEqual(cids)
       const downloadedBytes = line.traffic.received - before
-      // A rebuild reads the table at the end of each object. Smaller disks make smaller packs, and so more tables.
+      // A rebuild reads the table at the end of each object. Smaller disks make smaller packs, and
+      // so more tables.
       expect(downloadedBytes).toBeLessThan((IS_FULL ? 0.02 : 0.06) * drive.sizeBytes)
       await drive.expectAt(client, IS_FULL ? '/' : '/mount')
     },

@@ -22,7 +22,7 @@ function folderWith(files: Record<string, string>): string {
   return folder
 }
 
-test('put -r can be repeated, and puts a folder inside a path only if that ends with a slash', async () => {
+test('put -r is idempotent, and puts a folder inside a path only if the path ends with a slash', async () => {
   const node = await spawnNode()
   const folder = folderWith({ a: 'old', b: 'same' })
   await node.ok(['put', '-r', folder, '/docs'])
@@ -34,7 +34,7 @@ test('put -r can be repeated, and puts a folder inside a path only if that ends 
   expect((await node.ok(['ls', '/docs'])).stdout).toBe('Documents/\na\nb\n')
 })
 
-test.skipIf(process.platform !== 'linux')('get keeps the holes of sparse files', async () => {
+test.skipIf(process.platform !== 'linux')('get preserves holes in sparse files', async () => {
   const node = await spawnNode()
   const folder = folderWith({ image: 'data' })
   truncateSync(join(folder, 'image'), 16 * MIB)
@@ -55,7 +55,8 @@ test('with a lost file, get and a vault save the others and exit with 3', async 
   await node.ok(['put', '-r', folder, '/docs'])
   const cid = (await node.ok(['publish', '-r', '-Q', folder])).stdout.trim()
   await node.stop()
-  // The first start moves the chunks from the log of LevelDB to a table, where only our checksum covers them.
+  // The first start moves the chunks from the log of LevelDB to a table, where only our checksum
+  // covers them.
   await node.start()
   await node.stop()
   rot(join(node.dataDir, 'disk'), 'these bytes will rot')
@@ -72,7 +73,7 @@ test('with a lost file, get and a vault save the others and exit with 3', async 
   const vault = await new TestVault().addTo(node)
   expect(await node.run(['vault', 'run'])).toMatchObject({
     code: 3,
-    stdout: expect.stringMatching(/\/docs\/lost: no node that is online has it.* is incomplete/s),
+    stdout: expect.stringMatching(/\/docs\/lost: no online node has it.* is incomplete/s),
   })
   const out = join(tempDir(), 'out')
   const restored = await runCli(['vault', 'restore', vault.location, '--to', out], vault.secrets)

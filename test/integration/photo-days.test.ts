@@ -49,7 +49,7 @@ const takenIn = (year: number) => jpegTakenAt(`${year}`)
 const cachedYears = async (cache: Level) =>
   (await cache.values({ lt: '~' }).all()).map((time) => time.slice(0, 4)).sort()
 
-test('motion photos and videos have their day', async () => {
+test('motion photos and videos get their capture date', async () => {
   const node = await spawnNode()
   await putFolder(node, '/Camera', {
     'motion.heic': motionPhoto(),
@@ -59,7 +59,7 @@ test('motion photos and videos have their day', async () => {
   expect(times).toEqual(['2021-07-04T10:00:00', '2021-07-05T06:30:00Z'])
 })
 
-test('times are cached without a request, and a restart visits only what has changed', async () => {
+test('times are cached without a request, and a restart scans only what has changed', async () => {
   const node = await spawnNode()
   await putFolder(node, '/Old', {
     'a.jpg': takenIn(2001),
@@ -81,7 +81,7 @@ test('times are cached without a request, and a restart visits only what has cha
   expect(await withCache(node, cachedYears)).toEqual(['2003'])
 })
 
-test('the first EXIF block counts, not that of an embedded picture', async () => {
+test('the first EXIF block is used, not that of an embedded picture', async () => {
   const node = await spawnNode()
   const own = takenIn(2024)
   const otherOrder = Buffer.from(own.includes('Exif\0\0II') ? 'Exif\0\0MM\0*' : 'Exif\0\0II*\0')
@@ -89,7 +89,7 @@ test('the first EXIF block counts, not that of an embedded picture', async () =>
   expect((await timesIn(node, 'folder=/Camera')).times).toEqual(['2024-03-02T00:10:00'])
 })
 
-test('a folder is answered in pages of 10,000 entries', async () => {
+test('a folder is returned in pages of 10,000 entries', async () => {
   const node = await spawnNode()
   const others = Array.from({ length: 9_999 }, (_, index) => [`m${index}.txt`, new Uint8Array()])
   await putFolder(node, '/Camera', {
@@ -104,7 +104,7 @@ test('a folder is answered in pages of 10,000 entries', async () => {
   expect(second).toEqual({ times: ['2002-03-02T00:10:00'], next: undefined })
 })
 
-test('a limited user gets no times of a folder outside of their own', async () => {
+test('a restricted user gets no times for folders outside their own', async () => {
   const node = await spawnNode()
   await putFolder(node, '/home', { 'parent.jpg': takenIn(2001) })
   await putFolder(node, '/home/kid', { 'own.jpg': takenIn(2002) })

@@ -29,7 +29,7 @@ function decoders(memoryBytes = 640 * MIB) {
     table,
     decoders: decoderFilesIn(DIST),
     memoryBytes: () => memoryBytes,
-    hasRoom: async () => true,
+    hasFreeSpace: async () => true,
   }
   const [thumbnails, times] = [new Thumbnails(init), new CaptureTimes(init)]
   onTestFinished(async () => void (await Promise.all([thumbnails.stop(), times.stop()])))
@@ -47,7 +47,9 @@ function pixelsOf(jpeg: Uint8Array | undefined) {
   return { width: Number(width), height: Number(height), pixels: ppm.subarray(header.length) }
 }
 
-/** The size, and the colours of the four pixels around the middle. A misplaced tile changes them. */
+/**
+ * The size, and the colours of the four pixels around the middle. A misplaced tile changes them.
+ */
 function looksOf(jpeg: Uint8Array | undefined): string {
   const { width, height, pixels } = pixelsOf(jpeg)
   const colourAt = (x: number, y: number) => {
@@ -90,7 +92,7 @@ function canLimitMemory(): boolean {
 }
 
 describe.skipIf(!hasFfmpeg())('thumbnails', () => {
-  test('HEIC is turned as the camera was held, and a damaged file harms no other', async () => {
+  test('HEIC is rotated to the camera orientation, and a corrupt file does not affect others', async () => {
     const { preview, thumbnails } = decoders()
     const turned = photo('12mp-turned.heic')
     expect(await thumbnails.get('cut', pictureOf(turned.subarray(0, 500)))).toBeUndefined()
@@ -99,11 +101,11 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     expect(looksOf(await preview('one-tile.heic'))).toBe('2048x1536 wb/gr')
   })
 
-  test('250 MiB are enough for 48 megapixels in tiles', async () => {
+  test('250 MiB is enough for a tiled 48-megapixel image', async () => {
     expect(looksOf(await decoders(250 * MIB).preview('48mp.heic'))).toBe('2048x1536 rg/bw')
   })
 
-  test('all formats, orientations and colour models look as they should', async () => {
+  test('all formats, orientations and colour models render correctly', async () => {
     const { preview } = decoders()
     const turned = [2, 3, 4, 5, 6, 7, 8].map((orientation) => `orientation-${orientation}.jpg`)
     const others = 'progressive.jpg alpha.png picture.webp animated.gif alpha.heic 10-bit.heic'
@@ -114,7 +116,7 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     expect(looksOf(await preview('phones/mirrored-tiles.heic'))).toBe('1200x900 rg/bw')
   })
 
-  test('Display P3 is converted to sRGB, and no metadata is passed on', async () => {
+  test('Display P3 is converted to sRGB, and metadata is stripped', async () => {
     const { preview } = decoders()
     for (const name of ['p3.jpg', 'p3.heic', 'p3-nclx.heic']) {
       const [red, green] = pixelsOf(await preview(`phones/${name}`)).pixels
@@ -123,7 +125,7 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     expect(Buffer.from((await preview('small.jpg'))!).includes('2019:03:02')).toBe(false)
   })
 
-  test('a panorama keeps its shape, and a truncated JPEG shows what is there', async () => {
+  test('a panorama keeps its aspect ratio, and a truncated JPEG is partially rendered', async () => {
     const { thumbnails } = decoders()
     const panorama = largeJpeg(24_000, 2_000)
     expect(looksOf(await thumbnails.get('wide', pictureOf(panorama)))).toBe('480x40 rg/bw')
@@ -133,7 +135,7 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
   })
 
   test.skipIf(!canLimitMemory())(
-    'with a limit of 1 GB, a JPEG of 50 megapixels and a HEIC of 48 get thumbnails',
+    'with a 1 GB limit, a 50-megapixel JPEG and a 48-megapixel HEIC get thumbnails',
     async () => {
       const group = fs.mkdtempSync(join(CGROUPS.root, 'dps-photos-'))
       fs.writeFileSync(join(group, CGROUPS.limit), '1000000000')
@@ -166,13 +168,13 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     },
   )
 
-  test('of a video with its index at the end, only a small part is read', async () => {
+  test('only a small part of a video is read if its index is at the end', async () => {
     const video = pictureOf(longVideo(500 * MIB))
     expect(looksOf(await decoders().thumbnails.get('a', video))).toBe('240x320 br/wg')
     expect(video.readBytes).toBeLessThan(50 * MIB)
   })
 
-  test('playlists, rare codecs and videos without an index get none', async () => {
+  test('playlists, rare codecs and videos without an index get no thumbnail', async () => {
     const { thumbnails } = decoders()
     const matroska = (codec: string) =>
       ffmpeg(`-f lavfi -i testsrc -frames 1 -c ${codec} -f matroska -`)
@@ -187,24 +189,21 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     }
   })
 
-  test.skipIf(process.platform !== 'linux')(
-    'ffmpeg gets no more memory than the limit',
-    async () => {
-      const { file } = pictureOf(photo('turned.mp4'))
-      const job = {
-        ffmpeg: findFfmpeg()!,
-        file,
-        demuxer: 'mov',
-        side: 480,
-        timeoutMs: 20_000,
-      } as const
-      expect(
-        await videoFrame({ ...job, memoryBytes: 4 * MIB }, new AbortController()),
-      ).toHaveLength(0)
-    },
-  )
+  test.skipIf(process.platform !== 'linux')('ffmpeg is held to the memory limit', async () => {
+    const { file } = pictureOf(photo('turned.mp4'))
+    const job = {
+      ffmpeg: findFfmpeg()!,
+      file,
+      demuxer: 'mov',
+      side: 480,
+      timeoutMs: 20_000,
+    } as const
+    expect(await videoFrame({ ...job, memoryBytes: 4 * MIB }, new AbortController())).toHaveLength(
+      0,
+    )
+  })
 
-  test('a video whose end is on a node that is away does not count as damaged', async () => {
+  test('a video whose end is on an offline node is not treated as corrupt', async () => {
     const { thumbnails, kept } = decoders()
     const video = pictureOf(longVideo(8 * MIB))
     const { stream } = video.file
@@ -217,7 +216,7 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
   })
 })
 
-test('other programs of the machine cannot read the video that ffmpeg gets', async () => {
+test('other local programs cannot read the video passed to ffmpeg', async () => {
   const source = new VideoSource(pictureOf(photo('turned.mp4')).file)
   onTestFinished(() => source.close())
   const { origin } = new URL(await source.listen())
@@ -225,7 +224,7 @@ test('other programs of the machine cannot read the video that ffmpeg gets', asy
   expect(response.statusCode).toBe(407)
 })
 
-test('the capture time is that of the camera, unless it is nonsense', async () => {
+test('the capture time comes from the camera, unless it is implausible', async () => {
   const { times } = decoders()
   const timeOf = (bytes: Uint8Array) => times.read('a', pictureOf(bytes).file)
   for (const time of [
@@ -247,7 +246,7 @@ test('the capture time is that of the camera, unless it is nonsense', async () =
   expect(atTheEnd.readBytes).toBeLessThan(MIB)
 })
 
-test('a video has its local time if it records one, and otherwise UTC', async () => {
+test('a video uses its local time if recorded, and UTC otherwise', async () => {
   const { times } = decoders()
   for (const [name, time] of Object.entries({
     'phones/iphone.mov': '2021-07-04T23:30:00',
@@ -273,7 +272,7 @@ test('a file in which version 0.2.0 found no time is read again', async () => {
   expect(await times.read('a', pictureOf(motionPhoto()).file)).toBe('2021-07-04T10:00:00')
 })
 
-test('libvips can open no file, and parses only the formats of thumbnails', async () => {
+test('libvips cannot open files, and parses only the formats needed for thumbnails', async () => {
   ensureBuilt()
   const vips = await loadVips(join(DIST, 'decoders/libvips/vips-node.js'))
   onTestFinished(() => vips.shutdown())
@@ -285,7 +284,7 @@ test('libvips can open no file, and parses only the formats of thumbnails', asyn
   expect(() => vips.Image.newFromBuffer(tiff)).toThrow()
 })
 
-test('a limited user gets previews and times only of own files, also if others are cached', async () => {
+test('a restricted user gets previews and times only for their own files, even if others are cached', async () => {
   const node = await spawnNode()
   const ask = (token: string, target: string, init: RequestInit = {}) =>
     fetch(`${node.api}/v1/${target}`, { ...init, headers: { authorization: `Bearer ${token}` } })

@@ -1,5 +1,8 @@
 // @module-tag full
-/** One machine survives the loss of any one disk. The disks are loop devices, which fail under a write load. */
+/**
+ * One machine survives the loss of any one disk. The disks are loop devices, which fail under a
+ * write load.
+ */
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +16,7 @@ import { jsonLines, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
 const TIMEOUT_MS = 600_000
-const PROTECTED = /^Any 1 disk may fail(\n|\. desktop)[\s\S]*Health +ok\n/
+const PROTECTED = /^The drive can tolerate the loss of 1 disk(\n|\. desktop)[\s\S]*Health +ok\n/
 
 /** @param systemBytes the size of the disk with the data directory. The others have 800 MiB */
 async function setUp(count: number, systemBytes = 300 * MIB) {
@@ -41,7 +44,9 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
   test('three disks and a data directory: each is destroyed in turn, and replaced', async () => {
     const { system, disks, folders, server, files } = await setUp(3)
     await server.ok(['config', 'set', 'scrub.period', '9d'])
-    expect((await server.ok(['disk', 'protect', ...folders])).stdout).toContain('erasure code 2+1')
+    expect((await server.ok(['disk', 'protect', ...folders])).stdout).toContain(
+      '2+1 erasure coding',
+    )
     await files.put(server, 70 * MIB)
     await untilStatus(server, PROTECTED)
     const [machine, ...others] = await machines(server)
@@ -59,7 +64,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
       await files.more(10)
       disk.fail()
       await files.more(10)
-      expect(await untilStatus(server, /Health +problems/)).toContain(`the disk of ${disk.folder}`)
+      expect(await untilStatus(server, /Health +problems/)).toContain(`the disk for ${disk.folder}`)
       expect(await stop()).toEqual([])
       await files.check(server)
       disk.replace()
@@ -100,21 +105,22 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
   test('two disks: nothing acknowledged is lost, and one command resumes', async () => {
     const { system, disks, folders, server, files } = await setUp(1, 800 * MIB)
     expect((await server.ok(['disk', 'protect', ...folders])).stdout).toContain('2 copies')
-    await untilStatus(server, /^Any 1 disk may fail, but then files can only be read/)
+    await untilStatus(
+      server,
+      /^The drive can tolerate the loss of 1 disk, but it would become read-only/,
+    )
     let stop = files.keepWriting(server)
     await files.more(10)
     disks[0]!.fail()
-    expect(await untilStatus(server, /can only be read[\s\S]*cluster recover/)).toContain(
-      folders[0],
-    )
+    expect(await untilStatus(server, /read-only[\s\S]*cluster recover/)).toContain(folders[0])
     await stop()
     const recovered = await server.ok(['cluster', 'recover', '--force'])
-    expect(recovered.stderr).toContain('no change until now is lost')
+    expect(recovered.stderr).toContain('no changes made so far will be lost')
     await files.put(server, 1000)
     await files.check(server)
     disks[0]!.replace()
     await server.ok(['disk', 'add', ...folders])
-    await untilStatus(server, /^Any 1 disk may fail[\s\S]*Health +ok\n/)
+    await untilStatus(server, /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/)
 
     stop = files.keepWriting(server)
     await files.more(10)
@@ -124,11 +130,11 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     system.replace()
     await server.ok(['disk', 'restore', ...folders])
     await server.start()
-    await untilStatus(server, /^Any 1 disk may fail[\s\S]*Health +ok\n/)
+    await untilStatus(server, /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/)
     await files.check(server)
   })
 
-  test('four disks: a power cut, a disk that is missing or hangs, and a retirement', async () => {
+  test('four disks: a power cut, a missing or hung disk, and a retirement', async () => {
     const { system, disks, folders, server, files } = await setUp(4)
     await server.ok(['disk', 'protect', ...folders])
     await untilStatus(server, PROTECTED)
@@ -142,7 +148,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     for (const disk of [system, ...disks]) disk.unmount()
     for (const disk of [system, ...disks.slice(1)]) disk.mount()
     await server.start()
-    await untilStatus(server, new RegExp(`the disk of ${folders[0]} is missing`))
+    await untilStatus(server, new RegExp(`the disk for ${folders[0]} is missing`))
     await files.check(server)
     expect(existsSync(folders[0]!), 'nothing is written into the mount point').toBe(false)
     disks[0]!.mount()
@@ -153,7 +159,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await server.start()
     stop = files.keepWriting(server)
     await files.more(10)
-    await untilStatus(server, new RegExp(`the disk of ${folders[1]} .*doesn't answer`))
+    await untilStatus(server, new RegExp(`the disk for ${folders[1]} .*not responding`))
     expect(await stop()).toEqual([])
     resume()
     await untilStatus(server, PROTECTED)
@@ -165,7 +171,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await files.check(server)
   })
 
-  test('a node with added disks converts in place, although it is killed again and again', async () => {
+  test('a node with added disks converts in place, even if it is killed repeatedly', async () => {
     const { disks, folders, server, files } = await setUp(3)
     for (const folder of folders) await server.ok(['disk', 'add', folder])
     for (let at = 0; at < 6; at++) await files.put(server, 40 * MIB)
@@ -216,14 +222,18 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await server.start()
     await untilStatus(server, /another machine has taken over/)
     await untilStatus(server, /^Another machine has taken over/)
-    // Its disks follow it, although they are no longer in its cluster, so it must not become a spare.
+    // Its disks follow it, although they are no longer in its cluster, so it must not become a
+    // spare.
     await server.ok(['cluster', 'leave', '--force'])
     const { stderr } = await server.ok(['cluster', 'join', await invite(desktop)])
     expect(stderr).not.toContain('this machine is a spare')
     expect(stderr).toContain('node set desktop --part-time')
-    await untilStatus(desktop, /^Any 1 disk may fail[\s\S]*Health +ok\n/)
+    await untilStatus(desktop, /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/)
     await desktop.ok(['node', 'set', 'desktop', '--part-time'])
-    await untilStatus(server, /^Any 1 disk may fail. desktop has a complete copy/)
+    await untilStatus(
+      server,
+      /^The drive can tolerate the loss of 1 disk. desktop keeps a spare copy, complete/,
+    )
     await desktop.kill()
     await files.put(server, 1000)
     await files.check(server)
@@ -236,7 +246,10 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     const nas = await startMachine('nas')
     await nas.ok(['cluster', 'join', await invite(server), '--full-time'])
     for (let at = 0; at < 3; at++) await files.put(server, 5 * MIB)
-    await untilStatus(server, /^Any 1 disk may fail. No file is lost if a whole machine fails/)
+    await untilStatus(
+      server,
+      /^The drive can tolerate the loss of 1 disk. No files are lost if a whole machine fails/,
+    )
     const { members } = JSON.parse((await nas.ok(['cluster', 'status', '--json'])).stdout)
     const learners = members.filter(({ role }: { role: string }) => role === 'learner')
     expect(learners).toMatchObject([{ name: 'nas' }])
@@ -246,7 +259,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await files.check(nas)
   })
 
-  test('a disk that is copied, moved or forgotten, and a protected machine that joins', async () => {
+  test('a copied, moved or forgotten disk, and a protected machine joining', async () => {
     const { system, folders, server, files } = await setUp(3)
     const [a, b, c] = folders as [string, string, string]
     await server.ok(['disk', 'protect', a, b, c])
@@ -288,7 +301,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await other.ok(['cluster', 'join', token])
   })
 
-  test('it refuses folders that would not protect the files, and changes nothing', async () => {
+  test('rejects folders that would not protect the files, and changes nothing', async () => {
     const { system, folders, server, files } = await setUp(2, 800 * MIB)
     const refusal = async (...dirs: string[]) =>
       (await server.run(['disk', 'protect', ...dirs])).stderr
@@ -300,7 +313,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     expect(await refusal()).toContain('only one physical disk')
     expect(await refusal(beside)).toContain('same physical disk')
     expect(await refusal(folders[0]!, twin)).toContain('same physical disk')
-    expect(await refusal(join(tempDir(), 'none'))).toContain('there is no folder')
+    expect(await refusal(join(tempDir(), 'none'))).toMatch(/the folder .* does not exist/)
     mkdirSync(join(folders[1]!, 'photos'))
     expect(await refusal(folders[1]!)).toContain('is not empty')
     rmSync(join(folders[1]!, 'photos'), { recursive: true })
@@ -317,7 +330,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     const other = await startMachine('other')
     await other.ok(['disk', 'protect', folders[0]!])
     await other.stop()
-    expect(await refusal(folders[0]!)).toContain('the drive of another installation')
+    expect(await refusal(folders[0]!)).toContain('a drive from another installation')
     const restore = await server.run(['disk', 'restore', folders[0]!])
     expect(restore.stderr).toContain('is not a fresh installation')
     await files.check(server)
@@ -327,7 +340,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await other.start()
     await other.ok(['mkdir', '/new'])
     expect((await other.run(['disk', 'protect', folders[0]!])).stderr).toContain(
-      'has another drive',
+      'belongs to a different drive',
     )
     await other.ok(['disk', 'retire', '--force', folders[0]!])
     expect(readdirSync(folders[0]!).sort()).toEqual(['machine', 'member'])

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
-test('publish -r: the secrets of a project folder do not reach a stranger', async () => {
+test('publish -r: secrets in a project folder do not leak to strangers', async () => {
   const cwd = await tempDir()
   await mkdir(join(cwd, 'site/.git'), { recursive: true })
   const files = {
@@ -30,7 +30,7 @@ test('publish -r: the secrets of a project folder do not reach a stranger', asyn
   expect(await publish()).toBe(cid)
 })
 
-test('get --force: a folder of the drive keeps the local files that have not changed', async () => {
+test('get --force: fetching a drive folder keeps unchanged local files', async () => {
   const cwd = await tempDir()
   await mkdir(join(cwd, 'docs'))
   const files = { small: 'small', large: randomBytes(600_000), changed: 'old' }
@@ -48,7 +48,7 @@ test('get --force: a folder of the drive keeps the local files that have not cha
   expect(await readFile(join(cwd, 'copy/changed'), 'utf8')).toBe('new')
 })
 
-test('get: an existing folder stays untouched if the command or the fetch is refused', async () => {
+test('get: an existing folder is left untouched if the command or the fetch is rejected', async () => {
   const cwd = await tempDir()
   for (const name of ['site', 'copy']) await mkdir(join(cwd, name))
   for (let at = 1000; at < 1700; at++) await writeFile(join(cwd, `site/${at}`), `new ${at}`)

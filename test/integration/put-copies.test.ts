@@ -36,7 +36,7 @@ async function readAll(node: TestNode, put: ReadonlyMap<string, string>): Promis
   for (const [path, hash] of put) expect(sha256((await node.ok(['cat', path])).bytes)).toBe(hash)
 }
 
-test('put: every file that was put is complete on the others after kill -9 of any node', async () => {
+test('put: every stored file is complete on the other nodes after kill -9 of any node', async () => {
   const cluster = await TestCluster.start(4)
   const [first, second, third, fourth] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   await first.connectedTo(second, third, fourth)

@@ -1,5 +1,8 @@
 // @module-tag full
-/** The built program moves a folder into a drive on the same, nearly full disk, and is killed again and again. */
+/**
+ * The built program moves a folder into a drive on the same, nearly full disk, and is killed again
+ * and again.
+ */
 import { once } from 'node:events'
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +16,7 @@ const FILES = 100
 const KILLS = 5
 
 test.skipIf(!canMount())(
-  'put --move imports 1.5 GB on a disk of 2 GB, and loses nothing when it is killed',
+  'put --move imports 1.5 GB on a 2 GB disk, and loses nothing if killed',
   async () => {
     const disk = smallDisk(2e9)!
     const from = join(disk, 'photos')

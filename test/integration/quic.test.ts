@@ -21,7 +21,7 @@ test.skipIf(!hasQuic)('a private cluster works over QUIC alone', async () => {
   await Promise.all([a.stop(), b.stop()])
 })
 
-test('without the compiled module, a node says so and uses TCP', async () => {
+test('without the native module, a node reports it and falls back to TCP', async () => {
   const preload = join(tempDir(), 'no-quic.cjs')
   writeFileSync(
     preload,

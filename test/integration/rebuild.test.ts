@@ -56,7 +56,7 @@ async function verified(node: TestNode): Promise<string | false> {
   return !stdout.includes("doesn't have") && stdout
 }
 
-test('rebuild: all files are read again after every node has lost its metadata', async () => {
+test('rebuild: all files are readable again after every node loses its metadata', async () => {
   const cluster = await TestCluster.start(3)
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
   const files = new Map<string, Buffer>()
@@ -119,7 +119,7 @@ test('rebuild: all files are read again after every node has lost its metadata',
   expect(previous).toBe(before[0]!.hash)
 })
 
-test('rebuild: erasure coded and changed files are read again, also without one of the nodes', async () => {
+test('rebuild: erasure coded and modified files are readable again, even with one node missing', async () => {
   const cluster = await TestCluster.start(4)
   const first = cluster.nodes[0]!
   const original = join(tempDir(), 'original')
@@ -175,7 +175,7 @@ test('rebuild: erasure coded and changed files are read again, also without one 
   expect(d.running).toBe(false)
 })
 
-test('a vault brings everything back on a new node', async () => {
+test('a vault restores everything on a new node', async () => {
   const old = await spawnNode()
   const large = randomBytes(600_000)
   await old.ok(['mkdir', '/notes'])
@@ -196,7 +196,7 @@ test('a vault brings everything back on a new node', async () => {
   expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('has files of its own')])
 })
 
-test('an import adds the paths of an export whose contents are still there, and replaces no file', async () => {
+test('an import adds the exported paths whose content still exists, and replaces no files', async () => {
   const node = await spawnNode()
   const large = randomBytes(600_000)
   await node.ok(['mkdir', '/notes'])
@@ -209,7 +209,7 @@ test('an import adds the paths of an export whose contents are still there, and 
   const other = await spawnNode()
   await other.stop()
   const refused = await other.run(['history', 'import', file])
-  expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining('no contents')])
+  expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining('no file data')])
 
   await node.ok(['rm', '/notes/large'])
   await node.ok(['put', '-', '/notes/small'], { input: 'another' })
@@ -225,7 +225,7 @@ test('an import adds the paths of an export whose contents are still there, and 
   expect((await node.ok(['cat', '/notes/large'])).bytes.equals(large)).toBe(true)
 })
 
-test('a known block shows a changed past', async () => {
+test('a known block reveals rewritten history', async () => {
   const node = await spawnNode()
   const [first, second] = ['1', '2'].map((name) => join(tempDir(), name))
   await node.ok(['mkdir', '/a'])
@@ -239,16 +239,19 @@ test('a known block shows a changed past', async () => {
   await node.ok(['history', 'verify', '--against', text])
   await node.ok(['history', 'verify', second!, '--against', text])
   const shorter = await node.run(['history', 'verify', first!, '--against', text])
-  expect([shorter.code, shorter.stdout]).toEqual([3, expect.stringContaining('it is missing')])
+  expect([shorter.code, shorter.stdout]).toEqual([
+    3,
+    expect.stringContaining('the block is missing'),
+  ])
   const other = text.replace(/.$/, (digit) => (digit === '0' ? '1' : '0'))
   const replaced = await node.run(['history', 'verify', '--against', other])
   expect([replaced.code, replaced.stdout]).toEqual([
     3,
-    expect.stringContaining('it is another block'),
+    expect.stringContaining('does not match the expected hash'),
   ])
 })
 
-test('an encrypted history contains no names, and can be read with the words of its key', async () => {
+test('an encrypted history contains no names, and can be read with its recovery words', async () => {
   const cluster = await TestCluster.start(2)
   const [a, b] = cluster.nodes as [TestNode, TestNode]
   const name = 'confidential-name'
@@ -302,7 +305,7 @@ test('an encrypted history contains no names, and can be read with the words of 
   const refused = await other.run(['history', 'rebuild', '--from', file])
   expect([refused.code, refused.stderr]).toEqual([
     1,
-    expect.stringContaining('its key is not here'),
+    expect.stringContaining('this node does not have its key'),
   ])
   await other.ok(['history', 'key', 'add'], { input: `${words}\n` })
   await other.ok(['history', 'rebuild', '--from', file])

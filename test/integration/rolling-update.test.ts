@@ -1,7 +1,7 @@
 // @module-tag slow
 /**
- * Three nodes are updated to a later release, one after the other. Meanwhile programs write through the API, and through
- * a device and a mount that keep this release.
+ * Three nodes are updated to a later release, one after the other. Meanwhile programs write through
+ * the API, and through a device and a mount that keep this release.
  */
 import { readFileSync } from 'node:fs'
 import { chmod, writeFile } from 'node:fs/promises'
@@ -23,14 +23,20 @@ const WRITES_MAX = 3_000
 const WRITE_EVERY_MS = 200
 const NAMES = ['a', 'b', 'c']
 
-/** Writes small files into `/load` one after the other, and remembers those that the cluster has confirmed. */
+/**
+ * Writes small files into `/load` one after the other, and remembers those that the cluster has
+ * confirmed.
+ */
 class Writer {
   readonly confirmed: Tree = {}
   readonly #prefix: string
   readonly #done: Promise<void>
   #isStopped = false
 
-  /** @param write returns false if nobody knows whether the file was written. If it throws, the test fails */
+  /**
+   * @param write returns false if nobody knows whether the file was written. If it throws, the test
+   *   fails
+   */
   constructor(prefix: string, write: (name: string, n: number) => Promise<boolean>) {
     this.#prefix = prefix
     const run = async () => {
@@ -84,8 +90,9 @@ const levelOf = ({ dataDir }: { dataDir: string }) =>
 /** Waits until `status` names exactly these programs as older ones. */
 function untilLagging(node: TestNode, ...expected: string[]): Promise<void> {
   const lagging = async () =>
-    (await node.run(['status'], { ownProcess: false })).stdout.match(/An older dps-node[^;]*/g) ??
-    []
+    (await node.run(['status'], { ownProcess: false })).stdout.match(
+      /(?:An older version of dps-node|A version of dps-node older)[^;]*/g,
+    ) ?? []
   return expect.poll(lagging, { interval: 500 }).toEqual(expected)
 }
 
@@ -104,7 +111,7 @@ async function expectRefused(folder: string, commands: string[][], input = ''): 
   for (const command of commands) {
     const { code, stderr } = await runCli(command, { input })
     const said =
-      /needs a newer dps-node .*nothing in it was changed\s+hint: install the newest version/
+      /needs a newer dps-node .*nothing in it was changed\s+hint: install the latest version/
     expect({ code, stderr }, command.join(' ')).toEqual({
       code: 1,
       stderr: expect.stringMatching(said),
@@ -113,7 +120,7 @@ async function expectRefused(folder: string, commands: string[][], input = ''): 
   expect(exactTree(folder)).toEqual(before)
 }
 
-test('a cluster is updated under load, and then this release refuses its data', async ({
+test('a cluster is updated under load, after which this release rejects its data', async ({
   skip,
 }) => {
   const [next, cluster] = await Promise.all([
@@ -168,10 +175,10 @@ test('a cluster is updated under load, and then this release refuses its data', 
   }
   const refusal = {
     code: 'failed_precondition',
-    message: expect.stringContaining('older dps-node'),
+    message: expect.stringContaining('older version of dps-node'),
   }
-  const oldLaptop = 'An older dps-node runs on laptop'
-  const oldNodes = `An older dps-node than ${NEXT_VERSION} runs on`
+  const oldLaptop = 'An older version of dps-node is running on laptop'
+  const oldNodes = `A version of dps-node older than ${NEXT_VERSION} is running on`
 
   await untilLagging(a)
   await install(a, next)

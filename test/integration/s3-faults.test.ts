@@ -27,7 +27,7 @@ const TIMEOUT_MS = 10_000
 
 const etagOf = (bytes: string | Uint8Array) => createHash('md5').update(bytes).digest('hex')
 
-test('S3: kills of nodes and leaders lose no object, and conditional writes stay exact', async () => {
+test('S3: killing nodes and leaders loses no objects, and conditional writes stay correct', async () => {
   const cluster = await TestCluster.start(3)
   const [first] = cluster.nodes as [TestNode]
   const created = JSON.parse((await first.ok(['s3', 'key', 'create', '--json'])).stdout)

@@ -31,7 +31,7 @@ async function damage(folder: string): Promise<void> {
   }
 }
 
-test('salvage: reads killed nodes, joins what damaged and old disks have, and continues later', async () => {
+test('salvage: reads killed nodes, merges data from corrupt and old disks, and can be resumed', async () => {
   const cluster = await TestCluster.start(3, (i) => ({ flags: ['--name', 'abc'[i]!] }))
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
   const folder = join(tempDir(), 'folder')

@@ -62,7 +62,8 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   // Random parts that the node can't prove to have reveal some of the damage.
   const checks = jsonLines<NodeCheck>((await first.ok(['verify', '--quick', '--json'])).stdout)
   const { asked, failed, missing, repaired } = checks.find((each) => each.peerId === second.peerId)!
-  // Up to four extents share the 64 ranges, and a small one gives fewer. A slow holder splits the put into more extents.
+  // Up to four extents share the 64 ranges, and a small one gives fewer. A slow holder splits the
+  // put into more extents.
   expect(asked).toBeGreaterThan(0)
   expect(asked).toBeLessThanOrEqual(64)
   expect(failed).toBeGreaterThan(0)
@@ -75,7 +76,7 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   expect(scrub.damaged).toBeLessThanOrEqual(DAMAGED - Math.max(1, repaired))
   expect(scrub.damaged).toBeGreaterThanOrEqual(DAMAGED - asked)
   expect(scrub.repaired).toBe(scrub.damaged)
-  const found = () => new Set(second.log.match(/a chunk is damaged \{"digest":"\w+"/g)).size
+  const found = () => new Set(second.log.match(/found a damaged chunk \{"digest":"\w+"/g)).size
   await expect.poll(found).toBe(DAMAGED)
   await eventually('the cluster trusts the node again', async () => {
     return JSON.parse((await first.ok(['status', '--json'])).stdout).health.failuresTolerated === 2

@@ -11,9 +11,7 @@ import { freePort } from '../support/test-cluster.js'
 
 const KEY = randomBytes(32).toString('hex')
 
-test('a program with the shared key and a token uses the node, and nobody else', async ({
-  skip,
-}) => {
+test('only a program with the shared key and a token can use the node', async ({ skip }) => {
   const port = await freePort()
   const node = await spawnNode({
     env: { DPS_API_SHARED_KEY_LISTEN: `127.0.0.1:${port}`, DPS_API_SHARED_KEY: KEY },

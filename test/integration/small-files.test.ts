@@ -48,7 +48,7 @@ async function expectSalvaged(node: TestNode, disk: string): Promise<void> {
 /** Runs the first shell command in the hint of an error that reports the corruption of `path`. */
 function followHint({ stderr }: Pick<RunResult, 'stderr'>, path: string): void {
   expect(stderr).toContain(path)
-  expect(stderr).toContain('corrupt')
+  expect(stderr).toMatch(/corrupt|is damaged and has no intact copy/)
   const command = /with: ((?:echo|mv|cp) [^;\n]*)/.exec(stderr)?.[1]
   expect(command, stderr).toBeDefined()
   execSync(command!)
@@ -81,7 +81,7 @@ test.each([
   }
 })
 
-test('a device starts after each fault in its files, and leaves no copy behind', async () => {
+test('a device starts after each fault in its files, and leaves no stray copy behind', async () => {
   const node = await spawnNode()
   const laptop = await pairDevice(node)
   const local = tempDir()
@@ -121,7 +121,7 @@ test('a running node repairs the files that it polls, and keeps using its disks 
   expect(node.log).not.toContain('emptied')
 })
 
-test('backups continue after a bit has flipped in the secret half of identity.key', async () => {
+test('backups continue after a bit flip in the secret half of identity.key', async () => {
   const node = await spawnNode()
   await node.stop()
   const path = join(node.dataDir, 'identity.key')
@@ -145,7 +145,7 @@ test('salvage needs none of the small files, and writes nothing', async () => {
   }
 })
 
-test('files without a copy of their own are harmless after each fault', async () => {
+test('faults in files that have no mirror copy are harmless', async () => {
   const { node, local } = await fullNode()
   const status = `${pairFileOf(node.dataDir).replace(/\.json$/, '')}/status.json`
   const names = ['lock', 'api.json', 'raft/stamp', 'raft/member.json', 'sync/port']
@@ -217,18 +217,18 @@ describe.skipIf(process.platform === 'win32')('without an intact copy', () => {
     },
   )
 
-  test('a device can leave and join again', async () => {
+  test('a device can leave and rejoin', async () => {
     const node = await spawnNode()
     const laptop = await pairDevice(node)
     loseBoth(join(laptop.dataDir, 'device.json'))
-    expect((await laptop.run(['start'])).stderr).toMatch(/device.json is corrupt.*leave --force/s)
+    expect((await laptop.run(['start'])).stderr).toMatch(/device.json is damaged.*leave --force/s)
     await laptop.ok(['device', 'leave', '--force'])
     await (await pairDevice(node, { name: 'again', dataDir: laptop.dataDir })).ok(['ls'])
   })
 })
 
 test.skipIf(process.platform === 'win32')(
-  'a corrupt config.toml is named, and the hint restores it',
+  'a corrupt config.toml is reported, and the hint restores it',
   async () => {
     const node = await spawnNode()
     const path = join(node.dataDir, 'config.toml')
@@ -253,7 +253,8 @@ test.skipIf(process.platform === 'win32')(
       expect(readFileSync(path, 'utf8')).toBe(text)
     }
 
-    // A person may have deleted these lines, so the node starts. The second start shows that the first has kept the copy.
+    // A person may have deleted these lines, so the node starts. The second start shows that the
+    // first has kept the copy.
     truncateSync(path, text.indexOf('[gc]'))
     await node.restart()
     const logged = node.log.length

@@ -1,5 +1,8 @@
 // @module-tag full
-/** A server and a spare: the spare may be off at any time, and takes over by hand when the server dies. */
+/**
+ * A server and a spare: the spare may be off at any time, and takes over by hand when the server
+ * dies.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -57,7 +60,7 @@ test('a month with a spare that is off at night, and once for ten days; then the
   expect(stderr).toMatch(/this machine is a spare[\s\S]*node set desktop --full-time/)
   await untilStatus(
     server,
-    /^The drive runs on one machine. desktop has a complete copy as of \d\d:\d\d\n[\s\S]*Health +ok\n/,
+    /^The drive runs on one machine. desktop keeps a spare copy, complete as of \d\d:\d\d\n[\s\S]*Health +ok\n/,
   )
   const files = new Files()
   let promised: string[] = []
@@ -76,21 +79,23 @@ test('a month with a spare that is off at night, and once for ten days; then the
     }
     await files.put(server, 2000)
     if (day === 10)
-      expect(await untilStatus(server, /complete copy as of/)).not.toMatch(/off for|problems/)
+      expect(await untilStatus(server, /spare copy, complete as of/)).not.toMatch(
+        /has been offline for|problems/,
+      )
     if (day === 10)
       await eventually('it is offline', async () =>
         /desktop +offline/.test((await server.ok(['node', 'ls'])).stdout),
       )
-    if (day === 15) expect((await server.ok(['status'])).stdout).not.toContain('has been off')
-    if (day === 20) await untilStatus(server, /desktop has been off for \d+ days/)
+    if (day === 15) expect((await server.ok(['status'])).stdout).not.toContain('has been offline')
+    if (day === 20) await untilStatus(server, /desktop has been offline for \d+ days/)
     clock.advance(DAY_MS)
   }
   await server.kill()
   await desktop.start()
-  await untilStatus(desktop, /server is off or unreachable/)
+  await untilStatus(desktop, /server is offline\. /)
   expect(Date.parse((await spareOn(desktop)).completeAt!)).toBeLessThan(clock.now() - DAY_MS)
   const { stderr: losses } = await desktop.run(['cluster', 'recover'])
-  expect(losses).toMatch(/including revocations[\s\S]*all files of that time are here/)
+  expect(losses).toMatch(/including revocations[\s\S]*all files from that time are available/)
   await desktop.ok(['cluster', 'recover', '--force'])
   await files.check(desktop, promised)
   const names = (await desktop.ok(['ls'])).stdout.trim().split('\n')
@@ -119,7 +124,7 @@ test('an old server keeps its newer files even if the spare was replaced after i
   expect((await nas.ok(['cat', '/old/newer.txt'])).stdout).toBe('newer')
 })
 
-test('an old server that returns becomes read-only, and brings its newer files along', {
+test('a returning old server becomes read-only, and contributes its newer files', {
   timeout: TIMEOUT_MS,
 }, async () => {
   const [server, desktop] = [await startMachine('server'), await startMachine('desktop')]
@@ -151,11 +156,11 @@ test('an old server that returns becomes read-only, and brings its newer files a
   await server.ok(['cluster', 'join', token, '--import-under', '/from-old-server'])
   expect((await desktop.ok(['ls', '/from-old-server'])).stdout.trim()).toMatch(/^docs\/?$/)
   expect((await desktop.ok(['cat', '/from-old-server/docs/newer.txt'])).stdout).toBe('newer')
-  await untilStatus(desktop, /server has a complete copy/)
+  await untilStatus(desktop, /server keeps a spare copy, complete/)
   await files.check(server)
 })
 
-test('a spare that is too small says how many files it is missing, and a third machine suggests full-time', {
+test('an undersized spare reports how many files it is missing, and a third machine prompts a full-time suggestion', {
   timeout: TIMEOUT_MS,
 }, async () => {
   const server = await startMachine('server')
@@ -163,9 +168,12 @@ test('a spare that is too small says how many files it is missing, and a third m
   for (let at = 0; at < 3; at++) await files.put(server, 60 * MIB)
   const small = await startMachine('small', { env: { DPS_STORE_CAPACITY: '100MiB' } })
   await small.ok(['cluster', 'join', await invite(server)])
-  await untilStatus(server, /small is missing 2 files \(120 MiB\), and is full/)
+  await untilStatus(server, /small is missing 2 files \(120 MiB\) and is full/)
   const third = await startMachine('third')
   const { stderr } = await third.ok(['cluster', 'join', await invite(server)])
   expect(stderr).toMatch(/if all three machines are always on.*--full-time/)
-  await untilStatus(server, /third has a complete copy[\s\S]*Tip +if three machines are always on/)
+  await untilStatus(
+    server,
+    /third keeps a spare copy, complete[\s\S]*Tip +with three machines that are always on/,
+  )
 })

@@ -9,7 +9,7 @@ import { spawnNode } from '../support/processes.js'
 import { cleanUp } from '../support/temp.js'
 
 test.runIf(process.platform === 'linux')(
-  'while a user holds all that they can get, the owner’s commands work and the node stays below 600 MiB',
+  'while a user hogs all available resources, the owner’s commands work and the node stays below 600 MiB',
   async () => {
     const node = await spawnNode()
     const { url, token } = JSON.parse(readFileSync(join(node.dataDir, 'api.json'), 'utf8'))

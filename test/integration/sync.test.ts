@@ -2,7 +2,8 @@
 /**
  * Sync in the background, in real processes, with real editors and file systems.
  *
- * The edits and faults come from a seed, which every run prints; `DPS_TEST_SEED=<seed>` repeats them.
+ * The edits and faults come from a seed, which every run prints; `DPS_TEST_SEED=<seed>` repeats
+ * them.
  */
 import { execFile } from 'node:child_process'
 import * as fs from 'node:fs'
@@ -48,7 +49,7 @@ function untilTree(folder: string, tree: Tree): Promise<void> {
   return expect.poll(() => localTree(folder)).toEqual(tree)
 }
 
-test('pairs run with a node and with a device, follow both sides, and end and start with them', async () => {
+test('pairs run on a node and on a device, sync both ways, and stop and start with them', async () => {
   const node = await spawnNode({ listen: `/ip4/127.0.0.1/tcp/${await freePort()}` })
   const laptop = await pairDevice(node)
   const [home, away, outside] = [tempDir(), tempDir(), tempDir()]
@@ -62,7 +63,8 @@ test('pairs run with a node and with a device, follow both sides, and end and st
     [node, laptop].every((each) => statusOf(each).state === 'synced'),
   )
 
-  // The next scan of a whole folder is 15 minutes away, so only the watchers can tell these changes.
+  // The next scan of a whole folder is 15 minutes away, so only the watchers can tell these
+  // changes.
   fs.renameSync(join(outside, 'tree'), join(home, 'tree'))
   await untilTree(away, { 'tree/deep/plan': 'first' })
   fs.renameSync(join(away, 'tree'), join(away, 'renamed'))
@@ -94,7 +96,7 @@ test('pairs run with a node and with a device, follow both sides, and end and st
 })
 
 test.skipIf(!canMountPool())(
-  'a pair continues when its disk returns, even if `sync run` has raised the question',
+  'a pair resumes when its disk returns, even if `sync run` has asked for confirmation',
   async () => {
     const { path, disks } = mergerfsPool()
     writeTree(disks[0].path, { 'home/first': '1' })
@@ -107,7 +109,7 @@ test.skipIf(!canMountPool())(
     disks[1].unmount()
     const { stdout, stderr } = await node.run(['sync', 'run'])
     expect(stdout + stderr).toMatch(
-      /mount it again.*\n.*to remove or replace these files: .*--apply/,
+      /mount it again.*\n.*to remove or replace these files, run: .*--apply/,
     )
     disks[1].mount()
     await eventually('it is synced again', isSynced)
@@ -116,7 +118,7 @@ test.skipIf(!canMountPool())(
 )
 
 test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
-  'a hung mount holds up no other pair, no command and no stop, and nothing frozen is said to be synced',
+  'a hung mount blocks no other pair, command or shutdown, and stalled pairs are not reported as synced',
   async () => {
     const disk = exfatDisk()
     const home = tempDir()
@@ -135,7 +137,10 @@ test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
     for (const folder of [stick, docs]) await untilSynced(folder)
 
     const goOn = disk.hang()
-    const [message, notSynced] = [expect.stringContaining('not answer'), /syncing|stopped|offline/]
+    const [message, notSynced] = [
+      expect.stringMatching(/not responding|folder to respond/),
+      /syncing|stopped|offline/,
+    ]
     expect(await shown(stick)).toMatchObject({ state: expect.stringMatching(notSynced), message })
     await node.ok(['put', '-', '/docs/plan'], { input: 'plan' })
     await untilTree(docs, { plan: 'plan' })
@@ -158,7 +163,7 @@ test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
 )
 
 test.skipIf(!canMount())(
-  'a device whose disk is full loses nothing, says so, and goes on when there is room',
+  'a device with a full disk loses nothing, reports it, and resumes once there is free space',
   async () => {
     const disk = smallDisk(64 * MIB)!
     const [docs, filler] = [join(disk, 'docs'), join(disk, 'filler')]
@@ -178,7 +183,7 @@ test.skipIf(!canMount())(
     await node.ok(['put', '-', '/docs/theirs'], { input: theirs })
     await expect
       .poll(async () => (await laptop.run(['sync', 'status'])).stdout)
-      .toMatch(/full|no room|no space/i)
+      .toMatch(/full|not enough free space|no space/i)
     await laptop.kill()
     expect(localTree(docs)).toEqual({ ...before, own: 'new' })
     expect((await laptop.run(['sync', 'run'])).code).not.toBe(0)
@@ -231,9 +236,15 @@ const EDITORS = {
 
 const linesIn = (text: string): string[] => text.match(/^saved \d+$/gm) ?? []
 
-/** Somebody who works in the folder `notes` of a pair. Sync may take a file away at any moment, so a step may fail. */
+/**
+ * Somebody who works in the folder `notes` of a pair. Sync may take a file away at any moment, so a
+ * step may fail.
+ */
 class Writer {
-  /** The lines that were in the folder after their saves, but not those of files that were removed on purpose. */
+  /**
+   * The lines that were in the folder after their saves, but not those of files that were removed
+   * on purpose.
+   */
   readonly saved = new Set<string>()
   readonly removed = new Set<string>()
   readonly #notes: string
@@ -299,7 +310,7 @@ const FAULTS = ['cut off a device', 'cut off a node', 'kill a device', 'kill a n
 const STEPS_OF_FAULT = 8
 
 test.skipIf(!canMakeHosts() || !canMountExfat() || !['vim', 'git'].every(hasProgram))(
-  'two devices, one on exFAT, end with equal trees and all saves after editors, git, cuts and kill -9',
+  'two devices, one on exFAT, converge with all saves intact after editors, git, disconnects and kill -9',
   async () => {
     const random = seededRandom(seed)
     const hosts = new Hosts(5, cleanUp)
@@ -385,7 +396,8 @@ test.skipIf(!canMakeHosts() || !canMountExfat() || !['vim', 'git'].every(hasProg
       !kept.has(line) && !writers.some(({ removed }) => removed.has(line))
     expect(saved.filter(isLost)).toEqual([])
     expect(saved.length).toBeGreaterThan(number / 4)
-    // Only one device has used the repository. So it has no conflict copies, and works on the other one.
+    // Only one device has used the repository. So it has no conflict copies, and works on the other
+    // one.
     const copy = join(folders[1], 'code')
     expect(
       (await git(copy, '-c', 'core.fileMode=false', 'status', '--short', '--branch')).stdout,

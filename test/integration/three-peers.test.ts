@@ -64,7 +64,7 @@ beforeAll(async () => {
   await Promise.all([b.connectedTo(a), c.connectedTo(a)])
 })
 
-test('three peers: A publishes files of every size and a folder of 1,200', async () => {
+test('three peers: A publishes files of every size and a folder of 1,200 files', async () => {
   const large = await publish(a, [join(source, 'large')])
   expect(large.added).toHaveLength(1)
   expect(large.added[0]).toMatchObject({
@@ -91,7 +91,7 @@ test('three peers: A publishes files of every size and a folder of 1,200', async
   cids.folder = tree.cid
 })
 
-test('three peers: a pipe and an upload of unknown length give the CID of the file', async () => {
+test('three peers: a pipe and an upload of unknown length produce the same CID as the file', async () => {
   const path = join(source, 'start')
   const file = await publish(a, [path])
   // It is the start of the large file: nothing of it is new but its manifest.

@@ -26,17 +26,17 @@ function fileOf(sizeBytes: number, folder = tempDir(), name = 'photo.jpg') {
 
 const isIn = (path: string, { bytes }: { bytes: Buffer }) => readFileSync(path).equals(bytes)
 
-test('tickets: a file goes from one temporary peer to another, and neither keeps anything', async () => {
+test('tickets: a file is transferred between temporary peers, and neither keeps anything', async () => {
   const [file, cwd, dataDir] = [fileOf(9_000_000), tempDir(), join(tempDir(), 'dps')]
   const env = { DPS_PATH: dataDir }
   const publisher = await publishTemporarily([file.path], { env })
   const { ticket } = publisher
-  expect(publisher.stderr).toContain('It keeps nothing')
+  expect(publisher.stderr).toContain('It stores nothing')
   const get = (...flags: string[]) => runTemporary(['get', ticket, ...flags], { cwd, env })
   expect(await get()).toMatchObject({ code: 0, stdout: 'saved photo.jpg (8.6 MiB)\n', stderr: '' })
   expect(isIn(join(cwd, 'photo.jpg'), file)).toBe(true)
   await eventually('it is shown', () => /127\.0\.0\.1\)? is fetching/.test(publisher.stderr))
-  expect((await get()).stderr).toContain('photo.jpg exists')
+  expect((await get()).stderr).toContain('photo.jpg already exists')
 
   // Even with --force, the name leads nowhere else.
   const elsewhere = tempDir()
@@ -50,10 +50,10 @@ test('tickets: a file goes from one temporary peer to another, and neither keeps
   expect(await publisher.interrupt()).toBe(0)
   expect([readdirSync(cwd), existsSync(dataDir)]).toEqual([['photo.jpg'], false])
   const late = await get('-o', 'late', '--timeout', '1s')
-  expect(late.stderr).toMatch(/the publisher doesn't answer at \/ip4\/127\.0\.0\.1.*mDNS/)
+  expect(late.stderr).toMatch(/the publisher is not responding at \/ip4\/127\.0\.0\.1.*mDNS/)
 })
 
-test('tickets: a folder is served without what it leaves out, and a changed file is reported on both sides', async () => {
+test('tickets: a folder is served without excluded files, and a changed file is reported on both sides', async () => {
   const [folder, cwd] = [join(tempDir(), 'album'), tempDir()]
   mkdirSync(join(folder, 'sub'), { recursive: true })
   const sizes = { empty: 0, small: 100, 'sub/large': 1_000_000, changed: 600_000, '.env': 10 }
@@ -78,13 +78,11 @@ test('tickets: a folder is served without what it leaves out, and a changed file
   rmSync(join(folder, 'sub'), { recursive: true })
   const again = await runTemporary(['get', publisher.ticket, '-o', 'again'], { cwd })
   expect(again.code).toBe(3)
-  expect(again.stderr).toContain(
-    'sub/large left out: the publisher has changed or removed the file',
-  )
+  expect(again.stderr).toContain('skipped sub/large: the publisher has changed or removed the file')
   expect(isIn(join(cwd, 'again/small'), files.get('small')!)).toBe(true)
 })
 
-test('tickets: nodes and temporary peers give the same CID, and fetch from each other', async () => {
+test('tickets: nodes and temporary peers produce the same CID, and fetch from each other', async () => {
   const [file, other, cwd] = [fileOf(700_000), fileOf(700_000), tempDir()]
   const node = await spawnNode()
   const events = jsonLines((await node.ok(['publish', '--json', file.path])).stdout)
@@ -104,7 +102,7 @@ test('tickets: nodes and temporary peers give the same CID, and fetch from each 
   expect((await node.ok(['swarm', 'addrs'])).stdout).toBe('')
 })
 
-test('tickets: a bare CID is found through a bootstrap node that has nothing itself', async () => {
+test('tickets: a bare CID is found through a bootstrap node that stores nothing itself', async () => {
   const file = fileOf(300_000)
   const bootstrap = ['--bootstrap', (await spawnNode()).addrs[0]!]
   const { ticket } = await publishTemporarily([file.path, ...bootstrap])
@@ -112,12 +110,12 @@ test('tickets: a bare CID is found through a bootstrap node that has nothing its
   expect(bytes.equals(file.bytes)).toBe(true)
 })
 
-test('tickets: what needs a store is refused by a temporary publisher', async () => {
+test('tickets: a temporary publisher rejects operations that need a store', async () => {
   const { stderr, code } = await runTemporary(['publish', '-'], { input: 'text' })
-  expect([code, stderr]).toEqual([2, expect.stringContaining('stdin ("-") needs a node')])
+  expect([code, stderr]).toEqual([2, expect.stringContaining('stdin ("-") requires a node')])
 })
 
-test('tickets: a folder whose publisher has ended fails once, and the next get continues it', async () => {
+test('tickets: a folder whose publisher has exited fails once, and the next get resumes it', async () => {
   const [folder, cwd] = [join(tempDir(), 'album'), tempDir()]
   mkdirSync(folder)
   const first = fileOf(10_000_000, folder, '0-first')
@@ -132,8 +130,8 @@ test('tickets: a folder whose publisher has ended fails once, and the next get c
   await eventually('a part is written', () => sizeOfFirst() > 0)
   await slow.interrupt()
   const { stderr } = await getting
-  expect(stderr).toContain('repeat the command')
-  expect(stderr).not.toContain('left out')
+  expect(stderr).toContain('run the command again')
+  expect(stderr).not.toContain('skipped')
 
   const { ticket } = await publishTemporarily(['-r', folder])
   const [summary] = jsonLines((await runTemporary(['get', ticket, '--json'], { cwd })).stdout)

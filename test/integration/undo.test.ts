@@ -19,7 +19,7 @@ function writeDocs(folder: string, text: string): string {
   return docs
 }
 
-test('undo: files that ransomware has overwritten come back with one command', async () => {
+test('undo: one command restores files overwritten by ransomware', async () => {
   const a = await spawnNode()
   const folder = tempDir()
   await a.ok(['put', '-r', '-q', writeDocs(folder, 'good'), '/'])

@@ -25,7 +25,9 @@ function smallNode(): Promise<TestNode> {
     : spawnNode({ dataDir: join(disk, 'node') })
 }
 
-/** A put to a full node fails until files have become cold, and the node has collected their chunks. */
+/**
+ * A put to a full node fails until files have become cold, and the node has collected their chunks.
+ */
 async function put(node: TestNode, path: string, input: Buffer): Promise<void> {
   const attempt = async () => {
     const result = await node.run(['put', '-', path, '--json'], { input })
@@ -38,7 +40,7 @@ async function put(node: TestNode, path: string, input: Buffer): Promise<void> {
   expect(code, stderr).toBe(0)
 }
 
-test('a node with 256 MiB of disk holds more under a cold policy, reads it back, and still has room', async () => {
+test('a node with a 256 MiB disk stores more under a cold policy, reads it back, and still has free space', async () => {
   const node = await smallNode()
   await new TestVault().addTo(node)
   await node.ok([

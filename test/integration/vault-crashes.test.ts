@@ -2,8 +2,9 @@
 /**
  * The writer of a vault is killed or suspended while it works.
  *
- * `DPS_TEST_VAULT_ROUNDS` is the number of backups, and of prunes, that are killed. Their moments come from a seed,
- * which every run prints; `DPS_TEST_SEED=<seed>` repeats them as far as timing allows.
+ * `DPS_TEST_VAULT_ROUNDS` is the number of backups, and of prunes, that are killed. Their moments
+ * come from a seed, which every run prints; `DPS_TEST_SEED=<seed>` repeats them as far as timing
+ * allows.
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
@@ -32,7 +33,9 @@ function clientOf({ api, token }: TestNode): ApiClient {
   return client
 }
 
-/** Through the API, so that the task begins at once. A prune rewrites every pack with unused bytes. */
+/**
+ * Through the API, so that the task begins at once. A prune rewrites every pack with unused bytes.
+ */
 async function run(node: TestNode, task: Task) {
   const events = await collect(clientOf(node).vaults.runVaultTask({ name: VAULT, task, all: true }))
   return events.at(-1)!.report!
@@ -50,7 +53,10 @@ class Snapshots {
     this.#vault = vault
   }
 
-  /** Also restores those that were never reported or have expired: none may outlast its packs. New ones must equal the folder. */
+  /**
+   * Also restores those that were never reported or have expired: none may outlast its packs. New
+   * ones must equal the folder.
+   */
   async expectAllRestore(folder: string): Promise<void> {
     const ids = (await this.note(folder)).map(({ id }) => id)
     expect(ids).toEqual(expect.arrayContaining([...this.promised]))
@@ -67,7 +73,8 @@ class Snapshots {
     const seconds = Math.max(1, Math.floor(ageMs(-2) / 1000))
     await keepSnapshotsFor(node, `${seconds}s`)
     return () => {
-      // A snapshot ages from the time of the next one. The cluster's clock may differ a little from this one.
+      // A snapshot ages from the time of the next one. The cluster's clock may differ a little from
+      // this one.
       for (const [at, { id }] of all.slice(0, -1).entries())
         if (ageMs(at + 1) > seconds * 1000 - 500) this.promised.delete(id)
     }
@@ -160,7 +167,10 @@ test('all snapshots restore after kill -9 at random moments of backup and prune'
   )
 })
 
-/** A proxy that stops all uploads after some bytes. So a backup stays half done, on a machine of any speed. */
+/**
+ * A proxy that stops all uploads after some bytes. So a backup stays half done, on a machine of any
+ * speed.
+ */
 class Valve {
   passedBytes = 0
   limitBytes = Number.POSITIVE_INFINITY
@@ -196,7 +206,10 @@ class Valve {
   }
 }
 
-/** Adds a vault at a second dps-node, and sends the writer a signal when some of its packs have arrived. */
+/**
+ * Adds a vault at a second dps-node, and sends the writer a signal when some of its packs have
+ * arrived.
+ */
 async function interruptBackup(writer: TestNode, signal: 'SIGKILL' | 'SIGSTOP') {
   const sizeBytes = 3.5 * PACK_BYTES
   const folder = tempDir()
@@ -231,7 +244,7 @@ async function interruptBackup(writer: TestNode, signal: 'SIGKILL' | 'SIGSTOP') 
   return { vault, valve, folder, expectResumed }
 }
 
-test("a killed backup goes on after the start, and doesn't upload its finished packs again", async () => {
+test('a killed backup resumes after a restart, without uploading its finished packs again', async () => {
   const node = await spawnNode()
   const { expectResumed } = await interruptBackup(node, 'SIGKILL')
   await node.start()
@@ -239,7 +252,7 @@ test("a killed backup goes on after the start, and doesn't upload its finished p
 })
 
 test.for(['SIGKILL', 'SIGSTOP'] as const)(
-  'after %s of the writer, another member finishes the backup, and its return does no harm',
+  "after %s of the writer, another member finishes the backup, and the writer's return is harmless",
   async (signal) => {
     const env = { DPS_CLUSTER_SUSPECT_AFTER: '2s', DPS_CLUSTER_OFFLINE_AFTER: '4s' }
     const cluster = await TestCluster.start(3, () => ({ env }))

@@ -1,5 +1,8 @@
 // @module-tag full
-/** The client for S3 is in a bundle of its own, and the built program must still recognize its errors. */
+/**
+ * The client for S3 is in a bundle of its own, and the built program must still recognize its
+ * errors.
+ */
 import { expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
 import { spawnNode } from '../support/processes.js'

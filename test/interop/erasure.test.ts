@@ -41,27 +41,30 @@ function stripesOf(policies: typeof POLICIES) {
   return stripes
 }
 
-test.skipIf(!isBuilt)('any lost shards of 2+1 to 16+4 are rebuilt as ISA-L has them', async () => {
-  for (const { data, parity, length, shards } of stripesOf(POLICIES)) {
-    const name = `${data}+${parity}`
-    const own = range(parity).map(() => new Uint8Array(length))
-    await encodeParity(shards.slice(0, data), own)
-    expect([name, own.map((bytes, i) => shards[data + i]!.equals(bytes))]).toEqual([
-      name,
-      own.map(() => true),
-    ])
-    const numbers = range(data + parity)
-    for (let round = 0; round < 10; round++) {
-      const shuffled = numbers
-        .map((number) => [randomInt(2 ** 40), number] as const)
-        .sort(([a], [b]) => a - b)
-        .map(([, number]) => number)
-      const lost = shuffled.slice(0, parity)
-      const from = shuffled.slice(parity).map((number) => ({ number, bytes: shards[number]! }))
-      const to = lost.map((number) => ({ number, bytes: new Uint8Array(length) }))
-      await rebuildShards(data, from, to)
-      const wrong = to.filter(({ number, bytes }) => !shards[number]!.equals(bytes))
-      expect([name, lost, wrong.map(({ number }) => number)]).toEqual([name, lost, []])
+test.skipIf(!isBuilt)(
+  'any lost shards from 2+1 to 16+4 are rebuilt identically to ISA-L',
+  async () => {
+    for (const { data, parity, length, shards } of stripesOf(POLICIES)) {
+      const name = `${data}+${parity}`
+      const own = range(parity).map(() => new Uint8Array(length))
+      await encodeParity(shards.slice(0, data), own)
+      expect([name, own.map((bytes, i) => shards[data + i]!.equals(bytes))]).toEqual([
+        name,
+        own.map(() => true),
+      ])
+      const numbers = range(data + parity)
+      for (let round = 0; round < 10; round++) {
+        const shuffled = numbers
+          .map((number) => [randomInt(2 ** 40), number] as const)
+          .sort(([a], [b]) => a - b)
+          .map(([, number]) => number)
+        const lost = shuffled.slice(0, parity)
+        const from = shuffled.slice(parity).map((number) => ({ number, bytes: shards[number]! }))
+        const to = lost.map((number) => ({ number, bytes: new Uint8Array(length) }))
+        await rebuildShards(data, from, to)
+        const wrong = to.filter(({ number, bytes }) => !shards[number]!.equals(bytes))
+        expect([name, lost, wrong.map(({ number }) => number)]).toEqual([name, lost, []])
+      }
     }
-  }
-})
+  },
+)

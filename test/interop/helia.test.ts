@@ -49,7 +49,7 @@ async function helia(...args: (string | number)[]): Promise<Buffer> {
   return (await promisify(execFile)(NODE, [peerScript(), ...args.map(String)], options)).stdout
 }
 
-test.skipIf(!hasHelia)('get and cat fetch what Helia has, by Bitswap', async () => {
+test.skipIf(!hasHelia)('get and cat fetch content from Helia over Bitswap', async () => {
   const folder = someFolder()
   const peer = spawn(NODE, [peerScript(), 'add', folder], { stdio: ['ignore', 'pipe', 'inherit'] })
   cleanUp(() => void peer.kill('SIGKILL'))
@@ -70,7 +70,7 @@ test.skipIf(!hasHelia)('get and cat fetch what Helia has, by Bitswap', async () 
 })
 
 test.skipIf(!hasHelia)(
-  'Helia gets what publish --ipfs offers, by Bitswap and by HTTP',
+  'Helia fetches what publish --ipfs offers, over Bitswap and HTTP',
   async () => {
     const node = await spawnNode({ env: { DPS_IPFS_BITSWAP: 'true', DPS_IPFS_GATEWAY: 'true' } })
     const folder = someFolder()

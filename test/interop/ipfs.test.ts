@@ -36,7 +36,7 @@ async function readAll(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(all)
 }
 
-test('a published folder is read by IPFS libraries, and private files are not', async () => {
+test('IPFS libraries can read a published folder, but not private files', async () => {
   const folder = join(tempDir(), 'folder')
   mkdirSync(join(folder, 'below'), { recursive: true })
   // More chunks than one node of the tree has links.

@@ -21,7 +21,7 @@ function someFolder(): string {
   return folder
 }
 
-test.skipIf(!hasKubo)('get and cat fetch what Kubo has, by HTTP and by Bitswap', async () => {
+test.skipIf(!hasKubo)('get and cat fetch content from Kubo over HTTP and Bitswap', async () => {
   // So small that `many` becomes a tree of blocks.
   const kubo = await startKubo({
     settings: { 'Import.UnixFSHAMTDirectorySizeThreshold': '"1KiB"' },
@@ -45,7 +45,7 @@ test.skipIf(!hasKubo)('get and cat fetch what Kubo has, by HTTP and by Bitswap',
   }
 })
 
-test.skipIf(!hasKubo)('Kubo gets what publish --ipfs offers, by Bitswap', async () => {
+test.skipIf(!hasKubo)('Kubo fetches what publish --ipfs offers, over Bitswap', async () => {
   const kubo = await startKubo()
   const node = await spawnNode({ env: { DPS_IPFS_BITSWAP: 'true' } })
   const folder = someFolder()
@@ -62,7 +62,7 @@ test.skipIf(!hasKubo)('Kubo gets what publish --ipfs offers, by Bitswap', async 
 })
 
 test.skipIf(!hasKubo)(
-  'publish --ipfs gives the CIDs of Kubo, and both gateways answer paths alike',
+  'publish --ipfs produces the same CIDs as Kubo, and both gateways resolve paths alike',
   async () => {
     const kubo = await startKubo()
     const node = await spawnNode({ env: { DPS_IPFS_GATEWAY: 'true' } })
@@ -103,10 +103,11 @@ test.skipIf(!hasKubo)(
   },
 )
 
-test('Kubo finds the node in the DHT of IPFS, by the CID alone', async ({ skip }) => {
+test('Kubo finds the node in the IPFS DHT by CID alone', async ({ skip }) => {
   if (!hasKubo) return skip('there is no Kubo')
   if (!canMakeHosts()) return skip('it needs root and `ip netns`')
-  // The DHT of IPFS ignores private addresses. These count as public, and lead nowhere outside of this host.
+  // The DHT of IPFS ignores private addresses. These count as public, and lead nowhere outside of
+  // this host.
   const ips = ['11.77.0.1', '12.77.0.1', '13.77.0.1', '14.77.0.1']
   const prefix = loneHost(ips, cleanUp)
   const [firstAddr, secondAddr, readerAddr, nodeAddr] = ips.map((ip) => `/ip4/${ip}/tcp/4001`)
@@ -152,7 +153,7 @@ test('a node without a public address announces nothing, and says why', async ()
   await eventually('the warning', () => node.log.includes('this node has no public address'))
 })
 
-test('a private cluster offers nothing to IPFS, whatever its settings say', async () => {
+test('a private cluster offers nothing to IPFS, regardless of its settings', async () => {
   const node = await spawnNode({
     env: {
       DPS_NODE_MODE: 'cluster_only',
@@ -161,5 +162,5 @@ test('a private cluster offers nothing to IPFS, whatever its settings say', asyn
     },
   })
   const { stderr } = await node.run(['publish', '--ipfs', '-'], { input: 'hello' })
-  expect(stderr).toContain('this node offers nothing to others')
+  expect(stderr).toContain('this node does not serve public content')
 })

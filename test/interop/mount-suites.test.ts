@@ -1,6 +1,7 @@
 // @module-tag full
 /**
- * Suites for file systems that others have written, on a mounted cluster. `.ci/install suites` installs them.
+ * Suites for file systems that others have written, on a mounted cluster. `.ci/install suites`
+ * installs them.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -34,8 +35,8 @@ entries = [["nobody", "nogroup"], ["daemon", "daemon"]]
 `
 
 /**
- * These tests need something that the cluster doesn't have: pipes, sockets and devices; hard links; the number of
- * folders in a folder.
+ * These tests need something that the cluster doesn't have: pipes, sockets and devices; hard links;
+ * the number of folders in a folder.
  */
 const EXCEPTIONS = [
   /::(fifo|socket|block|char)$/,
@@ -47,7 +48,7 @@ const EXCEPTIONS = [
 ]
 
 test.skipIf(pjdfstest === undefined)(
-  'pjdfstest: calls behave as POSIX says',
+  'pjdfstest: system calls conform to POSIX',
   async () => {
     const folder = await mountNode(await spawnNode(), '--allow-other')
     // Some tests run as other users.
@@ -84,14 +85,27 @@ copy_file_range = 8
 sendfile = 2
 `
 
-test.skipIf(fsx === undefined)('fsx: random changes of one file give the right bytes', async () => {
-  const folder = await mountNode(await spawnNode())
-  const config = join(tempDir(), 'fsx.toml')
-  writeFileSync(config, FSX_CONFIG)
-  const args = ['-f', config, '-N', '1000', '-S', '7', '-P', dirname(config), join(folder, 'file')]
-  const { status, stdout, stderr } = spawnSync(fsx!, args, { encoding: 'utf8' })
-  expect(status, `${stdout.slice(-2000)}${stderr}`).toBe(0)
-})
+test.skipIf(fsx === undefined)(
+  'fsx: random changes to one file produce the correct bytes',
+  async () => {
+    const folder = await mountNode(await spawnNode())
+    const config = join(tempDir(), 'fsx.toml')
+    writeFileSync(config, FSX_CONFIG)
+    const args = [
+      '-f',
+      config,
+      '-N',
+      '1000',
+      '-S',
+      '7',
+      '-P',
+      dirname(config),
+      join(folder, 'file'),
+    ]
+    const { status, stdout, stderr } = spawnSync(fsx!, args, { encoding: 'utf8' })
+    expect(status, `${stdout.slice(-2000)}${stderr}`).toBe(0)
+  },
+)
 
 const hasFio = spawnSync('fio', ['--version']).status === 0
 

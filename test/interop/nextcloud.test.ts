@@ -1,5 +1,8 @@
 // @module-tag full
-/** The sync engine of Nextcloud's desktop client, `nextcloudcmd`, with real nodes. `FILES=20000` makes the last test larger. */
+/**
+ * The sync engine of Nextcloud's desktop client, `nextcloudcmd`, with real nodes. `FILES=20000`
+ * makes the last test larger.
+ */
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
@@ -79,7 +82,7 @@ async function computerAt(node: TestNode, user = '') {
 }
 
 describe.skipIf(!hasProgram('nextcloudcmd'))('nextcloudcmd', () => {
-  test('two folders at two nodes and one of dps-node sync converge, also after a node was killed', async () => {
+  test('two folders on two nodes and one dps-node sync folder converge, even after a node is killed', async () => {
     const cluster = await TestCluster.start(3)
     const [one, two, three] = cluster.nodes as [TestNode, TestNode, TestNode]
     await one.ok(['mkdir', '-p', '/home', '/secret'])
@@ -154,7 +157,7 @@ describe.skipIf(!hasProgram('nextcloudcmd'))('nextcloudcmd', () => {
     expect(resumed!.sentBytes).toBeLessThan(LARGE_BYTES)
   })
 
-  test("a device that may only read downloads, over the node's own certificate", async () => {
+  test("a read-only device downloads using the node's own certificate", async () => {
     const port = await freePort()
     const node = await spawnNode({ flags: ['--api', `0.0.0.0:${port}`] })
     await node.ok(['put', '-', '/a'], { input: 'a' })

@@ -65,7 +65,7 @@ describe.skipIf(!has('python3', '--version'))('a verifier in Python', () => {
   const { root, pages } = buildTree(cutRule(SECRET), rows)
   const notes = chainOf(3, [root, root, root])
 
-  test('it agrees on a good chain', () => {
+  test('it accepts a valid chain', () => {
     const { stdout, stderr } = verify(notes, pages)
     expect([stdout, stderr]).toEqual(['ok\n', ''])
   })
@@ -84,7 +84,7 @@ describe.skipIf(!has('python3', '--version'))('a verifier in Python', () => {
     ],
     ['a damaged page', notes, new Map([...pages, [page, damaged]]), `1: page ${page} is missing`],
   ]
-  test.each(cases)('it finds %s', (_what, blocks, stored, problem) => {
+  test.each(cases)('it detects %s', (_what, blocks, stored, problem) => {
     expect(verify(blocks, stored).stdout).toContain(problem)
   })
 })

@@ -1,5 +1,8 @@
 // @module-tag full
-/** The recipes for nginx and Caddy in `docs/how-to/reverse-proxy.md`, with clients on another host. Needs root on Linux. */
+/**
+ * The recipes for nginx and Caddy in `docs/how-to/reverse-proxy.md`, with clients on another host.
+ * Needs root on Linux.
+ */
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -22,7 +25,9 @@ const [SERVER, CLIENT] = [0, 1]
 const page = readFileSync(join(ROOT, 'docs/how-to/reverse-proxy.md'), 'utf8')
 const recipe = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
 
-/** Each writes its configuration into a folder that has the certificate, and returns its command. */
+/**
+ * Each writes its configuration into a folder that has the certificate, and returns its command.
+ */
 const PROXIES: Record<string, (folder: string) => string[]> = {
   nginx: (folder) => {
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
@@ -69,7 +74,9 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
     let node: TestNode
     let folder: string
     let env: Record<string, string>
-    /** The words with which a command on the client's host begins. There the public name is known. */
+    /**
+     * The words with which a command on the client's host begins. There the public name is known.
+     */
     let onClient: string[]
     const run = async (...command: string[]) => {
       const [first, ...rest] = [...onClient, ...command]
@@ -133,7 +140,7 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
       expect(await status('--oauth2-bearer', node.token, ...json, call)).toBe('200')
     })
 
-    test('WebDAV and commands work, metrics are closed, and the audit log has the client', async () => {
+    test('WebDAV and commands work, metrics are protected, and the audit log records the client', async () => {
       const forged = ['-H', 'x-forwarded-for: 127.0.0.1']
       expect(await status(...forged, `${PUBLIC}/metrics`)).toBe('401')
       const dav = (...args: string[]) => status(...forged, '-u', `ann:${PASSWORD}`, ...args)
@@ -165,7 +172,7 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
       expect(readFileSync(join(folder, 'back', file)).equals(bytes)).toBe(true)
     })
 
-    test.skipIf(!hasBrowser)('a person logs in, uploads, and sees changes at once', async () => {
+    test.skipIf(!hasBrowser)('a user logs in, uploads, and sees changes immediately', async () => {
       const executablePath = join(folder, 'browser')
       const words = [...onClient, CHROMIUM].map((word) => `'${word}'`).join(' ')
       writeFileSync(executablePath, `#!/bin/sh\nexec ${words} "$@"\n`, { mode: 0o755 })

@@ -88,7 +88,7 @@ describe.each(SCHEMES)('over %s', (scheme) => {
   })
 
   test.skipIf(python === undefined)(
-    'boto3 uses parts, checksums, versions and signed addresses',
+    'boto3 uses multipart uploads, checksums, versions and presigned URLs',
     async () => {
       const variables = await variablesFor('aws', scheme)
       const boto = programWith(python!, { ...variables, AWS_CA_BUNDLE: ca, SSL_CERT_FILE: ca })
@@ -97,7 +97,7 @@ describe.each(SCHEMES)('over %s', (scheme) => {
   )
 
   test.skipIf(!has('rclone'))(
-    'what rclone has synchronised is equal',
+    'files synchronised by rclone match their source',
     async () => {
       const { stdout } = await node.ok(['connect', 'rclone'])
       const config = join(tempDir(), 'rclone.conf')
@@ -146,7 +146,7 @@ describe.each(SCHEMES)('over %s', (scheme) => {
     return (...args: string[]) => s3cmd(...flags, tls, ...args)
   }
 
-  test.skipIf(!has('s3cmd'))('s3cmd stores an object in parts, and reads it', async () => {
+  test.skipIf(!has('s3cmd'))('s3cmd stores a multipart object and reads it back', async () => {
     const s3cmd = await s3cmdFor()
     const folder = someFiles()
     const bucket = `s3://cmd-${scheme}`
@@ -216,13 +216,13 @@ async function davAccess(
   return [address.replace(/.*(?=:\d)/, `${scheme}://127.0.0.1`), name, password]
 }
 
-test('connect explorer: prints an address with TLS, and how to trust it', async () => {
+test('connect explorer: prints a TLS address and how to trust it', async () => {
   const { stdout, stderr } = await node.ok(['connect', 'explorer'])
   expect(stdout).toMatch(/^net use \* "https:\/\/[^/]+\/dav" \/user:dps dps_/)
   expect(stderr).toContain(`${node.api}/ca.crt, and run: certutil`)
 })
 
-test('connect on another machine: prints the address by which that machine reaches the node', async () => {
+test('connect on another machine: prints the address at which that machine can reach the node', async () => {
   const { url, ca } = JSON.parse((await node.ok(['token', 'create', '--json'])).stdout)
   const env = { DPS_NODE: url, DPS_CA: ca, DPS_TOKEN: node.token }
   const { stdout, stderr } = await runCli(['connect', 'aws'], { env })
@@ -230,7 +230,7 @@ test('connect on another machine: prints the address by which that machine reach
   expect(stderr).toContain('AWS_CA_BUNDLE')
 })
 
-test('a program that uses WebDAV can change files, and nothing else', async () => {
+test('a WebDAV client can change files, and nothing else', async () => {
   const [, , password] = await davAccess()
   const { stdout } = await node.ok(['token', 'ls', '--json'])
   const tokens = stdout
@@ -241,7 +241,7 @@ test('a program that uses WebDAV can change files, and nothing else', async () =
   expect(token).toMatchObject({ role: 'writer', paths: ['/'] })
 })
 
-test.skipIf(!has('litmus'))('litmus finds that WebDAV is as its standard says', async () => {
+test.skipIf(!has('litmus'))('WebDAV passes the litmus compliance suite', async () => {
   const options = { cwd: tempDir(), maxBuffer: 16 * 1024 * 1024 }
   // With `-k`, it goes on after a failure. Its exit code is then that of the last group.
   const { stdout } = await run('litmus', ['-k', ...(await davAccess())], options)
@@ -250,7 +250,7 @@ test.skipIf(!has('litmus'))('litmus finds that WebDAV is as its standard says', 
   expect(passed.reduce((sum, count) => sum + count, 0)).toBeGreaterThan(95)
 })
 
-test.skipIf(!has('rclone'))('rclone synchronises a folder by WebDAV', async () => {
+test.skipIf(!has('rclone'))('rclone synchronises a folder over WebDAV', async () => {
   const [url, user, password] = await davAccess()
   const { stdout: pass } = await run('rclone', ['obscure', password])
   const config = join(tempDir(), 'rclone.conf')
@@ -286,7 +286,8 @@ test.skipIf(!has('cadaver') || !has('script')).for(SCHEMES)(
       'quit',
     ]
     writeFileSync(join(home, '.cadaverrc'), `${[`open ${address}`, ...commands].join('\n')}\n`)
-    // cadaver can't be given a certificate authority. It asks whether to trust the node, but only on a terminal.
+    // cadaver can't be given a certificate authority. It asks whether to trust the node, but only
+    // on a terminal.
     const options = { cwd: home, env: { ...process.env, HOME: home } }
     const running = run('script', ['-qec', 'cadaver', '/dev/null'], options)
     running.child.stdin?.write('y\nquit\n')

@@ -17,7 +17,7 @@ const reason = noMountReason ?? (isInstalled ? undefined : 'Samba is not install
 const [ANNA, BEN, TEAM] = ['daemon', 'bin', 'daemon']
 
 test.skipIf(reason !== undefined)(
-  `two people share a folder by SMB (${reason ?? 'Samba'})`,
+  `two users share a folder over SMB (${reason ?? 'Samba'})`,
   async () => {
     const node = await spawnNode()
     const mount = await mountNode(node, '--allow-other')

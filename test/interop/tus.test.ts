@@ -13,7 +13,7 @@ import { freePort } from '../support/test-cluster.js'
 const PART_BYTES = 100 * 1024 * 1024
 const sha256 = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
-test('tus-js-client continues after the node was killed', async () => {
+test('tus-js-client resumes after the node is killed', async () => {
   const port = await freePort()
   const node = await spawnNode({ flags: ['--api', `127.0.0.1:${port}`] })
   const bytes = randomBytes(3 * PART_BYTES)

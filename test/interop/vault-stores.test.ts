@@ -40,17 +40,18 @@ for (const { name, command, start, hasLock, hasQuota } of SERVERS) {
 
     test('snapshots are restored and the cluster is rebuilt after all nodes are lost', () =>
       wholeStory(server))
-    test('a listing has all of more than 1000 objects', () => longListing(server, false))
-    if (hasQuota) test('a full bucket fails the backup until it has room', () => fullBucket(server))
+    test('a listing of more than 1000 objects is complete', () => longListing(server, false))
+    if (hasQuota)
+      test('backups to a full bucket fail until it has free space', () => fullBucket(server))
     if (hasLock) {
-      test('a listing has all of more than 1000 versions', () => longListing(server, true))
-      test("an intruder with the login can't destroy a locked vault", () => breakIn(server))
+      test('a listing of more than 1000 versions is complete', () => longListing(server, true))
+      test("an attacker with the credentials can't destroy a locked vault", () => breakIn(server))
       test('a lock delays prune and purge, and is renewed only for needed objects', () =>
         longLock(server))
-      test('locks are renewed unasked, and retired objects are deleted when theirs end', () =>
+      test('locks are renewed automatically, and retired objects are deleted when their locks expire', () =>
         shortLock(server))
     }
-    test('--lock is refused for a bucket without Object Lock', () => noLock(server, hasLock))
+    test('--lock is rejected for a bucket without Object Lock', () => noLock(server, hasLock))
   })
 }
 
@@ -170,7 +171,9 @@ async function longLock(server: S3Server): Promise<void> {
   const retired = largestOf(await store.list('packs/', {}))
   const retiredUntilMs = await lockEndOf(server, 'long', retired)
   const { stdout, stderr } = await node.ok(['purge', '/docs/file', '--force'])
-  expect(stdout + stderr).toContain(`the vault ${VAULT} keeps them until its Object Lock ends`)
+  expect(stdout + stderr).toContain(
+    `the vault ${VAULT} keeps the data until its Object Lock expires`,
+  )
   await node.ok(['put', '-', '/docs/needed'], { input: randomBytes(2 * MIB, 2) })
   await backUp(node)
   expect((await node.ok(['vault', 'prune'])).stdout).toContain('Object Lock keeps the rest until')

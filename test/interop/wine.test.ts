@@ -1,5 +1,8 @@
 // @module-tag full
-/** The program on the Windows build of Node.js, under Wine. `.ci/install wine` fetches what it needs. */
+/**
+ * The program on the Windows build of Node.js, under Wine. `.ci/install wine` fetches what it
+ * needs.
+ */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
@@ -132,7 +135,8 @@ test('Windows: a node joins one on Linux, survives a crash, and its disk can be 
   const modeOf = (name: string) => fs.statSync(join(byPath, name)).mode & 0o777
   expect(['süd', 'süd/a.jpg'].map(modeOf)).toEqual([0o755, 0o644])
 
-  // From Linux to Windows, with names that Windows can't have. The twins have one size and one time.
+  // From Linux to Windows, with names that Windows can't have. The twins have one size and one
+  // time.
   const names = join(tempDir(), 'names')
   fs.mkdirSync(names)
   for (const name of ['README', 'Readme', 'a:b', 'a\\b', 'nul']) {
@@ -145,14 +149,15 @@ test('Windows: a node joins one on Linux, survives a crash, and its disk can be 
   expect(jsonLines(got.stdout).at(-1)!.leftOut).toHaveLength(4)
   expect(fs.readdirSync(join(windows.d, 'names'))).toEqual(['README'])
   expect((await windows.run('get', '/names/a:b', '-o', 'D:\\names')).stderr).toContain(
-    'no file name here',
+    'not a valid file name on this system',
   )
   expect(await windows.ok('connect', 'aws')).toMatch(/^\$env:AWS_ACCESS_KEY_ID = '\w+'$/m)
   await eventually('Windows has its copies', async () => {
     return JSON.parse((await linux.ok(['repair', 'status', '--json'])).stdout).underReplicated === 0
   })
 
-  // A second node is refused while the first one lives. After a crash, its process id may belong to another program.
+  // A second node is refused while the first one lives. After a crash, its process id may belong to
+  // another program.
   expect((await windows.run('start', '--no-mdns', '--api', '127.0.0.1:0')).code).toBe(11)
   windows.cutPower()
   await eventually(
@@ -168,7 +173,7 @@ test('Windows: a node joins one on Linux, survives a crash, and its disk can be 
   await windows.ok('stop')
 
   const inside = await windows.run('salvage', 'C:\\my data', '--to', 'c:\\MY DATA\\out')
-  expect(inside.stderr).toContain('which is only read')
+  expect(inside.stderr).toContain('which salvage must not modify')
   for (const [target, folder] of [
     ['C:\\saved', windows.c],
     ['D:\\saved', windows.d],

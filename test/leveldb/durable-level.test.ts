@@ -23,7 +23,10 @@ const WRITES: Record<string, (db: Database, key: string, options: object) => Pro
   sublevel: (db, key, options) => db.sublevel('table').put(key, '', options),
 }
 
-/** Opens a database as on `platform`. `flushed` gets the content of its log at the end of each flush. */
+/**
+ * Opens a database as on `platform`. `flushed` gets the content of its log at the end of each
+ * flush.
+ */
 async function openOn(platform: string, create: (path: string) => Database) {
   const path = tempDir()
   const real = process.platform
@@ -65,13 +68,13 @@ test('on macOS, a write fails if its flush fails', async () => {
     await expect(write(db, 'key', { sync: true })).rejects.toThrow('EIO')
 })
 
-test('on Linux, nothing is added to the sync of LevelDB', async () => {
+test("on Linux, LevelDB's sync needs no extra flush", async () => {
   const { db, flushed } = await openOn('linux', KINDS.plain)
   for (const write of Object.values(WRITES)) await write(db, 'key', { sync: true })
   expect(flushed).toEqual([])
 })
 
-test('no other module creates a LevelDB database by itself', () => {
+test('no other module creates a LevelDB database directly', () => {
   const importsClass = /^import (?!type).* from '(classic-)?level'/m
   const files = [...sources()].filter(([, text]) => importsClass.test(text))
   expect(files.map(([file]) => file)).toEqual(['leveldb/durable-level.ts'])

@@ -9,7 +9,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 const SIZES = { writeBufferSize: 2 ** 20, maxFileSize: 2 ** 20, cacheSize: 0 }
 
 test.runIf(process.platform === 'linux')(
-  "LevelDB's LOG gives its space back while the database is open",
+  "space used by LevelDB's LOG is reclaimed while the database is open",
   async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
     cleanUp(() => void vi.useRealTimers())

@@ -9,7 +9,7 @@ import { cleanUp, tempDir } from '../support/temp.js'
 const MIB = 1024 * 1024
 const VALUE_BYTES = MIB / 4
 
-test('open tables: values that follow each other share a system call, up to 1 MiB', async () => {
+test('open tables: consecutive values share a system call, up to 1 MiB', async () => {
   const folder = tempDir()
   const db = levelDb(folder, { writeBufferSize: 8 * MIB, maxFileSize: 8 * MIB, cacheSize: MIB })
   const values = Array.from({ length: 8 }, () => randomBytes(VALUE_BYTES))
@@ -37,7 +37,7 @@ test('open tables: values that follow each other share a system call, up to 1 Mi
   expect(await callsFor([0, 2, 2, 3])).toBe(3)
 })
 
-test('open tables: small values that lie close to each other share a system call', async () => {
+test('open tables: small nearby values share a system call', async () => {
   const folder = tempDir()
   const db = levelDb(folder, { writeBufferSize: 8 * MIB, maxFileSize: 8 * MIB, cacheSize: MIB })
   const values = Array.from({ length: 200 }, (_, at) => randomBytes(at % 2 === 0 ? 150 : 4096))

@@ -11,7 +11,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 const ENCODINGS = { keyEncoding: 'utf8', valueEncoding: 'view' } as const
 const value = (fill: number) => Buffer.alloc(4096, fill)
 
-test('leveldb: a database that can reopen works like any other', async () => {
+test('leveldb: a reopenable database behaves like any other', async () => {
   const db = reopeningLevel<string, Uint8Array>(tempDir(), ENCODINGS)
   cleanUp(() => db.close())
   const texts = db.sublevel<string, string>('texts', { valueEncoding: 'utf8' })
@@ -26,7 +26,7 @@ test('leveldb: a database that can reopen works like any other', async () => {
   expect(db.problem()).toBeUndefined()
 })
 
-test('leveldb: has() looks its keys up, and does not seek past deleted rows', async () => {
+test('leveldb: has() uses point lookups, and does not seek past deleted rows', async () => {
   const db = reopeningLevel<string, Uint8Array>(tempDir(), ENCODINGS)
   cleanUp(() => db.close())
   await db.open()

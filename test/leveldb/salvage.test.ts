@@ -62,14 +62,14 @@ test.for(Object.keys(STRUCTURAL))('%s: nothing is opened, and nothing is lost', 
   await salvaged.close()
 })
 
-test('a table without its index and footer loses no row', async () => {
+test('a table missing its index and footer loses no rows', async () => {
   const { path, rows } = await database()
   for (const { name, bytes } of await liveTables(path)) truncateSync(join(path, name), bytes - 60)
   expect(await read(path)).toEqual({ rows, losses: { ranges: [], logs: [] } })
 })
 
 test.for(['a flipped bit', 'a deletion'])(
-  '%s of a table: all other rows are right',
+  '%s of a table: all other rows are correct',
   async (how) => {
     const { path, rows } = await database()
     const table = join(path, (await liveTables(path))[0]!.name)
@@ -86,7 +86,7 @@ test.for(['a flipped bit', 'a deletion'])(
   },
 )
 
-test('a corrupt record of a log costs only itself, or ends the log if a hole is not acceptable', async () => {
+test('a corrupt log record loses only itself, or truncates the log if gaps are not allowed', async () => {
   const { path, rows, fileOf } = await database()
   const log = fileOf(/\.log$/)
   flip(log, readFileSync(log).indexOf(keyOf(500)) + 20)
@@ -97,7 +97,7 @@ test('a corrupt record of a log costs only itself, or ends the log if a hole is 
   expect((await read(path, { stopsAtGap: true })).rows.get(keyOf(510))).toMatch(/^3 510/)
 })
 
-test('records of any length around the end of a block are written as they are read', () => {
+test('records of any length round-trip near a block boundary', () => {
   for (let length = 32_740; length < 32_780; length++) {
     const records = [Buffer.alloc(length, 1), Buffer.alloc(70_000, 2)]
     const log = readLevelLog(encodeLevelLog(records))

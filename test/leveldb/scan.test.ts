@@ -4,7 +4,7 @@ import { Level } from 'level'
 import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { readLevelLog } from '../../src/leveldb/log-format.js'
 import { scanLevel } from '../../src/leveldb/scan.js'
-import { isWholeTable } from '../../src/leveldb/table.js'
+import { isIntactTable } from '../../src/leveldb/table.js'
 import { tempDir } from '../support/temp.js'
 
 const BLOCK = 32 * 1024
@@ -36,7 +36,7 @@ beforeAll(async () => {
 })
 
 describe('level scan: log files', () => {
-  test('level scan: a complete log, and what a crash leaves of it, are not damage', () => {
+  test('level scan: neither a complete log nor one truncated by a crash is corrupt', () => {
     expect(log.length).toBeGreaterThan(2 * BLOCK)
     expect(firstDamage(log)).toBeUndefined()
     expect(firstDamage(Buffer.alloc(0))).toBeUndefined()
@@ -52,7 +52,9 @@ describe('level scan: log files', () => {
     }
   })
 
-  test('level scan: any flipped bit is damage, also in the last record', { tags: 'slow' }, () => {
+  test('level scan: any flipped bit is corruption, even in the last record', {
+    tags: 'slow',
+  }, () => {
     const last = log.length - 2000
     for (let at = 0; at < log.length; at += at < 100 || at > last ? 1 : 61) {
       const flipped = Buffer.from(log)
@@ -63,7 +65,7 @@ describe('level scan: log files', () => {
     }
   })
 
-  test('level scan: a lost sector before others is damage', () => {
+  test('level scan: a lost sector followed by other sectors is corruption', () => {
     for (const at of [512, BLOCK - 512, BLOCK, BLOCK + 1024]) {
       const holed = Buffer.from(log).fill(0, at, at + 512)
       expect(firstDamage(holed), `at ${at}`).toBeDefined()
@@ -72,27 +74,27 @@ describe('level scan: log files', () => {
 })
 
 describe('level scan: tables', () => {
-  test('level scan: a flipped bit in a table is damage', () => {
-    expect(isWholeTable(table)).toBe(true)
+  test('level scan: a flipped bit in a table is corruption', () => {
+    expect(isIntactTable(table)).toBe(true)
     for (let at = 0; at < table.length; at += at > table.length - 600 ? 1 : 53) {
       const flipped = Buffer.from(table)
       flipped[at]! ^= 1 << (at % 8)
       // The footer has unused bytes between the two handles and the magic number.
       const padding = at >= table.length - 44 && at < table.length - 8
-      if (!padding) expect(isWholeTable(flipped), `at ${at}`).toBe(false)
+      if (!padding) expect(isIntactTable(flipped), `at ${at}`).toBe(false)
     }
   })
 
-  test('level scan: random bytes and parts of a table are damage, not a crash', () => {
+  test('level scan: random bytes and partial tables are reported as corruption, without crashing', () => {
     for (let cut = 0; cut < table.length; cut += 101) {
-      expect(isWholeTable(table.subarray(0, cut))).toBe(false)
+      expect(isIntactTable(table.subarray(0, cut))).toBe(false)
       const noise = Buffer.concat([Buffer.alloc(cut, 0xff), table.subarray(-48)])
-      expect(isWholeTable(noise)).toBe(false)
+      expect(isIntactTable(noise)).toBe(false)
     }
   })
 })
 
-test('level scan: files that a crash left half-written or replayed are not damage', async () => {
+test('level scan: files left half-written or replayed by a crash are not corrupt', async () => {
   const path = tempDir()
   const open = async () => {
     const db = new Level<string, Uint8Array>(path, { valueEncoding: 'view', compression: false })
@@ -122,7 +124,7 @@ test('level scan: files that a crash left half-written or replayed are not damag
   expect(await faultsOf(path)).toContainEqual(expect.stringContaining('.log is missing'))
 })
 
-test('level scan: the changes of a process that has the database open are not damage', async () => {
+test('level scan: changes by a process that has the database open are not corruption', async () => {
   const path = tempDir()
   const db = new Level(path, { writeBufferSize: 64 * 1024 })
   await db.open()
@@ -136,7 +138,7 @@ test('level scan: the changes of a process that has the database open are not da
   await db.close()
 })
 
-test('level scan: files of one size are read into one buffer', async () => {
+test('level scan: files of the same size reuse one buffer', async () => {
   const path = tempDir()
   const db = new Level(path)
   await db.open()
@@ -150,7 +152,7 @@ test('level scan: files of one size are read into one buffer', async () => {
   expect(sizes.filter((size) => size >= log.length)).toHaveLength(1)
 })
 
-test('level scan: a directory without a database is not damaged', async () => {
+test('level scan: a directory without a database is not corrupt', async () => {
   const path = tempDir()
   expect(await faultsOf(join(path, 'absent'))).toEqual([])
   expect(await faultsOf(path)).toEqual([])

@@ -98,7 +98,9 @@ async function database() {
   return { path, start, flip, read, tablesRead, oldest: tables.at(-1)!.name }
 }
 
-/** Makes so many reads fail that are as long as a sector or a table, and so not those of MANIFEST. */
+/**
+ * Makes so many reads fail that are as long as a sector or a table, and so not those of MANIFEST.
+ */
 function failTables(read: MockInstance<FileHandle['read']>, times: number, error: Error): void {
   read.mockImplementation(function (this: FileHandle, ...args: unknown[]) {
     const [buffer, offset, length, position] = args as [Buffer, number, number, number]
@@ -108,7 +110,7 @@ function failTables(read: MockInstance<FileHandle['read']>, times: number, error
   })
 }
 
-test('table scrubber: a start reads one step, also after a crash, and the background its share of the week', async () => {
+test('table scrubber: startup runs one step, even after a crash, and the rest is spread over a week', async () => {
   const { start, tablesRead } = await database()
   await (await start()).crash()
   expect(tablesRead()).toBe(1)
@@ -125,7 +127,7 @@ test('table scrubber: a start reads one step, also after a crash, and the backgr
   await node.stop()
 })
 
-test('table scrubber: a pass continues after restarts, and reports a damaged table until it is replaced', async () => {
+test('table scrubber: a pass resumes after restarts, and reports a corrupt table until it is replaced', async () => {
   const { start, flip, oldest, tablesRead } = await database()
   flip(oldest)
   let damage: DpsError[] = []
@@ -140,7 +142,7 @@ test('table scrubber: a pass continues after restarts, and reports a damaged tab
   await expect(start()).rejects.toMatchObject(LOST)
 })
 
-test('table scrubber: each start finds a damaged log', async () => {
+test('table scrubber: a corrupt log is detected at every startup', async () => {
   const { path, start, flip } = await database()
   const node = await start()
   for (const key of [100, 101]) await node.db.put(Uint8Array.of(key), new Uint8Array(500).fill(1))
@@ -149,7 +151,7 @@ test('table scrubber: each start finds a damaged log', async () => {
   await expect(start()).rejects.toMatchObject(LOST)
 })
 
-test('table scrubber: after two crashes, a start verifies all tables once', async () => {
+test('table scrubber: after two crashes, startup verifies all tables once', async () => {
   const { start, tablesRead } = await database()
   for (let crash = 0; crash < 2; crash++) await (await start()).crash()
   tablesRead()
@@ -160,14 +162,14 @@ test('table scrubber: after two crashes, a start verifies all tables once', asyn
   expect(tablesRead()).toBe(1)
 })
 
-test('table scrubber: if the process ends right after each start, the third one finds the corrupt table', async () => {
+test('table scrubber: if the process exits right after each start, the third start finds the corrupt table', async () => {
   const { start, flip, oldest } = await database()
   flip(oldest)
   for (let crash = 0; crash < 2; crash++) await (await start()).crash()
   await expect(start()).rejects.toMatchObject({ ...LOST, message: expect.stringContaining(oldest) })
 })
 
-test('table scrubber: a log that has lost a noted write is not mistaken for a crash', async () => {
+test('table scrubber: a log that has lost a recorded write is not mistaken for a crash', async () => {
   const { path, start } = await database()
   const node = await start()
   await node.db.put(Uint8Array.of(100), new Uint8Array(500).fill(1), { sync: true })
@@ -177,7 +179,7 @@ test('table scrubber: a log that has lost a noted write is not mistaken for a cr
   await expect(start()).rejects.toThrow('is truncated')
 })
 
-test('table scrubber: a check of some keys reads their tables, each once, and damage is not forgotten', async () => {
+test('table scrubber: checking specific keys reads each of their tables once, and corruption is remembered', async () => {
   const { start, flip, oldest, tablesRead } = await database()
   flip(oldest)
   const { db, damage, stop } = await start()
@@ -197,7 +199,7 @@ test('table scrubber: a check of some keys reads their tables, each once, and da
 
 const EIO = Object.assign(new Error('EIO: i/o error'), { code: 'EIO' })
 
-test('table scrubber: a pass goes on after a table that it cannot read, and reports it', async () => {
+test('table scrubber: a pass continues past an unreadable table, and reports it', async () => {
   const { start, read, tablesRead } = await database()
   const node = await start()
   tablesRead()
@@ -223,7 +225,7 @@ test('table scrubber: a sector that stays unreadable is corruption, unless the w
   await node.stop()
 })
 
-test('table scrubber: a disk that fails only the access that wakes it has no bad sector', async () => {
+test('table scrubber: a disk that fails only on its wake-up access is not reported as having a bad sector', async () => {
   const { start, read } = await database()
   const node = await start()
   failTables(read, 1, EIO)
@@ -232,7 +234,7 @@ test('table scrubber: a disk that fails only the access that wakes it has no bad
   await node.stop()
 })
 
-test('table scrubber: a start checks only some of the merged tables, and the first step the others', async () => {
+test('table scrubber: startup checks some of the merged tables, and the first step checks the rest', async () => {
   const { path, start } = await database()
   const links = () => readdirSync(path).filter((name) => name.endsWith('.unchecked')).length
   const before = await start()
@@ -268,7 +270,7 @@ test('table scrubber: a read verifies its table again after an hour', async () =
   await node.stop()
 })
 
-test('table scrubber: a check before a deletion reads a table again after its time', async () => {
+test('table scrubber: a check before a deletion rereads a table whose verification has expired', async () => {
   const { start, flip, oldest } = await database()
   const node = await start()
   const check = () =>
@@ -297,7 +299,7 @@ test('table scrubber: a table that becomes corrupt after its check is found afte
   await node.stop()
 })
 
-test('table scrubber: damage is found after LevelDB has merged the table, also after a restart', async () => {
+test('table scrubber: corruption is detected after LevelDB has merged the table, even after a restart', async () => {
   const { path, start, oldest } = await database()
   const bytes = readFileSync(join(path, oldest))
   writeFileSync(join(path, oldest), bytes.fill(2, 100, 101))

@@ -90,7 +90,7 @@ test.each<[string, () => UploadSource]>([
   expect(await peer.read(cid)).toEqual(BYTES)
 })
 
-test('library: a wrong source is refused, and the file at the path stays', async () => {
+test('library: an invalid source is rejected, and the existing file is kept', async () => {
   await peer.put(BYTES, '/kept')
   const [used, usedWeb] = [Readable.from([BYTES]), new Blob([TEXT]).stream()]
   const usedIterator = [BYTES].values()
@@ -139,7 +139,7 @@ test('library: a local file keeps its name and time, and a folder its entries', 
   if (process.platform !== 'win32') expect(entry!.mode).toBe(0o600)
 })
 
-test('library: a folder is no success if a file changed while it was read', async () => {
+test('library: storing a folder fails if a file changed while it was being read', async () => {
   const outcome = (code: string) => {
     const events = [
       { event: { case: 'notice', value: { code, message: 'a', path: 'a' } } },
@@ -173,7 +173,7 @@ test('library: transfers report their progress up to the last byte', async () =>
     await refused(peer.read('/large', wrong), 'INVALID_ARGUMENT')
 })
 
-test('library: save replaces a file only with force, and only by a whole one', async () => {
+test('library: save replaces a file only with force, and only with a complete file', async () => {
   await peer.put(LARGE, '/new')
   const target = localFile()
   await refused(peer.save('/new', target), 'ALREADY_EXISTS')
@@ -192,7 +192,7 @@ test('library: save replaces a file only with force, and only by a whole one', a
   expect(readdirSync(join(target, '..'))).toEqual(['local.txt'])
 })
 
-test('library: awaiting a method that streams runs it, or says that it has no end', async () => {
+test('library: awaiting a streaming method runs it, or reports that it never ends', async () => {
   const { cid } = await peer.publish({ text: 'to be pinned' }, { noPin: true })
   const isPinned = async () => JSON.stringify(await peer.content.pinList({})).includes(cid)
   expect(await isPinned()).toBe(false)
@@ -222,7 +222,7 @@ async function first(changes: AsyncIterable<DriveChange>): Promise<DriveChange> 
   throw new Error('the changes ended')
 }
 
-test('library: changes begin at the await, and go on from a position', async () => {
+test('library: changes start at the await, and resume from a position', async () => {
   const changes = await peer.changes()
   await peer.put(BYTES, '/followed')
   const added = await first(changes)
@@ -237,7 +237,7 @@ test('library: changes begin at the await, and go on from a position', async () 
   await refused(first(wrong), 'INVALID_ARGUMENT')
 })
 
-test('library: changes go on after a restart, but begin with a reset after a restore', {
+test('library: changes resume after a restart, but start with a reset after a restore', {
   tags: 'slow',
 }, async () => {
   const [original, backup] = [tempDir(), tempDir()]
@@ -293,7 +293,7 @@ test('library: connect finds a node by its data directory, its address or the en
   await refused(connect({ dataDir, token }), 'INVALID_ARGUMENT')
 })
 
-test('library: connect gives up on a silent node, and leaves no connection open', async () => {
+test('library: connect times out on an unresponsive node, and leaves no connection open', async () => {
   const server = createServer((socket) => socket.on('error', () => {}).resume())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
@@ -305,7 +305,7 @@ test.each([
   { headStatus: 200, expected: ['HEAD'] },
   { headStatus: 405, expected: ['HEAD', 'GET'] },
 ])(
-  'library: an empty read takes no file from a proxy that ignores ranges and answers HEAD with $headStatus',
+  'library: an empty read does not download the file from a proxy that ignores ranges and answers HEAD with $headStatus',
   async ({ headStatus, expected }) => {
     const ended: unknown[] = []
     const proxy = createHttpServer(({ method }, response) => {
@@ -324,7 +324,7 @@ test.each([
   },
 )
 
-test("library: a stream that close ends doesn't blame the node", async () => {
+test("library: a stream ended by close doesn't blame the node", async () => {
   const client = await connect({ dataDir })
   const openAndOpening = [await client.changes(), client.changes()]
   const ended = openAndOpening.map((changes) =>
@@ -349,7 +349,7 @@ test('library: on a device, connect uses its cluster', async () => {
   await refused(connect({ dataDir: device }), 'FAILED_PRECONDITION')
 })
 
-test('library: startPeer refuses wrong settings, and a data directory that is in use', async () => {
+test('library: startPeer rejects invalid settings and a data directory that is in use', async () => {
   for (const wrong of [{ 'network.mdsn': false }, { 'network.listen': 4101 }]) {
     const options = { dataDir: tempDir(), settings: { ...settings, ...wrong } }
     await refused(startPeer(options), 'INVALID_ARGUMENT')
@@ -357,7 +357,7 @@ test('library: startPeer refuses wrong settings, and a data directory that is in
   await refused(startPeer({ dataDir, settings }), 'FAILED_PRECONDITION')
 })
 
-test('library: publish leaves out the hidden and ignored entries of a folder', async () => {
+test("library: publish skips a folder's hidden and ignored entries", async () => {
   const path = await tempDir()
   const files = { page: 'page', '.env': 'KEY=1', 'id.key': 'key', '.dpsignore': '*.key' }
   for (const [name, text] of Object.entries(files)) writeFileSync(join(path, name), text)

@@ -53,7 +53,7 @@ const password = {
 }
 const secretHash = new Uint8Array(32).fill(3)
 
-test('a user is created once, and changes keep what is not given', () => {
+test('a user is created once, and updates keep unspecified fields', () => {
   const { state, execute } = emptyState()
   const add = { type: 'setUser', name: 'mira', isNew: true, paths: ['/photos'], password } as const
   expect(execute(add)).toEqual({})
@@ -74,7 +74,7 @@ test('a user is created once, and changes keep what is not given', () => {
   expect(readTotals(state).users).toBe(1)
 })
 
-test('an admin can’t be limited to a folder', () => {
+test('an admin can’t be restricted to a folder', () => {
   const { execute } = emptyState()
   const user = { type: 'setUser', name: 'mira', isNew: true, role: 'admin' } as const
   expect(execute({ ...user, paths: ['/photos'] })).toBe('INVALID_ARGUMENT')
@@ -89,13 +89,13 @@ test.each([
   ['relative path', { paths: ['photos'] }],
   ['path that is not normal', { paths: ['/photos/../secret'] }],
   ['cheap hash', { password: { ...password, log2N: 3 } }],
-])('a %s is refused', (_, wrong) => {
+])('a %s is rejected', (_, wrong) => {
   const { execute } = emptyState()
   const command = { type: 'setUser', name: 'mira', isNew: true, ...wrong } as const
   expect(execute(command)).toBe('INVALID_ARGUMENT')
 })
 
-test('a token of a removed user doesn’t belong to the next user of this name', () => {
+test("a removed user's token doesn’t carry over to a new user with the same name", () => {
   const { state, execute } = emptyState()
   const add = { type: 'setUser', name: 'mira', isNew: true } as const
   execute(add)
@@ -136,7 +136,7 @@ const KID = {
   readOnlyPaths: ['/photos'],
 } as const
 
-test('read-only folders and the S3 keys of users wait for feature level 2', () => {
+test('read-only folders and per-user S3 keys require feature level 2', () => {
   const sealed = new Uint8Array(1)
   const key = {
     type: 'createS3Key',
@@ -146,14 +146,14 @@ test('read-only folders and the S3 keys of users wait for feature level 2', () =
     sealed,
   } as const
   for (const command of [KID, { ...key, user: 'kid' }]) {
-    expect(() => encodeCommand(command, 1)).toThrow('older dps-node')
+    expect(() => encodeCommand(command, 1)).toThrow('older version of dps-node')
     expect(encodeCommand(command, 2).version).toBe(2)
   }
   for (const command of [{ ...KID, readOnlyPaths: [] }, key])
     expect(encodeCommand(command, 1).version).toBe(1)
 })
 
-test('0.2.0 takes a writer with read-only folders for a reader, if it rebuilds a cluster from the history', () => {
+test('0.2.0 treats a writer with read-only folders as a reader when it rebuilds a cluster from the history', () => {
   const { state, execute } = emptyState()
   execute(KID)
   const user = readUser(state, 'kid')!

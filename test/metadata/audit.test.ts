@@ -68,7 +68,7 @@ function token(id: string, role: 'writer' | 'admin' = 'writer'): Command {
   }
 }
 
-test('a command gets an entry even without a proposer, unless it is refused or changes nothing', () => {
+test('a command gets an entry even without a proposer, unless it is rejected or changes nothing', () => {
   const { execute, entries } = emptyState()
   const add: Command = { type: 'setUser', name: 'friend', isNew: true, role: 'admin' }
   expect(execute(add, undefined)).toBe('done')
@@ -79,7 +79,7 @@ test('a command gets an entry even without a proposer, unless it is refused or c
   ])
 })
 
-test('routine changes displace only routine entries of the same account and node', () => {
+test('routine changes evict only routine entries from the same account and node', () => {
   const { execute, entries } = emptyState()
   execute(token('ofnoor00'), by('noor'))
   execute(token('elsewhere'), by('mira', 'b'))
@@ -91,7 +91,7 @@ test('routine changes displace only routine entries of the same account and node
   expect(ids.slice(0, 4)).toEqual(['ofnoor00', 'elsewhere', 'backdoor', 'flooding0'])
 })
 
-test('an admin is refused before a flood displaces a recent entry, and other admins go on', {
+test('an admin is rejected before a flood evicts a recent entry, and other admins can continue', {
   tags: 'slow',
 }, () => {
   const { state, execute, entries } = emptyState()
@@ -105,7 +105,7 @@ test('an admin is refused before a flood displaces a recent entry, and other adm
   expect(entries()).toHaveLength(GUARDED_ENTRIES_MAX + 1)
 })
 
-test('a proposal carries its proposer, whose names have a limit', () => {
+test('a proposal carries its proposer, whose names are limited in length', () => {
   const proposer = { peerId: 'p', who: 'w', account: 'a', from: 'f', callId: 'c' }
   const proposal = { ...NO_SESSION, tag: 141, version: 1, body: Uint8Array.of(7), proposer }
   expect(decodeEntry(encodeEntry(1, proposal)).proposal).toEqual(proposal)

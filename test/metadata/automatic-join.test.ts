@@ -50,7 +50,7 @@ function node(...failures: DpsError[]) {
   return { state, time, start }
 }
 
-test('automatic join: goes on after an error, and names it until then', async () => {
+test('automatic join: retries after an error, and reports it until then', async () => {
   const away = new DpsError('UNAVAILABLE', 'no member answers', { hint: 'start one' })
   const { state, time, start } = node(away)
   const part = await start()
@@ -66,7 +66,7 @@ test('automatic join: goes on after an error, and names it until then', async ()
   await part.stop()
 })
 
-test('automatic join: a node that has left the cluster stays alone', async () => {
+test('automatic join: a node that has left the cluster stays standalone', async () => {
   const { state, start } = node()
   const first = await start()
   await eventually('it has joined', () => !first.isPending)

@@ -7,7 +7,7 @@ test.each([
   [['s3://photos', '/'], 's3://photos//'],
   [['s3://photos'], 's3://photos'],
   [['s3:', 'photos'], '/s3:/photos'],
-])('the path of %j leads back to the same names', (names, path) => {
+])('the path of %j maps back to the same names', (names, path) => {
   expect(pathOfNames(names)).toBe(path)
   expect(namesInPath(path)).toEqual(names)
 })

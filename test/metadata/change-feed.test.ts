@@ -35,7 +35,7 @@ function reader(feed: ChangeFeed, since?: { clusterId: string; index: number }) 
 }
 
 describe('feed', () => {
-  test('changes that a reader does not see neither end its page nor cause one', async () => {
+  test('changes hidden from a reader neither end its page nor produce one', async () => {
     const feed = new ChangeFeed()
     feed.restart({ clusterId: C1, index: 0 })
     const seenAs = (change: Change) => (change.path === '/mine' ? change : undefined)
@@ -49,7 +49,7 @@ describe('feed', () => {
     expect(await waiting).toEqual([changed(602, '/mine')])
   })
 
-  test('a reader gets a reset first, then all changes; another one continues where it ended', async () => {
+  test('a reader gets a reset first, then all changes; another reader resumes where it left off', async () => {
     const feed = new ChangeFeed()
     const first = reader(feed)
     const reset = first.next()
@@ -66,7 +66,7 @@ describe('feed', () => {
     expect(await waiting).toBe('16 at 16')
   })
 
-  test('the memory is limited: a reader that is too far behind gets a reset, others lose nothing', async () => {
+  test('the memory is limited: a reader that falls too far behind gets a reset, and others lose nothing', async () => {
     const feed = new ChangeFeed({ bytesMax: 100 * 128 })
     feed.restart({ clusterId: C1, index: 0 })
     const slow = reader(feed, { clusterId: C1, index: 0 })
@@ -78,7 +78,7 @@ describe('feed', () => {
     expect(await slow.next()).toBe('1001 at 1001')
   })
 
-  test('a page never ends within a command, so that an index is enough to continue', async () => {
+  test('a page never ends in the middle of a command, so an index is enough to resume', async () => {
     const feed = new ChangeFeed()
     feed.restart({ clusterId: C1, index: 0 })
     feed.add([changed(1)])
@@ -89,7 +89,7 @@ describe('feed', () => {
     expect(await all.next()).toBe('3 at 3')
   })
 
-  test('after a restart a reader continues if it missed nothing, else it gets a reset', async () => {
+  test('after a restart, a reader resumes if it missed nothing, and otherwise gets a reset', async () => {
     const feed = new ChangeFeed()
     feed.restart({ clusterId: C1, index: 20 })
     // The log is applied again from the durable state on.
@@ -111,7 +111,7 @@ describe('feed', () => {
     expect(await moved).toBe('reset at 300')
   })
 
-  test('a reader ends with its signal', async () => {
+  test('a reader stops when its signal is aborted', async () => {
     const feed = new ChangeFeed()
     const { next, stop } = reader(feed)
     const page = next()
@@ -120,7 +120,7 @@ describe('feed', () => {
   })
 })
 
-describe('changes of commands', () => {
+describe('changes produced by commands', () => {
   const file = (path: string, text = path) => ({
     place: place(path),
     content: { kind: 'file' as const, fileId: fileId(text), sizeBytes: 1, policy: '' },
@@ -146,16 +146,16 @@ describe('changes of commands', () => {
   })
   const inRoot = { attributes: ATTRIBUTES, parents: false }
 
-  test('a put: its file and the folders made for it', () => {
+  test('a put: its file and the folders created for it', () => {
     expect(changesOf(put('/a/b/c'))).toEqual(['added /a', 'added /a/b', 'added /a/b/c'])
     expect(changesOf(put('/a/b'), put('/a/b', '/a/c'))).toEqual(['changed /a/b', 'added /a/c'])
   })
 
-  test('an item that is refused changes nothing', () => {
+  test('a rejected item changes nothing', () => {
     expect(changesOf(put('/a'), put('/a/below-a-file', '/b'))).toEqual(['added /b'])
   })
 
-  test('a folder that moves is one change', () => {
+  test('moving a folder is one change', () => {
     const moved = {
       type: 'rename' as const,
       from: place('/a/b'),
@@ -165,7 +165,7 @@ describe('changes of commands', () => {
     expect(changesOf(put('/a/b/1', '/a/b/2'), moved)).toEqual(['moved /a/b /new'])
   })
 
-  test('a folder that is removed is one change, and deleting its entries later is none', () => {
+  test('removing a folder is one change, and deleting its entries later adds none', () => {
     const remove = { type: 'remove' as const, place: place('/a'), recursive: true }
     expect(changesOf(put('/a/b/1', '/a/2'), remove)).toEqual(['removed /a'])
     const directoryId = 1
@@ -187,7 +187,7 @@ describe('changes of commands', () => {
   })
 })
 
-test('the state machine reports where it starts, each command that changed something, and an install', async () => {
+test('the state machine reports its starting point, each command that changed something, and an install', async () => {
   const store = new MemoryStateStore()
   const heard: unknown[] = []
   const feed = {

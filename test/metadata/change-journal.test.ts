@@ -25,7 +25,7 @@ async function journalOf(bytesMax?: number) {
   }
 }
 
-test('change journal: it has the sealed keys after an index, until their state is stored', async () => {
+test('change journal: keeps the sealed keys after an index until their state is stored', async () => {
   const { journal, write, changed, rows } = await journalOf()
   const long = `e/${'\xe4'.repeat(300)}`
   await write(0, 2, 'e/a', 's/session')
@@ -40,7 +40,7 @@ test('change journal: it has the sealed keys after an index, until their state i
   expect(await rows()).toBe(2)
 })
 
-test('change journal: it knows that it lacks changes that were applied without it, or a row', async () => {
+test('change journal: detects a missing row, or changes that were applied without it', async () => {
   const { store, write, changed } = await journalOf()
   await write(0, 2, 'e/a')
   expect(await changed(0, 4)).toBeUndefined()
@@ -51,7 +51,7 @@ test('change journal: it knows that it lacks changes that were applied without i
   expect(await changed(4, 5)).toBeUndefined()
 })
 
-test('change journal: without seals it drops its oldest rows', async () => {
+test('change journal: drops its oldest rows if there are no seals', async () => {
   const { write, changed, rows } = await journalOf(500)
   for (let index = 0; index < 100; index++) await write(index, index + 1, `e/${index}`)
   expect(await rows()).toBeLessThan(15)

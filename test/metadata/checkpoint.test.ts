@@ -1,4 +1,6 @@
-/** A replica without other members, whose log has been compacted, and the second copy of its state. */
+/**
+ * A replica without other members, whose log has been compacted, and the second copy of its state.
+ */
 import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -34,8 +36,9 @@ async function single() {
       names += 10
     },
     /**
-     * Adds names until the checkpoint has a snapshot and a segment, and is not about to replace them. The sizes of the segments
-     * would not show that, because the log may still hold any number of entries that will move there.
+     * Adds names until the checkpoint has a snapshot and a segment, and is not about to replace
+     * them. The sizes of the segments would not show that, because the log may still hold any
+     * number of entries that will move there.
      */
     async age() {
       while (names < 1000) await it.add()
@@ -85,7 +88,7 @@ test.for([
   ['a segment is missing', /^log-/, remove],
   ['a segment is corrupt', /^log-/, flip],
   ['the snapshot is corrupt', /^snapshot-/, flip],
-] as const)('checkpoint: if %s, no older state comes back', async ([, name, corrupt]) => {
+] as const)('checkpoint: if %s, no older state is restored', async ([, name, corrupt]) => {
   const node = await single()
   await node.age()
   await node.stop()
@@ -108,7 +111,7 @@ test.for([
   await node.expectAll()
 })
 
-test('checkpoint: data without one, as from 0.2.0, gets it at the start', async () => {
+test('checkpoint: is created at startup for data that has none, as from 0.2.0', async () => {
   const node = await single()
   await node.age()
   await node.stop()
@@ -121,7 +124,7 @@ test('checkpoint: data without one, as from 0.2.0, gets it at the start', async 
   await node.expectAll()
 })
 
-test('checkpoint: it is reported if it cannot be written, and the replica goes on', async () => {
+test('checkpoint: a write failure is reported, and the replica continues', async () => {
   const node = await single()
   await node.age()
   await node.stop()
@@ -134,7 +137,7 @@ test('checkpoint: it is reported if it cannot be written, and the replica goes o
   await node.add()
 })
 
-test('checkpoint: it keeps no entries from before its snapshot, even if the log is compacted meanwhile', async () => {
+test('checkpoint: keeps no entries from before its snapshot, even if the log is compacted concurrently', async () => {
   const node = await single()
   await node.age()
   await node.stop()
@@ -153,7 +156,7 @@ test('checkpoint: it keeps no entries from before its snapshot, even if the log 
   expect(segments[0]!.first).toBe(snapshot!.index + 1)
 })
 
-test('checkpoint: on a full disk, the corrupt state makes way for the rebuilt one', async () => {
+test('checkpoint: on a full disk, the corrupt state is deleted to free space for the rebuilt one', async () => {
   const node = await single()
   await node.age()
   await node.stop()
@@ -166,7 +169,7 @@ test('checkpoint: on a full disk, the corrupt state makes way for the rebuilt on
   expect(node.files('', /^state\./)).toEqual([])
 })
 
-test('checkpoint: the bytes written follow the changes, not the size of the state', async () => {
+test('checkpoint: the bytes written scale with the changes, not with the size of the state', async () => {
   const node = await single()
   const snapshot = vi.spyOn(MetadataMachine.prototype, 'snapshot')
   onTestFinished(() => snapshot.mockRestore())

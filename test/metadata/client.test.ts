@@ -31,7 +31,10 @@ import { machineOn, open } from './machine-support.js'
 /** The outcome of a proposal: whether it is applied, and whether it is answered. */
 type Fate = 'done' | 'lostAnswer' | 'lost' | 'busy' | 'notLeader' | 'hangs' | 'tooNew'
 
-/** A cluster without Raft: the test plays the log and applies proposals in the order in which they arrive. */
+/**
+ * A cluster without Raft: the test plays the log and applies proposals in the order in which they
+ * arrive.
+ */
 class Group {
   readonly machine: MetadataMachine = machineOn(new MemoryStateStore())
   leader: NodeId | undefined = 'm1:1'
@@ -103,7 +106,7 @@ class Group {
         id,
         failure: undefined,
         propose: (data, { deadline } = {}) => {
-          const ended = new Promise<never>((_, reject) => deadline?.onPassed(reject))
+          const ended = new Promise<never>((_, reject) => deadline?.onExpired(reject))
           ended.catch(() => {})
           return this.propose(data, ended)
         },
@@ -165,7 +168,7 @@ describe.each(members)('metadata client %s', (_where, id) => {
     ['met a busy leader', ['busy', 'busy']],
     ['met no leader', ['notLeader']],
     ['met all of it', ['lost', 'lostAnswer', 'busy', 'notLeader', 'lostAnswer']],
-  ])('client: a command that %s applies once', async (_what, fates) => {
+  ])('client: a command that %s is applied once', async (_what, fates) => {
     const group = await new Group().open()
     const metadata = group.metadata(id)
     await metadata.execute(open)
@@ -179,7 +182,7 @@ describe.each(members)('metadata client %s', (_where, id) => {
     expect(new Set(attempts.map(({ session: of, seq }) => `${of}/${seq}`)).size).toBe(1)
   })
 
-  test('client: a refused command returns its error and is not repeated', async () => {
+  test('client: a rejected command returns its error and is not retried', async () => {
     const group = await new Group().open()
     const metadata = group.metadata(id)
     const missing = { type: 'rename', from: place('a'), to: place('b') } as never
@@ -205,7 +208,7 @@ describe.each(members)('metadata client %s', (_where, id) => {
     await metadata.execute(open)
   })
 
-  test('client: an error promises that nothing happened only when no attempt can have been applied', async () => {
+  test('client: an error guarantees that nothing happened only if no attempt could have been applied', async () => {
     const group = await new Group().open()
     const metadata = group.metadata(id)
     await metadata.execute(open)
@@ -217,7 +220,7 @@ describe.each(members)('metadata client %s', (_where, id) => {
     group.fates = ['lostAnswer', 'tooNew']
     await expect(metadata.execute(open)).rejects.toMatchObject({
       code: 'UNAVAILABLE',
-      message: expect.stringContaining('unknown'),
+      message: expect.stringContaining('may or may not have been applied'),
     })
     expect(await group.opened()).toBe(3)
   })
@@ -257,7 +260,7 @@ describe('client: sessions', () => {
     expect(kept).toBe(1)
   })
 
-  test('client: a command is applied although a lost future of this node has used its number', async () => {
+  test('client: a command is applied even if this node used its number before a rollback', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
     await metadata.execute(open)
@@ -303,13 +306,13 @@ describe('client: sessions', () => {
     }
     await expect(metadata.execute(open)).rejects.toMatchObject({
       code: 'UNAVAILABLE',
-      message: expect.stringContaining('unknown'),
+      message: expect.stringContaining('may or may not have been applied'),
     })
     group.propose = propose
     await metadata.execute(open)
   })
 
-  test('client: if opening a session fails, the next command tries again', async () => {
+  test('client: if opening a session fails, the next command retries', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1', { timeoutMs: 60 })
     group.fates = Array.from({ length: 50 }, () => 'lost')
@@ -334,12 +337,15 @@ describe('client: leaders', () => {
     await running
   })
 
-  test('client: after a long time without a leader, calls fail early until there is one', async () => {
+  test('client: after a long time without a leader, calls fail fast until there is one', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m2:1', { leaderlessMs: 60 })
     await metadata.execute(open)
     group.elect(undefined)
-    const noLeader = { code: 'UNAVAILABLE', message: expect.stringContaining('has no leader') }
+    const noLeader = {
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining('too few of its machines are online'),
+    }
     await expect(metadata.execute(open)).rejects.toMatchObject(noLeader)
     await expect(metadata.read()).rejects.toMatchObject({
       ...noLeader,
@@ -350,7 +356,7 @@ describe('client: leaders', () => {
     await metadata.read()
   })
 
-  test('client: without a leader, the error says if the command may have been applied', async () => {
+  test('client: without a leader, the error says whether the command may have been applied', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1', { leaderlessMs: 60 })
     group.elect('m1:1')
@@ -358,10 +364,12 @@ describe('client: leaders', () => {
     group.fates = ['lost']
     const running = metadata.execute(open)
     group.elect(undefined)
-    await expect(running).rejects.toMatchObject({ message: expect.stringContaining('is unknown') })
+    await expect(running).rejects.toMatchObject({
+      message: expect.stringContaining('may or may not have been applied'),
+    })
   })
 
-  test('client: a command that waits at a former leader is sent to the next one', async () => {
+  test('client: a command pending at a former leader is sent to the new one', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m2:1')
     await metadata.execute(open)
@@ -373,7 +381,7 @@ describe('client: leaders', () => {
     expect(await group.opened()).toBe(3)
   })
 
-  test('client: a follower refuses forwarded commands', async () => {
+  test('client: a follower rejects forwarded commands', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
     const there = { from: 'm2', clusterId: 'test', to: 'm1:1' }
@@ -413,7 +421,7 @@ describe('client: leaders', () => {
     expect(group.proposals.slice(1).map(({ proposer }) => proposer?.peerId)).toEqual(['m2', 'm2'])
   })
 
-  test('client: a member that waits for its snapshot says so, and blames no majority', async () => {
+  test('client: a member waiting for its snapshot reports that, rather than a lost quorum', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m2:1')
     const replica = group.replica('m2:1')
@@ -425,7 +433,7 @@ describe('client: leaders', () => {
     })
   })
 
-  test('client: stale reads work alone; linearizable ones wait for a majority', async () => {
+  test('client: stale reads work without a quorum; linearizable reads wait for one', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m2:1')
     const { session } = await metadata.execute(open)
@@ -450,7 +458,7 @@ describe('client: leaders', () => {
     const heard: unknown[] = []
     metadata.onApplied((keys) => heard.push(keys))
     metadata.replaceReplica(undefined)
-    expect(() => metadata.status()).toThrow('no metadata')
+    expect(() => metadata.status()).toThrow('the metadata is currently unavailable')
     const running = metadata.execute(open)
     metadata.replaceReplica(other.replica('m1:1'))
     await running
@@ -480,7 +488,7 @@ describe('client: leaders', () => {
     expect(other.proposals.filter(({ session }) => session !== 0)).toEqual([])
   })
 
-  test('client: only a call that waits has a timer', async () => {
+  test('client: only a waiting call has a timer', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
     await Promise.all(Array.from({ length: 100 }, () => metadata.execute(open)))
@@ -495,7 +503,7 @@ describe('client: leaders', () => {
     expect(group.pending).toBe(0)
   })
 
-  test('client: after the stop, it refuses commands at once', async () => {
+  test('client: once stopped, it rejects commands immediately', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
     await metadata.execute(open)

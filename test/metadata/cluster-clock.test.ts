@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { confirmedNow, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'
-import { Dates } from '../../src/metadata/commands/correct-time.js'
+import { TimestampCorrector } from '../../src/metadata/commands/correct-time.js'
 import { ClusterClock, type SavedClock } from '../../src/metadata/index.js'
 
 const TRUE_MS = 1_800_000_000_000
@@ -69,7 +69,8 @@ class Voters {
   }
 
   /**
-   * Lets time pass, learns the other clocks, corrects the state's time if the leader wants that, and writes a command.
+   * Lets time pass, learns the other clocks, corrects the state's time if the leader wants that,
+   * and writes a command.
    *
    * @returns how far the state's time is ahead
    */
@@ -100,7 +101,7 @@ test.each([
   ['the leader of two, which is behind', [-400 * DAY_MS, 0]],
   ['the other one of two, which is behind', [0, -2 * DAY_MS]],
   ['the leader of four', [400 * DAY_MS, 0, 0, 0]],
-])('clock: a wrong clock of %s changes nothing, and is reported', (_, aheadMs) => {
+])('clock: a wrong clock on %s changes nothing, and is reported', (_, aheadMs) => {
   const voters = new Voters(...aheadMs)
   for (let hour = 0; hour < 30; hour++) expect(voters.after(HOUR_MS)).toBe(0)
   const at = aheadMs.findIndex((ms) => ms !== 0)
@@ -112,7 +113,7 @@ test.each([
   expect(voters.shifts).toEqual([])
 })
 
-test("clock: a leader that knows no other clock doesn't trust its own, but access ends by it", () => {
+test("clock: a leader that knows no other clock doesn't trust its own, but still uses it to expire access", () => {
   const voters = new Voters(400 * DAY_MS, 0, 0)
   expect(voters.leader.now()).toBe(TRUE_MS)
   expect(voters.leader.latestNow()).toBe(TRUE_MS + 400 * DAY_MS)
@@ -120,7 +121,7 @@ test("clock: a leader that knows no other clock doesn't trust its own, but acces
   expect(voters.leader.latestNow()).toBe(TRUE_MS)
 })
 
-test("clock: small differences between the clocks of two leaders don't move the time ahead", () => {
+test("clock: small clock skew between two leaders doesn't advance the time", () => {
   const voters = new Voters(0)
   voters.after(0)
   voters.stateMs = TRUE_MS + 5_000
@@ -140,7 +141,7 @@ describe.each([
   }
 
   test.each(['while running', 'at a start', 'at both starts'])(
-    'jump ahead %s: nothing is confirmed, and the time comes back with them',
+    'jump ahead %s: nothing is confirmed, and the time moves back when they do',
     (when) => {
       const voters = start()
       voters.aheadMs.fill(400 * DAY_MS)
@@ -159,7 +160,7 @@ describe.each([
     },
   )
 
-  test('fall back to 1970: the time goes on without them, for as long as it takes', () => {
+  test('fall back to 1970: the time keeps advancing without them, for as long as necessary', () => {
     const voters = start()
     voters.aheadMs.fill(-voters.trueMs)
     voters.restart(0)
@@ -172,7 +173,7 @@ describe.each([
     expect([voters.shifts, voters.leader.doubt()]).toEqual([[], undefined])
   })
 
-  test('go back by 30 days: they are believed only if they stay there', () => {
+  test('go back by 30 days: they are trusted only if they stay there', () => {
     const voters = start()
     voters.aheadMs.fill(-30 * DAY_MS)
     voters.after(0)
@@ -183,7 +184,7 @@ describe.each([
     expect(voters.after(DAY_MS)).toBe(-30 * DAY_MS)
   })
 
-  test('are three weeks later after the power was off: the date is right at once, and confirmed later', () => {
+  test('are three weeks later after the power was off: the date is correct immediately, and confirmed later', () => {
     const voters = start()
     voters.restart(20 * DAY_MS)
     expect(voters.after(0)).toBe(0)
@@ -194,14 +195,17 @@ describe.each([
     expect([voters.confirmedAheadMs, voters.leader.doubt()]).toEqual([0, undefined])
   })
 
-  test.each([50, 300])('stay right after a move to machines that have run for %d days', (days) => {
-    const voters = start()
-    voters.restart(HOUR_MS, { uptimeMs: days * DAY_MS })
-    expect([voters.after(0), voters.confirmedAheadMs]).toEqual([0, 0])
-    expect(voters.leader.doubt()).toBeUndefined()
-  })
+  test.each([50, 300])(
+    'stay correct after a move to machines with an uptime of %d days',
+    (days) => {
+      const voters = start()
+      voters.restart(HOUR_MS, { uptimeMs: days * DAY_MS })
+      expect([voters.after(0), voters.confirmedAheadMs]).toEqual([0, 0])
+      expect(voters.leader.doubt()).toBeUndefined()
+    },
+  )
 
-  test('are not doubted after sleep, or after a stop of the node alone', () => {
+  test('are still trusted after sleep, or after only the node was stopped', () => {
     const voters = start()
     voters.sleep(20 * DAY_MS)
     expect([voters.after(0), voters.confirmedAheadMs]).toEqual([0, 0])
@@ -221,7 +225,7 @@ test('clock: a machine that is off every night is never more than a night behind
   }
 })
 
-test('clock: a jump that is taken back in two steps is doubted until the end', () => {
+test('clock: a jump that is reverted in two steps is distrusted until fully reverted', () => {
   const voters = Voters.founded(0)
   for (const days of [400, 800, 100, 0]) {
     voters.aheadMs[0] = days * DAY_MS
@@ -237,7 +241,7 @@ test('clock: a first start in 1970 is corrected once, as soon as the clock is se
   expect([voters.shifts, voters.leader.doubt()]).toEqual([[TRUE_MS - 1_000], undefined])
 })
 
-test('clock: a first time counts only for as long as it has lasted, and can come back', () => {
+test('clock: an initial time counts only for as long as it has lasted, and can move back', () => {
   const voters = Voters.founded(400 * DAY_MS)
   voters.after(5 * MINUTE_MS)
   voters.aheadMs[0] = 0
@@ -250,7 +254,7 @@ test('clock: a first time counts only for as long as it has lasted, and can come
 })
 
 test.each([400 * DAY_MS, -200 * DAY_MS, -TRUE_MS + 1_000])(
-  'clock: a node whose own time was wrong by %d ms takes that of the cluster that it joins',
+  'clock: a node whose own time was off by %d ms adopts the time of the cluster it joins',
   (aheadMs) => {
     const voters = Voters.founded(aheadMs)
     voters.after(50 * DAY_MS)
@@ -261,7 +265,7 @@ test.each([400 * DAY_MS, -200 * DAY_MS, -TRUE_MS + 1_000])(
   },
 )
 
-test('clock: a node that joins while the time is in doubt shares the doubt', () => {
+test('clock: a node that joins while the time is distrusted also distrusts it', () => {
   const voters = Voters.founded(400 * DAY_MS)
   Object.assign(voters, { clusterId: 'd', unconfirmedMs: 400 * DAY_MS, foundedMs: TRUE_MS })
   voters.aheadMs.push(400 * DAY_MS, 400 * DAY_MS)
@@ -270,7 +274,7 @@ test('clock: a node that joins while the time is in doubt shares the doubt', () 
   expect(voters.after(0)).toBe(0)
 })
 
-test('clock: a follower goes back when the leader has corrected the time', () => {
+test('clock: a follower moves its time back when the leader corrects it', () => {
   const voters = new Voters(0, 0, 0)
   voters.after(0)
   voters.after(100 * DAY_MS)
@@ -280,7 +284,7 @@ test('clock: a follower goes back when the leader has corrected the time', () =>
   expect(voters.leader.now()).toBe(voters.stateMs)
 })
 
-test('clock: if the time goes back beyond a jump, the dates from before the jump move only by the rest', () => {
+test('clock: if the time goes back past a jump, dates from before the jump shift only by the remainder', () => {
   const voters = new Voters(0)
   voters.after(0)
   voters.after(100 * DAY_MS)
@@ -294,12 +298,12 @@ test('clock: if the time goes back beyond a jump, the dates from before the jump
   expect(voters.confirmedAheadMs).toBe(0)
   voters.elapsedMs += DAY_MS
   const atMs = voters.leader.now()
-  const dates = new Dates({ ...voters.leader.neededShift(TRUE_MS)!, atMs }, atMs)
+  const dates = new TimestampCorrector({ ...voters.leader.neededShift(TRUE_MS)!, atMs }, atMs)
   expect(dates.past(duringMs)).toBe(duringMs - 500 * DAY_MS)
   expect(dates.past(beforeMs)).toBe(beforeMs - 100 * DAY_MS)
 })
 
-test('clock: if two jumps are taken back one by one, a date from between them does not move into the past', () => {
+test('clock: if two jumps are reverted one by one, a date between them is not backdated', () => {
   const voters = new Voters(0)
   voters.after(0)
   voters.aheadMs[0] = DAY_MS
@@ -312,11 +316,11 @@ test('clock: if two jumps are taken back one by one, a date from between them do
     voters.leader.now()
   }
   const atMs = voters.trueMs
-  const dates = new Dates({ ...voters.leader.neededShift(TRUE_MS)!, atMs }, atMs)
+  const dates = new TimestampCorrector({ ...voters.leader.neededShift(TRUE_MS)!, atMs }, atMs)
   expect(dates.past(betweenMs)).toBe(atMs)
 })
 
-test('clock: a node that was away while the time went back deletes nothing by its own time', () => {
+test('clock: a node that was offline while the time went back deletes nothing based on its own time', () => {
   const voters = new Voters(0, 0, 0)
   voters.after(0)
   voters.after(100 * DAY_MS)

@@ -51,11 +51,11 @@ test('token: the format never changes', () => {
   )
 })
 
-test('token: an encoded token is decoded, also with white space around it', () => {
+test('token: round-trips, even with surrounding whitespace', () => {
   expect(decodeToken(` ${encodeToken(TOKEN)}\n`)).toEqual(TOKEN)
 })
 
-test('token: any changed character is noticed, and no message contains the secret', () => {
+test('token: any changed character is detected, and no message contains the secret', () => {
   const text = encodeToken(TOKEN)
   for (let at = 0; at < text.length; at++) {
     const other = text[at] === 'z' ? 'y' : 'z'
@@ -74,7 +74,7 @@ test('token: any changed character is noticed, and no message contains the secre
   }
 })
 
-test('token: other texts are refused, long ones at once', () => {
+test('token: other strings are rejected, long ones immediately', () => {
   for (const text of ['', 'dpsjoin1', 'dpsjoin', 'zDMZof1m']) {
     expect(() => decodeToken(text)).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT' }) as Error,
@@ -84,7 +84,7 @@ test('token: other texts are refused, long ones at once', () => {
   expect(() => decodeToken('dpsjoin1'.padEnd(8193, '1'))).toThrow('not an invitation token')
 })
 
-test('messages: are decoded unchanged', () => {
+test('messages: round-trip unchanged', () => {
   expect(decodeJoinRequest(encodeJoinRequest(ASK))).toEqual(ASK)
   const members = [{ nodeId: 'p1:1', addrs: ['/ip4/10.0.0.1/tcp/1'] }]
   const admission = {
@@ -122,14 +122,14 @@ test.each([
   ['a name that could forge a line', { name: 'a\nb' }],
   ['an address that is none', { addrs: ['http://example.org'] }],
   ['no cluster', { clusterId: '' }],
-])('join request: %s is refused', (_what, change) => {
+])('join request: %s is rejected', (_what, change) => {
   const bytes = encodeJoinRequest({ ...ASK, ...change })
   expect(() => decodeJoinRequest(bytes)).toThrow(
     expect.objectContaining({ code: 'INVALID_ARGUMENT' }) as Error,
   )
 })
 
-test('decoders: any bytes are decoded or refused', { tags: 'slow' }, () => {
+test('decoders: arbitrary bytes are either decoded or rejected', { tags: 'slow' }, () => {
   const decoders: ((bytes: Uint8Array) => unknown)[] = [
     decodeJoinRequest,
     decodeAdmission,

@@ -101,7 +101,7 @@ describe('invitations', () => {
     })
   })
 
-  test('invitations: wrong, unknown, expired and used secrets are refused', async () => {
+  test('invitations: wrong, unknown, expired and used secrets are rejected', async () => {
     expect(await run(admit('p2', { secretHash: OTHER }))).toBe('PERMISSION_DENIED')
     expect(await run(admit('p2', { invitationId: 'i9' }))).toBe('PERMISSION_DENIED')
     expect(await run(admit('p2'), TIME_MS + 60_000)).toBe('PERMISSION_DENIED')
@@ -111,7 +111,7 @@ describe('invitations', () => {
     expect((await listNodes(machine)).map(({ peerId }) => peerId)).toEqual(['p1', 'p2'])
   })
 
-  test('invitations: expire by the time of the log, not by the clock of the leader', async () => {
+  test("invitations: expire by log time, not by the leader's clock", async () => {
     await run(FOUND, TIME_MS + 61_000)
     expect(await run(admit('p2'), TIME_MS)).toBe('PERMISSION_DENIED')
   })
@@ -135,7 +135,7 @@ describe('invitations', () => {
     expect(await run(again)).toBe('PERMISSION_DENIED')
   })
 
-  test('invitations: the number of uses counts peers', async () => {
+  test('invitations: the use limit counts peers', async () => {
     await run({ ...INVITE, id: 'i3', usesMax: 2 })
     for (const peer of ['p2', 'p3', 'p2']) {
       expect(await run(admit(peer, { invitationId: 'i3' }))).toHaveProperty('incarnation')
@@ -171,13 +171,13 @@ describe('members', () => {
     expect(readNode(machine, 'p1')).toMatchObject(told)
   })
 
-  test('members: only a changed state is recorded, with the time of the log', async () => {
+  test('members: only state changes are recorded, with the log time', async () => {
     await run({ type: 'observeNode', ...member, state: 'offline' }, TIME_MS + 5)
     await run({ type: 'observeNode', ...member, state: 'offline' }, TIME_MS + 9)
     expect(readNode(machine, 'p1')).toMatchObject({ state: 'offline', stateSinceMs: TIME_MS + 5 })
   })
 
-  test('members: a joining node can be given up until the leader hears from it', async () => {
+  test('members: a joining node can be abandoned until the leader hears from it', async () => {
     await run(INVITE)
     await run(admit('p2'))
     const newcomer = { peerId: 'p2', incarnation: 2 }
@@ -216,7 +216,7 @@ describe('members', () => {
     expect(readNode(machine, 'p1')).toMatchObject({ ...changed, name: 'own' })
   })
 
-  test('members: only a leaving member can be deleted; promote or demote cancels its leaving', async () => {
+  test('members: only a leaving member can be deleted; promote or demote cancels its departure', async () => {
     expect(await run({ type: 'forgetNode', ...member })).toBe('FAILED_PRECONDITION')
     await run({ type: 'retireNode', ...member })
     expect(readNode(machine, 'p1')?.leaving).toBe(true)
@@ -235,7 +235,7 @@ describe('members', () => {
     expect(readCluster(machine)).toMatchObject({ clusterId: 'c1', mode: 'local_only' })
   })
 
-  test('recovery: gives a new cluster id, removes the other members, and continues the incarnations', async () => {
+  test('recovery: assigns a new cluster id, removes the other members, and continues the incarnation numbers', async () => {
     await run(INVITE)
     await run(admit('p2'))
     const again: Command = {

@@ -13,27 +13,30 @@ const DISK_BYTES = 96 * 2 ** 20
 const mkdir = (path: string) =>
   ({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: false }) as const
 
-test.runIf(canMount())('cluster: a member recovers by itself after its disk was full', async () => {
-  const disk = smallDisk(DISK_BYTES)!
-  const nodes = new LocalNodes()
-  const node = await nodes.start('nodeA', disk)
-  await node.metadata.execute(mkdir('/before'))
-  const filler = join(disk, 'filler')
-  try {
-    writeFileSync(filler, Buffer.alloc(DISK_BYTES))
-  } catch {}
-  const filling = async () => {
-    for (let i = 0; i < 50_000; i++) await node.metadata.execute(mkdir(`/${i}`))
-  }
-  // It is unknown whether the command that hit the full disk was applied.
-  await expect(filling()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  await expect(node.metadata.execute(mkdir('/full'))).rejects.toMatchObject({
-    code: 'RESOURCE_EXHAUSTED',
-  })
-  expect(node.cluster.problems()).toMatchObject([{ message: expect.stringContaining('full') }])
+test.runIf(canMount())(
+  'cluster: a member recovers automatically after its disk was full',
+  async () => {
+    const disk = smallDisk(DISK_BYTES)!
+    const nodes = new LocalNodes()
+    const node = await nodes.start('nodeA', disk)
+    await node.metadata.execute(mkdir('/before'))
+    const filler = join(disk, 'filler')
+    try {
+      writeFileSync(filler, Buffer.alloc(DISK_BYTES))
+    } catch {}
+    const filling = async () => {
+      for (let i = 0; i < 50_000; i++) await node.metadata.execute(mkdir(`/${i}`))
+    }
+    // It is unknown whether the command that hit the full disk was applied.
+    await expect(filling()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(node.metadata.execute(mkdir('/full'))).rejects.toMatchObject({
+      code: 'RESOURCE_EXHAUSTED',
+    })
+    expect(node.cluster.problems()).toMatchObject([{ message: expect.stringContaining('full') }])
 
-  rmSync(filler)
-  await eventually('it has no problems any more', () => node.cluster.problems().length === 0)
-  await node.metadata.execute(mkdir('/after'))
-  await node.metadata.read()
-})
+    rmSync(filler)
+    await eventually('it has no problems any more', () => node.cluster.problems().length === 0)
+    await node.metadata.execute(mkdir('/after'))
+    await node.metadata.read()
+  },
+)

@@ -44,7 +44,7 @@ beforeEach(async () => {
   await membership.open()
 })
 
-test('membership: if a change fails, the former membership continues', async () => {
+test('membership: if a change fails, the previous membership stays in effect', async () => {
   const { clusterId } = membership.current
   const changing = membership.swap(async () => {
     expect(open).toEqual([])
@@ -56,7 +56,7 @@ test('membership: if a change fails, the former membership continues', async () 
   expect(membership.current.clusterId).toBe(clusterId)
 })
 
-test("membership: a late notice of a removal doesn't affect the next membership", async () => {
+test("membership: a late removal notice doesn't affect the next membership", async () => {
   const former = membership.current
   const next = foundingOf(FOUNDER)
   expect(next.nodeId).toBe(former.nodeId)
@@ -72,7 +72,7 @@ test('membership: reports how long there has been no leader', () => {
   expect(membership.leaderlessMs).toBeGreaterThan(0)
 })
 
-test('membership: after it was closed on a full disk, it does not open its replica again', async () => {
+test('membership: does not reopen its replica after being closed on a full disk', async () => {
   const full = new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
   const planned = new Set<() => void>()
   const timers = Object.create(systemTimers) as Timers

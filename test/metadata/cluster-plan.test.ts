@@ -49,7 +49,8 @@ function record({ peerId, online: _, caughtUp: __, ...rest }: Node): NodeRecord 
 const id = (peerId: string, incarnation = 1) => nodeIdOf(peerId, incarnation)
 
 /**
- * Builds the input from a short notation: `a*` is a voter, `b` a learner, and the first member is the leader.
+ * Builds the input from a short notation: `a*` is a voter, `b` a learner, and the first member is
+ * the leader.
  */
 function input(members: string, nodes: Node[], extra: Partial<PlanInput> = {}): PlanInput {
   const words = members.split(' ')
@@ -82,7 +83,7 @@ const laptop = (peerId: string, rest: Partial<Node> = {}): Node => ({
 })
 const ASLEEP = { online: false, state: 'offline', stateSinceMs: NOW_MS - REPLACE_MS } as const
 
-test('voters: their number for each number of members', () => {
+test('voters: the voter count for each cluster size', () => {
   expect([1, 2, 3, 4, 5, 6, 7, 100].map(votersWanted)).toEqual([1, 2, 3, 3, 5, 5, 5, 5])
 })
 
@@ -299,7 +300,7 @@ describe('the next step', () => {
     expect(nextStep(given)).toEqual(expected)
   })
 
-  test('an online voter stays while another one is silent, because two of two would be needed', () => {
+  test('an online voter is kept while another is unresponsive, because the quorum would be two of two', () => {
     const silent = { peerId: 'c', online: false, state: 'suspect' } as const
     const wanting = input('a* b* c*', [{ peerId: 'a' }, { peerId: 'b', leaving: true }, silent])
     expect(nextStep(wanting)).toBeUndefined()
@@ -308,7 +309,7 @@ describe('the next step', () => {
   })
 })
 
-test('steps: always end, and keep a majority that answers', { tags: 'slow' }, () => {
+test('steps: always terminate, and keep a responsive majority', { tags: 'slow' }, () => {
   const node = (peerId: string) =>
     fc.record({
       peerId: fc.constant(peerId),
@@ -391,7 +392,7 @@ test('steps: always end, and keep a majority that answers', { tags: 'slow' }, ()
   )
 })
 
-describe('plan: machines with a member for each disk', () => {
+describe('plan: machines with one member per disk', () => {
   const server: Node[] = [
     { peerId: 's', kind: 'witness' },
     ...['a', 'b'].map((peerId) => ({ peerId, machine: 's' })),

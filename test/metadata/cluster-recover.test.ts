@@ -5,7 +5,11 @@ import { systemClock, systemTimers } from '../../src/base/index.js'
 import type { MemberClient } from '../../src/metadata/client/member-calls.js'
 import type { Membership } from '../../src/metadata/cluster/member-dir.js'
 import type { ClusterMembership } from '../../src/metadata/cluster/membership.js'
-import { assessRecovery, buildRecovered, openWhole } from '../../src/metadata/cluster/recover.js'
+import {
+  assessRecovery,
+  buildRecovered,
+  openWithFullLog,
+} from '../../src/metadata/cluster/recover.js'
 import { listNodes, readCluster, readNode } from '../../src/metadata/index.js'
 import type { Probe } from '../../src/metadata/members/calls-codec.js'
 import { ClusterMembers } from '../../src/metadata/members/members.js'
@@ -16,7 +20,9 @@ import { LocalCluster } from './local-cluster.js'
 
 const VOTERS = ['m1:1', 'm2:1', 'm3:1', 'm4:1', 'm5:1']
 
-/** The assessment by member `m1`. `others` lists the members that answer, with their last entries. */
+/**
+ * The assessment by member `m1`. `others` lists the members that answer, with their last entries.
+ */
 function assess(
   others: Record<string, Partial<Probe>>,
   { voters = VOTERS, ...own }: Partial<RunnerStatus> & { voters?: string[] } = {},
@@ -38,18 +44,18 @@ function assess(
   return assessRecovery({ membership, client, peerId: 'm1' })
 }
 
-test('recovery: is refused while a majority answers', async () => {
+test('recovery: is refused while a majority responds', async () => {
   await expect(assess({ m2: {}, m3: {} })).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
-    message: '3 of 5 voters answer: that is a majority',
+    message: '3 of 5 voters are reachable, which is a majority',
   })
 })
 
-test("recovery: members that can't vote don't count for the majority", async () => {
+test("recovery: non-voting members don't count toward the majority", async () => {
   for (const state of [{ failed: true }, { healing: true }]) {
     await expect(assess({ m2: state, m3: {} })).resolves.toBeDefined()
     await expect(assess({ m2: state, m3: {}, m4: {} })).rejects.toMatchObject({
-      message: '3 of 5 voters answer: that is a majority',
+      message: '3 of 5 voters are reachable, which is a majority',
     })
   }
   const { warnings } = await assess({ m2: { failed: true } })
@@ -70,11 +76,11 @@ test('recovery: is refused if another member has a more complete log, and names 
   }
 })
 
-test("recovery: a member that joined again doesn't count as the former voter", async () => {
+test("recovery: a member that rejoined doesn't count as the former voter", async () => {
   await expect(assess({ m2: { nodeId: 'm2:7' }, m3: { nodeId: 'm3:8' } })).resolves.toBeDefined()
 })
 
-test("recovery: a node with a damaged log doesn't count as a voter that could elect a leader", async () => {
+test("recovery: a node with a corrupt log doesn't count as a voter that could elect a leader", async () => {
   const voters = ['m1:1']
   await expect(assess({}, { voters })).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   const { lost, warnings } = await assess({}, { voters, healing: true })
@@ -85,10 +91,12 @@ test("recovery: a node with a damaged log doesn't count as a voter that could el
   ])
   await expect(assess({ m2: {}, m3: {} }, { healing: true })).resolves.toBeDefined()
   const majority = { m2: {}, m3: {}, m4: {} }
-  await expect(assess(majority, { healing: true })).rejects.toThrow('3 of 5 voters answer')
+  await expect(assess(majority, { healing: true })).rejects.toThrow(
+    '3 of 5 voters are reachable, which is a majority',
+  )
 })
 
-test('recovery: warns about possible losses and unacknowledged entries', async () => {
+test('recovery: warns about possible data loss and unacknowledged entries', async () => {
   const { warnings } = await assess({ m2: {} })
   expect(warnings[0]).toContain('2 of 5 voters are reachable')
   expect(warnings.join('\n')).toContain('2 changes that may never have been acknowledged')
@@ -147,7 +155,7 @@ test('recovery: applies the whole log, and leaves one voter', { tags: 'slow' }, 
   expect(entries).toEqual([])
   expect(hardState).toMatchObject({ vote: undefined, commit: snapshot.index })
 
-  const machine = await openWhole({ log: to, state: to, boot: recovered.boot }, parts)
+  const machine = await openWithFullLog({ log: to, state: to, boot: recovered.boot }, parts)
   expect(machine.mark).toMatchObject({ index: snapshot.index, configuration: recovered.boot })
   expect(readCluster(machine)).toMatchObject({
     clusterId: recovered.clusterId,
@@ -159,7 +167,7 @@ test('recovery: applies the whole log, and leaves one voter', { tags: 'slow' }, 
   // The source is unchanged, so the recovery could be repeated.
   const before = join(tempDir(), 'copy')
   cpSync(path, before, { recursive: true })
-  const source = await openWhole({ log: before, state: before, boot }, parts)
+  const source = await openWithFullLog({ log: before, state: before, boot }, parts)
   expect((await listNodes(source)).map(({ incarnation }) => incarnation)).toEqual([1])
   await source.close()
 })

@@ -5,7 +5,7 @@ import { LocalNodes } from './local-nodes.js'
 const states = (status: { members: readonly { name: string; state: string }[] }) =>
   Object.fromEntries(status.members.map(({ name, state }) => [name, state]))
 
-test("status: without a leader, members that don't answer are offline", async () => {
+test('status: without a leader, unresponsive members are offline', async () => {
   const nodes = new LocalNodes()
   const [one, two, three] = [
     await nodes.start('p1'),
@@ -24,11 +24,11 @@ test("status: without a leader, members that don't answer are offline", async ()
   const status = await one.cluster.status()
   expect(states(status)).toEqual({ p1: 'online', p2: 'offline', p3: 'offline' })
   expect(status.warnings.map(({ message }) => message)).toContain(
-    '2 of 3 voting nodes are offline: without a majority the cluster is read-only',
+    '2 of 3 voting nodes are offline: without a majority, the cluster is read-only',
   )
 })
 
-test('status: a node knows the names of the others right after its start', async () => {
+test("status: a node knows the other nodes' names right after startup", async () => {
   const nodes = new LocalNodes()
   const [one, two] = [await nodes.start('p1'), await nodes.start('p2')]
   await nodes.join(two, one)

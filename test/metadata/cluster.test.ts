@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * Joining and leaving clusters where timing matters. All nodes run in one process, so that a test can
- * intervene.
+ * Joining and leaving clusters where timing matters. All nodes run in one process, so that a test
+ * can intervene.
  */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { damage } from './machine-support.js'
 import { ATTRIBUTES, fileId, place } from './namespace-support.js'
 
-test('cluster: a member that was removed may join any cluster, also after a restart', async () => {
+test('cluster: a removed member can join any cluster, even after a restart', async () => {
   const nodes = new LocalNodes()
   const start = (peerId: string) => nodes.start(peerId)
   const [a, b, other] = await Promise.all([start('nodeA'), start('nodeB'), start('other')])
@@ -31,7 +31,7 @@ test('cluster: a member that was removed may join any cluster, also after a rest
   await nodes.join(later, other)
 })
 
-test("cluster: a status request during a change of cluster doesn't restore the old one", async () => {
+test("cluster: a status request while switching clusters doesn't restore the old one", async () => {
   const nodes = new LocalNodes()
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   let over = false
@@ -46,7 +46,7 @@ test("cluster: a status request during a change of cluster doesn't restore the o
   await looking
 })
 
-test('cluster: a member that has received the whole state has the same versions, and undoes the same', async () => {
+test('cluster: a member that received the full state has the same versions and undo results', async () => {
   const nodes = new LocalNodes({ keepLogBytes: 1_000 })
   const a = await nodes.start('nodeA')
   await a.metadata.execute(mkdir('/made'))
@@ -64,7 +64,7 @@ test('cluster: a member that has received the whole state has the same versions,
   expect(undone.flat()).toMatchObject([{ path: '/made', movedTo: '/moved' }])
 })
 
-test('cluster: a damaged state is replaced while the node runs', async () => {
+test('cluster: a corrupt state is replaced while the node is running', async () => {
   const nodes = new LocalNodes()
   const start = (peerId: string) => nodes.start(peerId)
   const [a, b, c] = await Promise.all([start('nodeA'), start('nodeB'), start('nodeC')])
@@ -83,8 +83,8 @@ test('cluster: a damaged state is replaced while the node runs', async () => {
 })
 
 /**
- * Stops the first member of a cluster once its log no longer begins at the first entry, and removes its checkpoint, so
- * that it can't rebuild a damaged state by itself.
+ * Stops the first member of a cluster once its log no longer begins at the first entry, and removes
+ * its checkpoint, so that it can't rebuild a damaged state by itself.
  */
 async function stopWithCutLog(nodes: LocalNodes, { peerId, root }: LocalNode): Promise<void> {
   for (let round = 0; round < 20; round++) {
@@ -118,7 +118,7 @@ test('cluster: a founder with a short log repairs its state at the next start, a
   }
 })
 
-test('cluster: a node without contact to the others can join again or continue alone', async () => {
+test('cluster: a node that is cut off from the others can rejoin or continue alone', async () => {
   const nodes = new LocalNodes({ keepLogBytes: 1_000 })
   const start = (peerId: string) => nodes.start(peerId)
   const [a, b, c] = await Promise.all([start('nodeA'), start('nodeB'), start('nodeC')])
@@ -187,7 +187,7 @@ test('cluster: --import-under also imports files that are put while the node joi
   expect(statEntry(await a.metadata.read(), place('/from-b/late')).kind).toBe('directory')
 })
 
-test('cluster: a node that joins brings along the pins of its own cluster', async () => {
+test('cluster: a joining node brings along the pins from its own cluster', async () => {
   const nodes = new LocalNodes()
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   const holders = [{ peerId: b.peerId, state: 'confirmed' as const }]
@@ -205,7 +205,7 @@ test('cluster: a node that joins brings along the pins of its own cluster', asyn
   })
 })
 
-test('cluster: a member that was removed while it was offline can join again at once', async () => {
+test('cluster: a member that was removed while offline can rejoin immediately', async () => {
   const nodes = new LocalNodes()
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   await nodes.join(b, a)
@@ -217,7 +217,7 @@ test('cluster: a member that was removed while it was offline can join again at 
   expect(back.cluster.brief().role).not.toBe('removed')
 })
 
-test('cluster: files that were not imported yet stay on a node that leaves or joins again', async () => {
+test('cluster: files not yet imported stay on a node that leaves or rejoins', async () => {
   const nodes = new LocalNodes()
   const [a, b] = await Promise.all([nodes.start('nodeA'), nodes.start('nodeB')])
   const link = { kind: 'symlink', target: 'b' } as const
@@ -293,7 +293,7 @@ test('cluster: many nodes join at once while the leader changes', async () => {
   })
 })
 
-test('cluster: a new node can invite at once, even if founding failed at first', async () => {
+test('cluster: a new node can invite immediately, even if founding failed at first', async () => {
   const execute = vi.spyOn(MetadataClient.prototype, 'execute')
   cleanUp(() => execute.mockRestore())
   execute.mockRejectedValueOnce(new DpsError('UNAVAILABLE', 'the disk is slow'))

@@ -72,7 +72,7 @@ describe('codec: golden bytes', () => {
   })
 })
 
-test('codec: encoded values are decoded unchanged', () => {
+test('codec: values round-trip unchanged', () => {
   expect(codec.decodeProposal(codec.encodeProposal(proposal))).toEqual(proposal)
   const entry = codec.encodeEntry(258, codec.encodeProposal(proposal))
   expect(codec.encodeEntry(258, proposal)).toEqual(entry)
@@ -95,7 +95,7 @@ test('codec: encoded values are decoded unchanged', () => {
   }
 })
 
-describe('codec: refused', () => {
+describe('codec: rejected input', () => {
   const cases: [string, () => unknown][] = [
     [
       'a proposal that is cut off',
@@ -116,7 +116,7 @@ describe('codec: refused', () => {
   })
 })
 
-test('codec: any bytes are decoded or refused', () => {
+test('codec: arbitrary bytes are either decoded or rejected', () => {
   const decoders = [
     codec.decodeEntry,
     codec.decodeProposal,
@@ -141,7 +141,7 @@ test('codec: any bytes are decoded or refused', () => {
   )
 })
 
-test('commands: each has its own name and number, below those that tests use', () => {
+test('commands: each has a unique name and number, below the numbers used by tests', () => {
   expect(new Set(COMMANDS.map(({ type }) => type)).size).toBe(COMMANDS.length)
   expect(new Set(COMMANDS.map(({ tag }) => tag)).size).toBe(COMMANDS.length)
   for (const { tag } of COMMANDS) expect(tag > 0 && tag < 900).toBe(true)

@@ -20,8 +20,8 @@ const policies = (state: NamespaceState) =>
     ({ policy, references }) => `${policy} ${references}`,
   )
 
-describe('contents: policies of equal bytes', () => {
-  test('each name keeps its own, whatever is put later', () => {
+describe('contents: policies of identical content', () => {
+  test('each name keeps its own policy, regardless of later puts', () => {
     const state = new NamespaceState()
     put(state, '/secret', 'default')
     put(state, '/open', 'public')
@@ -37,7 +37,7 @@ describe('contents: policies of equal bytes', () => {
     expect(policies(state)).toBeUndefined()
   })
 
-  test('holders are told when the policies change, and only then', () => {
+  test('holders are notified only when the policies change', () => {
     const state = new NamespaceState()
     put(state, '/a', 'public')
     const isTold = () => {

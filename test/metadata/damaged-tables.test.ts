@@ -32,7 +32,10 @@ const DAMAGE = {
   none: () => {},
   footer: (file: Buffer) => void file.writeUInt8(file.at(-1)! ^ 1, file.length - 1),
   sectors: (file: Buffer) => void file.fill(0, 8192, 24_576),
-  /** Zeroes the bits of the filters. Their offsets follow them, and the block ends with the position of these. */
+  /**
+   * Zeroes the bits of the filters. Their offsets follow them, and the block ends with the position
+   * of these.
+   */
   filter(file: Buffer) {
     const end = readFooter(file.subarray(-FOOTER_BYTES))!.filters.offset - 5
     const handle = file.indexOf('BuiltinBloomFilter2', end) + 'BuiltinBloomFilter2'.length
@@ -112,13 +115,13 @@ for (const [name, read] of Object.entries(READS)) {
   })
 }
 
-test('damaged tables: a page that is cut short by its size has no hole either', async () => {
+test('damaged tables: a page truncated by its size limit has no gaps either', async () => {
   const { machine } = await stateWith('footer', 2000)
   const pages = machine.range({ ...ALL, gte: key(900) })
   await expect(pages.next()).rejects.toMatchObject(LOST)
 })
 
-test('damaged tables: a failed read of one key counts as damage', async () => {
+test('damaged tables: a failed read of one key counts as corruption', async () => {
   const { machine } = await stateWith('footer')
   expect(() => machine.get(textOf(1500))).toThrow(expect.objectContaining(LOST))
   expect(machine.isDamaged).toBe(true)
@@ -142,7 +145,7 @@ test('damaged tables: a zeroed filter does not make a record look absent', async
 })
 
 test.each(['footer', 'sectors', 'filter'] as const)(
-  'damaged tables: a snapshot sends no rows from behind the damage, %s',
+  'damaged tables: a snapshot sends no rows from beyond the corruption, %s',
   async (damage) => {
     // Several pieces, so that a transfer could continue behind the damage.
     const { machine } = await stateWith(damage, 2000)
@@ -161,18 +164,18 @@ test.each(['footer', 'sectors', 'filter'] as const)(
     }
     await expect(send()).rejects.toMatchObject(LOST)
     expect(machine.isDamaged).toBe(true)
-    await expect(install.finish()).rejects.toThrow('it ends after')
+    await expect(install.finish()).rejects.toThrow('truncated after')
   },
 )
 
-test('damaged tables: a table that has vanished leaves no hole', async () => {
+test('damaged tables: a vanished table leaves no gap', async () => {
   const { machine, table } = await stateWith('none')
   renameSync(table, `${table}.away`)
   await expect(count(machine, { ...ALL, limit: 1500 })).rejects.toMatchObject(LOST)
 })
 
 test.each(['the copy', 'the transfer'])(
-  'installs: after %s has filled the disk, the own rows are left out',
+  "installs: after %s has filled the disk, the node's own rows are omitted",
   async (when) => {
     const { machine, store } = await stateWith('none')
     const sender = await opened(new MemoryStateStore())
@@ -203,7 +206,10 @@ test.each(['the copy', 'the transfer'])(
   },
 )
 
-/** Two versions with one page each. One bit of the index is flipped, at this distance after the start of these bytes. */
+/**
+ * Two versions with one page each. One bit of the index is flipped, at this distance after the
+ * start of these bytes.
+ */
 async function pagesWithFlip(bytes: string, distance: number) {
   const path = tempDir()
   const [first, second] = ['aa'.repeat(32), 'bb'.repeat(32)]
@@ -223,7 +229,7 @@ async function pagesWithFlip(bytes: string, distance: number) {
   return { path, openDb: (path: string, init: typeof INIT) => open(path, init, () => {}) }
 }
 
-test('damaged tables: a wrong number of the next page deletes no pages', async () => {
+test('damaged tables: a wrong next-page number deletes no pages', async () => {
   const { path, openDb } = await pagesWithFlip(keyOf('', 3, 2, 0, 0), 7)
   await expect(PageFiles.open(path, openDb)).rejects.toMatchObject(LOST)
   const pages = levelDb(path, INIT)
@@ -231,7 +237,7 @@ test('damaged tables: a wrong number of the next page deletes no pages', async (
   await pages.close()
 })
 
-test('damaged tables: a wrong number of a page frees none', async () => {
+test('damaged tables: a wrong page number frees no pages', async () => {
   const { path, openDb } = await pagesWithFlip(keyOf('', 1, 1, 1), 7)
   await expect(PageStore.open(path, undefined, openDb)).rejects.toMatchObject(LOST)
 })

@@ -79,7 +79,7 @@ async function world() {
   return { machine, components, jump, writes, addDevice, pass, start }
 }
 
-test('a week of silence is an alert, also after a restart, but a jump of the clock is none', async () => {
+test('a week without contact raises an alert, even after a restart, but a clock jump does not', async () => {
   const { jump, writes, pass, start } = await world()
   const first = await start()
   writes.length = 0
@@ -98,13 +98,13 @@ test('a week of silence is an alert, also after a restart, but a jump of the clo
   await pass(6 * DAY_MS - 2 * HOUR_MS)
   expect(alerts()).toEqual([])
   await pass(2 * HOUR_MS)
-  expect(alerts()).toEqual(['Nothing was heard from laptop for a week'])
+  expect(alerts()).toEqual(['No contact with laptop for a week'])
   notes.heard(LAPTOP)
   await pass(1_000)
   expect(alerts()).toEqual([])
 })
 
-test('a halt lasts until a pass ends without it', async () => {
+test('a halt lasts until a pass completes without it', async () => {
   const { notes, alerts, pass } = await world().then(async (one) => ({
     ...one,
     ...(await one.start()),
@@ -119,7 +119,7 @@ test('a halt lasts until a pass ends without it', async () => {
   expect(await after('synced')).toEqual([])
 })
 
-test('a device that flaps causes few writes, and shares its alerts with those that it adds', async () => {
+test('a flapping device causes few writes, and shares its alerts with the devices it adds', async () => {
   const { writes, addDevice, pass, start } = await world()
   const { notes, alerts } = await start()
   for (let turn = 0; turn <= 100; turn++) {
@@ -132,10 +132,10 @@ test('a device that flaps causes few writes, and shares its alerts with those th
     notes.heard(id, [pair('asking')])
   }
   await pass(15 * MINUTE_MS)
-  expect(alerts()).toEqual(['Sync on laptop and 2 other devices waits for an answer'])
+  expect(alerts()).toEqual(['Sync on laptop and 2 other devices is waiting for your decision'])
 })
 
-test('a report that is too long, or that the state refuses, silences no other device', async () => {
+test('a report that is too long or rejected by the state does not silence other devices', async () => {
   const { addDevice, pass, start } = await world()
   const { notes, alerts } = await start()
   for (const id of ['aaaaaaaaaa', 'bbbbbbbbbb']) await addDevice(id)
@@ -143,7 +143,10 @@ test('a report that is too long, or that the state refuses, silences no other de
   notes.heard('bbbbbbbbbb', Array(2_000).fill(pair('asking')))
   notes.heard(LAPTOP, [pair('stopped')])
   await pass(5 * MINUTE_MS)
-  expect(alerts()).toEqual(['Sync on laptop waits for an answer', 'Sync on laptop has stopped'])
+  expect(alerts()).toEqual([
+    'Sync on laptop is waiting for your decision',
+    'Sync on laptop has stopped',
+  ])
 })
 
 test('questions and answers are bounded, and expire', async () => {

@@ -4,7 +4,7 @@ import { Drills } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
 
-test('drill: the member answers, then has no connections for this time', async () => {
+test('drill: the member responds, then stays disconnected for the given time', async () => {
   const time = new ManualTime()
   const isolated: number[] = []
   const drillsOf = (id: string): Drills =>
@@ -27,5 +27,5 @@ test('drill: the member answers, then has no connections for this time', async (
   expect(isolated).toEqual([60_000])
 
   await expect(drillsOf('c2').run('b', 60_000)).rejects.toThrow('this node is in cluster c1')
-  await expect(drillsOf('c1').run('b', 3_600_000)).rejects.toThrow("can't last 3600 s")
+  await expect(drillsOf('c1').run('b', 3_600_000)).rejects.toThrow('invalid drill duration: 3600 s')
 })

@@ -35,7 +35,7 @@ function subtree(entries: Map<string, EntryInfo>, top: string): string {
 const folderOf = (path: string) => path.replace(/\/[^/]*$/, '') || '/'
 
 test.each(seeds(8))(
-  'ids stay with their entries, and versions tell what changed (%i)',
+  'ids stay with their entries, and versions reflect what changed (%i)',
   async (seed) => {
     const state = new NamespaceState()
     const random = generator(seed)
@@ -106,7 +106,7 @@ test.each(seeds(8))(
   },
 )
 
-test('a change below a folder stops its removal, but not new attributes', () => {
+test('a change below a folder aborts its conditional removal, but not an attribute update', () => {
   const state = new NamespaceState()
   const mkdir = (path: string) =>
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
@@ -121,7 +121,7 @@ test('a change below a folder stops its removal, but not new attributes', () => 
   expect(state.refusal({ ...remove, expected: statEntry(state, place('/a')).version })).toBe('OK')
 })
 
-test('a folder that is restored has a new version, and so have the folders above it', async () => {
+test('a restored folder gets a new version, and so do its ancestors', async () => {
   const state = new NamespaceState()
   state.run({ type: 'mkdir', place: place('/a/b/c'), attributes: ATTRIBUTES, parents: true })
   const { version: expected } = statEntry(state, place('/a/b'))

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import {
   epochPosition,
-  hasPassed,
-  isForgotten,
+  isInHistory,
+  isBeforeOldestEpoch,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf } from '../../src/metadata/machine/index.js'
@@ -29,13 +29,13 @@ async function stateAfter(steps: readonly Step[]): Promise<MetadataMachine> {
 
 const BACKUP: Step[] = [[1], [1, 0], [1, 1]]
 
-test('each position stays in the past of its own log', async () => {
+test('each position stays in the history of its own log', async () => {
   const log: Step[] = [...BACKUP, [2], [3], [3, 2], [3, 3], [3, 700], [3, 0], [4, 1], [5]]
   const last = await stateAfter(log)
   for (let length = 0; length <= log.length; length++) {
     const state = await stateAfter(log.slice(0, length))
     const position = epochPosition(state)
-    expect([hasPassed(state, position), hasPassed(last, position)], `${length}`).toEqual([
+    expect([isInHistory(state, position), isInHistory(last, position)], `${length}`).toEqual([
       true,
       true,
     ])
@@ -54,10 +54,10 @@ test.each<[string, Step[], Step[]]>([
     ],
   ],
   ['the log is shorter', [[1, 2]], []],
-])('a position after a backup is not in the restored past if %s', async (_, lost, other) => {
+])('a position after a backup is not in the restored history if %s', async (_, lost, other) => {
   const restored = await stateAfter([...BACKUP, ...other])
-  expect(hasPassed(restored, epochPosition(await stateAfter(BACKUP)))).toBe(true)
-  expect(hasPassed(restored, epochPosition(await stateAfter([...BACKUP, ...lost])))).toBe(false)
+  expect(isInHistory(restored, epochPosition(await stateAfter(BACKUP)))).toBe(true)
+  expect(isInHistory(restored, epochPosition(await stateAfter([...BACKUP, ...lost])))).toBe(false)
 })
 
 const DAY_SECONDS = 86_400
@@ -76,13 +76,16 @@ test('epochs are dropped after 400 days, and their positions are forgotten', asy
   expect(await earlierEpochs(state)).toBe(1600)
   const verdicts = async (length: number) => {
     const position = epochPosition(await stateAfter(FOUR_A_DAY.slice(0, length)))
-    return { isPassed: hasPassed(state, position), isForgotten: isForgotten(state, position) }
+    return {
+      isPassed: isInHistory(state, position),
+      isForgotten: isBeforeOldestEpoch(state, position),
+    }
   }
   expect(await verdicts(399)).toEqual({ isPassed: false, isForgotten: true })
   expect(await verdicts(400)).toEqual({ isPassed: true, isForgotten: false })
 })
 
-test('the last 1,000 epochs stay whatever the clock says, and a date in the future keeps no others', async () => {
+test('the last 1,000 epochs are kept regardless of the clock, and a future date retains no others', async () => {
   const log = commands(1100, (at) => (at === 1 ? 99_999 : at) * DAY_SECONDS)
   expect(await earlierEpochs(await stateAfter(log))).toBe(1000)
 })

@@ -33,7 +33,7 @@ async function expireAll(state: NamespaceState): Promise<number | undefined> {
   return due.nextMs
 }
 
-test('expiry: an expired file is in the trash, and restoring it ends the expiry', async () => {
+test('expiry: an expired file moves to the trash, and restoring it clears the expiry', async () => {
   const state = new NamespaceState()
   for (const path of ['/a', '/b', '/c']) putText(state, path, path)
   const set = (path: string, ttlMs: number) =>
@@ -72,7 +72,7 @@ test('expiry: an expired file is in the trash, and restoring it ends the expiry'
   checkLedger(state)
 })
 
-test('expiry: a folder expires with everything in it, and not while it is in the trash', async () => {
+test('expiry: a folder expires with everything in it, but not while it is in the trash', async () => {
   const state = new NamespaceState()
   putText(state, '/box/in/a', 'a')
   putText(state, '/other/b', 'b')
@@ -91,7 +91,7 @@ test('expiry: a folder expires with everything in it, and not while it is in the
   expect(state.refusal({ type: 'setExpiry', place: place('/'), ttlMs: 1 })).toBe('INVALID_ARGUMENT')
 })
 
-test('expiry: a copy of a file that expires stays', async () => {
+test('expiry: a copy of an expiring file is kept', async () => {
   const state = new NamespaceState()
   putText(state, '/a', 'a')
   state.run({ type: 'setExpiry', place: place('/a'), ttlMs: HOUR_MS })
@@ -101,7 +101,7 @@ test('expiry: a copy of a file that expires stays', async () => {
   expect(['/a', '/b'].map((path) => exists(state, path))).toEqual([false, true])
 })
 
-test('expiry: a put sets it for new entries, and not for a folder that existed before', () => {
+test('expiry: a put sets it on new entries, but not on an existing folder', () => {
   const state = new NamespaceState()
   const attributes = { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n }
   const folder = (path: string) => ({

@@ -31,7 +31,7 @@ function shownGroup({ holders, policies }: ExtentGroup): string {
   return `${holders.map((each) => `${each.peerId} ${each.state} ${each.isComplete}`)} ${policies}`
 }
 
-test('an extent that only grows stays in its group, and one with other policies or holders moves', () => {
+test('an extent that only grows stays in its group, and moves if its policies or holders change', () => {
   const index = new ExtentIndex()
   const holder = { peerId: 'a', state: 'confirmed', missing: [] } as const
   const policies = [{ policy: 'default', references: 1 }]
@@ -48,35 +48,38 @@ test('an extent that only grows stays in its group, and one with other policies 
   expect(change({ holders: [{ ...holder, state: 'pending' }] })).toEqual(['a pending true  1 5'])
 })
 
-test.each(seeds(20))('any history of commands, counted while it is read (%i)', async (seed) => {
-  const state = new NamespaceState()
-  let index: ExtentIndex | undefined
-  const commands = new RandomCommands(state, seed, (command) => {
-    state.run(command)
-    index?.update(state.written, state)
-  })
-  for (let step = 0; step < 30; step++) await commands.step()
-  index = new ExtentIndex()
-  let isLoaded = false
-  const loading = index.load(state).then(() => {
-    isLoaded = true
-  })
-  for (let step = 0; step < 60 || !isLoaded; step++) await commands.step()
-  await loading
-  // As after a restart, it hears nothing of the next commands.
-  const saved = index.toBytes(latestLedgerPage(state))
-  const followed = index
-  for (let step = 0; step < 20; step++) await commands.step()
-  index = ExtentIndex.fromBytes(saved, state)!
-  expect(new Set(index.groups())).toEqual(new Set(followed.groups()))
-  const groups = index.groups()
-  expect(new Map(groups.map((each) => [shownGroup(each), [each.extents, each.sizeBytes]]))).toEqual(
-    counted(state),
-  )
-  const extents = state.keys('x/').flatMap((key) => extentOfKey(key) ?? [])
-  expect(index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY)).toEqual(extents)
-  expect(index.extentsIn(new Set(groups), 2)).toEqual(extents.slice(0, 2))
-  const [first] = groups
-  if (first === undefined) return
-  expect(index.extentsIn(new Set([first]), 1000)).toHaveLength(first.extents)
-})
+test.each(seeds(20))(
+  'any sequence of commands, counted while it is being read (%i)',
+  async (seed) => {
+    const state = new NamespaceState()
+    let index: ExtentIndex | undefined
+    const commands = new RandomCommands(state, seed, (command) => {
+      state.run(command)
+      index?.update(state.written, state)
+    })
+    for (let step = 0; step < 30; step++) await commands.step()
+    index = new ExtentIndex()
+    let isLoaded = false
+    const loading = index.load(state).then(() => {
+      isLoaded = true
+    })
+    for (let step = 0; step < 60 || !isLoaded; step++) await commands.step()
+    await loading
+    // As after a restart, it hears nothing of the next commands.
+    const saved = index.toBytes(latestLedgerPage(state))
+    const followed = index
+    for (let step = 0; step < 20; step++) await commands.step()
+    index = ExtentIndex.fromBytes(saved, state)!
+    expect(new Set(index.groups())).toEqual(new Set(followed.groups()))
+    const groups = index.groups()
+    expect(
+      new Map(groups.map((each) => [shownGroup(each), [each.extents, each.sizeBytes]])),
+    ).toEqual(counted(state))
+    const extents = state.keys('x/').flatMap((key) => extentOfKey(key) ?? [])
+    expect(index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY)).toEqual(extents)
+    expect(index.extentsIn(new Set(groups), 2)).toEqual(extents.slice(0, 2))
+    const [first] = groups
+    if (first === undefined) return
+    expect(index.extentsIn(new Set([first]), 1000)).toHaveLength(first.extents)
+  },
+)

@@ -89,7 +89,7 @@ function confirm(state: NamespaceState, text: string, peerId: string, version?: 
 }
 
 describe('extents: which files share one', () => {
-  test('1,025 small files of one put make two extents', () => {
+  test('1,025 small files in one put create two extents', () => {
     const state = new NamespaceState()
     const files = Array.from({ length: 1025 }, (_, i) => file(`file ${i}`))
     put(state, files.slice(0, 1000))
@@ -99,7 +99,7 @@ describe('extents: which files share one', () => {
     expect(recordOf(state, 'file 1024').contents).toBe(1)
   })
 
-  test('the files of one extent have 64 MiB together, and one policy', () => {
+  test('the files in an extent total at most 64 MiB, and share one policy', () => {
     const state = new NamespaceState()
     put(state, [file('a', { sizeBytes: 40 * MIB }), file('b', { sizeBytes: 30 * MIB }), file('c')])
     expect(extentAt(state, 'a')).not.toBe(extentAt(state, 'b'))
@@ -109,7 +109,7 @@ describe('extents: which files share one', () => {
     expect(extentAt(state, 'e')).toBe(extentAt(state, 'b'))
   })
 
-  test('large files of a removed folder go in several commands, so that each one is short', {
+  test('large files in a removed folder are deleted over several commands, to keep each one short', {
     tags: 'slow',
   }, () => {
     const state = new NamespaceState()
@@ -151,7 +151,7 @@ describe('extents: policies', () => {
   })
 })
 
-describe('extents: equal bytes put by another node', () => {
+describe('extents: identical content put by another node', () => {
   test('with enough copies the content stays where it is', () => {
     const state = new NamespaceState()
     put(state, [file('a'), file('b')])
@@ -160,7 +160,7 @@ describe('extents: equal bytes put by another node', () => {
     expect(extentAt(state, 'a')).toBe(extentAt(state, 'b'))
   })
 
-  test('with too few, the node holds what it put, and nothing else', () => {
+  test('with too few copies, the node holds only what it put', () => {
     const state = new NamespaceState()
     put(state, [file('a'), file('b'), file('large', { sizeBytes: 100 * MIB })])
     put(state, [file('a'), file('large', { sizeBytes: 100 * MIB })], { putter: B, copies: 2 })
@@ -186,7 +186,7 @@ describe('extents: equal bytes put by another node', () => {
     ])
   })
 
-  test('copies on nodes that are offline do not count, so putting a lost file again brings it back', () => {
+  test('copies on offline nodes do not count, so putting a lost file again recovers it', () => {
     const state = new NamespaceState()
     const node = { name: '', zone: '', addrs: [] }
     const cluster = { type: 'foundCluster', clusterId: 'c', mode: 'cluster_only' } as const
@@ -198,8 +198,8 @@ describe('extents: equal bytes put by another node', () => {
   })
 })
 
-describe('extents: holders that a put names', () => {
-  test('those that have the bytes are confirmed, the others must get them', () => {
+describe('extents: holders specified by a put', () => {
+  test('holders that have the data are confirmed, and the others must fetch it', () => {
     const state = new NamespaceState()
     const placements = [on(A, `${B}?`), on(C, A)]
     expect(put(state, [file('a'), file('b', { written: 1 })], { placements })).toEqual(['OK', 'OK'])
@@ -207,7 +207,7 @@ describe('extents: holders that a put names', () => {
     expect(holdersOf(state, fileId('a'))).toEqual([A])
   })
 
-  test('a file joins no extent in which its only copy would not count', () => {
+  test('a file does not join an extent in which its only copy would not count', () => {
     const state = new NamespaceState()
     put(state, [file('a')], { placements: [on(B, `${C}?`)] })
     put(state, [file('b')], { placements: [on(`${B}?`, C)] })
@@ -220,7 +220,7 @@ describe('extents: holders that a put names', () => {
     expect(put(state, [file('slice 0', { written: 'nothing' })])).toEqual(['INVALID_ARGUMENT'])
   })
 
-  test('what a confirmed holder lacks of a file that joins is noted until it confirms again', () => {
+  test('a confirmed holder that is missing a newly added file is tracked until it confirms again', () => {
     const state = new NamespaceState()
     put(state, [file('a')], { placements: [on(A, B)] })
     put(state, [file('b')], { placements: [on(A, `${B}?`)] })
@@ -237,7 +237,7 @@ describe('extents: holders that a put names', () => {
     ['nobody who has the bytes', [on(`${A}?`)], undefined],
     ['a placement that is not there', [on(A)], 1],
     ['a file whose own holders lack its bytes', [on(A)], { holders: on(`${A}?`) }],
-  ])('%s is refused', (_what, placements, written) => {
+  ])('%s is rejected', (_what, placements, written) => {
     const state = new NamespaceState()
     const content = file('a', written === undefined ? {} : { written })
     const refused = () => {
@@ -248,7 +248,7 @@ describe('extents: holders that a put names', () => {
     expect(state.keys('c/')).toEqual([])
   })
 
-  test('the copy of a node that is no member of the cluster does not count', () => {
+  test('a copy on a node that is not a cluster member does not count', () => {
     const state = new NamespaceState()
     const cluster = { type: 'foundCluster', clusterId: 'c', mode: 'cluster_only' } as const
     state.run({ ...cluster, peerId: A, incarnation: 1, name: '', zone: '', addrs: [] })
@@ -260,7 +260,7 @@ describe('extents: holders that a put names', () => {
 })
 
 describe('extents: moving them', () => {
-  test('new holders get the bytes first, then the former ones leave in the same command', () => {
+  test('new holders get the data first, then the old ones leave in the same command', () => {
     const state = new NamespaceState()
     put(state, [file('a'), file('b')])
     expect(placeOn(state, 'a', [B, C])).toBe(1)
@@ -275,7 +275,7 @@ describe('extents: moving them', () => {
     checkLedger(state)
   })
 
-  test('a holder is told to confirm again when the last file that another one lacked is removed', () => {
+  test('a holder is told to confirm again when the last file that another holder was missing is removed', () => {
     const state = new NamespaceState()
     put(state, [file('a')], { placements: [on(A, B, C)] })
     put(state, [file('b')], { placements: [on(A, `${B}?`, C)] })
@@ -285,7 +285,7 @@ describe('extents: moving them', () => {
     expect(state.written).toContain(placementKey(A, extentAt(state, 'a')))
   })
 
-  test('a plan or a confirmation from an older view of the extent is refused', () => {
+  test('a plan or confirmation based on a stale view of the extent is rejected', () => {
     const state = new NamespaceState()
     put(state, [file('a')], { placements: [on(A, `${B}?`)] })
     const { version } = recordOf(state, 'a')
@@ -298,7 +298,7 @@ describe('extents: moving them', () => {
     expect(shown(state, 'a')).toBe('a+ b?')
   })
 
-  test('a holder that leaves and comes back still has the bytes; a pending one that goes had none', () => {
+  test('a holder that leaves and returns still has the data; a pending one that leaves had none', () => {
     const state = new NamespaceState()
     put(state, [file('a')])
     placeOn(state, 'a', [B])
@@ -307,7 +307,7 @@ describe('extents: moving them', () => {
     checkLedger(state)
   })
 
-  test('a holder that has lost bytes is pending again, except the last one that had them', () => {
+  test('a holder that has lost data becomes pending again, unless it was the last to have it', () => {
     const state = new NamespaceState()
     put(state, [file('a')], { placements: [on(A, B)] })
     const lose = (peerId: string) => {
@@ -324,7 +324,7 @@ describe('extents: moving them', () => {
     checkLedger(state)
   })
 
-  test('a leaving holder that has lost its bytes no longer counts, except the last one that had them', () => {
+  test('a leaving holder that has lost its data no longer counts, unless it was the last to have it', () => {
     const state = new NamespaceState()
     put(state, [file('a')], { placements: [on(A, B)] })
     placeOn(state, 'a', [B, C])
@@ -350,7 +350,7 @@ describe('extents: moving them', () => {
   })
 })
 
-test('the first hash of a content counts, and goes with the content', () => {
+test('the first hash recorded for an object wins, and is deleted with the object', () => {
   const state = new NamespaceState()
   put(state, [file('one'), file('two')])
   const hash = (text: string, byte: number) =>
@@ -368,7 +368,7 @@ test('the first hash of a content counts, and goes with the content', () => {
   checkLedger(state)
 })
 
-test('holders that leave by a plan for one copy stay if a policy asks for more before they are released', () => {
+test('holders leaving under a one-copy plan stay if a policy requires more before they are released', () => {
   const state = new NamespaceState()
   put(state, [file('one', { policy: '1-copies' })], { placements: [on(A, B, C)] })
   placeOn(state, 'one', [A])
@@ -378,7 +378,7 @@ test('holders that leave by a plan for one copy stay if a policy asks for more b
   expect(shown(state, 'one')).toBe('a+ b+ c+')
 })
 
-test('a replica that cannot read its state stops, and does not refuse a file that the others accept', () => {
+test('a replica that cannot read its state stops instead of rejecting a file that the others accept', () => {
   const state = new NamespaceState()
   const get = state.get.bind(state)
   vi.spyOn(state, 'get').mockImplementation((key) => {

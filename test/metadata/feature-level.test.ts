@@ -54,7 +54,7 @@ test('feature level: a cluster uses a new command once all members are updated',
   const updated = await update('a')
   await expect(updated.metadata.execute(COMMAND)).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
-    hint: 'see which ones must be updated: dps-node cluster status',
+    hint: 'to see which members need an update, run: dps-node cluster status',
   })
   const { warnings } = await updated.cluster.status()
   expect(warnings.map(({ hint }) => hint)).toEqual(['update dps-node on b', 'update dps-node on c'])
@@ -66,10 +66,10 @@ test('feature level: a cluster uses a new command once all members are updated',
   const { root } = b!
   await nodes.stop('b')
   const messages = (await updated.cluster.status()).warnings.map(({ message }) => message)
-  expect(messages.join()).toContain('b does not answer, and may run an older dps-node')
+  expect(messages.join()).toContain('b is not responding and may run an older version of dps-node')
   nodes.older.delete('b')
   await nodes.start('b', root)
-  await expect(updated.metadata.execute(COMMAND)).rejects.toThrow('older dps-node')
+  await expect(updated.metadata.execute(COMMAND)).rejects.toThrow('older version of dps-node')
   const last = await update('c')
   await eventually('the new command works', () =>
     last.metadata.execute(COMMAND).then(
@@ -104,9 +104,9 @@ test('feature level: a program that is too old for the cluster stops', async () 
   await machine.close()
 })
 
-test('feature level: commands are sent in the newest version that all members know', () => {
+test('feature level: commands are sent in the newest version that all members support', () => {
   const versionAt = (level: number) => encodeCommand(COMMAND, level).version
-  expect(() => versionAt(NEXT - 1)).toThrow('older dps-node')
+  expect(() => versionAt(NEXT - 1)).toThrow('older version of dps-node')
   expect(versionAt(NEXT)).toBe(2)
   handler.leastVersion = () => 1
   expect(versionAt(1)).toBe(1)
@@ -115,7 +115,7 @@ test('feature level: commands are sent in the newest version that all members kn
   expect(requiredLevel({ tag: 9999, version: 1 })).toBe(NEXT)
 })
 
-test('feature level: an older program refuses the state once a new command was applied', async () => {
+test('feature level: an older program rejects the state once a new command has been applied', async () => {
   const store = new MemoryStateStore()
   const machine = machineOn(store)
   await machine.open(0)

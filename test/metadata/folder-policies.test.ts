@@ -87,7 +87,7 @@ test('folder policies: a second name with a weaker policy weakens nothing', asyn
   ])
 })
 
-test('folder policies: a policy is in use until no file and folder has it', async () => {
+test('folder policies: a policy is in use until no file or folder has it', async () => {
   const { metadata, state, apply, shown } = await leader()
   const policy = { needed: 1, shards: 2, announce: false }
   await expect(apply('/', 'photos')).rejects.toMatchObject({ code: 'NOT_FOUND' })

@@ -58,14 +58,14 @@ describe('blocks', () => {
     expect(blockAt(state, 1)).toMatchObject({ root: ROOT, signers: [a.peerId, c.peerId] })
   })
 
-  test('only the first signature of a voter counts', () => {
+  test("only a voter's first signature counts", () => {
     seal()
     state.run(signed(a, 'cd'.repeat(32)))
     state.run(signed(a))
     expect(state.run(signed(b))).toEqual({ isBlock: false })
   })
 
-  test('strangers, wrong signatures and old seals are refused', () => {
+  test('unknown signers, invalid signatures and stale seals are rejected', () => {
     seal()
     const old = signed(a)
     expect(state.refusal(signed(newSigner(9)))).toBe('PERMISSION_DENIED')
@@ -137,7 +137,7 @@ describe('blocks', () => {
       expect([state.run(release), state.run(drop)]).toEqual([{ left: 1 }, { dropped: 1 }])
     })
 
-    test('emptying the trash ends, although locked files stay in it', async () => {
+    test('emptying the trash terminates, even though locked files stay in it', async () => {
       for (const path of ['/a', '/b']) putText(state, path, path)
       block()
       state.run(lock(DAY_MS))
@@ -163,7 +163,7 @@ describe('blocks', () => {
       ).toEqual([true, true, false])
     })
 
-    test('a state that is still being signed keeps a version that is deleted', () => {
+    test('a state that is still being signed retains a deleted version', () => {
       putText(state, '/a', 'first')
       seal()
       putText(state, '/a', 'second')
@@ -191,13 +191,13 @@ describe('blocks', () => {
 
       for (const text of ['second', 'third']) putText(state, '/a', text)
       const purged = purgeFiles(metadata(), { path: '/a', by: 'x', nowMs: 0 })
-      await expect(purged).rejects.toThrow('a locked block of the history contains this file')
+      await expect(purged).rejects.toThrow('this file is in a locked part of the version history')
       // Not even a version that no locked block contains is destroyed.
       expect(contentOf(state, fileId('second'))).toBeDefined()
     })
   })
 
-  test('a purge removes a content from all paths, folders in the trash and past versions', async () => {
+  test('a purge removes an object from all paths, trashed folders and past versions', async () => {
     for (const path of ['/a', '/b/c/d', '/e/f', '/g']) putText(state, path, 'secret')
     putText(state, '/a', 'other')
     state.run({ type: 'remove', place: place('/b'), recursive: true, by: 'x' })

@@ -124,7 +124,7 @@ test('history: all members compute the same root, and sign one chain', async () 
   expect(names).toEqual([['one'], ['one', 'two', 'three'], ['two', 'three']])
 })
 
-test('history: the daily check reads a limited number of blocks, and a round has each link', () => {
+test('history: the daily check reads a limited number of blocks, and a round covers every link', () => {
   const linked = new Set([1])
   let [last, from] = [10_000, 1]
   do {
@@ -229,7 +229,7 @@ test.each([
       await db.close()
     },
   ],
-])('history: after damage to %s, a node signs the next block', async (_, damage) => {
+])('history: after corruption of %s, a node signs the next block', async (_, damage) => {
   const nodes = new LocalNodes({ signerOf })
   const [{ peerId }] = SIGNERS as [(typeof SIGNERS)[0]]
   const before = await nodes.start(peerId)
@@ -292,7 +292,7 @@ test('history: the first seal after a crash reads the changes and a small part o
   expect(read).toBeLessThan(1100)
 })
 
-test('history: seals compare one part after the other with the state, also across restarts', async () => {
+test('history: seals compare one part at a time with the state, even across restarts', async () => {
   let { nodes, node } = await sealedNode()
   const seen: boolean[] = []
   for (let round = 0; round < 4; round++) {
@@ -307,7 +307,7 @@ test('history: seals compare one part after the other with the state, also acros
   expect(seen).toEqual([false, false, false, true])
 })
 
-test('history: a seal compares everything after the state was made again from the log', async () => {
+test('history: a seal compares everything after the state is rebuilt from the log', async () => {
   const { nodes, node } = await sealedNode()
   const restart = async (change: () => Promise<void>) => {
     await nodes.stop(node.peerId)
@@ -318,14 +318,15 @@ test('history: a seal compares everything after the state was made again from th
   }
   const wrong = () =>
     tamper(node, PREFIX.entries, (key, value) => [key.replace('link-000000', 'wrong'), value])
-  // Without pages, the next seal reads the wrong record. It comes after the part that later seals compare.
+  // Without pages, the next seal reads the wrong record. It comes after the part that later seals
+  // compare.
   const pages = join(node.root, 'raft', 'pages')
   expect(await restart(() => wrong().then(() => rm(pages, { recursive: true })))).toContain('wrong')
   const damaged = () => writeFile(join(node.root, 'raft', 'state-damaged'), '')
   expect(await restart(damaged)).not.toContain('wrong')
 })
 
-test('history: a seal compares everything with pages from another past', async () => {
+test('history: a seal compares everything if the pages are from a diverged branch', async () => {
   const { nodes, node } = await sealedNode()
   await nodes.stop(node.peerId)
   const backup = tempDir()
@@ -352,7 +353,7 @@ test('history: checking it before the first block creates no files', async () =>
   expect(await readdir(join(node.root, 'raft'))).not.toContain('pages')
 })
 
-test('history: a shorter rule needs force also while a clock that is ahead is doubted', async () => {
+test('history: a shorter rule requires force even while a clock that is ahead is distrusted', async () => {
   const node = await new LocalNodes({ signerOf }).start(SIGNERS[0]!.peerId)
   for (const path of ['/one', '/two']) {
     await mkdir(node, path)
@@ -365,7 +366,7 @@ test('history: a shorter rule needs force also while a clock that is ahead is do
   })
 })
 
-test('history: a state is not deleted while somebody reads', async () => {
+test('history: a state is not deleted while it is being read', async () => {
   const nodes = new LocalNodes({ signerOf })
   const node = await nodes.start(SIGNERS[0]!.peerId)
   const oldest = async () => (await node.current.replica!.pages.open()).versions[0]!.index
@@ -406,7 +407,7 @@ async function hasAllStates(node: LocalNode, blocks: number): Promise<void> {
   })
 }
 
-test('history: an export has the state that other members have just sealed', async () => {
+test('history: an export includes the state that other members have just sealed', async () => {
   const { nodes, a, b } = await threeNodes()
   const { cut } = nodes.networkOf(a.metadata.status().clusterId)
   await seal(a, 3)
@@ -419,7 +420,7 @@ test('history: an export has the state that other members have just sealed', asy
   expect(text).not.toContain('"hasState":false')
 })
 
-test('history: a member that was away gets the missing states from the others', async () => {
+test('history: a member that was offline gets the missing states from the others', async () => {
   // The log is too short for the member, so it receives the current state instead of the commands.
   const { nodes, a, b, c } = await threeNodes({ keepLogBytes: 0 })
   await mkdir(a, '/first')
@@ -436,7 +437,7 @@ test('history: a member that was away gets the missing states from the others', 
   for (const node of [a, b, back]) await hasAllStates(node, 6)
 })
 
-test('history: a damaged page is replaced by that of another member while the node runs', async () => {
+test("history: a corrupt page is replaced with another member's copy while the node is running", async () => {
   const { a, c } = await threeNodes()
   await mkdir(a, '/first')
   await seal(a, 3)
@@ -468,7 +469,7 @@ async function tamper(
   await db.close()
 }
 
-test('history: a member with another state names the difference, and gets the right state', async () => {
+test('history: a member with a diverged state reports the difference, and gets the correct state', async () => {
   const { nodes, errors, a, c } = await threeNodes()
   await mkdir(a, '/right')
   await seal(a, 3)
@@ -487,12 +488,12 @@ test('history: a member with another state names the difference, and gets the ri
     return names.join() === 'later,right'
   })
   expect(errors).toEqual([
-    'this node computed another state for block 2 than a majority; the first difference is /wrong',
+    'this node computed a different state for block 2 than the majority; the first difference is /wrong',
   ])
   await hasAllStates(back, 2)
 })
 
-test('history: a state with a changed past is refused, and the status says so', async () => {
+test('history: a state with altered history is rejected, and the status reports it', async () => {
   const { nodes, errors, a, b, c } = await threeNodes({ keepLogBytes: 0 })
   await mkdir(a, '/first')
   await seal(a, 3)
@@ -503,14 +504,15 @@ test('history: a state with a changed past is refused, and the status says so', 
     await tamper(node, PREFIX.blocks, (key, note) => [key, note.replace('folders 1', 'folders 7')])
   }
   const liars = await Promise.all([a, b].map((node) => nodes.start(node.peerId, node.root)))
-  // True when the log lacks entries that the third member needs, so that it gets a state instead. It has
-  // received a few more entries while the others stopped.
+  // True when the log lacks entries that the third member needs, so that it gets a state instead.
+  // It has received a few more entries while the others stopped.
   const isShort = (node: LocalNode) =>
     node.current.replica!.runner.status().firstIndex > lastIndex + 20
   for (let folder = 0; !liars.every(isShort); folder++) await mkdir(liars[0]!, `/${folder}`)
 
   const back = await nodes.start(c.peerId, c.root)
-  const refused = 'another member sent a state with a changed past: block 1: this node has another'
+  const refused =
+    'another member sent a state with an altered history: block 1: this node has a different'
   await eventually('it refuses the state', () => errors.some((error) => error.startsWith(refused)))
   expect(back.cluster.problems().map(({ message }) => message)).toContainEqual(
     expect.stringContaining(`this node can't catch up: ${refused}`),

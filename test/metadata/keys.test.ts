@@ -28,7 +28,7 @@ test('keys: numbers are big-endian, so that keys sort by number', () => {
   expect(() => keyOf(2 ** 53)).toThrow('not a valid u64')
 })
 
-test('keys: strings have the same order as their bytes', () => {
+test('keys: strings sort in byte order', () => {
   fc.assert(
     fc.property(bytes, bytes, (a, b) => {
       const [left, right] = [textOfKey(a), textOfKey(b)]

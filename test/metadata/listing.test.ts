@@ -82,7 +82,7 @@ async function world() {
 test.each([
   ['in memory', false],
   ['on the disk', true],
-])('listing: a folder that is replaced meanwhile is listed (change %s)', async (_, flush) => {
+])('listing: a folder that is replaced concurrently is listed (change %s)', async (_, flush) => {
   const { store, machine, run, list } = await world()
   await run(mkdir('/c'), mkdir('/d'), mkdir('/e/of-e'), mkdir('/f'))
   await flushed(machine)
@@ -99,7 +99,7 @@ test.each([
   expect(await list('/d')).toEqual(['of-the-next'])
 })
 
-test("listing: removed entries don't make a page shorter", async () => {
+test("listing: removed entries don't shorten a page", async () => {
   const { machine, run, list } = await world()
   await run(...Array.from({ length: 9 }, (_, at) => mkdir(`/${at}`)))
   await flushed(machine)

@@ -1,6 +1,6 @@
 /**
- * The members of a cluster in one process: real runners, logs and state machines on disk, connected by
- * function calls.
+ * The members of a cluster in one process: real runners, logs and state machines on disk, connected
+ * by function calls.
  */
 import { join } from 'node:path'
 import {
@@ -25,13 +25,16 @@ import {
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 /**
- * Decides which members can reach each other. Messages arrive in order, in a later turn of the event loop.
+ * Decides which members can reach each other. Messages arrive in order, in a later turn of the
+ * event loop.
  */
 export class LocalNetwork {
   readonly receivers = new Map<NodeId, Receiver>()
   readonly authorities = new Map<NodeId, MetadataClient>()
   readonly cut = new Set<NodeId>()
-  /** For each replica, the members from which it accepts messages. Without an entry it accepts all. */
+  /**
+   * For each replica, the members from which it accepts messages. Without an entry it accepts all.
+   */
   readonly admits = new Map<NodeId, (from: NodeId) => boolean>()
   /** Interrupts one snapshot transfer after this many pieces. */
   breakAfterPieces: number | undefined
@@ -51,7 +54,9 @@ export class LocalTransport implements Transport {
   #queue: Message[] = []
   #members = new Set<NodeId>()
 
-  /** @param isMember whether to accept messages from a member that is not in Raft's configuration */
+  /**
+   * @param isMember whether to accept messages from a member that is not in Raft's configuration
+   */
   constructor(network: LocalNetwork, id: NodeId, isMember?: (from: NodeId) => boolean) {
     this.#network = network
     this.#id = id

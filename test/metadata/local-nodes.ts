@@ -1,6 +1,6 @@
 /**
- * Nodes in one process that join and leave clusters: the complete metadata module, connected by function
- * calls.
+ * Nodes in one process that join and leave clusters: the complete metadata module, connected by
+ * function calls.
  */
 import { join } from 'node:path'
 import {

@@ -57,7 +57,7 @@ test('locks: each byte has either readers or one writer, as in a simple model', 
   }
 })
 
-test('locks: those that wait get the lock in the order in which they asked', () => {
+test('locks: waiters acquire the lock in request order', () => {
   const locks = new Locks()
   const [a, b] = [locks.open('a'), locks.open('b')]
   locks.set({ session: a })
@@ -71,7 +71,7 @@ test('locks: those that wait get the lock in the order in which they asked', () 
   expect([...locks.state.rows.keys()].filter((key) => key.startsWith('L/'))).toEqual([])
 })
 
-test('locks: owners that would wait for each other are refused', () => {
+test('locks: requests that would deadlock are rejected', () => {
   const locks = new Locks()
   const [a, b, c] = [locks.open('a'), locks.open('b'), locks.open('c')]
   const third = { ...FILE, name: 'c' }
@@ -86,7 +86,7 @@ test('locks: owners that would wait for each other are refused', () => {
   expect(locks.set({ session: c }, 'wait').state).toBe('waiting')
 })
 
-test('locks: the locks of an expired session are free, and its files can no longer be committed', () => {
+test("locks: an expired session's locks are released, and its files can no longer be committed", () => {
   const locks = new Locks()
   const { state } = locks
   const [a, b] = [locks.open('a', 1000), locks.open('b', 1e6)]
@@ -108,7 +108,7 @@ test('locks: the locks of an expired session are free, and its files can no long
   )
 })
 
-test('locks: a file has a limited number, also if they come from unlocking', () => {
+test('locks: the number per file is limited, including locks created by unlocking', () => {
   const locks = new Locks()
   const session = locks.open('x', 1e6)
   const lock = { session, owner: 'p', isExclusive: true }

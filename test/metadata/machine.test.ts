@@ -130,7 +130,7 @@ describe('machine: durability', () => {
     await again.close()
   })
 
-  test('machine: after a power loss, it continues from its mark and reaches the same state', async () => {
+  test('machine: after a power loss, it resumes from its mark and reaches the same state', async () => {
     const entries = [
       ...opening(1, 3),
       ...[1, 2, 3, 4].map((seq) => entryOf(3 + seq, open, { session: 2, seq, lowest: 1 })),
@@ -229,7 +229,7 @@ describe('machine: durability', () => {
 })
 
 describe('machine: reading', () => {
-  test('machine: ranges combine store and overlay, in pages and in both directions', async () => {
+  test('machine: ranges merge store and overlay, paginated and in both directions', async () => {
     const ops = fc.array(
       fc.record({
         kind: fc.constantFrom('open', 'use', 'expire', 'flush'),
@@ -320,7 +320,7 @@ describe('machine: reading', () => {
   })
 })
 
-describe('machine: what stops it', () => {
+describe('machine: fatal errors', () => {
   test('machine: an unknown command', async () => {
     const machine = machineOn(new MemoryStateStore())
     await machine.open(0)
@@ -335,7 +335,7 @@ describe('machine: what stops it', () => {
     await machine.close()
   })
 
-  test.each([0, 1_000])('machine: a state of the unknown level %i', async (level) => {
+  test.each([0, 1_000])('machine: a state with unknown level %i', async (level) => {
     const store = new MemoryStateStore()
     const state = await store.open(0)
     const mark = encodeMark({ ...bootMark(BOOT), level, index: 5, term: 1 })
@@ -350,26 +350,29 @@ describe('machine: what stops it', () => {
     ['memory', () => new MemoryStateStore()],
     ['LevelDB', () => new LevelStateStore(tempDir())],
   ]
-  test.each(stores)('machine: stops at a damaged value and names it (%s)', async (_name, make) => {
-    const store = make()
-    const machine = machineOn(store)
-    await machine.open(0)
-    await machine.apply(opening(1, 2))
-    await machine.close()
-    await flip(store, bytesOfKey(sessionKey(2)))
-    const again = machineOn(store)
-    await again.open(0)
-    expect(again.get(sessionKey(1))).toBeDefined()
-    const damage = { code: 'DATA_LOSS', message: expect.stringContaining('s/\\x00') }
-    await expect(again.apply([entryOf(3, open, { session: 2, seq: 1 })])).rejects.toMatchObject(
-      damage,
-    )
-    expect(again.isDamaged).toBe(true)
-    await expect(again.apply([entryOf(3, open)])).rejects.toMatchObject(damage)
-    await again.close()
-  })
+  test.each(stores)(
+    'machine: stops at a corrupt value and reports it (%s)',
+    async (_name, make) => {
+      const store = make()
+      const machine = machineOn(store)
+      await machine.open(0)
+      await machine.apply(opening(1, 2))
+      await machine.close()
+      await flip(store, bytesOfKey(sessionKey(2)))
+      const again = machineOn(store)
+      await again.open(0)
+      expect(again.get(sessionKey(1))).toBeDefined()
+      const damage = { code: 'DATA_LOSS', message: expect.stringContaining('s/\\x00') }
+      await expect(again.apply([entryOf(3, open, { session: 2, seq: 1 })])).rejects.toMatchObject(
+        damage,
+      )
+      expect(again.isDamaged).toBe(true)
+      await expect(again.apply([entryOf(3, open)])).rejects.toMatchObject(damage)
+      await again.close()
+    },
+  )
 
-  test('machine: damage that a read finds also stops it', async () => {
+  test('machine: corruption found by a read also stops it', async () => {
     const store = new MemoryStateStore()
     const machine = machineOn(store)
     await machine.open(0)
@@ -383,7 +386,7 @@ describe('machine: what stops it', () => {
     await again.close()
   })
 
-  test('machine: a lost or damaged mark', async () => {
+  test('machine: a lost or corrupt mark', async () => {
     const store = new MemoryStateStore()
     const machine = machineOn(store)
     await machine.open(0)
@@ -400,7 +403,7 @@ describe('machine: what stops it', () => {
   })
 })
 
-test('machine: the time of the state never goes back', async () => {
+test("machine: the state's time never goes backwards", async () => {
   const machine = machineOn(new MemoryStateStore())
   await machine.open(0)
   await machine.apply([entryOf(1, open, undefined, { timeMs: TIME_MS })])
@@ -409,7 +412,7 @@ test('machine: the time of the state never goes back', async () => {
   await machine.close()
 })
 
-test("machine: a date is only an estimate while the state's time waits for a correction", async () => {
+test("machine: a date is only an estimate while the state's time awaits correction", async () => {
   const machine = machineOn(new MemoryStateStore())
   await machine.open(0)
   let index = 0
@@ -425,7 +428,7 @@ test("machine: a date is only an estimate while the state's time waits for a cor
   await machine.close()
 })
 
-test('machine: a malformed entry is refused, and later ones are applied', async () => {
+test('machine: a malformed entry is rejected, and later ones are applied', async () => {
   const machine = machineOn(new MemoryStateStore())
   await machine.open(0)
   const malformed = { kind: 'command' as const, index: 1, term: 1, data: Uint8Array.of(1, 2, 3) }
@@ -434,7 +437,7 @@ test('machine: a malformed entry is refused, and later ones are applied', async 
   await machine.close()
 })
 
-test('an entry keeps no more memory than its bytes, because the log holds it for long', () => {
+test('an entry retains no more memory than its size, because the log holds it for a long time', () => {
   const { data } = entryOf(1, open) as Entry & { kind: 'command' }
   expect(data.buffer.byteLength).toBe(data.byteLength)
 })

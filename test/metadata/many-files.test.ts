@@ -23,7 +23,7 @@ function stateWith(files: number): NamespaceState {
   return state
 }
 
-test('the paths of contents are found up to a limit', async () => {
+test('the paths of objects are found up to a limit', async () => {
   const state = stateWith(6)
   const cids = ['0', '1'].map((text) => cidOfBytes(fileId(text)))
   const found = async (options = {}) => [...(await pathsOf(state, cids, options)).values()]
@@ -31,7 +31,7 @@ test('the paths of contents are found up to a limit', async () => {
   expect((await found())[0]).toEqual(['/f0000', '/f0002', '/f0004'])
 })
 
-test('only copies are all counted, and the first current files are named', async () => {
+test('sole copies are all counted, and the first current files are listed', async () => {
   const state = stateWith(1100)
   state.run({ type: 'remove', place: place('/f0000'), recursive: false, by: 'me' })
   const { onlyCopies, names } = await onlyCopiesOf(state, 'me')
@@ -43,7 +43,7 @@ test('only copies are all counted, and the first current files are named', async
   ])
 })
 
-test('the voters get twice the time for each further seal that they have not signed', async () => {
+test("the voters' timeout doubles with each additional seal that they have not signed", async () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const state = new NamespaceState()

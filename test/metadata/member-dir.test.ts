@@ -26,7 +26,7 @@ test('member: a new node founds a cluster of one, and stays in it', async () => 
   expect((await open(place().raft)).current.clusterId).not.toBe(current.clusterId)
 })
 
-test('member: each swap keeps the former directory under a new number', async () => {
+test('member: each swap keeps the previous directory under a new number', async () => {
   const { root, raft } = place()
   const dir = await open(raft)
   const first = dir.current.clusterId
@@ -55,7 +55,8 @@ test('member: the next start completes a swap after a crash between the two rena
   const dir = await open(raft)
   await dir.prepare()
   const kept = await dir.adopt(NEXT)
-  // The state between the two renames: the old directory was moved away, the new one is not in place yet.
+  // The state between the two renames: the old directory was moved away, the new one is not in
+  // place yet.
   mkdirSync(join(root, 'raft.new'))
   writeFileSync(join(root, 'raft.new', 'member.json'), readFileSync(join(raft, 'member.json')))
   rmSync(raft, { recursive: true })
@@ -91,7 +92,7 @@ test('member: unreadable files are an error with a hint', async () => {
   await expect(open(raft)).rejects.toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('member: each of the two files replaces the other one if that is damaged or missing', async () => {
+test('member: each of the two files replaces the other if it is corrupt or missing', async () => {
   const { raft } = place()
   const { current } = await open(raft)
   for (const name of FILES) {
@@ -108,7 +109,7 @@ test('member: each of the two files replaces the other one if that is damaged or
   }
 })
 
-test('member: a newer format is refused and stays unchanged', async () => {
+test('member: a newer format is rejected and left unchanged', async () => {
   const { raft } = place()
   await open(raft)
   writeFileSync(
@@ -118,7 +119,7 @@ test('member: a newer format is refused and stays unchanged', async () => {
   await expect(open(raft)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
 })
 
-test('member: a missing log stops the start, because its promises are unknown', async () => {
+test('member: a missing log prevents startup, because its promises are unknown', async () => {
   const { raft } = place()
   const dir = await open(raft)
   await dir.checkLog()

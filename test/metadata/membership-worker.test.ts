@@ -189,7 +189,7 @@ test('worker: an admitted node becomes a learner, then a voter', async () => {
   ])
 })
 
-test('worker: removes a new member that never appears, but not one that is slow', async () => {
+test('worker: removes a new member that never appears, but not a slow one', async () => {
   world.absent.add('p2:2').add('p3:3')
   await world.admit('p2')
   await world.admit('p3')
@@ -205,7 +205,7 @@ test('worker: removes a new member that never appears, but not one that is slow'
   expect(world.state('p2')).toBe('offline')
 })
 
-test('worker: with a new leader, the time limit of a new member starts again', async () => {
+test("worker: a new member's timeout restarts under a new leader", async () => {
   world.absent.add('p2:2')
   await world.admit('p2')
   world.worker.wake()
@@ -240,7 +240,7 @@ async function three(): Promise<void> {
   world.changes.length = 0
 }
 
-test('worker: a silent member is suspect, then offline, and online after a message', async () => {
+test('worker: an unresponsive member becomes suspect, then offline, and is online again after a message', async () => {
   await three()
   const index = world.machine.appliedIndex
   await world.pass(4_000, 'p2:2')
@@ -257,7 +257,7 @@ test('worker: a silent member is suspect, then offline, and online after a messa
   expect(world.changes).toEqual([])
 })
 
-test('worker: a voter that is offline for ten minutes gives its vote to a learner', async () => {
+test('worker: a voter that is offline for ten minutes is replaced by a learner', async () => {
   await three()
   await world.admit('p4')
   world.worker.wake()
@@ -270,7 +270,7 @@ test('worker: a voter that is offline for ten minutes gives its vote to a learne
   expect(world.changes).toEqual(['addLearner p3:3', 'addVoter p4:4'])
 })
 
-test("worker: a new leader doesn't count the time before its election as silence", async () => {
+test("worker: a new leader doesn't count the time before its election as unresponsiveness", async () => {
   await three()
   world.leads = false
   world.worker.wake()
@@ -307,7 +307,7 @@ test('worker: removes a leaving member, then deletes its record', async () => {
   expect(world.state('p3')).toBe('removed')
 })
 
-test('worker: a member that was removed has to join again', async () => {
+test('worker: a removed member has to rejoin', async () => {
   await three()
   const member = { peerId: 'p3', incarnation: 3 }
   world.onChange = async ({ kind }) => {
@@ -321,7 +321,7 @@ test('worker: a member that was removed has to join again', async () => {
   expect(world.state('p3')).toBe('removed')
 })
 
-test('worker: a leaving leader hands over the leadership first', async () => {
+test('worker: a leaving leader transfers leadership first', async () => {
   await three()
   await world.execute({ type: 'retireNode', peerId: 'p1', incarnation: 1 })
   world.worker.wake()

@@ -127,7 +127,7 @@ describe('janitor', () => {
     await worker.stop()
   })
 
-  test('only expired transactions are ended', async () => {
+  test('only expired transactions are closed', async () => {
     const metadata = new FakeMetadata()
     const { state } = metadata
     const open = (ttlMs: number) =>
@@ -165,7 +165,7 @@ describe('import', () => {
     return state
   }
 
-  test('a node that leaves names the files that only it has', async () => {
+  test('a leaving node lists the files that only it holds', async () => {
     const state = former()
     const { names: paths, onlyCopies } = await onlyCopiesOf(state, 'me')
     expect(onlyCopies).toBe(namespaceTotals(state).files)
@@ -205,7 +205,7 @@ describe('import', () => {
     expect(attributes).toEqual(statEntry(from, place('/a/b')).attributes)
   })
 
-  test('an import with long paths and targets uses commands of allowed size', {
+  test('an import with long paths and targets keeps its commands within the size limit', {
     tags: 'slow',
   }, async () => {
     const from = new NamespaceState()
@@ -224,7 +224,7 @@ describe('import', () => {
     expect(statEntry(into.state, place(above)).entries).toBe(1024)
   })
 
-  test('an existing entry stays, and stops a conflicting import', async () => {
+  test('an existing entry is kept, and stops a conflicting import', async () => {
     const into = new FakeMetadata()
     const { state } = into
     const { transactionId } = state.run({ type: 'openTransaction', holder: 'you', ttlMs: 1000 })
@@ -236,7 +236,7 @@ describe('import', () => {
     expect(statEntry(state, place('/a/link')).kind).toBe('file')
   })
 
-  test('a content that is not stored here is not imported', async () => {
+  test('an object that is not stored locally is not imported', async () => {
     const importing = importNamespace(former(), new FakeMetadata() as never, '/', 'somebody else')
     await expect(importing).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   })

@@ -22,7 +22,9 @@ function refuse(code: string): never {
 export class ModelTree {
   root: ModelDirectory = { kind: 'directory', children: new Map() }
 
-  /** Runs an operation and returns its result: a code or OK. A refused operation changes nothing. */
+  /**
+   * Runs an operation and returns its result: a code or OK. A refused operation changes nothing.
+   */
   try(work: () => void): string {
     const before = structuredClone(this.root)
     try {

@@ -24,7 +24,7 @@ import {
   type FileId,
   isSegmentPolicy,
   type KeyRange,
-  keepingPolicies,
+  storagePolicies,
   mustConfirm,
   type PageRange,
   type PlacedHolder,
@@ -37,7 +37,7 @@ import {
 } from '../../src/metadata/index.js'
 import { isRefusal } from '../../src/metadata/machine/apply.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
-import { Draft } from '../../src/metadata/machine/draft.js'
+import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import type { AnyHandler, RecordCodec } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
@@ -121,14 +121,17 @@ export class NamespaceState implements View {
     return use(rows, rows.length < size ? undefined : keyAfter(rows.at(-1)![0]))
   }
 
-  /** Encodes and decodes the command, as the log does, and applies it. A refused command changes nothing. */
+  /**
+   * Encodes and decodes the command, as the log does, and applies it. A refused command changes
+   * nothing.
+   */
   run<C extends Command>(command: C): ResultOf<C['type']> {
     const handler = HANDLERS.get(command.type)!
     const commandVersion = handler.version ?? 1
     this.appliedIndex++
     this.timeMs++
     this.written = []
-    const draft = new Draft(this)
+    const draft = new StateTransaction(this)
     const decoded = handler.decode(handler.encode(command))
     const { appliedIndex: index, timeMs } = this
     const context = { view: draft, index, term: 1, voters: this.voters, timeMs, commandVersion }
@@ -144,7 +147,10 @@ export class NamespaceState implements View {
     return handler.decodeResult(handler.encodeResult(result)) as ResultOf<C['type']>
   }
 
-  /** Applies a command by taking the rows that it has written in another state. Undefined rows were deleted. */
+  /**
+   * Applies a command by taking the rows that it has written in another state. Undefined rows were
+   * deleted.
+   */
   follow(rows: readonly (readonly [key: string, row: Row | undefined])[]): void {
     this.appliedIndex++
     this.written = rows.map(([key]) => key)
@@ -208,7 +214,8 @@ const CODECS: Record<string, RecordCodec<unknown>> = {
 }
 
 /**
- * The bytes of a value. Checks that decoding them gives the same record, because replicas may hold either.
+ * The bytes of a value. Checks that decoding them gives the same record, because replicas may hold
+ * either.
  */
 function checked(key: string, value: StateValue): Uint8Array {
   const { bytes } = value
@@ -229,7 +236,10 @@ export function checkLedger(state: NamespaceState): void {
   const segmented: string[] = []
   const untidy: string[] = []
   const tiers: string[] = []
-  /** The references that files and transactions must have to segments, and those that the segments count. */
+  /**
+   * The references that files and transactions must have to segments, and those that the segments
+   * count.
+   */
   const [toSegments, counted]: [string[], string[]] = [[], []]
   for (const key of state.keys('u/')) {
     const { policy = '', segments = [] } = TRANSACTIONS.decode(state.rows.get(key)![1]).held ?? {}
@@ -274,7 +284,7 @@ export function checkLedger(state: NamespaceState): void {
     if (content.policies.some(({ policy }) => policy === 'slice')) continue
     const before = extents.get(at) ?? { contents: 0, sizeBytes: 0, policies: [] }
     const policies = new Map(before.policies.map((each) => [each.policy, each.references]))
-    for (const policy of keepingPolicies(content))
+    for (const policy of storagePolicies(content))
       policies.set(policy, 1 + (policies.get(policy) ?? 0))
     extents.set(at, {
       contents: before.contents + 1,
@@ -341,7 +351,10 @@ export function copiesAt(peerIds: Iterable<string>): { holders: PlacedHolder[] }
   return { holders: [...peerIds].map((peerId) => ({ peerId, state: 'confirmed' })) }
 }
 
-/** Slices that these nodes have confirmed. Their file_ids are those of the texts `${name} 0` and so on. */
+/**
+ * Slices that these nodes have confirmed. Their file_ids are those of the texts `${name} 0` and so
+ * on.
+ */
 export function slicesAt(
   peerIds: Iterable<string>,
   needed: number,
@@ -371,7 +384,10 @@ export function addSegmentsOf(
   return added.map(({ fileId, sizeBytes }) => ({ fileId, sizeBytes, usedPercent: 100 }))
 }
 
-/** An error that would stop all replicas must not look like an answer. Only damaged rows may cause one. */
+/**
+ * An error that would stop all replicas must not look like an answer. Only damaged rows may cause
+ * one.
+ */
 function onlyRefused<T>(apply: () => T): T {
   try {
     return apply()

@@ -160,7 +160,7 @@ async function both(model: ModelTree, state: NamespaceState, step: Operation): P
   }
 }
 
-test('namespace: any sequence of commands gives the same tree as a simple model', async () => {
+test('namespace: any sequence of commands produces the same tree as a simple model', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (steps) => {
       const model = new ModelTree()
@@ -200,7 +200,7 @@ describe('namespace: contents', () => {
     expect(statEntry(state, place('/a')).version).toBeGreaterThan(version)
   })
 
-  test('a second node that puts a content holds it too; both let go when it is removed', () => {
+  test('a second node that puts an object also holds it; both release it when it is removed', () => {
     const state = new NamespaceState()
     put(state, '/a', file('one'))
     const transactionId = openTransaction(state, 'peer-b')
@@ -213,7 +213,7 @@ describe('namespace: contents', () => {
     expect(state.keys('a/')).toEqual([])
   })
 
-  test('files that are too large to count are refused, without affecting others', () => {
+  test('files that are too large to count are rejected, without affecting others', () => {
     const state = new NamespaceState()
     const sizeBytes = Number.MAX_SAFE_INTEGER
     const content = { kind: 'file', fileId: fileId('big'), sizeBytes, policy: '' } as const
@@ -223,7 +223,7 @@ describe('namespace: contents', () => {
     checkRecords(state)
   })
 
-  test('contents of a removed folder are released when it is pruned', async () => {
+  test('the objects in a removed folder are released when it is pruned', async () => {
     const state = new NamespaceState()
     for (const path of ['/f/a', '/f/g/b', '/f/g/c']) put(state, path, file(path), { parents: true })
     state.run({ type: 'remove', place: place('/f'), recursive: true })
@@ -237,7 +237,7 @@ describe('namespace: contents', () => {
 })
 
 describe('namespace: transactions', () => {
-  test('commits after the end of a transaction are refused', () => {
+  test('commits after a transaction is closed are rejected', () => {
     const state = new NamespaceState()
     const transactionId = openTransaction(state)
     state.run({ type: 'closeTransactions', transactionIds: [transactionId], expiredOnly: false })
@@ -247,7 +247,7 @@ describe('namespace: transactions', () => {
     expect(state.keys('c/')).toEqual([])
   })
 
-  test('an expired transaction is ended by the leader’s time, a renewed one is not', () => {
+  test('a transaction expires by the leader’s time, unless it is renewed', () => {
     const state = new NamespaceState()
     const [first, second] = [openTransaction(state), openTransaction(state)]
     state.timeMs += 50_000
@@ -266,7 +266,7 @@ describe('namespace: transactions', () => {
     expect(state.refusal({ type: 'renewTransaction', transactionId: second, ttlMs: 1 })).toBe('OK')
   })
 
-  test("failed files of a batch don't affect the others", async () => {
+  test("failed files in a batch don't affect the others", async () => {
     const state = new NamespaceState()
     put(state, '/plain', file('one'))
     const transactionId = openTransaction(state)
@@ -290,7 +290,7 @@ describe('namespace: transactions', () => {
 })
 
 describe('namespace: versions', () => {
-  test('any change that expects another version is refused', () => {
+  test('any change that expects a different version is rejected', () => {
     const state = new NamespaceState()
     put(state, '/a', file('one'))
     state.run({ type: 'mkdir', place: place('/d'), attributes: ATTRIBUTES, parents: false })
@@ -313,7 +313,7 @@ describe('namespace: versions', () => {
     expect(put(state, '/b', file('two'), { expected: moved })).toBe('OK')
   })
 
-  test('an entry that was created again has a new version', () => {
+  test('a recreated entry has a new version', () => {
     const state = new NamespaceState()
     put(state, '/a', file('one'))
     const { version } = statEntry(state, place('/a'))
@@ -335,7 +335,7 @@ describe('namespace: directories', () => {
     expect(statEntry(state, place('/z/d')).kind).toBe('file')
   })
 
-  test('nothing is put into a directory that was removed, or below one', () => {
+  test('nothing can be put in or below a removed directory', () => {
     const state = new NamespaceState()
     put(state, '/a/b/c', file('one'), { parents: true })
     const { directoryId } = statEntry(state, place('/a/b'))
@@ -345,7 +345,7 @@ describe('namespace: directories', () => {
     expect(state.refusal(command)).toBe('NOT_FOUND')
   })
 
-  test('a listing fails if its directory is removed meanwhile', async () => {
+  test('a listing fails if its directory is removed concurrently', async () => {
     const state = new NamespaceState()
     for (let i = 0; i < 8; i++) {
       const each = place(`/d/sub${i}`)
@@ -370,7 +370,7 @@ describe('namespace: directories', () => {
     expect(statEntry(state, place('/a/b')).kind).toBe('file')
   })
 
-  test('a directory keeps its permissions, and its times follow changes of entries', () => {
+  test('a directory keeps its permissions, and its times are updated when its entries change', () => {
     const state = new NamespaceState()
     const attributes = { mode: 0o2750, uid: 7, gid: 8, mtimeNs: 123_456_789n }
     state.run({ type: 'mkdir', place: place('/d'), attributes, parents: false })
@@ -402,7 +402,7 @@ describe('namespace: names', () => {
     ['with a NUL', ['a\0']],
     ['of more than 255 bytes', ['ü'.repeat(128)]],
   ]
-  test.each(bad)('a name %s is refused', (_what, path) => {
+  test.each(bad)('a name %s is rejected', (_what, path) => {
     const state = new NamespaceState()
     const at = { directoryId: 0, names: path }
     const command = { type: 'mkdir' as const, place: at, attributes: ATTRIBUTES, parents: true }
@@ -420,7 +420,7 @@ describe('namespace: names', () => {
   })
 })
 
-test('folder sizes: files at all depths, up to a number of entries', async () => {
+test('folder sizes: count files at all depths, up to an entry limit', async () => {
   const state = new NamespaceState()
   state.run({ type: 'mkdir', place: place('/a/b'), parents: true, attributes: ATTRIBUTES })
   expect(put(state, '/a/one', file('1'))).toBe('OK')

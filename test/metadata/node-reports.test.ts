@@ -52,7 +52,7 @@ class Reporters {
   }
 }
 
-test('reports: every member knows the space of all others, with its age', async () => {
+test('reports: every member knows the space of all others, and the age of each report', async () => {
   const cluster = new Reporters()
   const a = await cluster.add('a', 10)
   await cluster.add('b', 20)
@@ -68,7 +68,7 @@ test('reports: every member knows the space of all others, with its age', async 
   expect(c.of('b')).toBeUndefined()
 })
 
-test('reports: a node in another cluster is refused', async () => {
+test('reports: a node in another cluster is rejected', async () => {
   const cluster = new Reporters()
   const a = await cluster.add('a', 10)
   cluster.clusterId = 'c2'
@@ -77,7 +77,7 @@ test('reports: a node in another cluster is refused', async () => {
   expect(a.of('b')).toBeUndefined()
 })
 
-test('reports: the cluster is not full because a node with much space restarts', async () => {
+test("reports: the cluster doesn't count as full just because a node with a lot of space restarts", async () => {
   const cluster = new Reporters()
   const a = await cluster.add('a', 0)
   for (const peerId of ['b', 'c']) await cluster.add(peerId, 500)
@@ -89,7 +89,7 @@ test('reports: the cluster is not full because a node with much space restarts',
   expect([after('online'), after('suspect'), after('offline')]).toEqual([false, false, true])
 })
 
-test('reports: without a leader, members report to the voters, also if one of them is away', async () => {
+test('reports: without a leader, members report to the voters, even if one of them is offline', async () => {
   const cluster = new Reporters()
   cluster.leader = undefined
   cluster.voters.push('gone:1', 'a:1')
@@ -143,7 +143,7 @@ test.for([
   expect(a.of('b')).toMatchObject({ complete: false, freeBytes: 20 })
 })
 
-test('reports: a node whose disks always take seconds still reports that it has all files', async () => {
+test('reports: a node with consistently slow disks still reports that it has all files', async () => {
   const cluster = new Reporters()
   const a = await cluster.add('a', 10)
   cluster.disks.set('b', () => new Promise((resolve) => cluster.time.timers.after(3_000, resolve)))
@@ -159,7 +159,7 @@ test('reports: a node whose disks always take seconds still reports that it has 
   expect(a.of('b')!.diskTroubleMs).toBeUndefined()
 })
 
-test('reports: a loss is checked again with the node that has reported it', async () => {
+test('reports: a loss is rechecked with the node that reported it', async () => {
   const cluster = new Reporters()
   const a = await cluster.add('a', 10)
   const b = await cluster.add('b', 20)

@@ -91,7 +91,7 @@ describe('a locked object', () => {
     expect(state.refusal({ ...removal, emptySinceNs })).toBe('PERMISSION_DENIED')
   })
 
-  test('can be locked for longer, and for a shorter time only with the mode GOVERNANCE', () => {
+  test('can have its lock extended, but shortened only in GOVERNANCE mode', () => {
     const state = bucketWith({ lockMode: 'COMPLIANCE', retainDays: 30 })
     const compliance = (retainDays: number) => ({ lockMode: 'COMPLIANCE', retainDays })
     const governance = (retainDays: number) => ({ lockMode: 'GOVERNANCE', retainDays })

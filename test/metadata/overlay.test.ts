@@ -35,7 +35,7 @@ const record = (lowest: number) =>
 const flushed = (machine: MetadataMachine) =>
   eventually('a flush', () => machine.durableIndex === machine.appliedIndex)
 
-describe('overlay: what is known of the store', () => {
+describe('overlay: cached store records', () => {
   const write = (key: string, value: StateValue | undefined) =>
     new Map([[key, { key, value, fresh: false }]])
 
@@ -70,7 +70,7 @@ describe('overlay: what is known of the store', () => {
     expect(overlay.known('a')).toBeUndefined()
   })
 
-  test('drops records that were not used for long', () => {
+  test('evicts records that have not been used for a long time', () => {
     const overlay = new Overlay()
     const value = StateValue.ofBytes(new Uint8Array(2 ** 16))
     overlay.learn('used', value)
@@ -96,7 +96,7 @@ describe('overlay: what is known of the store', () => {
   })
 })
 
-test('machine: reads a record that many commands need only once from the store', async () => {
+test('machine: reads a record from the store only once, even if many commands need it', async () => {
   const store = new CountingStore()
   const machine = machineOn(store, { flushDelayMs: 0 })
   await machine.open(0)
@@ -117,7 +117,7 @@ test('machine: reads a record that many commands need only once from the store',
   await again.close()
 })
 
-test('machine: asks the store only once for a key that it lacks', async () => {
+test('machine: queries the store only once for a missing key', async () => {
   const store = new CountingStore()
   const machine = machineOn(store, { flushDelayMs: 0 })
   await machine.open(0)

@@ -51,7 +51,7 @@ async function pagesIn(path: string): Promise<Uint8Array[]> {
 const expected = (state: State) =>
   rowsOfState(state).map(([key, value]) => [textOf(key), textOf(value)])
 
-test('page store: versions can be removed in any order, and the others stay whole', async () => {
+test('page store: versions can be removed in any order, and the others stay intact', async () => {
   for (const seed of seeds(4)) {
     const random = generator(seed)
     const path = await tempDir()
@@ -106,7 +106,7 @@ test('page store: versions can be removed in any order, and the others stay whol
   }
 })
 
-test('page store: an interrupted first version leaves nothing', async () => {
+test('page store: an interrupted first version leaves nothing behind', async () => {
   const path = await tempDir()
   const { pages, root } = buildTree(cut, rowsOfState(new Map([['a', 'b']])))
   const store = await PageStore.open(path)
@@ -119,7 +119,7 @@ test('page store: an interrupted first version leaves nothing', async () => {
   await opened.close()
 })
 
-test('page store: a new member that is interrupted again and again gets an older state, and no page stays for good', async () => {
+test('page store: a repeatedly interrupted new member gets an older state, and no page is leaked', async () => {
   const stateOf = (value: string): State =>
     new Map(Array.from({ length: 600 }, (_, n) => [`key ${n}`, value.repeat(100)]))
   const [older, current] = ['a', 'b'].map((value) => buildTree(cut, rowsOfState(stateOf(value))))
@@ -174,7 +174,7 @@ test('page store: pages that no version needs are deleted', async () => {
   expect(await pagesIn(path)).toHaveLength(pages.length)
 })
 
-test('page store: versions can be inserted between others, and all stay whole', {
+test('page store: versions can be inserted between others, and all stay intact', {
   tags: 'slow',
 }, async () => {
   for (const seed of seeds(6)) {
@@ -236,7 +236,7 @@ test('page store: versions can be inserted between others, and all stay whole', 
   }
 })
 
-test('page store: once there is a key, nothing that is stored stays readable without it', async () => {
+test('page store: once there is a key, no stored data is readable without it', async () => {
   const path = join(tempDir(), 'pages')
   const keys = new HistoryKeys(join(tempDir(), 'keys'))
   const key = new HistoryKey(new Uint8Array(32).fill(7))
@@ -269,7 +269,7 @@ test('page store: once there is a key, nothing that is stored stays readable wit
   await store.close()
 })
 
-test('page files: free pages are deleted one window at a time, and pages in use stay', async () => {
+test('page files: free pages are deleted one window at a time, and pages in use are kept', async () => {
   const path = tempDir()
   const open = () => PageFiles.open(path, (path, init) => openFullyChecked(path, init, () => {}))
   let files = await open()

@@ -39,7 +39,7 @@ const textAt = (state: NamespaceState, path: string, texts: readonly string[]) =
 }
 
 describe('past versions', () => {
-  test('a replaced and a removed file keep their contents, and tell who ended them', async () => {
+  test('replaced and removed files keep their content, and record who ended them', async () => {
     const state = new NamespaceState()
     put(state, '/a/f', 'one')
     const first = state.appliedIndex
@@ -70,7 +70,7 @@ describe('past versions', () => {
     expect([...state.keys('c/'), ...state.keys('v/'), ...state.keys('p/')]).toEqual([])
   })
 
-  test('a file that another one is moved over becomes a past version', async () => {
+  test('a file that is overwritten by a move becomes a past version', async () => {
     const state = new NamespaceState()
     put(state, '/a', 'one')
     put(state, '/b', 'two')
@@ -79,7 +79,7 @@ describe('past versions', () => {
     expect(isStored(state, 'two')).toBe(true)
   })
 
-  test('putting the same content again makes no past version', async () => {
+  test('putting the same content again creates no past version', async () => {
     const state = new NamespaceState()
     put(state, '/a', 'one')
     const { origin } = statEntry(state, place('/a'))
@@ -135,7 +135,7 @@ describe('past versions', () => {
   })
 })
 
-describe('notes for undo', () => {
+describe('undo records', () => {
   const notes = (state: NamespaceState) => state.keys('N/').length
   const mkdir = (state: NamespaceState, path: string) =>
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
@@ -182,7 +182,7 @@ describe('restoring', () => {
     checkLedger(state)
   })
 
-  test('a file of a removed folder comes back to its former path', async () => {
+  test('a file from a removed folder is restored to its original path', async () => {
     const state = new NamespaceState()
     put(state, '/a/b/f', 'one')
     remove(state, '/a/b/f')
@@ -197,7 +197,7 @@ describe('restoring', () => {
     expect(statEntry(state, place('/old/a/b')).kind).toBe('directory')
   })
 
-  test('an entry that a change has added is removed, unless it was changed since', async () => {
+  test('an entry added by a change is removed, unless it has been modified since', async () => {
     const state = new NamespaceState()
     put(state, '/new', 'one')
     const { version } = statEntry(state, place('/new'))
@@ -209,7 +209,7 @@ describe('restoring', () => {
   })
 
   test.each(seeds(20))(
-    'any sequence of changes keeps exactly what is referred to (%i)',
+    'any sequence of changes keeps exactly what is referenced (%i)',
     async (seed) => {
       const state = new NamespaceState()
       const random = generator(seed)
@@ -256,7 +256,7 @@ describe('restoring', () => {
   )
 })
 
-test('a version keeps the time of the folder in which it ended, wherever the folder goes', async () => {
+test('a version keeps the retention of the folder in which it ended, wherever the folder is moved', async () => {
   const state = new NamespaceState()
   put(state, '/long/dir/a', 'one')
   put(state, '/short/b', 'short')
@@ -275,7 +275,7 @@ test('a version keeps the time of the folder in which it ended, wherever the fol
   checkLedger(state)
 })
 
-test('a version that was dated without a clock outlasts the time that the date lacks', async () => {
+test('a version dated without a clock does not expire because of the time missing from its date', async () => {
   const state = new NamespaceState()
   put(state, '/a', 'one')
   state.doubt = { confirmedMs: state.timeMs, isTimeEstimated: true }
@@ -291,7 +291,7 @@ test('a version that was dated without a clock outlasts the time that the date l
   checkLedger(state)
 })
 
-test('a version that was dated without a clock outlasts a small step of the time, while an earlier jump is doubted', async () => {
+test('a version dated without a clock survives a small time step while an earlier jump is distrusted', async () => {
   const state = new NamespaceState()
   state.run({ type: 'setUndoWindow', windowMs: 10_000 })
   put(state, '/a', 'one')
@@ -308,7 +308,7 @@ test('a version that was dated without a clock outlasts a small step of the time
   expect([50_000, 9_000, 1_000].map(droppedAfter)).toEqual([0, 0, 1])
 })
 
-describe('the longer time of a folder', () => {
+describe("a folder's longer retention", () => {
   const LONG_MS = 4 * WEEK_MS
   const move = (state: NamespaceState, from: string, to: string) =>
     state.run({ type: 'rename', from: place(from), to: place(to), into: false, by: BY })
@@ -370,20 +370,20 @@ describe('the longer time of a folder', () => {
     return undoWindows(state).keptUntilMs((await allOf(state))[0]!) - state.timeMs
   }
 
-  test('is no rule of a folder that has left, and ends by itself', async () => {
+  test('is not a rule of a folder that was moved out, and expires on its own', async () => {
     const state = afterMove()
     expect([...undoWindows(state).folders.values()]).toEqual([LONG_MS, 2 * LONG_MS])
     state.timeMs += LONG_MS
     expect(await keptMs(state, '/out/a')).toBe(WEEK_MS)
   })
 
-  test('does not shorten the time of a later place', async () => {
+  test('does not shorten the retention of a later location', async () => {
     const state = afterMove()
     move(state, '/out', '/longer/out')
     expect(await keptMs(state, '/longer/out/a')).toBe(2 * LONG_MS)
   })
 
-  test('yields to a time that an admin gives the folder', async () => {
+  test('is overridden by a retention that an admin sets on the folder', async () => {
     const state = afterMove()
     state.run({ type: 'setFolderWindow', place: place('/out'), windowMs: 1000 })
     expect(await keptMs(state, '/out/a')).toBe(1000)
@@ -425,14 +425,14 @@ describe('the list of kept files', () => {
     return paths.sort()
   }
 
-  test('of a folder has only what is below it', async () => {
+  test('of a folder includes only what is below it', async () => {
     const state = new NamespaceState()
     for (const path of ['/a/f', '/a/b/g', '/c/h']) put(state, path, path)
     expect(await pathsBelow(state, '/a')).toEqual(['/a/b/g', '/a/f'])
     expect(await pathsBelow(state, '/')).toEqual(['/a/b/g', '/a/f', '/c/h'])
   })
 
-  test('has the files of a tree that is nearly as deep as allowed', async () => {
+  test('includes the files of a tree near the maximum depth', async () => {
     const state = new NamespaceState()
     const names = '/d'.repeat(20)
     put(state, '/0/f', 'deep')

@@ -1,7 +1,7 @@
 // @module-tag full
 import { expect, test } from 'vitest'
 import { cutRule } from '../../src/chain/index.js'
-import { PastView } from '../../src/metadata/history/past-view.js'
+import { SealedView } from '../../src/metadata/history/past-view.js'
 import { listEntries, ROOT_DIRECTORY, statEntry, type View } from '../../src/metadata/index.js'
 import { ALL_ENTRIES } from '../../src/metadata/namespace/keys.js'
 import { isSealed } from '../../src/metadata/replica/sealed-rows.js'
@@ -20,7 +20,7 @@ async function read(view: View) {
   return { names, rows: rows.reduce((a, b) => a + b), entry: statEntry(view, place('/0001/below')) }
 }
 
-test('past: a sealed state reads as the state did', async () => {
+test('past: a sealed state reads the same as the original state', async () => {
   const state = new NamespaceState()
   const mkdir = (path: string) =>
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
@@ -34,7 +34,7 @@ test('past: a sealed state reads as the state did', async () => {
   const before = await read(state)
   state.run({ type: 'remove', place: place('/0001'), recursive: true })
 
-  const past = new PastView(pages, { index: 7, root })
+  const past = new SealedView(pages, { index: 7, root })
   expect(await read(past)).toEqual(before)
   expect(before.names).toHaveLength(FOLDERS)
   expect(past.appliedIndex).toBe(7)

@@ -56,7 +56,7 @@ test('peers: proposals and results of any allowed size arrive unchanged', async 
   )
 })
 
-test('peers: an error of the leader keeps its code', async () => {
+test('peers: an error from the leader keeps its code', async () => {
   const { client, target } = await pair(async () => {
     throw new DpsError('RESOURCE_EXHAUSTED', 'too many proposals')
   })
@@ -65,7 +65,7 @@ test('peers: an error of the leader keeps its code', async () => {
   ).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED', message: 'too many proposals' })
 })
 
-test('peers: an empty proposal is refused before it is sent', async () => {
+test('peers: an empty proposal is rejected before it is sent', async () => {
   const { client, target, seen } = await pair(async () => new Uint8Array(1))
   await expect(
     client.propose(target, new Uint8Array(0), { timeoutMs: PATIENCE_MS }),
@@ -73,7 +73,7 @@ test('peers: an empty proposal is refused before it is sent', async () => {
   expect(seen).toEqual([])
 })
 
-test('peers: calls of a stranger are refused without decoding them', async () => {
+test('peers: calls from a non-member are rejected without being decoded', async () => {
   const { client, target, seen, peerId } = await pair(
     async () => new Uint8Array(1),
     () => false,

@@ -51,7 +51,7 @@ class Follower {
   }
 }
 
-test.each(seeds(20))('any history of commands, followed by keys alone (%i)', async (seed) => {
+test.each(seeds(20))('any sequence of commands, tracked by keys alone (%i)', async (seed) => {
   const state = new NamespaceState()
   const followers = PEERS.map((peerId) => new Follower(peerId))
   const commands = new RandomCommands(state, seed, (command) => {
@@ -76,7 +76,7 @@ test.each(seeds(20))('any history of commands, followed by keys alone (%i)', asy
 })
 
 test.each(seeds(10))(
-  'any history of commands, followed from saved positions (%i)',
+  'any sequence of commands, tracked from saved positions (%i)',
   async (seed) => {
     const state = new NamespaceState()
     const commands = new RandomCommands(state, seed, (command) => void state.run(command))
@@ -98,7 +98,7 @@ test.each(seeds(10))(
   },
 )
 
-test('a file that leaves an extent while its former holder looks at it is not forgotten', async () => {
+test('a file that leaves an extent while its former holder is checking it is not forgotten', async () => {
   const state = new NamespaceState()
   const former = new Follower('peer-a')
   const run = (command: Command) => {
@@ -125,7 +125,7 @@ test('a file that leaves an extent while its former holder looks at it is not fo
   expect(former.disk.size).toBe(0)
 })
 
-test.each(seeds(5))('replicas stay equal, whether they restart or not (%i)', async (seed) => {
+test.each(seeds(5))('replicas stay identical, whether or not they restart (%i)', async (seed) => {
   const state = new NamespaceState()
   const entries: Entry[] = []
   const commands = new RandomCommands(state, seed, (command) => {

@@ -33,7 +33,7 @@ function machine() {
   return { now, replica, start }
 }
 
-test('quorum contact: the age counts sleep, and time that a clock was set back by', async () => {
+test('quorum contact: the age includes sleep and backward clock jumps', async () => {
   const { now, start } = machine()
   const contact = await start()
   expect(await contact.confirm()).toBe(true)
@@ -47,7 +47,7 @@ test('quorum contact: the age counts sleep, and time that a clock was set back b
   expect(contact.ageMs).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('quorum contact: survives a restart, unless the replica has lost entries or is of another cluster', async () => {
+test('quorum contact: survives a restart, unless the replica has lost entries or belongs to another cluster', async () => {
   const { now, replica, start } = machine()
   const first = await start()
   await first.confirm()
@@ -61,7 +61,7 @@ test('quorum contact: survives a restart, unless the replica has lost entries or
   expect([contact.currentAtMs, contact.ageMs]).toEqual([50 * HOUR_MS, 51 * HOUR_MS])
 })
 
-test('quorum contact: a restart with the clock set back keeps the age that was reached', async () => {
+test('quorum contact: a restart with the clock turned back keeps the accumulated age', async () => {
   const { now, start } = machine()
   const first = await start()
   await first.confirm()
@@ -77,7 +77,7 @@ test('quorum contact: a restart with the clock set back keeps the age that was r
   expect((await start()).ageMs).toBe(0)
 })
 
-test('quorum contact: a clock that was ahead for a moment leaves no age behind', async () => {
+test('quorum contact: a clock that was briefly ahead does not inflate the age', async () => {
   const { now, start } = machine()
   const first = await start()
   await first.confirm()

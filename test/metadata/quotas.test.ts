@@ -55,14 +55,14 @@ function start() {
   return { state, run, put, mkdir, limit, move, remove, versions, restore, drop, usage, idOf }
 }
 
-test('a file that makes a folder too large is refused, and others are not', () => {
+test("only a file that exceeds a folder's quota is rejected", () => {
   const { state, put, limit, usage } = start()
   put('/a/1', 5)
   limit('/a', 10)
   expect([put('/a/x/2', 5), put('/a/x/3', 1), put('/b/3', 99)]).toEqual(['OK', FULL, 'OK'])
   const items = [{ from: place('/b/3'), to: place('/a/3') }]
   expect(state.run({ type: 'copy', items }).items).toMatchObject([
-    { message: 'no room in /a: its files may have 10 B together' },
+    { message: '/a is full (the limit for its files is 10 B)' },
   ])
   // A file that is replaced makes room for the new one.
   expect(put('/a/1', 4)).toBe('OK')
@@ -92,7 +92,7 @@ test('a whole folder is moved or restored only if it fits', () => {
   })
 })
 
-test('a folder with a quota, and those above it, stay where they are', () => {
+test('a folder with a quota, and its ancestors, cannot be moved or removed', () => {
   const { state, run, mkdir, limit, move, remove } = start()
   for (const path of ['/home/ann', '/other']) mkdir(path)
   const expire = (path: string) => run({ type: 'setExpiry', place: place(path), ttlMs: 1 })
@@ -108,7 +108,7 @@ test('a folder with a quota, and those above it, stay where they are', () => {
   expect(remove('/home')).toBe('OK')
 })
 
-test('files and past versions together may have twice the quota, and removing is always possible', () => {
+test('files and past versions together may use twice the quota, and removal is always allowed', () => {
   const { put, limit, move, remove, drop } = start()
   limit('/a', 10)
   expect([put('/a/x/f', 10), put('/a/x/f', 10), put('/a/x/f', 1)]).toEqual(['OK', 'OK', FULL])
@@ -123,7 +123,7 @@ test('files and past versions together may have twice the quota, and removing is
   expect(put('/a/g', 2)).toBe('OK')
 })
 
-test('a past version counts also after its folder has ended', () => {
+test('a past version counts even after its folder is removed', () => {
   const { put, limit, remove, drop, versions, usage, state } = start()
   limit('/a', 10)
   put('/a/x/f', 7)
@@ -137,7 +137,7 @@ test('a past version counts also after its folder has ended', () => {
   expect(state.keys('B/')).toHaveLength(1)
 })
 
-test('entries without bytes, large attributes and delete markers count', () => {
+test('empty entries, large attributes and delete markers count', () => {
   const { run, put, mkdir, limit, remove, usage } = start()
   limit('/a', 10)
   put('/a/f', 0)
@@ -156,7 +156,7 @@ test('entries without bytes, large attributes and delete markers count', () => {
   expect(Array.from({ length: 8 }, marker)).toEqual([...Array(7).fill('OK'), FULL])
 })
 
-test('reservations and the parts of uploads share one limit', () => {
+test('reservations and upload parts share one limit', () => {
   const { run, put, mkdir, limit, usage, idOf, move } = start()
   limit('/a', 10)
   const directoryId = idOf('/a')
@@ -195,7 +195,7 @@ test('reservations and the parts of uploads share one limit', () => {
   expect(usage('/a').uploads).toEqual({ bytes: 0, entries: 0 })
 })
 
-test('after any commands, the sums are those of the entries and past versions', () => {
+test('after any commands, the totals match the entries and past versions', () => {
   const { state, put, mkdir, move, remove, restore, drop, versions } = start()
   let seed = 1
   const below = (bound: number) => {
@@ -260,7 +260,7 @@ function withChain(depth: number) {
   return { ...it, bottom }
 }
 
-test('no command makes folders deeper than the limit', () => {
+test('no command nests folders beyond the depth limit', () => {
   const { run, mkdir, move, remove, versions, bottom } = withChain(DEPTH_MAX)
   const REFUSED = 'INVALID_ARGUMENT'
   const deeper = place('x', bottom)
@@ -279,7 +279,7 @@ test('no command makes folders deeper than the limit', () => {
   expect(move('/top', '/a/top')).toBe('OK')
 })
 
-test('an upload hides no folders from the limit of the depth', () => {
+test('an upload cannot hide folders from the depth limit', () => {
   const { run, mkdir, idOf } = start()
   for (const path of ['/a', '/flat', '/nested/x']) mkdir(path)
   const count = (path: string) =>
@@ -291,7 +291,7 @@ test('an upload hides no folders from the limit of the depth', () => {
   ])
 })
 
-test('a command in deep folders ends when its lookups are used up', () => {
+test('a command in deep folders stops when its lookup budget is exhausted', () => {
   const { state, run, bottom } = withChain(1000)
   const content = { kind: 'symlink' as const, target: 'x' }
   const items = Array.from({ length: 1024 }, (_, n) => ({

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { systemClock, systemTimers } from '../../src/base/index.js'
 import { ExportedHistory } from '../../src/chain/index.js'
 import { buildFromHistory } from '../../src/metadata/cluster/rebuild.js'
-import { openWhole } from '../../src/metadata/cluster/recover.js'
+import { openWithFullLog } from '../../src/metadata/cluster/recover.js'
 import { lastSealed } from '../../src/metadata/history/export.js'
 import {
   contentOf,
@@ -17,7 +17,7 @@ import {
   type View,
 } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
-import { latestSetBack } from '../../src/metadata/machine/set-backs.js'
+import { latestRollback } from '../../src/metadata/machine/rollbacks.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { readUser } from '../../src/metadata/users/records.js'
@@ -123,7 +123,7 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
   const parts = { clock: systemClock, timers: systemTimers, log: silentLog }
   const { boot, clusterId } = await buildFromHistory(exported, lastSealed(exported), init, parts)
   exported.close()
-  const rebuilt = await openWhole({ log: to, state: to, boot }, parts)
+  const rebuilt = await openWithFullLog({ log: to, state: to, boot }, parts)
   const before = await metadata.read()
   const rows = await rowsOf(before)
   expect([...rows.keys()].filter((key) => key.startsWith(PREFIX.expiries))).toHaveLength(1)
@@ -143,7 +143,7 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
   const user = readUser(rebuilt, 'anna')
   expect(user).toMatchObject(anna)
   expect(user?.password).toBeUndefined()
-  expect(latestSetBack(rebuilt)).toMatchObject({ id: clusterId, index: rebuilt.appliedIndex })
+  expect(latestRollback(rebuilt)).toMatchObject({ id: clusterId, index: rebuilt.appliedIndex })
   expect(readCluster(rebuilt)).toMatchObject({
     clusterId,
     formerIds: [readCluster(before)!.clusterId],

@@ -13,7 +13,7 @@ test('the entries of published releases never change', () => {
   expect(hashes.slice(0, PUBLISHED.length), 'begin a new entry').toEqual(PUBLISHED)
 })
 
-test('the releases list each command with its newest version, and give the feature level', () => {
+test('the releases list each command with its newest version, and determine the feature level', () => {
   const listed = Object.fromEntries(
     RELEASES.flatMap(({ commands, versions }) => [
       ...commands.map((tag) => [tag, 1]),
@@ -24,7 +24,7 @@ test('the releases list each command with its newest version, and give the featu
   expect(FEATURE_LEVEL).toBe(RELEASES.length)
 })
 
-test('versions are compared by their numbers, and an unknown one is never older', () => {
+test('versions are compared numerically, and an unknown one is never older', () => {
   const versions = ['0.9.0', 'any text', '0.10.0-rc.1', undefined, '0.2.11']
   const newest = newestVersion(versions.map((version) => ({ version })))
   expect(newest).toBe('0.10.0-rc.1')

@@ -56,8 +56,8 @@ async function equalStates(cluster: LocalCluster): Promise<string[]> {
 }
 
 /**
- * Executes many commands. Each one opens a session, so the number of sessions shows how often commands were
- * applied.
+ * Executes many commands. Each one opens a session, so the number of sessions shows how often
+ * commands were applied.
  */
 async function openMany({ metadata }: Member, count: number): Promise<number[]> {
   return Promise.all(
@@ -111,7 +111,7 @@ describe('replica', () => {
     await equalStates(cluster)
   })
 
-  test('replica: commands apply once while leaders are disconnected', async () => {
+  test('replica: commands are applied exactly once when leaders are disconnected', async () => {
     const cluster = await started(3)
     const members = [...cluster.members.values()]
     await cluster.leader()
@@ -136,8 +136,8 @@ describe('replica', () => {
     await equalStates(cluster)
     const sessions = await sessionsIn(await members[0]!.metadata.read())
     for (const session of answered) expect(sessions.has(session)).toBe(true)
-    // The other sessions were opened by the authorities themselves, more than one if an answer was lost. Each
-    // metadata client used only one of them, so no command was applied twice.
+    // The other sessions were opened by the authorities themselves, more than one if an answer was
+    // lost. Each metadata client used only one of them, so no command was applied twice.
     const used = [...sessions].filter(([, highest]) => highest > 0)
     expect(used.map(([, highest]) => highest)).toEqual([240, 240, 240])
   })
@@ -155,7 +155,7 @@ describe('replica', () => {
     await again.metadata.execute(open)
   })
 
-  test('replica: a member that was away for long gets a snapshot, even if its transfer is interrupted', async () => {
+  test('replica: a member that was offline for a long time gets a snapshot, even if the transfer is interrupted', async () => {
     const cluster = await started(3, { keepLogBytes: 20_000 })
     const away = await cluster.follower()
     await cluster.stop(away.id)
@@ -172,7 +172,7 @@ describe('replica', () => {
     })
   })
 
-  test('replica: a transfer keeps its progress through restarts of both sides and a change of the leader', async () => {
+  test('replica: a transfer keeps its progress across restarts of both sides and a leader change', async () => {
     const cluster = await started(3, { keepLogBytes: 20_000 })
     const { network } = cluster
     const away = await cluster.follower()
@@ -220,8 +220,8 @@ describe('replica', () => {
   })
 })
 
-describe('replica: a damaged state', () => {
-  test('replica: without a checkpoint, it heals from the leader’s snapshot at the next start', async () => {
+describe('replica: a corrupt state', () => {
+  test('replica: without a checkpoint, it recovers from the leader’s snapshot at the next start', async () => {
     const cluster = await started(3, { keepLogBytes: 20_000 })
     const sessions = await shortenLogs(cluster)
     const follower = await cluster.follower()
@@ -244,7 +244,7 @@ describe('replica: a damaged state', () => {
     expect(readdirSync(healed.path)).not.toContain('state-damaged')
   })
 
-  test('replica: with a complete log, it repairs its state alone', async () => {
+  test('replica: with a complete log, it repairs its state on its own', async () => {
     const cluster = await started(1)
     const [member] = cluster.members.values()
     await openMany(member!, 30)
@@ -280,7 +280,7 @@ async function damageMark(path: string): Promise<void> {
   await state.close()
 }
 
-test('replica: more commands than the window of a session can run at once', async () => {
+test("replica: more commands than fit in a session's window can run concurrently", async () => {
   const cluster = await started(3)
   const follower = await cluster.follower()
   const sessions = await openMany(follower, SESSION_WINDOW + 500)

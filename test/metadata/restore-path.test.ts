@@ -11,7 +11,7 @@ function link(state: NamespaceState, path: string, target: string): void {
   state.run({ type: 'put', items, closes: false })
 }
 
-test('with an expected version, an entry that changes during the restore stays', async () => {
+test('with an expected version, an entry that changes during the restore is kept', async () => {
   const [past, now] = [new NamespaceState(), new NamespaceState()]
   for (const path of ['/d/a', '/d/b']) {
     link(past, path, 'old')

@@ -26,7 +26,7 @@ async function restart(peer: LocalPeer, meanwhile = () => {}): Promise<LocalPeer
   return startPeer('restored', {}, peer.dataDir)
 }
 
-test('each restore of the data directory gives a new fingerprint, tag and id, and a restart does not', async () => {
+test('each restore of the data directory produces a new fingerprint, tag and id, but a restart does not', async () => {
   let peer = await startPeer('restored')
   const [{ dataDir }, backup] = [peer, tempDir()]
   const seen = await identityOf(peer)
@@ -43,7 +43,7 @@ test('each restore of the data directory gives a new fingerprint, tag and id, an
   expect(await identityOf(await restart(peer))).toEqual(seen.slice(-3))
 })
 
-test('a backup of the running node is noticed if it is written back in place', async () => {
+test('a backup of the running node is detected if it is restored in place', async () => {
   const peer = await startPeer('restored')
   const before = await identityOf(peer)
   const path = join(peer.dataDir, 'raft', 'stamp')
@@ -55,7 +55,7 @@ test('a backup of the running node is noticed if it is written back in place', a
   )
 })
 
-test('a disk image is noticed once by a client that may change all files, or an admin says so', async () => {
+test('a restored disk image is detected once by a client with full write access, or reported by an admin', async () => {
   const peer = await startPeer('image')
   const { client } = peer
   await client.namespace.mkdir({ path: '/own' })
@@ -83,7 +83,7 @@ test('a disk image is noticed once by a client that may change all files, or an 
   })
 })
 
-test('a copied follower changes nothing, and a recovery tells which versions are still valid', {
+test('a cloned follower changes nothing, and a recovery reports which versions are still valid', {
   tags: 'slow',
 }, async () => {
   const [leader, follower] = (await startPeers(2)) as [LocalPeer, LocalPeer]

@@ -7,7 +7,7 @@ const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
 const START_MS = 20_000 * DAY_MS
 
-test('retention: hours are kept for two days, and days for a month, however often old blocks are released', () => {
+test('retention: hourly states are kept for two days and daily ones for a month, however often old blocks are released', () => {
   let kept: RetainedBlock[] = []
   let height = 0
   // A block every ten minutes for 40 days.
@@ -38,7 +38,7 @@ test('retention: the newest block is kept, however old it is', () => {
   expect(releasedBlocks(blocks, START_MS + 400 * DAY_MS)).toEqual([1])
 })
 
-test('retention: a content is needed if a kept block was made while it existed', () => {
+test('retention: an object is needed if a retained block was created while it existed', () => {
   const blocks = [{ height: 1, index: 10, timeMs: START_MS, ranMs: 0 }]
   const cases = [
     [1, 10],
@@ -49,7 +49,7 @@ test('retention: a content is needed if a kept block was made while it existed',
   expect(cases).toEqual([false, true, true, false])
 })
 
-test('retention: with another rule, months and weeks are kept too', () => {
+test('retention: with another rule, monthly and weekly states are kept too', () => {
   const rule = {
     allMs: 0,
     hourlyMs: 0,
@@ -83,7 +83,7 @@ test('retention: with another rule, months and weeks are kept too', () => {
   ])
 })
 
-test('retention: with too many states, the oldest go that are not the last of their hour or day', () => {
+test('retention: with too many states, the oldest are dropped, except the last of each hour or day', () => {
   const rule = { allMs: 90 * DAY_MS, hourlyMs: 0, dailyMs: 30 * DAY_MS, weeklyMs: 0, monthlyMs: 0 }
   const blocks = Array.from({ length: 12_000 }, (_, height) => {
     return { height, index: height, timeMs: START_MS + height * MINUTE_MS, ranMs: 0 }

@@ -36,7 +36,7 @@ async function tokensOn({ metadata }: LocalNode) {
   return listTokens(await metadata.read())
 }
 
-test('another leader finishes a revocation, and until then no invitation of the node admits anybody', async () => {
+test("another leader finishes a revocation, and until then the node's invitations admit nobody", async () => {
   const { nodes, all } = await clusterOf('a', 'b', 'c', 'w')
   const [a, b, c, w] = all
   await issueToken(w)
@@ -67,7 +67,7 @@ test('another leader finishes a revocation, and until then no invitation of the 
   expect(await tokensOn(left)).toEqual([])
 })
 
-test('in a cluster of two, the other node recovers and then locks the lost one out for good', async () => {
+test('in a cluster of two, the surviving node recovers and then locks out the lost one permanently', async () => {
   const { nodes, all } = await clusterOf('a', 'w')
   const [a, w] = all
   await issueToken(w)
@@ -89,7 +89,7 @@ test('in a cluster of two, the other node recovers and then locks the lost one o
   await expect(thief.cluster.join(token)).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
 })
 
-test('a node that has left can join again at once, also if the revocation takes a moment', async () => {
+test('a node that has left can rejoin immediately, even if the revocation takes a moment', async () => {
   const { all } = await clusterOf('a', 'w')
   const [a, w] = all
   const { token } = await a.cluster.invite()
@@ -107,7 +107,7 @@ test('a node that has left can join again at once, also if the revocation takes 
   await expect(w.cluster.join(token)).resolves.toMatchObject({ caughtUp: true })
 })
 
-test('a lost node gets no key from a member that still counts it as one', async () => {
+test('a lost node gets no key from a member that still considers it a member', async () => {
   const { all } = await clusterOf('a', 'w')
   const [a] = all
   const ask = () => a.cluster.server.admit({ peer: 'w', method: 'historyKey' })

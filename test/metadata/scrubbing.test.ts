@@ -16,7 +16,7 @@ test.each([
   ['pages', 'pages.damaged'],
   [join('pages', 'index'), 'pages.damaged'],
 ])(
-  'scrubbing: a damaged table in %s is set aside, and its content returns',
+  'scrubbing: a corrupt table in %s is quarantined, and its content is restored',
   async (name, aside) => {
     const signerOf = (peerId: string) => {
       const { key } = SIGNERS.find((signer) => signer.peerId === peerId)!

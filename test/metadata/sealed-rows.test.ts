@@ -1,4 +1,7 @@
-/** Every record that a command accepts can be sealed. Otherwise one large record would stop the history. */
+/**
+ * Every record that a command accepts can be sealed. Otherwise one large record would stop the
+ * history.
+ */
 
 import { expect, test } from 'vitest'
 import { checkRow } from '../../src/chain/tree/build.js'
@@ -17,7 +20,7 @@ import {
 import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 
-test('the largest entry fits into a row', () => {
+test('the largest entry fits in a row', () => {
   const most = Number.MAX_SAFE_INTEGER
   const latest = 2n ** 63n - 1n
   const id = 2 ** 32 - 1

@@ -75,7 +75,10 @@ function put(
   return 'code' in result! ? result.code : 'OK'
 }
 
-/** `/file` was on `a`, and was replaced by a version whose new segments are on `b`. There are no past versions. */
+/**
+ * `/file` was on `a`, and was replaced by a version whose new segments are on `b`. There are no
+ * past versions.
+ */
 function segmented(changer = 'b'): NamespaceState {
   const state = new NamespaceState()
   put(state, '/file', 'a', { fileId: BASE })
@@ -110,7 +113,7 @@ function remove(state: NamespaceState, path: string): void {
 const policiesOf = (state: NamespaceState, id: Uint8Array) =>
   contentOf(state, id)?.policies.map(({ policy }) => policy)
 
-test('segments: they stay as long as their file', () => {
+test('segments: are kept as long as their file', () => {
   const state = segmented()
   expect(policiesOf(state, BASE)).toEqual(['segment:4+2'])
   expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
@@ -124,7 +127,7 @@ test('segments: they stay as long as their file', () => {
   expect(namespaceTotals(state)).toMatchObject({ contents: 0, sizeBytes: 0 })
 })
 
-test('segments: they follow the policies of all paths', () => {
+test('segments: follow the policies of all paths', () => {
   const state = segmented()
   put(state, '/copy', 'c', { written: 'nothing', policy: '5-copies' })
   expect(policiesOf(state, BASE)).toEqual(['segment:4+2', 'segment:5-copies'])
@@ -133,20 +136,20 @@ test('segments: they follow the policies of all paths', () => {
   expect(policiesOf(state, INDEX)).toEqual(['index:5-copies'])
 })
 
-test('segments: an index has whole copies, and survives as many failures as its file', () => {
+test('segments: an index has full copies, and survives as many failures as its file', () => {
   const policies = ['2+1', '4+2', '10+4', '2-copies'].map((name) => [`index:${name}`])
   expect(policies.map((each) => copiesWanted(each))).toEqual([3, 3, 5, 2])
   expect(policies.flatMap((each) => codeWanted(each) ?? [])).toEqual([])
 })
 
-test('segments: a node that has no bytes never becomes a holder', () => {
+test('segments: a node that has no data never becomes a holder', () => {
   const state = segmented()
   put(state, '/base', 'c', { fileId: BASE, written: 'nothing' })
   put(state, '/again', 'c', { fileId: BASE, written: { segments: [SEGMENTS[0]!, SEGMENTS[2]!] } })
   expect(holdersOf(state, BASE)).toEqual(['a'])
 })
 
-test('segments: a put fails if a content that it relies on is gone, or is segmented itself', () => {
+test('segments: a put fails if an object it depends on is gone, or is itself segmented', () => {
   const state = segmented()
   const other = fileId('other')
   expect(put(state, '/x', 'c', { fileId: other, written: 'nothing' })).toBe('UNAVAILABLE')
@@ -156,7 +159,7 @@ test('segments: a put fails if a content that it relies on is gone, or is segmen
   }
 })
 
-test('segments: a rewrite that relies on one that is gone is refused, and stops no replica', () => {
+test('segments: a rewrite that depends on a missing one is rejected, without stopping any replica', () => {
   const state = segmented()
   const segments = [...SEGMENTS, { fileId: fileId('gone'), sizeBytes: 100, usedPercent: 100 }]
   const rewrite = { transactionId: open(state, 'c'), fileId: CHANGED, policies: ['4+2'] }
@@ -165,7 +168,7 @@ test('segments: a rewrite that relies on one that is gone is refused, and stops 
   )
 })
 
-test('segments: one that is shared outlives one of its files', () => {
+test('segments: a shared segment outlives one of its files', () => {
   const state = segmented()
   put(state, '/other', 'c', {
     fileId: fileId('other'),
@@ -196,7 +199,7 @@ test('segments: a transaction keeps them until it is closed, and adds none after
 })
 
 test.each([128, 129, 300])(
-  'segments: a list of %i is read whole, and a shorter one replaces all of it',
+  'segments: a list of %i is read in full, and a shorter one replaces all of it',
   (count) => {
     const state = new NamespaceState()
     const transactionId = open(state, 'a')
@@ -211,7 +214,7 @@ test.each([128, 129, 300])(
   },
 )
 
-test('segments: those of a refused put go with its transaction', () => {
+test('segments: those of a rejected put are released with its transaction', () => {
   const state = new NamespaceState()
   expect(put(state, '/x', 'a', { written: { segments: SEGMENTS } }, addSegments(state, 'a'))).toBe(
     'UNAVAILABLE',
@@ -219,7 +222,7 @@ test('segments: those of a refused put go with its transaction', () => {
   expect(state.keys('c/')).toEqual([])
 })
 
-test('segments: a put of all bytes replaces them only if one of them is lost', () => {
+test('segments: a put of the whole file replaces them only if one of them is lost', () => {
   const state = segmented()
   put(state, '/again', 'c', {})
   expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
@@ -235,13 +238,13 @@ test('segments: a put of all bytes replaces them only if one of them is lost', (
   expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
 })
 
-test('segments: a put of the same bytes that survives more failures replaces them', () => {
+test('segments: a put of the same content with higher redundancy replaces them', () => {
   const state = segmented()
   put(state, '/again', 'c', { written: copiesAt(['c', 'd', 'e']) })
   expect(holdersOf(state, CHANGED)).toEqual(['c', 'd', 'e'])
 })
 
-test('segments: a rewritten file releases those that it no longer names', () => {
+test('segments: a rewritten file releases those it no longer references', () => {
   const state = segmented()
   expect(rewrite(state, CHANGED, { segments: SEGMENTS.slice(0, 2) })).toBe(true)
   expect([BASE, ADDED].map((id) => holdersOf(state, id))).toEqual([['a'], []])
@@ -251,7 +254,7 @@ test('segments: a rewritten file releases those that it no longer names', () => 
   expect(namespaceTotals(state)).toMatchObject({ contents: 1, sizeBytes: 100 })
 })
 
-test('segments: no file is rewritten that is gone, has other policies, is a segment, or whose transaction has ended', () => {
+test('segments: a file is not rewritten if it is gone, has other policies, is a segment, or its transaction is closed', () => {
   const state = segmented()
   expect(rewrite(state, fileId('gone'), copiesAt('c'))).toBe(false)
   expect(rewrite(state, CHANGED, copiesAt('c'), ['1-copies'])).toBe(false)
@@ -261,7 +264,7 @@ test('segments: no file is rewritten that is gone, has other policies, is a segm
   expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])
 })
 
-test('segments: a node that joins brings a file along only if it has all of them', async () => {
+test('segments: a joining node imports a file only if it has all of them', async () => {
   const state = new NamespaceState()
   const into = {
     read: async () => state,

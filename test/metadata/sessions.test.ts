@@ -84,7 +84,7 @@ test('sessions: errors are stored too', () => {
   expect(state.session(1)).toMatchObject({ highest: 1 })
 })
 
-test('sessions: another command with a used number is neither applied nor told the stored answer', () => {
+test("sessions: a different command that reuses a number is not applied, and doesn't get the stored response", () => {
   const state = withSession()
   const expire = (session: number) => ({ type: 'expireSessions' as const, sessions: [session] })
   expect(state.apply(expire(7), { session: 1, seq: 1 }).status).toBe('done')
@@ -104,7 +104,7 @@ test('sessions: received results are deleted', () => {
   expect(state.session(1)).toMatchObject({ lowest: 3, highest: 4 })
 })
 
-test('sessions: numbers may come in any order', () => {
+test('sessions: sequence numbers may arrive in any order', () => {
   const state = withSession()
   for (const seq of [3, 1, 2]) {
     expect(state.apply(open, { session: 1, seq, lowest: 1 })).toMatchObject({ status: 'done' })
@@ -118,7 +118,7 @@ test('sessions: a session that was never opened is unknown', () => {
   expect(state.rows.size).toBe(1)
 })
 
-test('sessions: the number of unanswered commands is limited', () => {
+test('sessions: the number of outstanding commands is limited', () => {
   const state = withSession()
   const at = { session: 1, lowest: 1 }
   expect(state.apply(open, { ...at, seq: SESSION_WINDOW }).status).toBe('done')
@@ -143,7 +143,7 @@ test('sessions: only idle sessions expire, with their results', () => {
   expect(state.apply(open, { session: 2, seq: 2 })).toEqual({ status: 'unknownSession' })
 })
 
-test('sessions: commands apply once, however they are repeated and mixed', () => {
+test('sessions: commands are applied exactly once, however they are retried and interleaved', () => {
   const sends = fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 1, maxLength: 60 })
   fc.assert(
     fc.property(sends, (seqs) => {
@@ -169,7 +169,7 @@ test('sessions: commands apply once, however they are repeated and mixed', () =>
   )
 })
 
-test('apply: equal states and entries give equal writes; a refused command writes only its result', () => {
+test('apply: identical states and entries produce identical writes; a rejected command writes only its result', () => {
   const run = () => {
     const state = withSession()
     state.apply(open, { session: 1, seq: 1 })
@@ -180,7 +180,7 @@ test('apply: equal states and entries give equal writes; a refused command write
   expect(run().map(([text]) => text!.slice(0, 2))).toEqual(['s/', 's/', 'r/', 'r/'])
 })
 
-test("apply: a refused command's own writes are undone, its result stays", () => {
+test("apply: a rejected command's writes are rolled back, but its result is kept", () => {
   const state = withSession()
   const [opening] = SESSION_COMMANDS
   const spy = vi.spyOn(opening, 'apply').mockImplementation(({ view }) => {
@@ -214,7 +214,7 @@ test("apply: a refused command's own writes are undone, its result stays", () =>
   }
 })
 
-test('an error that names more than a record holds is an answer, and stops no replica', () => {
+test('an error too large for a record is still returned as a response, and stops no replica', () => {
   const state = new State()
   state.apply(open)
   const names = Array(2048).fill('n'.repeat(255))

@@ -18,7 +18,7 @@ async function has({ metadata }: LocalNode, path: string, stale = false): Promis
   }
 }
 
-test('set back: the member that a restored majority has left behind keeps its past, and can continue it', {
+test('set back: a member left behind by a restored majority keeps its history, and can continue from it', {
   tags: 'slow',
 }, async () => {
   const nodes = new LocalNodes({ keepLogBytes: 500 })
@@ -44,10 +44,11 @@ test('set back: the member that a restored majority has left behind keeps its pa
   ])
   await mkdir(a, '/new')
   let c = await nodes.start('nodeC', first[2]!.root)
-  const isAside = () => c.cluster.problems().some(({ message }) => /stepped aside/.test(message))
+  const isAside = () =>
+    c.cluster.problems().some(({ message }) => /stopped participating/.test(message))
   await eventually('c steps aside', isAside)
   const { warnings } = await a.cluster.status()
-  expect(warnings.map(({ message }) => message).join()).toContain('nodeC has stepped aside')
+  expect(warnings.map(({ message }) => message).join()).toContain('nodeC has stopped participating')
   const { token } = await a.cluster.invite()
   await expect(c.cluster.join(token)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
 

@@ -108,7 +108,7 @@ class Sliced {
   }
 }
 
-test('slices: they replace the whole copy in one step', () => {
+test('slices: replace the full copy in one step', () => {
   const sliced = new Sliced()
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
   expect(isPlacedOn(sliced.state, 'a', FILE)).toBe(false)
@@ -121,7 +121,7 @@ test('slices: they replace the whole copy in one step', () => {
   expect(holdersOf(sliced.state, FILE)).toEqual(PEERS)
 })
 
-test('slices: a node that catches up finds its new slice, also if it has heard of all files of the extent', () => {
+test('slices: a node that catches up finds its new slice, even if it already knows all files in the extent', () => {
   const sliced = new Sliced()
   const { state, extent } = sliced
   const position = endOfPage(latestLedgerPage(state))
@@ -132,7 +132,7 @@ test('slices: a node that catches up finds its new slice, also if it has heard o
   expect(changes.take().extents).toEqual([extent])
 })
 
-test('slices: a node confirms its slice when it has that, although it lacks the file', async () => {
+test('slices: a node confirms its slice once it has it, even without the file', async () => {
   const sliced = new Sliced()
   sliced.lose('a')
   const { state } = sliced
@@ -154,7 +154,7 @@ test('slices: a node confirms its slice when it has that, although it lacks the 
   await confirmations.send({})
   expect(sliced.shown).toBe('0a? 1b+ 2c+ 3d+')
   lacking.pop()
-  confirmations.checkAgain()
+  confirmations.requeueIncomplete()
   await confirmations.send({})
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
 })
@@ -163,7 +163,7 @@ test.each([
   ['arrives', false],
   ['is removed', true],
 ])(
-  'confirmations: a new holder checks an extent again only when its last file %s',
+  'confirmations: a new holder rechecks an extent only when its last file %s',
   async (_, isRemoved) => {
     const state = new NamespaceState()
     const names = Array.from({ length: 20 }, (_, n) => `file ${n}`)
@@ -202,7 +202,7 @@ test.each([
   },
 )
 
-test('confirmations: a damaged row counts as a lacking file, and is checked again', async () => {
+test('confirmations: a corrupt row counts as a missing file, and is rechecked', async () => {
   const state = new NamespaceState()
   putText(state, '/file', 'file')
   const extent = contentOf(state, fileId('file'))!.extent!
@@ -221,12 +221,12 @@ test('confirmations: a damaged row counts as a lacking file, and is checked agai
   )
   await confirmations.send({})
   expect(record().holders.at(-1)!.state).not.toBe('confirmed')
-  confirmations.checkAgain()
+  confirmations.requeueIncomplete()
   await confirmations.send({})
   expect(record().holders.at(-1)!.state).toBe('confirmed')
 })
 
-test('slices: a node with a released copy leaves them alone, also if their holders joined while it was cut off', async () => {
+test('slices: a node with a released copy leaves them alone, even if their holders joined while it was partitioned', async () => {
   const sliced = new Sliced()
   let members = ['a']
   let reads = 0
@@ -268,7 +268,7 @@ test('slices: a slice comes from the holder that has it', () => {
   expect(sources()).toEqual([])
 })
 
-test('slices: a file is only lost with a node if too few slices are left', () => {
+test('slices: losing a node loses a file only if too few slices are left', () => {
   const sliced = new Sliced()
   expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(false)
   sliced.state.run({ type: 'unconfirmExtents', peerId: 'b', extents: [sliced.extent] })
@@ -276,7 +276,7 @@ test('slices: a file is only lost with a node if too few slices are left', () =>
   expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(true)
 })
 
-test('slices: another node takes the place of a holder, which leaves when the slice is there', () => {
+test('slices: another node replaces a holder, which leaves once the slice has arrived', () => {
   const sliced = new Sliced()
   sliced.place(['a', 'e', 'c', 'd'])
   expect(sliced.shown).toBe('0a+ 1e? 2c+ 3d+ 1b-')
@@ -286,7 +286,7 @@ test('slices: another node takes the place of a holder, which leaves when the sl
   expect(sliced.shown).toBe('0a+ 1e+ 2c+ 3d+')
 })
 
-test('slices: a rewrite swaps them for others or for whole copies, unless the extent has changed', () => {
+test('slices: a rewrite swaps them for other slices or full copies, unless the extent has changed', () => {
   const sliced = new Sliced()
   expect(sliced.slice([...'dcba'], 'other', sliced.record.version - 1)).toBe(false)
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
@@ -299,7 +299,7 @@ test('slices: a rewrite swaps them for others or for whole copies, unless the ex
   expect(sliced.state.keys('c/')).toHaveLength(1)
 })
 
-test('slices: a rewrite is refused if too few of them were stored, or if its transaction has ended', () => {
+test('slices: a rewrite is rejected if too few were stored, or if its transaction is closed', () => {
   const sliced = new Sliced()
   const { holders, coding } = slicesAt(PEERS, 3, { name: 'other' })
   const two = holders.map((each, i) => (i < 2 ? each : { ...each, state: 'pending' as const }))
@@ -312,7 +312,7 @@ test('slices: a rewrite is refused if too few of them were stored, or if its tra
   expect(sliced.record).toEqual(record)
 })
 
-test('slices: they go with the file, and a lost file can be put again', () => {
+test('slices: are removed with the file, and a lost file can be put again', () => {
   const sliced = new Sliced()
   sliced.put('/again', 'z')
   expect(sliced.shown).toBe('0a+ 1b+ 2c+ 3d+')
@@ -331,7 +331,7 @@ test('slices: they go with the file, and a lost file can be put again', () => {
 })
 
 test.each(['removed', 'offline'] as const)(
-  'slices: the slice of a node that is %s saves no file',
+  'slices: a slice on a node that is %s does not save a file',
   (state) => {
     const sliced = new Sliced()
     expect(isOnlyCopy(sliced.state, 'a', FILE)).toBe(false)
@@ -349,7 +349,7 @@ test.each(['removed', 'offline'] as const)(
   },
 )
 
-test('slices: a former member keeps its slice while another slice moves, but gets no other', () => {
+test('slices: a former member keeps its slice while another slice moves, but gets no new one', () => {
   const sliced = new Sliced()
   const cluster = { type: 'foundCluster', clusterId: 'c', mode: 'cluster_only' } as const
   sliced.state.run({ ...cluster, peerId: 'e', incarnation: 1, name: '', zone: '', addrs: [] })
@@ -360,7 +360,7 @@ test('slices: a former member keeps its slice while another slice moves, but get
   expect(sliced.shown).toBe('0a+ 1b+ 2e? 3d+ 2c-')
 })
 
-test('slices: a claim takes nothing from the holders of a content, and needs enough slices', () => {
+test("slices: a claim takes nothing from an object's holders, and requires enough slices", () => {
   const sliced = new Sliced()
   const claim = (written: WrittenExtent) =>
     sliced.state.run({ type: 'claimSlices', fileId: FILE, written })

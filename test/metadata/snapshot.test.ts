@@ -125,7 +125,7 @@ test('snapshot: golden pieces', async () => {
   await state.close()
 })
 
-test('snapshot: every member cuts the same numbered pieces', async () => {
+test('snapshot: every member produces the same numbered pieces', async () => {
   const [machine, other] = [await filled(), await filledOnDisk()]
   const snapshots = [await machine.snapshot(), await other.snapshot()]
   const whole = await piecesOf(snapshots[0]!)
@@ -178,7 +178,7 @@ test.each([
   },
 )
 
-test('install: an interrupted transfer continues; another snapshot starts with its first piece', async () => {
+test('install: an interrupted transfer resumes; a different snapshot starts from its first piece', async () => {
   const machine = await filled()
   const snapshot = await machine.snapshot()
   const pieces = await piecesOf(snapshot)
@@ -204,7 +204,7 @@ test('install: an interrupted transfer continues; another snapshot starts with i
   await machine.close()
 })
 
-test("install: two transfers of the same state don't disturb each other", async () => {
+test("install: two transfers of the same state don't interfere with each other", async () => {
   const machine = await filled()
   const snapshot = await machine.snapshot()
   const pieces = await piecesOf(snapshot)
@@ -227,7 +227,7 @@ test("install: two transfers of the same state don't disturb each other", async 
   await machine.close()
 })
 
-test('install: two concurrent transfers use different places', async () => {
+test('install: two concurrent transfers use different locations', async () => {
   const { meta } = await (await filled()).snapshot()
   const store = new LevelStateStore(tempDir())
   const newcomer = machineOn(store)
@@ -245,7 +245,10 @@ test('install: two concurrent transfers use different places', async () => {
   await (await opened(store)).close()
 })
 
-/** A receiver that has crashed just before the last records of a transfer, and a sender that has moved on. */
+/**
+ * A receiver that has crashed just before the last records of a transfer, and a sender that has
+ * moved on.
+ */
 async function interrupted() {
   const machine = await filled()
   const first = await machine.snapshot()
@@ -261,7 +264,7 @@ async function interrupted() {
 
 const bytesOf = (pieces: readonly Uint8Array[]) => Buffer.concat(pieces).length
 
-test('install: after a restart, a later state is sent without the rows that have arrived', async () => {
+test('install: after a restart, a later state is sent without the rows already received', async () => {
   const { store, snapshot, pieces } = await interrupted()
   const newcomer = await opened(store)
   const install = await newcomer.install(snapshot.meta)
@@ -275,7 +278,7 @@ test('install: after a restart, a later state is sent without the rows that have
   await newcomer.close()
 })
 
-test('install: a replica that is behind gets only the ranges that differ from its own state', async () => {
+test('install: a lagging replica gets only the ranges that differ from its own state', async () => {
   const [machine, behind] = [await filled(), await filled()]
   await machine.apply([entryOf(SESSIONS + 2, open, { session: 7, seq: 1 })])
   const snapshot = await machine.snapshot()
@@ -288,7 +291,7 @@ test('install: a replica that is behind gets only the ranges that differ from it
   for (const each of [machine, behind]) await each.close()
 })
 
-test('install: an unfinished transfer is deleted once the replica follows the log, or if it is damaged', async () => {
+test('install: an incomplete transfer is deleted once the replica follows the log, or if it is corrupt', async () => {
   const { store, snapshot } = await interrupted()
   const [following, damaged] = [store.afterCrash(), store.afterCrash()]
   const follower = await opened(following)
@@ -318,7 +321,7 @@ async function snapshotWith(rows: Iterable<[number, number]>, index: number, val
   return new StoredSnapshot({ ...bootMark(BOOT), index, term: 2 }, state.snapshot(), checkedValue)
 }
 
-test('install: whatever earlier transfers have left, the result is exactly the last state', async () => {
+test('install: whatever earlier transfers left behind, the result is exactly the latest state', async () => {
   const change = fc.tuple(fc.nat(599), fc.nat(40), fc.option(fc.nat(3), { freq: 2 }))
   const round = fc.record({
     changes: fc.array(change, { maxLength: 8 }),
@@ -361,7 +364,7 @@ test('install: whatever earlier transfers have left, the result is exactly the l
   )
 })
 
-test('install: pieces that were made for the rows of another receiver are refused', async () => {
+test("install: pieces built for another receiver's rows are rejected", async () => {
   const installOver = async (byte: number) => {
     const newcomer = await opened(new MemoryStateStore())
     const earlier = await snapshotWith([[1, byte]], 1, 10)
@@ -375,7 +378,7 @@ test('install: pieces that were made for the rows of another receiver are refuse
   await expect(copyInto(other, pieces)).rejects.toThrow('rows that this replica does not have')
 })
 
-test('install: missing, damaged, repeated and swapped pieces are refused', async () => {
+test('install: missing, corrupt, duplicate and swapped pieces are rejected', async () => {
   const machine = await filled()
   const snapshot = await machine.snapshot()
   const pieces = await piecesOf(snapshot)
@@ -408,7 +411,7 @@ test('install: missing, damaged, repeated and swapped pieces are refused', async
   await machine.close()
 })
 
-test('install: valid pieces of different states are refused at the end', async () => {
+test('install: valid pieces from different states are rejected at the end', async () => {
   const store = new MemoryStateStore()
   const state = await store.open(0)
   const row = (id: number, byte: number) => {
@@ -426,7 +429,7 @@ test('install: valid pieces of different states are refused at the end', async (
   await install.write(one[0]!)
   await install.write(two[1]!)
   for (const piece of one.slice(2, -1)) await install.write(piece)
-  await expect(install.write(one.at(-1)!)).rejects.toThrow('do not match the hash')
+  await expect(install.write(one.at(-1)!)).rejects.toThrow('do not match the final hash')
   await newcomer.close()
 })
 
@@ -461,7 +464,7 @@ test('snapshot: rows of any size are transferred', async () => {
   )
 })
 
-test('snapshot: a damaged value stops it and is not sent', async () => {
+test('snapshot: a corrupt value aborts it and is not sent', async () => {
   const store = (await template).afterCrash()
   const state = await store.open(0)
   const key = bytesOfKey(sessionKey(20_000))

@@ -19,7 +19,7 @@ const attributes = { mode: 0o644, uid: 1000, gid: 0, mtimeNs: -1n }
 const place = { directoryId: 258, names: ['a', 'ä'] }
 
 test.each(STATE_MESSAGES)(
-  '$name: values stay equal, and within their bound',
+  '$name: values round-trip, and stay within their bound',
   ({ type, message }) => {
     const holds = (value: unknown) => {
       const bytes = encodeState(message, value)
@@ -27,14 +27,15 @@ test.each(STATE_MESSAGES)(
       expect(bytes.length).toBeLessThanOrEqual(message.bytesMax(value))
       if (bytes.length > 0)
         expect(() => decodeState(message, bytes.subarray(0, -1))).toThrow(INVALID)
-      // Another implementation of protobuf reads the same fields, and writes them in a way that we read.
+      // Another implementation of protobuf reads the same fields, and writes them in a way that we
+      // read.
       expect(decodeState(message, type.encode(type.decode(bytes)).finish())).toEqual(value)
     }
     fc.assert(fc.property(stateValues(type), holds), { numRuns: 30 })
   },
 )
 
-test('an entry has the bytes that docs/internals/formats.md shows', () => {
+test('an entry is encoded as shown in docs/internals/formats.md', () => {
   const entry = {
     kind: 'symlink',
     target: 'ä',
@@ -48,18 +49,18 @@ test('an entry has the bytes that docs/internals/formats.md shows', () => {
   expect(hex(ENTRIES.encode(entry))).toBe(hex(of(golden)))
 })
 
-test('a field of a later version is skipped', () => {
+test('a field from a later version is skipped', () => {
   const bytes = Buffer.concat([encodeState(wire.Place, place), of('f807 01')])
   expect(decodeState(wire.Place, bytes)).toEqual(place)
 })
 
-test('times before 1970 stay exact, also those that protons alone would change', () => {
+test('times before 1970 stay exact, even those that protons alone would alter', () => {
   for (const mtimeNs of [-(2n ** 53n), -(2n ** 60n), -(2n ** 63n)]) {
     expect(roundTrip(wire.Attributes, { ...attributes, mtimeNs }).mtimeNs).toBe(mtimeNs)
   }
 })
 
-test('half of a surrogate pair becomes the replacement character, in texts of any length', () => {
+test('a lone surrogate becomes the replacement character, in strings of any length', () => {
   for (const before of ['', 'a'.repeat(100)]) {
     const { name } = roundTrip(wire.EntryName, { directoryId: 1, name: `${before}\ud800` })
     expect(name).toBe(`${before}\ufffd`)
@@ -77,7 +78,7 @@ test.each([-1, 1.5, Number.NaN, 2 ** 53])('the id %d is not encoded', (directory
   expect(() => encodeState(wire.Place, { ...place, directoryId })).toThrow(INVALID)
 })
 
-describe('decoding refuses', () => {
+describe('decoding rejects', () => {
   const item = { place, attributes, content: { kind: 'directory' } } as const
   const encoded = <T>(message: wire.Message<T>, value: Partial<T>) =>
     [message as wire.Message<unknown>, encodeState(message, value as T)] as const
@@ -106,11 +107,11 @@ describe('decoding refuses', () => {
   })
 })
 
-test('a record that is malformed is damage', () => {
+test('a malformed record counts as corruption', () => {
   expect(() => ENTRIES.decode(of('0a05'))).toThrow(expect.objectContaining({ code: 'DATA_LOSS' }))
 })
 
-test('no message has a map, and fields are in the order of their numbers', () => {
+test('no message has a map, and fields are ordered by number', () => {
   for (const { name, type } of STATE_MESSAGES) {
     const numbers = type.fieldsArray.map(({ id }) => id)
     expect(numbers, name).toEqual(numbers.toSorted((a, b) => a - b))
@@ -121,7 +122,7 @@ test('no message has a map, and fields are in the order of their numbers', () =>
   }
 })
 
-test('a limit that names a constant has its value', () => {
+test('a limit that refers to a constant matches its value', () => {
   const code = [...sources()].filter(([path]) => path.startsWith('metadata/')).join()
   const protos = readdirSync(STATE_FOLDER).map((name) => readFileSync(join(STATE_FOLDER, name)))
   const limits = [...protos.join().matchAll(/\((?:max|length)\) = (\d+).*; \/\/ ([A-Z_]+)$/gm)]

@@ -10,7 +10,7 @@ import { tempDir } from '../support/temp.js'
 stateStoreSuite('state in memory', () => new MemoryStateStore())
 stateStoreSuite('state on LevelDB', () => new LevelStateStore(tempDir()))
 
-test('state on LevelDB: a damaged batch before the last one is damage, not an interrupted write', async () => {
+test('state on LevelDB: a corrupt batch before the last one is corruption, not a torn write', async () => {
   const directory = tempDir()
   const store = new LevelStateStore(directory)
   const state = await store.open(0)

@@ -12,7 +12,7 @@ test('no two subjects share a prefix', () => {
 /** The pages of the history have a database of their own. */
 const OTHERS = ['metadata/machine/keys.ts', 'metadata/replica/page-files.ts']
 
-test('keys are made from the list of prefixes only', () => {
+test('keys are built only from the list of prefixes', () => {
   const own = [...sources()].flatMap(([path, text]) => {
     if (!path.startsWith('metadata/') || OTHERS.includes(path)) return []
     return text.match(/(keyOf|rangeOf|startsWith)\(\s*['"`][A-Za-z]\//g) ?? []

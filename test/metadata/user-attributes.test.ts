@@ -26,7 +26,7 @@ const userOf = (state: NamespaceState, path: string) => [
   ...(statEntry(state, place(path)).attributes.user ?? []),
 ]
 
-test('user attributes: stay when a file is written again, renamed, or gets another mode', () => {
+test('user attributes: are preserved when a file is rewritten or renamed, or its mode changes', () => {
   const state = new NamespaceState()
   put(state, '/a', 'a')
   state.run(set('/a', 'user.x'))
@@ -61,7 +61,7 @@ test('user attributes: names, sizes and conditions are checked', () => {
   expect(state.refusal(set('/a', 'user.y', large))).toBe('RESOURCE_EXHAUSTED')
 })
 
-test('user attributes: an entry has a limited number of them', () => {
+test('user attributes: the number per entry is limited', () => {
   const add = (attributes: Attributes, at: number) =>
     withUserAttribute(attributes, { name: `user.${at}`, value: new Uint8Array(0) }, '/a')
   let attributes: Attributes = { mode: 0, uid: 0, gid: 0, mtimeNs: 0n }

@@ -36,7 +36,10 @@ const APPEND = 0o2000
 const SERVICES = ['NodeService', 'DurabilityService', 'NamespaceService', 'EditService'] as const
 const METHODS = new Map(SERVICES.flatMap((service) => [...clientMethodsOf(service)]))
 
-/** Records the calls. An answer that is an error is thrown, and a function is called with the request. */
+/**
+ * Records the calls. An answer that is an error is thrown, and a function is called with the
+ * request.
+ */
 function fakeNode(answers: Record<string, object> = {}) {
   const calls: string[] = []
   const requests: Record<string, unknown> = {}
@@ -101,20 +104,20 @@ function mountOf(
   return { calls, requests, files, tree, journal, path, create, link, log }
 }
 
-test('mount: by time, only logs are committed', async () => {
+test('mount: only log files are committed on a timer', async () => {
   const answers = { openWrite: NEW, writeFile: FILE, syncFile: FILE }
   const { calls, files, create } = mountOf(answers)
   await create('half', WRITE_ONLY)
-  await files.tend()
+  await files.sendKeepalive()
   await files.settled()
   expect(calls).not.toContain('syncFile')
   await create('log', WRITE_ONLY | APPEND)
-  await files.tend()
+  await files.sendKeepalive()
   await files.settled()
   expect(calls.filter((name) => name === 'syncFile')).toHaveLength(1)
 })
 
-test('mount: data is appended at the end that other machines have given the file', async () => {
+test('mount: data is appended after what other machines have written to the file', async () => {
   const state = { ...FILE, sizeBytes: 8 }
   const answers = { openWrite: { ...NEW, file: state }, writeFile: state, syncFile: state }
   const { calls, requests, files, create } = mountOf(answers)
@@ -128,7 +131,7 @@ test('mount: data is appended at the end that other machines have given the file
   expect(calls).toContain('forget')
 })
 
-test('mount: after a crash of node and server, a program goes on with what it has synced', async () => {
+test('mount: after the node and server crash, a program continues with the data that it synced', async () => {
   const first = mountOf({ openWrite: NEW, writeFile: FILE, syncFile: COMMITTED })
   const { file } = await first.create('a', READ_WRITE)
   await first.files.sync(file)
@@ -137,7 +140,7 @@ test('mount: after a crash of node and server, a program goes on with what it ha
   expect(String(files.read(file, 0, 100))).toBe('committed')
 })
 
-test('mount: after a restart of the node, committed files are read although a program has them open', async () => {
+test('mount: after a node restart, committed files are readable even if a program has them open', async () => {
   const unknown = { readFile: UNKNOWN_HANDLE, closeFile: UNKNOWN_HANDLE }
   const answers = { openWrite: NEW, writeFile: FILE, syncFile: COMMITTED, ...unknown }
   const { files, create } = mountOf(answers)
@@ -152,7 +155,7 @@ test('mount: after a restart of the node, committed files are read although a pr
   }
 })
 
-test('mount: a file whose changes have failed can be opened again, and has its old content', async () => {
+test('mount: a file whose changes failed can be reopened, and has its old content', async () => {
   const opened = { handle: 1, created: false, file: { ...COMMITTED } }
   const full = new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
   const entry = { kind: 'file', ...COMMITTED, ctimeNs: 0n, target: '', userAttributes: [] }
@@ -164,7 +167,7 @@ test('mount: a file whose changes have failed can be opened again, and has its o
   expect([await flags(), await flags()]).toEqual([0, OPEN.keepCache])
   const { handle } = await files.open(inode, READ_WRITE)
   await files.write({ node, handle }, textAt(0, 'lost'))
-  await expect(files.flush({ node, handle })).rejects.toThrow('writing has failed')
+  await expect(files.flush({ node, handle })).rejects.toThrow('a write to the file failed')
   // The program still has it open.
   const again = await files.open(inode, 0)
   expect(again.flags).toBe(0)
@@ -183,7 +186,7 @@ test('mount: a file whose changes have failed can be opened again, and has its o
   expect(calls).toContain('forget')
 })
 
-test('mount: with a quota, a program that closes a small file is told that there is no room', async () => {
+test('mount: with a quota, closing a small file reports that there is no free space', async () => {
   const openWrite = { ...NEW, file: { ...NEW.file, hasQuota: true } }
   const writeFile = new DpsError('RESOURCE_EXHAUSTED', 'no room in /')
   const { files, create } = mountOf({ openWrite, writeFile })
@@ -191,7 +194,7 @@ test('mount: with a quota, a program that closes a small file is told that there
   await expect(files.flush(file)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 })
 
-test('mount: with strict consistency, only a program that has written commits the file when it closes it', async () => {
+test('mount: with strict consistency, only a program that wrote to the file commits it on close', async () => {
   const answers = { openWrite: NEW, writeFile: FILE, syncFile: COMMITTED }
   const { calls, files, create } = mountOf(answers, undefined, true)
   const { inode, file } = await create('a', WRITE_ONLY)
@@ -235,7 +238,7 @@ test('mount: after a crash, requests are answered without a node', async () => {
   expect(String(await flush(2))).toBe('done')
 })
 
-test('mount: the node is not asked for missing names in a folder in which only this mount makes folders', async () => {
+test('mount: the node is not queried for missing names in a folder where only this mount creates folders', async () => {
   const report = (path: string) => follower.apply({ kind: 'added', path, version: 9 } as never)
   const mkdir = ({ path }: { path: string }) => {
     report(path)
@@ -262,7 +265,7 @@ test.each([
   { isChangedLater: false, last: 'setAttributes' },
   { isChangedLater: true, last: 'committed' },
 ])(
-  'mount: the time of a folder outlasts the commits of files that were closed before (%o)',
+  "mount: a folder's timestamp survives the commits of files that were closed earlier (%o)",
   async ({ isChangedLater, last }) => {
     let commit = () => {}
     const committed = new Promise((resolve) => {
@@ -280,7 +283,7 @@ test.each([
   },
 )
 
-test('mount: writes go to the node while earlier ones are on their way, unless they overlap', async () => {
+test('mount: writes are sent to the node while earlier ones are in flight, unless they overlap', async () => {
   const answers: (() => void)[] = []
   const writeFile = () => new Promise((resolve) => answers.push(() => resolve(FILE)))
   const { files, create } = mountOf({ openWrite: NEW, writeFile })
@@ -297,7 +300,7 @@ test('mount: writes go to the node while earlier ones are on their way, unless t
   await expect.poll(() => answers.length).toBe(4)
 })
 
-test('mount: the free space is what the policy of the folder leaves', async () => {
+test("mount: free space reflects the folder's policy", async () => {
   const status = {
     disks: [{ usedBytes: 4096, freeBytes: 2 ** 40 }],
     content: { files: 3 },
@@ -318,7 +321,9 @@ test('mount: the free space is what the policy of the folder leaves', async () =
   expect(await blocksAt('/small/a')).toEqual([2n, 1n, 1n])
 })
 
-/** Creates and closes files in the root until the mount no longer asks the node for each of them. */
+/**
+ * Creates and closes files in the root until the mount no longer asks the node for each of them.
+ */
 async function filledFolder(
   answers: Record<string, object> = {},
   successorOf?: Parameters<typeof mountOf>[1],
@@ -337,7 +342,7 @@ async function filledFolder(
 
 afterEach(() => vi.useRealTimers())
 
-test('mount: the node gets many files of a folder that is being filled in one call', async () => {
+test('mount: new files in a folder that is being filled are sent to the node in batches', async () => {
   const { calls, files, create } = await filledFolder()
   const created = []
   for (let i = 0; i < 100; i++) created.push(await create(`file${i}`, WRITE_ONLY))
@@ -348,18 +353,18 @@ test('mount: the node gets many files of a folder that is being filled in one ca
   for (const { inode } of created) expect(inode.facts).toMatchObject(COMMITTED_FACTS)
 })
 
-test('mount: the node knows a new file before its program syncs it or gives it another name', async () => {
+test('mount: the node knows about a new file before its program syncs it or gives it another name', async () => {
   const { calls, files, create } = await filledFolder({ writeFile: FILE, syncFile: COMMITTED })
   const synced = await create('synced', WRITE_ONLY)
   await files.sync(synced.file)
   expect(calls).toEqual(['openWrite', 'writeFile', 'syncFile'])
   const { inode } = await create('moved', WRITE_ONLY)
-  await inode.edited!.introduce()
+  await inode.edited!.ensureCreated()
   expect(calls.at(-1)).toBe('openWrite')
   expect(inode.edited!.handle).toBe(NEW.handle)
 })
 
-test('mount: a new file that is refused does not harm those that are sent with it', async () => {
+test('mount: a rejected new file does not affect the rest of its batch', async () => {
   const saveFiles = ({ saved }: { saved: { path: string }[] }) => {
     if (saved.some(({ path }) => path === '/refused')) throw new DpsError('PERMISSION_DENIED', 'no')
     return { files: saved.map(() => COMMITTED) }
@@ -372,7 +377,7 @@ test('mount: a new file that is refused does not harm those that are sent with i
   expect(created.map(({ inode }) => inode.facts.version)).toEqual([5, 5, 5, -1, 5])
 })
 
-test('mount: after a crash of the server, a program is told that its new file is lost', async () => {
+test('mount: after a server crash, a program is told that its new file is lost', async () => {
   const first = await filledFolder()
   const { file } = await first.create('lost', WRITE_ONLY)
   const { files } = mountOf({ closeFile: UNKNOWN_HANDLE }, first)
@@ -429,7 +434,9 @@ test.each([FULL, AWAY, new DpsError('FAILED_PRECONDITION', 'lost+found is a file
     const mount = await closedFile(node.answers)
     mount.tree.inodes.detach(mount.folder)
     await mount.release()
-    expect(mount.log).toEqual([expect.stringContaining('keeps 1 closed file')])
+    expect(mount.log).toEqual([
+      expect.stringContaining('1 closed file could not be saved to the drive yet'),
+    ])
     node.refusal = undefined
     await vi.runOnlyPendingTimersAsync()
     expect(node.stored).toEqual(RESCUED)
@@ -441,7 +448,7 @@ test.each([
   ['is still there', ['/folder/a: new']],
   ['is gone', RESCUED],
 ])(
-  'journal: a file whose folder %s outlasts servers and mounts that cannot store it',
+  'journal: a file whose folder %s survives servers and mounts that cannot store it',
   async (folder, stored) => {
     for (const hasSuccessor of [false, true]) {
       const first = await closedFile()
@@ -456,7 +463,7 @@ test.each([
   },
 )
 
-test('journal: a waiting file replaces no newer one', async () => {
+test('journal: a pending file never overwrites a newer one', async () => {
   const { answers, stored } = storingNode()
   const entry = { version: 9, ctimeNs: 2n ** 62n, sha256: 'another' }
   const earlier = { ...(await closedFile()), hasEnded: true }
@@ -467,12 +474,12 @@ test('journal: a waiting file replaces no newer one', async () => {
 })
 
 test.each(['released', 'opened again'])(
-  'journal: a closed file whose writes the node has refused is stored after it was %s',
+  'journal: a closed file whose writes the node rejected is stored after it was %s',
   async (how) => {
     const { answers, stored } = storingNode()
     const mount = await closedFile({ ...answers, writeFile: FULL, closeFile: FILE })
     // As a rename does.
-    await expect(mount.inode.edited!.flush()).rejects.toThrow('writing has failed')
+    await expect(mount.inode.edited!.flush()).rejects.toThrow('a write to the file failed')
     if (how === 'opened again') await mount.files.open(mount.inode, 0).catch(() => {})
     await mount.release()
     expect(stored).toEqual(['/folder/a: new'])
@@ -490,13 +497,13 @@ test.each([
   expect(stored).toEqual(wanted)
 })
 
-test('journal: the files after a damaged line are rescued', async () => {
+test('journal: files after a corrupt line are recovered', async () => {
   const first = await closedFile()
   writeFileSync(first.path, readFileSync(first.path, 'utf8').replace('\n{', '\n\0'))
   expect((await nextMount(first)).stored).toEqual(RESCUED)
 })
 
-test('journal: one that cannot be written blocks no mount, and misleads no successor', async () => {
+test('journal: an unwritable journal neither blocks a mount nor misleads its successor', async () => {
   const first = await closedFile()
   mkdirSync(`${first.path}.new`)
   expect([...new MountJournal(first.path, false, '/', 'second').stranded()]).toHaveLength(1)

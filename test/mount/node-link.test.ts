@@ -14,17 +14,17 @@ function afterFailure(first: (client: ApiClient) => Promise<unknown>, url = 'htt
   )
 }
 
-test('node link: repeats a call when the node stops, whatever the message says', async () => {
+test('node link: retries a call when the node stops, regardless of the message', async () => {
   const stopping = new DpsError('UNAVAILABLE', 'back soon', { reason: 'NODE_STOPPING' })
   expect(await afterFailure(() => Promise.reject(stopping))).toBe(true)
 })
 
-test('node link: does not repeat a call that only sounds as if the node had stopped', async () => {
+test('node link: does not retry a call whose error only sounds as if the node had stopped', async () => {
   const ofPeer = new DpsError('UNAVAILABLE', 'the node is stopping')
   await expect(afterFailure(() => Promise.reject(ofPeer))).rejects.toBe(ofPeer)
 })
 
-test('node link: repeats a call when the node closes or refuses the connection', async () => {
+test('node link: retries a call when the node closes or refuses the connection', async () => {
   const server = createServer((socket) => socket.destroy())
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const url = `http://127.0.0.1:${(server.address() as { port: number }).port}`
@@ -34,7 +34,7 @@ test('node link: repeats a call when the node closes or refuses the connection',
   expect(await afterFailure((client) => client.node.id({}), url)).toBe(true)
 })
 
-test('node link: gives up if each attempt waits long for a node that is gone', async () => {
+test('node link: gives up if every attempt waits a long time for an unreachable node', async () => {
   let attempts = 0
   const now = vi.spyOn(performance, 'now').mockImplementation(() => attempts * MINUTE_MS)
   onTestFinished(() => now.mockRestore())

@@ -3,14 +3,14 @@ import {
   encodeAttributes,
   encodeDirent,
   encodeEntry,
-  encodeHead,
+  encodeHeader,
   encodeInit,
   encodeLock,
   encodeNotice,
   encodeOpened,
   encodeSpace,
   encodeWritten,
-} from '../../src/mount/protocol/answers.js'
+} from '../../src/mount/protocol/replies.js'
 import { decodeRequest } from '../../src/mount/protocol/request.js'
 
 const decode = (hex: string) => decodeRequest(Buffer.from(hex, 'hex'))
@@ -105,15 +105,15 @@ test.each([
     '680000001a0000000200000000000000000000000000000000000000000000000000000000000000070000002d00000000000200fbffff73fd0500000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000',
     { operation: 'init', minor: 45, maxReadahead: 131_072, features: 0x5fd_73ff_fffbn },
   ],
-])('a request of the kernel is decoded: %#', (hex, expected) => {
+])('a kernel request is decoded: %#', (hex, expected) => {
   expect(decode(hex)).toMatchObject(expected)
 })
 
-test('a request that the kernel sends again keeps its number', () => {
+test('a request that the kernel resends keeps its number', () => {
   const hex = '2a0000000a0000005200000000000080010000000000000000000000000000001d5c0000000000006200'
   const request = decode(hex)
   expect(request).toMatchObject({ operation: 'unlink', name: 'b', id: 82, isResent: true })
-  expect(encodeHead(request, 0, 0).subarray(8, 16).toString('hex')).toBe('5200000000000080')
+  expect(encodeHeader(request, 0, 0).subarray(8, 16).toString('hex')).toBe('5200000000000080')
 })
 
 test('names that are not UTF-8 and unknown operations are recognised', () => {
@@ -123,7 +123,7 @@ test('names that are not UTF-8 and unknown operations are recognised', () => {
 })
 
 // The expected bytes were made with Python's `struct` from the kernel's header.
-test('answers are encoded as in the header of the kernel', () => {
+test('responses are encoded as the kernel header specifies', () => {
   const attributes = {
     ino: 7,
     size: 1000,
@@ -163,10 +163,12 @@ test('answers are encoded as in the header of the kernel', () => {
   expect(hex(encodeLock({ ...lock, type: 'write' }))).toBe(
     '05000000000000000e000000000000000100000063000000',
   )
-  expect(hex(encodeHead({ id: 6, isResent: true }, -2, 4))).toBe('14000000feffffff0600000000000080')
+  expect(hex(encodeHeader({ id: 6, isResent: true }, -2, 4))).toBe(
+    '14000000feffffff0600000000000080',
+  )
 })
 
-test('notices are encoded as in the header of the kernel', () => {
+test('notifications are encoded as the kernel header specifies', () => {
   const hex = (notice: Parameters<typeof encodeNotice>[0]) => encodeNotice(notice).toString('hex')
   expect(hex({ kind: 'inode', node: 3, onlyAttributes: true })).toBe(
     '280000000200000000000000000000000300000000000000ffffffffffffffff0000000000000000',

@@ -12,7 +12,7 @@ function linkTo(client: object) {
   return { call: async (work: (...args: unknown[]) => unknown) => await work(client, {}) } as never
 }
 
-test('mount: a file that is read in order is requested once, and leaves other files in the cache', async () => {
+test('mount: a sequentially read file is requested once, and does not evict other files from the cache', async () => {
   const bytes = randomBytes(100 * SPAN_BYTES + 5, 1)
   let requestedBytes = 0
   async function* piecesOf(from: number, to: number) {

@@ -1,4 +1,7 @@
-/** The limits of a node that dials others on request. `home-routers.test.ts` shows the successful case. */
+/**
+ * The limits of a node that dials others on request. `home-routers.test.ts` shows the successful
+ * case.
+ */
 import '../../src/network/host/polyfill.js'
 import { lpStream, streamPair } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -45,14 +48,14 @@ async function serve({ mayDial = true } = {}) {
   return { ask, dialled }
 }
 
-test('autonat: dials only the machine that asks, and only a few ports', async () => {
+test('autonat: dials only the requesting machine, and only a few ports', async () => {
   const { ask, dialled } = await serve()
   const victim = [1, 2, 3, 4].map((port) => `/ip4/12.0.0.9/tcp/${port}`)
   expect(await ask('11.0.0.2', victim)).toBe(DIAL_STATUS.failed)
   expect(dialled).toEqual([1, 2, 3].map((port) => `/ip4/11.0.0.2/tcp/${port}`))
 })
 
-test('autonat: refuses private addresses, its own address, and relayed peers', async () => {
+test('autonat: rejects private addresses, its own address, and relayed peers', async () => {
   const { ask, dialled } = await serve()
   expect(await ask('192.168.1.10')).toBe(DIAL_STATUS.refused)
   expect(await ask('11.0.0.1')).toBe(DIAL_STATUS.refused)
@@ -60,12 +63,12 @@ test('autonat: refuses private addresses, its own address, and relayed peers', a
   expect(dialled).toEqual([])
 })
 
-test('autonat: a private cluster dials no strangers', async () => {
+test('autonat: a private cluster does not dial strangers', async () => {
   const { ask } = await serve({ mayDial: false })
   expect(await ask('11.0.0.2')).toBe(DIAL_STATUS.refused)
 })
 
-test('autonat: refuses an address that asks too often', async () => {
+test('autonat: rate-limits requests per address', async () => {
   const { ask, dialled } = await serve()
   for (let requests = 0; requests < 8; requests++) await ask('11.0.0.2')
   expect(dialled).toHaveLength(6)

@@ -72,7 +72,7 @@ test.each<[string, Buffer]>([
   ['a cancel of a call never made', frame(encodeCallHeader({ kind: 'cancel', callId: 7 }))],
   ['the same call twice', Buffer.concat([frame(request(3)), frame(request(3))])],
   ['a body one byte above the limit', frame(request(1), EMPTY, MIB + 1)],
-])('hostile: %s ends the stream, and other peers are still served', async (_what, bytes) => {
+])('hostile: %s closes the stream, and other peers are still served', async (_what, bytes) => {
   const { node, evil, server, honest } = await served({ echo })
   const stream = await rawStream(evil, node, PROTOCOL)
   stream.send(bytes)
@@ -81,7 +81,7 @@ test.each<[string, Buffer]>([
   await honest()
 })
 
-test('hostile: a stream that ends inside a frame is cleaned up', async () => {
+test('hostile: a stream that ends mid-frame is cleaned up', async () => {
   const { node, evil, server, honest } = await served({ echo })
   const stream = await rawStream(evil, node, PROTOCOL)
   stream.send(frame(request(1), new Uint8Array(100), 5000))
@@ -91,7 +91,7 @@ test('hostile: a stream that ends inside a frame is cleaned up', async () => {
   await honest()
 })
 
-test('hostile: a peer that stops inside a frame is cut off after the stall timeout', async () => {
+test('hostile: a peer that stalls mid-frame is disconnected after the stall timeout', async () => {
   const { node, evil, server, honest } = await served({ echo }, { stallTimeoutMs: 80 })
   const stream = await rawStream(evil, node, PROTOCOL)
   stream.send(frame(request(1), new Uint8Array(100), 5000))
@@ -101,7 +101,7 @@ test('hostile: a peer that stops inside a frame is cut off after the stall timeo
   await until(() => server.inFlight === 0, 'nothing left behind')
 })
 
-test('hostile: a peer that never reads its replies reaches its limit, and is cut off', async () => {
+test('hostile: a peer that never reads its responses reaches its limit, and is disconnected', async () => {
   let ran = 0
   const held = { now: 0, most: 0 }
   const bulk: CallHandler = async () => {
@@ -127,7 +127,7 @@ test('hostile: a peer that never reads its replies reaches its limit, and is cut
   await until(() => held.now === 0 && server.inFlight === 0, 'all replies to be released')
 })
 
-test('hostile: a peer that opens too many streams is cut off, others are not', async () => {
+test('hostile: a peer that opens too many streams is disconnected, but others are not', async () => {
   const { node, evil, honest } = await served({ echo }, { maxOffencesPerPeer: 10 })
   await honest()
   const opened: Promise<unknown>[] = []
@@ -209,7 +209,7 @@ test.each<[string, Buffer]>([
     ),
   ],
 ])(
-  'hostile: a server that answers with %s is reported as a violation, not as unreachable',
+  'hostile: a server that responds with %s is reported as a violation, not as unreachable',
   async (_what, bytes) => {
     const { evil, calls } = await asking(onRequest((stream) => stream.send(bytes)))
     const error = await failure(calls.call(evil.peerId, 'get', {}, { replyBodyBytesMax: 100 }))
@@ -218,7 +218,7 @@ test.each<[string, Buffer]>([
   },
 )
 
-test('hostile: a server that stalls inside a reply is cut off after the stall timeout', async () => {
+test('hostile: a server that stalls mid-response is disconnected after the stall timeout', async () => {
   const half = frame(encodeCallHeader({ kind: 'reply', callId: 1, payload: EMPTY }), EMPTY, 500)
   const { evil, calls } = await asking(
     onRequest((stream) => stream.send(half)),
@@ -256,7 +256,7 @@ test("hostile: nothing is written to the caller's buffer after an abort", async 
 
 // ---------------------------------------------------------------- decoders
 
-test('hostile: any header bytes decode to a call header or fail with INVALID_ARGUMENT', () => {
+test('hostile: arbitrary header bytes decode to a call header or fail with INVALID_ARGUMENT', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       try {
@@ -287,7 +287,7 @@ const anyHeader: fc.Arbitrary<CallHeader> = fc.oneof(
   fc.record({ kind: fc.constant('cancel' as const), callId }),
 )
 
-test('calls: every header is decoded unchanged, and a damaged one fails with INVALID_ARGUMENT', () => {
+test('calls: every header round-trips, and a corrupt one fails with INVALID_ARGUMENT', () => {
   fc.assert(
     fc.property(anyHeader, fc.nat(), fc.integer({ min: 1, max: 255 }), (header, at, flip) => {
       const bytes = encodeCallHeader(header)

@@ -63,7 +63,7 @@ test('calls: payload and body are sent and returned unchanged', async () => {
   expect(Buffer.compare(answer.body.slice(), body)).toBe(0)
 })
 
-test('calls: a thousand concurrent calls share one stream, and each gets its own answer', async () => {
+test('calls: a thousand concurrent calls share one stream, and each gets its own response', async () => {
   const { server, client, calls } = await pair({ echo })
   const answers = await Promise.all(
     Array.from({ length: 1000 }, (_, i) =>
@@ -76,7 +76,7 @@ test('calls: a thousand concurrent calls share one stream, and each gets its own
   expect(client.opened.length).toBe(1)
 })
 
-test('calls: a small request may overtake a large one that was made before', async () => {
+test('calls: a small request may overtake an earlier large one', async () => {
   const { server, calls } = await pair({ echo })
   const sizes = [MIB, 10, 2 * MIB, 0]
   const answers = await Promise.all(
@@ -85,7 +85,7 @@ test('calls: a small request may overtake a large one that was made before', asy
   expect(answers.map(({ body }) => body.byteLength)).toEqual(sizes)
 })
 
-test('calls: an error keeps its reason, unless that would speak of the caller’s own node', async () => {
+test('calls: an error keeps its reason, unless it would appear to refer to the caller’s own node', async () => {
   const { server, calls } = await pair({
     full: () => Promise.reject(new DiskFullError('no room')),
     stopping: () => Promise.reject(new DpsError('UNAVAILABLE', 'bye', { reason: 'NODE_STOPPING' })),
@@ -173,7 +173,8 @@ test('calls: the deadline is sent with the request, and both sides apply it', as
       })
     },
   })
-  // The client cancels the call at its own deadline, which would end the handler even if the server had none.
+  // The client cancels the call at its own deadline, which would end the handler even if the server
+  // had none.
   const { send } = PeerLink.prototype
   const spy = vi.spyOn(PeerLink.prototype, 'send')
   spy.mockImplementation(function (this: PeerLink, header, ...rest) {
@@ -220,7 +221,7 @@ test('calls: an abort throws its reason and cancels the handler', async () => {
   )
 })
 
-test('calls: the reply of a cancelled call is released and not sent', async () => {
+test('calls: the response to a cancelled call is released and not sent', async () => {
   const released: string[] = []
   let finish: (() => void) | undefined
   const { server, calls, served } = await pair({
@@ -247,7 +248,7 @@ test('calls: the reply of a cancelled call is released and not sent', async () =
   expect(calls.receivedBytes(server.peerId)).toBe(0)
 })
 
-test('calls: requests above the limit wait in the client', async () => {
+test('calls: requests over the limit are queued in the client', async () => {
   let running = 0
   let most = 0
   const { server, calls } = await pair(
@@ -293,7 +294,7 @@ test('calls: the client limits the bytes in flight too', async () => {
   expect(most).toBe(3)
 })
 
-test('calls: a server at its limit stops reading, so that the client has to wait', async () => {
+test('calls: a server at its limit stops reading, which applies backpressure to the client', async () => {
   let running = 0
   let most = 0
   let mostBytes = 0
@@ -324,7 +325,7 @@ test('calls: a server at its limit stops reading, so that the client has to wait
   await calls.call(server.peerId, 'work', { body: new Uint8Array(4 * MIB) })
 })
 
-test('calls: the server keeps no body of a refused request', async () => {
+test('calls: the server discards the body of a rejected request', async () => {
   let ran = 0
   const { server, calls } = await pair(
     {
@@ -382,7 +383,7 @@ test('calls: a lost stream fails its calls, and the next call opens a new one', 
   expect(client.opened.length).toBe(3)
 })
 
-test('calls: an unreachable peer and a missing protocol are errors of their own', async () => {
+test('calls: an unreachable peer and a missing protocol are distinct errors', async () => {
   const { server, client, calls } = await pair({ echo })
   const [stranger] = await bareNodes(1)
   expect((await failure(calls.call(stranger!.peerId, 'echo'))).code).toBe('UNAVAILABLE')
@@ -395,7 +396,7 @@ test('calls: an unreachable peer and a missing protocol are errors of their own'
   expect(['UNIMPLEMENTED', 'UNAVAILABLE']).toContain(error.code)
 })
 
-test('calls: an idle stream is closed on both sides, and opened again when needed', async () => {
+test('calls: an idle stream is closed on both sides, and reopened when needed', async () => {
   const { server, client, calls } = await pair({ echo }, {}, { idleTimeoutMs: 60 })
   await calls.call(server.peerId, 'echo')
   await until(() => client.opened[0]!.status === 'closed', 'the client to close')

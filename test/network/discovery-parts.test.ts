@@ -158,7 +158,7 @@ test('queue: announced keys become due again, and a restart keeps their times', 
   expect(later).toEqual(order)
 })
 
-test('queue: keys that a clock has scheduled far ahead are due when it is corrected', async () => {
+test('queue: keys scheduled far ahead by a wrong clock become due when it is corrected', async () => {
   const clock = clockAt(1e12)
   const { queue } = await queueAt(clock)
   const keys = keysOf('c', 10)
@@ -170,7 +170,7 @@ test('queue: keys that a clock has scheduled far ahead are due when it is correc
   clock.ms += 9_600 * HOUR_MS
   await queue.done(keys.slice(4))
   clock.ms = 1e12
-  await queue.recall()
+  await queue.rescheduleFarFuture()
   expect(await queue.due(100)).toHaveLength(6)
 })
 
@@ -239,7 +239,7 @@ test('records: each window ends with a ping, and all records are acknowledged', 
   expect(sent.reduce((sum, size) => sum + size, 0)).toBe(bytes + 4 * 3)
 })
 
-test('records: a peer that never answers receives two windows, then the timeout ends it', async () => {
+test('records: a peer that never responds receives two windows, and then times out', async () => {
   let bytes = 0
   const open = await peerThat((stream) => {
     stream.addEventListener('message', ({ data }) => {
@@ -252,7 +252,7 @@ test('records: a peer that never answers receives two windows, then the timeout 
   expect(bytes).toBeLessThan(600 * all[0]!.length)
 })
 
-test('records: records acknowledged before a failure count', async () => {
+test('records: records acknowledged before a failure are counted', async () => {
   const open = await peerThat((stream) => {
     let windows = 0
     stream.addEventListener('message', ({ data }) => {
@@ -268,7 +268,7 @@ test('records: records acknowledged before a failure count', async () => {
   expect(sent.error).toBeDefined()
 })
 
-test('records: an invalid answer is a failure, and an abort throws its reason', async () => {
+test('records: an invalid response is a failure, and an abort throws its reason', async () => {
   const nonsense = await peerThat((stream) => {
     // 4,097 as a varint: one byte more than our own limit for answers.
     stream.addEventListener('message', () => void stream.send(Uint8Array.of(0x81, 0x20)))

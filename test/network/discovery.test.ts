@@ -99,7 +99,7 @@ test('discovery: an unmodified kad-dht stores our records and returns them', asy
   expect(found).toEqual([a.host.peerId])
 })
 
-test('discovery: keys provided without a connection are announced with the first one', async () => {
+test('discovery: keys provided while offline are announced on the first connection', async () => {
   const a = await startHost()
   const [cid, other] = [await cidOf('if-needed'), await cidOf('lonely too')]
   expect(await a.discovery.provide([cid])).toEqual({ peers: 0 })
@@ -126,7 +126,7 @@ test('discovery: the intent to provide survives a restart', async () => {
   expect(idsOf(await providersOf(b, cids[49]!))).toEqual([a.host.peerId])
 })
 
-test('discovery: keys are announced again before they expire, also after a restart', async () => {
+test('discovery: keys are reannounced before they expire, even after a restart', async () => {
   const cids = await cidsOf('again', 20)
   const discovery = { intervalMs: 1000, gatherMs: 20 }
   const b = await startHost()
@@ -189,7 +189,7 @@ test('discovery: keys without stored content are forgotten, not announced', asyn
   expect(await providersOf(b, gone)).toEqual([])
 })
 
-test('discovery: a provider missing in the peer store does not fail the whole answer', async () => {
+test('discovery: a provider missing from the peer store does not fail the whole response', async () => {
   const [a, b, c] = (await swarm(3)) as [TestHost, TestHost, TestHost]
   const cid = await cidOf('trap')
   await b.discovery.provide([cid])
@@ -219,7 +219,7 @@ test('discovery: records older than 48 hours are not returned', async () => {
   expect(idsOf(await providersOf(b, cid))).toEqual([a.host.peerId])
 })
 
-test('discovery: each provider is returned once, connected ones first, this node never', async () => {
+test('discovery: each provider is returned once, connected ones first, excluding this node', async () => {
   const [a, b] = (await swarm(2)) as [TestHost, TestHost]
   const cid = await cidOf('order')
   await Promise.all([a.discovery.provide([cid]), b.discovery.provide([cid])])
@@ -234,7 +234,7 @@ test('discovery: each provider is returned once, connected ones first, this node
   ])
 })
 
-test('discovery: a search waits for the first peer, and ends with its timeout or an abort', async () => {
+test('discovery: a search waits for the first peer, and stops on timeout or abort', async () => {
   const a = await startHost()
   const b = await startHost()
   const cid = await cidOf('patience')
@@ -252,7 +252,7 @@ test('discovery: a search waits for the first peer, and ends with its timeout or
   await expect(search).rejects.toBe(reason)
 })
 
-test('discovery: the strategy none announces nothing', async () => {
+test('discovery: the "none" strategy announces nothing', async () => {
   for (const [strategy, roots] of [
     ['roots', 1],
     ['none', 0],
@@ -280,7 +280,7 @@ test('discovery: a peer that does not acknowledge records is not counted', async
   expect(b.discovery.status()).toMatchObject({ roots: 1, waiting: 1 })
 })
 
-test('discovery: records persist at their receiver', async () => {
+test('discovery: records are persisted by the receiver', async () => {
   const dir = tempDir()
   const a = await startHost({ dir })
   const b = await startHost({ bootstrap: [a.addr] })

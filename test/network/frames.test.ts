@@ -128,7 +128,7 @@ test.each([
   ['a header one byte too long', [0, 1, 0, 1, 0, 0, 0, 0]],
   ['a body one byte too long', [0, 0, 0, 1, 0, 0x40, 0, 1]],
   ['no header', [0, 0, 0, 0, 0, 0, 0, 1]],
-])('frames: %s is refused at its prefix', async (_what, prefix) => {
+])('frames: %s is rejected at its prefix', async (_what, prefix) => {
   const [near, far] = await streamPair()
   const received = receive(near)
   far.send(Uint8Array.from(prefix))
@@ -138,7 +138,7 @@ test.each([
   expect(received.frames).toEqual([])
 })
 
-test('frames: a stream that ends inside a frame is an error, reported after the complete frames', async () => {
+test('frames: a stream that ends mid-frame is an error, reported after the complete frames', async () => {
   const [near, far] = await streamPair()
   const received = receive(near)
   far.send(encoded(Uint8Array.of(1), Uint8Array.of(2)))
@@ -147,7 +147,7 @@ test('frames: a stream that ends inside a frame is an error, reported after the 
   await until(() => received.errors.length > 0, 'the error')
   expect(received.frames.length).toBe(1)
   expect(received.ends).toBe(0)
-  expect(received.errors[0]!.message).toContain('inside a frame')
+  expect(received.errors[0]!.message).toContain('in the middle of a frame')
 })
 
 test('frames: a dropped body is not kept, and the next frame is read', async () => {
@@ -159,7 +159,7 @@ test('frames: a dropped body is not kept, and the next frame is read', async () 
   expect(received.frames.map(({ body }) => body.byteLength)).toEqual([0, 0])
 })
 
-test('frames: a reader on hold makes the writer wait, and no frame is lost', async () => {
+test('frames: a paused reader blocks the writer, and no frame is lost', async () => {
   const [server, client] = await bareNodes(2)
   let received: Received | undefined
   let serverStream: Stream | undefined
@@ -216,7 +216,7 @@ test('frames: small frames overtake bulk ones, and a flood of them does not star
   expect(order.lastIndexOf(1)).toBeGreaterThan(order.indexOf(100))
 })
 
-test('frames: a frame that is taken back in time is released and not sent', async () => {
+test('frames: a frame cancelled in time is released and not sent', async () => {
   const [near, far] = await streamPair()
   const received = receive(near)
   const writer = new FrameWriter(far)

@@ -17,7 +17,7 @@ async function silentSocket(addr: string): Promise<Socket> {
   return socket
 }
 
-test('admission: an unfinished handshake makes room for a new one, and ends with the dial timeout', async () => {
+test('admission: an unfinished handshake is evicted for a new one, and expires after the dial timeout', async () => {
   const a = await startHost({ maxPendingInbound: 2, dialTimeoutMs: 600_000 })
   const sockets: Socket[] = []
   for (let count = 0; count < 3; count++) sockets.push(await silentSocket(a.addr))
@@ -34,7 +34,7 @@ test('admission: an unfinished handshake makes room for a new one, and ends with
   await eventually('it is closed', () => socket.closed)
 })
 
-test('admission: a stranger makes room for a new peer, and a member stays', async () => {
+test('admission: a stranger is evicted for a new peer, but a member is not', async () => {
   const member = await startHost()
   const members = { isMember: (id: string) => id === member.host.peerId, names: () => new Map() }
   const a = await startHost({ maxConnections: 6, members })
@@ -144,6 +144,6 @@ test.each<[string, Made, Made[], number, number | 'fresh' | undefined]>([
     3,
     1,
   ],
-])('admission: room is made by %s', (_, fresh, others, max, victim) => {
+])('admission: a slot is freed by %s', (_, fresh, others, max, victim) => {
   expect(victimOf(fresh, others, max)).toBe(victim)
 })

@@ -20,7 +20,10 @@ async function silentAddress(): Promise<{ addr: string; sockets: Socket[] }> {
   return { addr: `/ip4/127.0.0.1/tcp/${(server.address() as AddressInfo).port}`, sockets }
 }
 
-/** Starts two hosts without time limits, so that a dial which waits for the silent address never ends. */
+/**
+ * Starts two hosts without time limits, so that a dial which waits for the silent address never
+ * ends.
+ */
 async function setUp() {
   const [{ host }, other, silent] = await Promise.all([
     startHost({ dialTimeoutMs: NEVER_MS }),
@@ -41,7 +44,7 @@ const WAYS: Record<string, (host: Host, peerId: string) => Promise<unknown>> = {
 }
 
 test.each(Object.keys(WAYS))(
-  'dialling: %s takes in a new address while another one hangs',
+  'dialling: %s picks up a new address while another one hangs',
   async (way) => {
     const { host, peerId, silent, working } = await setUp()
     await host.learn(peerId, [silent.addr])
@@ -54,7 +57,7 @@ test.each(Object.keys(WAYS))(
   },
 )
 
-test('dialling: outdated addresses of a reserved connection are raced with the known ones', async () => {
+test('dialling: stale addresses of a reserved connection are raced against the known ones', async () => {
   const { host, peerId, silent, working } = await setUp()
   await host.learn(peerId, [working])
   const opening = host.openReservedStream(peerId, PING_PROTOCOL, { addrs: [silent.addr] })
@@ -62,7 +65,7 @@ test('dialling: outdated addresses of a reserved connection are raced with the k
   await opening
 })
 
-test('dialling: a dial that joins a hanging one tries a refused address again', async () => {
+test('dialling: a dial that joins a hung one retries a refused address', async () => {
   const { host, peerId, silent } = await setUp()
   let refused = 0
   const server = createServer((socket) => {

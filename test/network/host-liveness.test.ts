@@ -48,7 +48,7 @@ function watched({ direct = true, peerSendsHeartbeats = true } = {}) {
   }
 }
 
-test('liveness: a silent connection gets a heartbeat, and is closed three checks later', () => {
+test('liveness: an idle connection gets a heartbeat, and is closed three checks later', () => {
   const line = watched()
   line.send(1_000_000)
   expect(line.survives(3)).toBe(true)
@@ -99,7 +99,7 @@ test('liveness: a connection whose local address is gone is closed early, unless
   expect(watched().survives(4, [])).toBe(true)
 })
 
-test('liveness: a relayed connection is left to its hops', () => {
+test('liveness: a relayed connection relies on the checks of its hops', () => {
   expect(watched({ direct: false }).survives(100)).toBe(true)
 })
 

@@ -1,6 +1,7 @@
 /**
- * Runs in a network namespace: the mDNS library of version 0.2.0, configured as it was there. Announces the multiaddrs
- * in its arguments, and prints each response that it hears as a line of JSON.
+ * Runs in a network namespace: the mDNS library of version 0.2.0, configured as it was there.
+ * Announces the multiaddrs in its arguments, and prints each response that it hears as a line of
+ * JSON.
  */
 import { defaultLogger } from '@libp2p/logger'
 import { mdns } from '@libp2p/mdns'

@@ -8,7 +8,8 @@ import { bundleScript } from '../support/child-script.js'
 import { canMakeLan, Lan, type LanMachine } from '../support/lan.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
-// mDNS reaches every machine on the network, so these tests run only in network namespaces of their own.
+// mDNS reaches every machine on the network, so these tests run only in network namespaces of their
+// own.
 const hasLan = canMakeLan()
 const NO_MDNS = { env: { DPS_NETWORK_MDNS: 'false' } }
 
@@ -33,7 +34,7 @@ function keepSending(from: LanMachine, host: string, packets: readonly Buffer[])
   return startOn(from, ['-e', script, ...packets.map((packet) => packet.toString('hex'))])
 }
 
-test.skipIf(!hasLan)('mdns: a node and the library of 0.2.0 understand each other', async () => {
+test.skipIf(!hasLan)('mdns: a node interoperates with the library used in 0.2.0', async () => {
   const lan = new Lan()
   const [current, old] = [lan.machine(), lan.machine()]
   current.addDeadEnd('docker0', '172.17.0.1/16')
@@ -47,7 +48,7 @@ test.skipIf(!hasLan)('mdns: a node and the library of 0.2.0 understand each othe
   expect(JSON.parse(line).addrs).toEqual([`/ip4/${current.address}/tcp/4101`])
 })
 
-test.skipIf(!hasLan)('mdns: packets and addresses from beyond the link are ignored', async () => {
+test.skipIf(!hasLan)('mdns: off-link packets and addresses are ignored', async () => {
   const lan = new Lan()
   const [home, near] = [lan.machine(), lan.machine()]
   const far = lan.machine({ addresses: ['44.1.1.20/24'] })

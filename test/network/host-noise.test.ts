@@ -34,7 +34,7 @@ async function secure(): Promise<[MessageStream, MessageStream]> {
   return [from.connection, to.connection]
 }
 
-test('noise: the pieces of a message take one write of the socket', async () => {
+test('noise: the pieces of a message are sent in one socket write', async () => {
   const [near, far] = await Promise.all([bareNode(), bareNode()])
   await far.libp2p.handle('/sink', () => {})
   const stream = await near.libp2p.dialProtocol(far.libp2p.getMultiaddrs(), '/sink')

@@ -18,7 +18,7 @@ function clockAt(ms = 0) {
   return clock
 }
 
-test('identity: created once and readable only by its owner, also when processes race', async () => {
+test('identity: is created once and readable only by its owner, even if processes race', async () => {
   const dir = tempDir()
   const path = join(dir, 'identity.key')
   const all = await Promise.all(Array.from({ length: 8 }, () => loadIdentity(path)))
@@ -37,7 +37,7 @@ test('identity: the permissions of a key that others can read are corrected and 
   expect((await stat(path)).mode & 0o777).toBe(0o600)
 })
 
-test('identity: a damaged key without a copy is an error, never a new identity', async () => {
+test('identity: a corrupt key without a copy is an error, and never yields a new identity', async () => {
   const path = join(tempDir(), 'identity.key')
   await loadIdentity(path)
   await rm(`${path}.copy`)
@@ -69,12 +69,12 @@ test('identity: every flipped bit in the key is detected without a copy, and is 
   // The two halves of the key follow four bytes of protobuf.
   for (let bit = 4 * 8; bit < good.length * 8; bit++) {
     await writeFile(path, good.with(bit >> 3, good[bit >> 3]! ^ (1 << (bit & 7))))
-    await expect(loadIdentity(path), `bit ${bit}`).rejects.toThrow(`${path} is corrupt`)
+    await expect(loadIdentity(path), `bit ${bit}`).rejects.toThrow(`${path} is damaged`)
   }
   expect(await readdir(dir)).toEqual(['identity.key'])
 })
 
-test('limiter: an address has a burst, then a rate; other addresses are not affected', () => {
+test('limiter: an address gets a burst and is then rate-limited; other addresses are unaffected', () => {
   const clock = clockAt()
   const limiter = new InboundLimiter(clock, { perSecond: 10, burst: 20, loopbackPerSecond: 500 })
   const admitted = (address: string, tries: number) =>
@@ -100,7 +100,7 @@ test('limiter: one IPv6 network counts as one address, and the table is bounded'
   expect(limiter.admit('2001:db8:1:2::4')).toBe(true)
 })
 
-test('log: routine failures of libp2p are debug lines, others warn once a minute', () => {
+test('log: routine libp2p failures are logged at debug level, and others warn once a minute', () => {
   const clock = clockAt()
   const { log, lines } = recordingLog()
   const stopping = new AbortController()
@@ -138,7 +138,7 @@ test('log: a format with too few or too many values still prints them all', () =
   expect(formatMessage(new Error('bare'), ['and'])).toBe('bare and')
 })
 
-test('agent: any name is decoded unchanged, and control characters are removed', () => {
+test('agent: any name round-trips, and control characters are removed', () => {
   fc.assert(
     fc.property(fc.string({ minLength: 1, maxLength: 40 }), (name) => {
       const shown = name.replace(/\p{C}/gu, '')
@@ -152,7 +152,7 @@ test('agent: any name is decoded unchanged, and control characters are removed',
   expect(nameOfAgent(undefined)).toBeUndefined()
 })
 
-test('known peers: kept across restarts, except old and damaged entries', async () => {
+test('known peers: are kept across restarts, except for old and corrupt entries', async () => {
   const clock = clockAt(1_000_000_000)
   const dir = tempDir()
   const tables = await openTables(dir)
@@ -183,7 +183,7 @@ test('known peers: kept across restarts, except old and damaged entries', async 
   expect(later.all().map(({ peerId }) => peerId)).toEqual(['asked'])
 })
 
-test('known peers: the list is bounded; peers unseen for longest are removed, explicit ones stay', async () => {
+test('known peers: the list is bounded; least recently seen peers are evicted, but explicit ones stay', async () => {
   const clock = clockAt(1_000_000_000)
   const tables = await openTables(tempDir())
   cleanUp(() => tables.close())
@@ -202,7 +202,7 @@ test('known peers: the list is bounded; peers unseen for longest are removed, ex
   expect(again.all()).toHaveLength(256)
 })
 
-test('known peers: reliable are members, those asked for, and those met a day ago', async () => {
+test('known peers: members, explicitly added peers and peers known for a day are reliable', async () => {
   const clock = clockAt(1_000_000_000)
   const tables = await openTables(tempDir())
   cleanUp(() => tables.close())
@@ -302,7 +302,7 @@ function freezeTime(): void {
 const pausesOf = (dials: Dialled['dials']) =>
   dials.slice(1).map(({ atMs }, at) => atMs - dials[at]!.atMs)
 
-test('redial: retries continue for ever, with growing pauses up to the limit', async () => {
+test('redial: retries indefinitely, with backoff up to the limit', async () => {
   freezeTime()
   const { redial, dials, up, connected } = redialler()
   redial.add(target('a'))

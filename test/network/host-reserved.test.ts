@@ -72,7 +72,7 @@ test('reserved connections: other protocols dial a new one when only a reserved 
   expect(forced).toEqual([true, true])
 })
 
-test('reserved connections: a connection from a joined dial is either reserved or shared', async () => {
+test('reserved connections: a connection from a coalesced dial is either reserved or shared', async () => {
   const [first, second] = [fakeConnection(), fakeConnection()]
   const one = world(first, first, second)
   await one.raft()
@@ -97,7 +97,7 @@ test('reserved connections: an inbound one is used in both directions, unless ot
   expect(protocols(free)).toEqual([RAFT])
 })
 
-test('reserved connections: cutting a stream closes its connection, unless others use it', async () => {
+test('reserved connections: aborting a stream closes its connection, unless others use it', async () => {
   const [lone, crowded] = [fakeConnection(), fakeConnection()]
   const { raft, open } = world(lone, crowded)
   const error = new DpsError('UNAVAILABLE', 'dead')

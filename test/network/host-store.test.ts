@@ -75,7 +75,7 @@ test('host store: thousands of writes in a row do not block the event loop', asy
   expect(turns).toBeGreaterThan(100)
 })
 
-test('host store: after closing it refuses writes, and its content is kept', async () => {
+test('host store: rejects writes after closing, and keeps its content', async () => {
   const dir = tempDir()
   const store = await openStore(dir)
   await store.put(key('/k'), Uint8Array.of(7))
@@ -87,7 +87,7 @@ test('host store: after closing it refuses writes, and its content is kept', asy
   expect(await contentOf(again, '/')).toEqual(new Map([['/k', 7]]))
 })
 
-test('host store: records of peers wait in memory until something else is written', async () => {
+test('host store: peer records are buffered in memory until something else is written', async () => {
   const store = await openStore()
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
@@ -109,7 +109,7 @@ test('host store: a second process on the same directory gets a clear error', as
   })
 })
 
-test("host store: kad-dht's hourly check sees only the records of others, and our expired ones are deleted", async () => {
+test("host store: kad-dht's hourly check sees only other peers' records, and our expired ones are deleted", async () => {
   const store = await openStore()
   store.setPeers('self', async () => true)
   const now = Date.now()
@@ -164,7 +164,7 @@ test('host store: the provider records of a peer are limited, and the oldest are
   expect(await contentOf(store, '/dht/provider/own0099')).toHaveLength(1)
 })
 
-test('host store: when there are too many records in total, the peers with the most lose some', async () => {
+test('host store: when there are too many records in total, those of the peers with the most are evicted', async () => {
   const store = await openStore(tempDir(), { peerRecordsMax: 400, recordsMax: 1000 })
   const now = Date.now()
   for (const peer of ['small 1', 'small 2']) await store.putProvider(names('a', 20), peer, now)
@@ -181,7 +181,7 @@ test('host store: when there are too many records in total, the peers with the m
   expect(counts.sort((a, b) => a - b).slice(0, 3)).toEqual([20, 20, 179])
 })
 
-test('host store: records that are on the disk at the start are counted', async () => {
+test('host store: records already on disk at startup are counted', async () => {
   const dir = tempDir()
   const before = await openStore(dir)
   const now = Date.now()
@@ -194,7 +194,7 @@ test('host store: records that are on the disk at the start are counted', async 
   expect(await recordsOf(store)).toEqual({ old: [...names('a', 30).slice(11), 'z'] })
 })
 
-test('host store: an answer has at most 20 providers, chosen at random', async () => {
+test('host store: a response has at most 20 providers, chosen at random', async () => {
   const store = await openStore()
   store.setPeers('self', async (peerId) => peerId !== 'p0007')
   for (const peer of names('p', 100)) await store.putProvider(['aaa'], peer, Date.now())

@@ -66,7 +66,7 @@ test('strangers: at most 16 addresses of a peer are kept', async () => {
   )
 })
 
-test('strangers: a DHT message longer than any valid one ends its stream', async () => {
+test('strangers: an oversized DHT message closes its stream', async () => {
   const a = await startHost()
   const stranger = await strangerAt(a)
   const multihash = multihashOf('long')
@@ -114,7 +114,7 @@ test('strangers: the provider records of one peer are limited', async () => {
   expect(await count(honest)).toBe(10)
 })
 
-test('strangers: nothing is kept of peers that are gone', async () => {
+test('strangers: no state is kept for departed peers', async () => {
   const a = await startHost({ addressAgeMs: 360 })
   const peers = async () => {
     const keys: string[] = []
@@ -127,7 +127,7 @@ test('strangers: nothing is kept of peers that are gone', async () => {
   await eventually('only this node itself', async () => (await peers()) === 1)
 })
 
-test('strangers: their connections do not keep a node from dialling a peer that it knows', async () => {
+test('strangers: their connections do not prevent a node from dialling a known peer', async () => {
   let dials = 0
   const server = createServer((socket) => {
     dials++

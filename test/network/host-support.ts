@@ -96,9 +96,10 @@ export async function rawPeer(addr: string): Promise<RawPeer> {
 }
 
 /**
- * Keeps the timeouts that libp2p starts from now on from firing, so that they can't end a stream or connection that the
- * test waits for. libp2p and its DHT create them with `AbortSignal.timeout`. Call it after starting the hosts, because
- * they need their timeouts again to stop. It disables the limit of `bounded` too, so wait with `eventually`.
+ * Keeps the timeouts that libp2p starts from now on from firing, so that they can't end a stream or
+ * connection that the test waits for. libp2p and its DHT create them with `AbortSignal.timeout`.
+ * Call it after starting the hosts, because they need their timeouts again to stop. It disables the
+ * limit of `bounded` too, so wait with `eventually`.
  *
  * @param exceptMs the duration of the timeout under test, which still fires
  */

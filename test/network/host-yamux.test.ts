@@ -1,4 +1,7 @@
-/** Limits for what a peer may send below yamux. The tests set low limits, and send one more than is allowed. */
+/**
+ * Limits for what a peer may send below yamux. The tests set low limits, and send one more than is
+ * allowed.
+ */
 import { multiaddrConnectionPair } from '@libp2p/utils'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { expect, test } from 'vitest'
@@ -50,13 +53,16 @@ test.each<[string, Buffer[]]>([
       yamuxFrame({ type: data, streamId: 99, length: ABOVE }),
     ],
   ],
-])('yamux: a frame %s that is too large costs the connection at its header', async (_, frames) => {
-  const { near, far } = limitedPair()
-  for (const frame of frames) near.send(frame)
-  await eventually('the connection is cut', () => far.status === 'aborted')
-})
+])(
+  'yamux: a frame %s that is too large closes the connection as soon as its header is read',
+  async (_, frames) => {
+    const { near, far } = limitedPair()
+    for (const frame of frames) near.send(frame)
+    await eventually('the connection is cut', () => far.status === 'aborted')
+  },
+)
 
-test('yamux: a host accepts a frame as large as its window, with any content, and no larger one', async () => {
+test('yamux: a host accepts a frame with any content up to its window size, but no larger', async () => {
   const peer = await rawPeer((await startHost()).addr)
   const tooLarge = yamuxFrame({ type: data, streamId: 99, length: 2 * MIB + 1 })
   peer.wire.send(yamuxFrame({ type: data, streamId: 99, body: Buffer.alloc(2 * MIB, tooLarge) }))
@@ -87,7 +93,7 @@ test('yamux: the window is renewed when an eighth of it is used', async () => {
   expect(updates).toBe(1)
 })
 
-test('yamux: frames that arrive while nothing can be written are limited', async () => {
+test('yamux: frames that arrive while writes are blocked are limited', async () => {
   const { far, muxer } = limitedPair()
   far.send = () => true
   far.onData(opened)
@@ -111,7 +117,7 @@ test.each<[string, Buffer]>([
     'opens and resets streams',
     Buffer.concat([opened, yamuxFrame({ type: windowUpdate, flags: RST, streamId: 1 })]),
   ],
-])('yamux: a peer that only %s is cut off above the limit', async (_, frames) => {
+])('yamux: a peer that only %s is disconnected above the limit', async (_, frames) => {
   const { far, muxer } = limitedPair()
   let handled = 0
   far.send = () => ++handled > 0
@@ -136,7 +142,7 @@ test.each<[string, Buffer[]]>([
   for (let sent = 0; sent <= LIMITS.idleFramesMax; sent++) checker.read(bytes, 100)
 })
 
-test('yamux: the frames of one packet are handled over several turns of the event loop', async () => {
+test('yamux: the frames of one packet are handled over several event loop ticks', async () => {
   const FRAMES = 3 * LIMITS.framesPerTurn
   const pings = repeated(yamuxFrame({ type: ping, flags: SYN, length: 1 }), FRAMES)
   const connections = Array.from({ length: 3 }, () => limitedPair().far)
@@ -158,7 +164,7 @@ test('yamux: the frames of one packet are handled over several turns of the even
   }
 })
 
-test('yamux: what arrives while frames wait is handled after them', async () => {
+test('yamux: data that arrives while frames are queued is handled after them', async () => {
   const { near, far, muxer } = limitedPair()
   const received: number[] = []
   muxer.addEventListener('stream', ({ detail }) => {

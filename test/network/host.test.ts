@@ -15,7 +15,7 @@ function connected(host: Host, peerId: string): Promise<unknown> {
   return eventually('connected', () => host.isConnected(peerId))
 }
 
-test('host: protocols can be added at any moment of its start', async () => {
+test('host: protocols can be added at any point during startup', async () => {
   const { start } = Host.prototype
   const protocols: string[] = []
   const starting = vi.spyOn(Host.prototype, 'start').mockImplementation(async function (
@@ -68,7 +68,7 @@ test('host: listens on a free port, reports its addresses, and serves its protoc
   expect(host.protocols()).not.toContain('/dps/test/1.0.0')
 })
 
-test('host: a port in use is an error that names it, and nothing keeps running', async () => {
+test('host: a port in use is reported in the error, and nothing is left running', async () => {
   const a = await startHost()
   const dir = tempDir()
   const port = portOf(a.addr)
@@ -81,7 +81,7 @@ test('host: a port in use is an error that names it, and nothing keeps running',
   expect(again.host.addrs()).toHaveLength(1)
 })
 
-test('host: an invalid address is an error that names it', async () => {
+test('host: an invalid address is reported in the error', async () => {
   for (const init of [{ listen: ['4101'] }, { bootstrap: ['/ip4/1.2.3/tcp/1'] }]) {
     await expect(startHost(init)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   }
@@ -91,7 +91,7 @@ test('host: an invalid address is an error that names it', async () => {
   })
 })
 
-test('host: a failed connection says why', async () => {
+test('host: a failed connection reports the reason', async () => {
   const a = await startHost()
   const impatient = await startHost({ dialTimeoutMs: 500 })
   const silent = createServer()
@@ -112,7 +112,7 @@ test('host: a failed connection says why', async () => {
   await expect(at(STRANGER)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   await expect(at(`/ip4/127.0.0.1/tcp/${portOf(b.addr)}/p2p/${STRANGER}`)).rejects.toMatchObject({
     code: 'UNAVAILABLE',
-    message: expect.stringContaining('another peer answers'),
+    message: expect.stringContaining('a different peer responded'),
   })
   await expect(impatient.host.connect(`/ip4/127.0.0.1/tcp/${port}`)).rejects.toMatchObject({
     code: 'DEADLINE_EXCEEDED',
@@ -131,7 +131,7 @@ test('host: a protocol that the peer does not serve is UNIMPLEMENTED', async () 
   })
 })
 
-test('host: a bootstrap peer is dialled until it answers, and again after an outage', async () => {
+test('host: a bootstrap peer is dialled until it responds, and again after an outage', async () => {
   const dir = tempDir()
   const first = await startHost({ dir })
   const listen = [`/ip4/127.0.0.1/tcp/${portOf(first.addr)}`]
@@ -154,7 +154,7 @@ test('host: a bootstrap peer is dialled until it answers, and again after an out
   await connected(b.host, first.host.peerId)
 })
 
-test('host: a bootstrap address may lack a peer id, or be that of this node', async () => {
+test("host: a bootstrap address may omit the peer id, or be this node's own", async () => {
   const { log, lines } = recordingLog()
   const a = await startHost()
   const own = tempDir()
@@ -202,7 +202,7 @@ test('host: the connections of one peer are limited', async () => {
   })
 })
 
-test('host: peers are found by id prefix or name, and an ambiguous text is an error', async () => {
+test('host: peers are found by id prefix or name, and an ambiguous match is an error', async () => {
   const a = await startHost()
   const b = await startHost({ name: 'twin', bootstrap: [a.addr] })
   const c = await startHost({ name: 'twin', bootstrap: [a.addr] })
@@ -244,7 +244,7 @@ test("host: another peer can't take a member's name", async () => {
   await expect(a.host.resolvePeer('12D3KooW')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 })
 
-test('host: a damaged DHT database is renamed, and the node starts', async () => {
+test('host: a corrupt DHT database is renamed, and the node starts', async () => {
   const { log, lines } = recordingLog()
   const a = await startHost()
   await a.stop()

@@ -23,7 +23,7 @@ async function read(lengthBytes: number, limits: { maxLengthLength?: number } = 
 test.for([
   [2, { maxLengthLength: 2 }],
   [8, {}],
-] as const)('lpStream: reads at most %i bytes of a length', async ([max, limits]) => {
+] as const)('lpStream: reads at most %i bytes of a length prefix', async ([max, limits]) => {
   expect(await read(max, limits)).toEqual({ outcome: 'read', decodedBytes: max })
   expect(await read(max + 1, limits)).toEqual({
     outcome: 'InvalidDataLengthLengthError',

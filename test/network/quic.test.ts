@@ -24,7 +24,7 @@ async function streamBetween(): Promise<{ sender: Stream; receiver: Stream; a: T
 }
 
 describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
-  test('a listener on all addresses reports those that the machine has now', async () => {
+  test("a wildcard listener reports the machine's current addresses", async () => {
     const { host } = await startQuic({ listen: ['/ip4/0.0.0.0/udp/0/quic-v1'] })
     const changed = { eth0: [{ address: '192.0.2.7', family: 'IPv4' }] }
     const spy = vi.spyOn(os, 'networkInterfaces').mockReturnValue(changed as never)
@@ -60,7 +60,7 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
     expect(receiver.status).toBe('reset')
   })
 
-  test('a reserved protocol gets a connection of its own', async () => {
+  test('a reserved protocol gets its own connection', async () => {
     const [a, b] = [await startQuic(), await startQuic()]
     await b.host.handle(DATA, () => {}, LIMITS)
     await b.host.handle(RESERVED, () => {}, { ...LIMITS, reserveConnection: true })
@@ -75,7 +75,7 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
     expect(other).not.toBe(one)
   })
 
-  test('the limits of connections apply', async () => {
+  test('connection limits apply', async () => {
     const inbound = { loopbackPerSecond: 0 }
     const [closed, full] = [await startQuic({ inbound }), await startQuic({ maxConnections: 1 })]
     const [first, second] = [await startQuic(), await startQuic()]
@@ -86,7 +86,8 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
 
     await first.host.connect(full.addr)
     const oldest = await eventually('the first peer', () => full.host.libp2p.getConnections()[0])
-    // The DHT of the first peer may dial again, and take the only place back before this call returns.
+    // The DHT of the first peer may dial again, and take the only place back before this call
+    // returns.
     await second.host.connect(full.addr).catch(() => {})
     await eventually('the first connection has made room', () => oldest.status !== 'open')
   })
@@ -108,7 +109,7 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
     await expect(kadPing(stranger)).rejects.toThrow()
   })
 
-  test('a peer with both transports is dialled with TCP', async () => {
+  test('a peer with both transports is dialled over TCP', async () => {
     const listen = [QUIC_LOOPBACK, '/ip4/127.0.0.1/tcp/0']
     const [a, b] = [await startHost({ listen }), await startHost({ listen })]
     await a.host.learn(b.host.peerId, b.host.addrs())
@@ -116,12 +117,12 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
     expect(a.host.peers()[0]?.addr).toContain('/tcp/')
   })
 
-  test('a node without QUIC says why it cannot dial such an address', async () => {
+  test('a node without QUIC explains why it cannot dial a QUIC address', async () => {
     const [a, b] = [await startHost(), await startQuic()]
     await expect(a.host.connect(b.addr)).rejects.toThrow('this node uses only TCP')
   })
 
-  test('a port in use is named', async () => {
+  test('a port in use is reported', async () => {
     const { addr } = await startQuic()
     const listen = [addr.replace(/\/p2p\/.*/, '')]
     await expect(startHost({ listen })).rejects.toThrow(/^port \d+ is in use/)

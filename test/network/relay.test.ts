@@ -37,7 +37,7 @@ async function apart() {
   return { relay, a, b, ids, streams }
 }
 
-test('relay: members talk through a third one, and strangers do not', async () => {
+test('relay: members can communicate through a third member, but strangers cannot', async () => {
   const { relay, a, b, ids } = await apart()
   expect(await a.host.ping(b.host.peerId)).toBeGreaterThan(0)
   const through = `${relay.addr}/p2p-circuit/p2p/${b.host.peerId}`
@@ -53,7 +53,7 @@ test('relay: members talk through a third one, and strangers do not', async () =
   await expect(a.host.ping(b.host.peerId)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
-test('relay: an open connection ends when one of its members is removed', async () => {
+test('relay: an open connection is closed when one of its members is removed', async () => {
   const { a, b, ids, streams } = await apart()
   const sender = await a.host.openStream(b.host.peerId, PROTOCOL)
   const receiver = await eventually('a stream', () => streams[0])
@@ -65,7 +65,7 @@ test('relay: an open connection ends when one of its members is removed', async 
   expect(received).toBe(0)
 })
 
-test('relay: speaks circuit relay v2 with other programs', async () => {
+test('relay: interoperates with other circuit relay v2 implementations', async () => {
   const { relay, b, ids } = await apart()
   const other = await createLibp2p({
     addresses: { listen: [] },
@@ -120,7 +120,7 @@ test('relay: a slow receiver slows down the sender', { tags: 'slow' }, async () 
   await eventually('everything', () => received === total)
 })
 
-test('relay: passes on the last bytes of a sender that has finished while it was paused', async () => {
+test('relay: forwards the last bytes of a sender that finished while paused', async () => {
   const [[sender, fromSender], [toReceiver, receiver]] = [await streamPair(), await streamPair()]
   joinStreams(fromSender, toReceiver, () => true)
   fromSender.pause()

@@ -1,4 +1,7 @@
-/** The window on a line that is only calculated: it has a rate, a round trip, and a buffer without an end. */
+/**
+ * The window on a line that is only calculated: it has a rate, a round trip, and a buffer without
+ * an end.
+ */
 import type { StreamMuxer } from '@libp2p/interface'
 import { expect, test, vi } from 'vitest'
 import { addSendWindow, SendWindow, sendWindowOf } from '../../src/network/frames/send-window.js'
@@ -11,7 +14,10 @@ interface Line {
   foreignMs?: number
 }
 
-/** Sends for a minute. @returns the share of the line that was used, and the longest queue, both in the second half */
+/**
+ * Sends for a minute. @returns the share of the line that was used, and the longest queue, both in
+ * the second half
+ */
 function sendOn({ bytesPerMs, roundTripMs, foreignMs = 0 }: Line) {
   let [nowMs, freeAtMs, usedMs, queueMs] = [0, 0, 0, 0]
   const answersAtMs: number[] = []
@@ -32,7 +38,7 @@ function sendOn({ bytesPerMs, roundTripMs, foreignMs = 0 }: Line) {
       window.request(Infinity, send)
     }
     nowMs = answersAtMs.shift()!
-    window.onAnswer()
+    window.onPingResponse()
   }
   return { share: usedMs / 30_000, queueMs }
 }
@@ -46,13 +52,13 @@ test.each<Line>([
   { bytesPerMs: 12_500, roundTripMs: 100 },
   { bytesPerMs: 125_000, roundTripMs: 1 },
   { bytesPerMs: 1_250, roundTripMs: 40, foreignMs: 400 },
-])('send window: fills the line, and keeps its queue short: %j', (line) => {
+])('send window: saturates the link, and keeps its queue short: %j', (line) => {
   const { share, queueMs } = sendOn(line)
   expect(share).toBeGreaterThan(0.8)
   expect(queueMs).toBeLessThan(300)
 })
 
-test('send window: keeps nothing of a socket that was destroyed while it waited', async () => {
+test('send window: retains nothing for a socket destroyed while waiting', async () => {
   const [send, ignore] = [vi.fn(), () => {}]
   const fake = {
     status: 'open',
@@ -71,6 +77,6 @@ test('send window: keeps nothing of a socket that was destroyed while it waited'
   expect(send).toHaveBeenCalled()
   socket.destroy()
   send.mockClear()
-  for (let answers = 0; answers < 10; answers++) sendWindowOf(stream)!.onAnswer()
+  for (let answers = 0; answers < 10; answers++) sendWindowOf(stream)!.onPingResponse()
   expect(send).not.toHaveBeenCalled()
 })

@@ -30,7 +30,7 @@ function disk() {
   return { state, start, pass }
 }
 
-test('contribution: is saved once soon after changes, never while idle, and at a stop', async () => {
+test('contribution: is saved once soon after changes and at shutdown, but never while idle', async () => {
   const { state, start, pass } = disk()
   const killed = await start()
   killed.add('servedBytes', 5)
@@ -49,7 +49,7 @@ test('contribution: is saved once soon after changes, never while idle, and at a
   expect((await start()).totals()).toEqual({ storedBytes: 7, servedBytes: 6, provenRanges: 2 })
 })
 
-test("contribution: a record that can't be read at the start is not overwritten", async () => {
+test("contribution: a record that can't be read at startup is not overwritten", async () => {
   const { state, start, pass } = disk()
   state.value = Buffer.from('{"servedBytes":100}')
   state.isFailing = true

@@ -36,7 +36,10 @@ function commandsFor(dataDir: string) {
   return { dataDir, run, ok, fileOf, start, expectFiles }
 }
 
-/** A stopped node with three files and a sealed state. `killed` is a copy of it, as `kill -9` would have left it. */
+/**
+ * A stopped node with three files and a sealed state. `killed` is a copy of it, as `kill -9` would
+ * have left it.
+ */
 async function stoppedNode() {
   const [node, killed] = [commandsFor(tempDir()), commandsFor(tempDir())]
   const peer = await node.start()
@@ -56,7 +59,7 @@ function flip(path: string, at: (file: Buffer) => number = ({ length }) => lengt
 
 const remove = (path: string) => rmSync(path, { recursive: true })
 
-test('a corrupt log after a clean stop costs nothing, and needs no person', async () => {
+test('a corrupt log after a clean shutdown loses nothing, and needs no manual intervention', async () => {
   const { node } = await stoppedNode()
   flip(node.fileOf('raft/log', /\.log$/))
   await node.start()
@@ -65,7 +68,7 @@ test('a corrupt log after a clean stop costs nothing, and needs no person', asyn
 })
 
 test.for(['corrupt', 'truncated'])(
-  'a %s log after a crash waits for a person, and says how to go on',
+  'a %s log after a crash waits for an operator, and explains how to continue',
   async (how) => {
     const { killed } = await stoppedNode()
     const log = killed.fileOf('raft/log', /\.log$/)
@@ -84,7 +87,7 @@ test.for(['corrupt', 'truncated'])(
   },
 )
 
-test('if the state and its log are gone, the start names salvage, which saves the sealed files', async () => {
+test('if the state and its log are gone, startup suggests salvage, which recovers the sealed files', async () => {
   const { node } = await stoppedNode()
   for (const name of ['state-0', 'log', 'log.promises']) remove(join(node.dataDir, 'raft', name))
   const { hint } = await node.start().then(
@@ -98,7 +101,7 @@ test('if the state and its log are gone, the start names salvage, which saves th
   for (const name of NAMES) expect(readFileSync(join(out, name), 'utf8')).toBe(name)
 })
 
-test('salvage without a state folder saves everything from the log', async () => {
+test('salvage without a state folder recovers everything from the log', async () => {
   const { node } = await stoppedNode()
   remove(join(node.dataDir, 'raft', 'state-0'))
   const out = join(tempDir(), 'rescued')
@@ -106,7 +109,7 @@ test('salvage without a state folder saves everything from the log', async () =>
   expect(readdirSync(out).sort()).toEqual(NAMES)
 })
 
-test('salvage fails, rather than saves no files, if no names are left', async () => {
+test('salvage fails instead of recovering zero files if no names are left', async () => {
   const { node } = await stoppedNode()
   for (const name of ['state-0', 'log', 'pages']) remove(join(node.dataDir, 'raft', name))
   const { code, stderr } = await cli(['salvage', node.dataDir, '--to', join(tempDir(), 'rescued')])
@@ -114,19 +117,21 @@ test('salvage fails, rather than saves no files, if no names are left', async ()
   expect(stderr).toMatch(/missing/)
 })
 
-test('verify on a running node finds a table of the state that has become corrupt, and the node rebuilds it', async () => {
+test('verify on a running node finds a corrupt state table, and the node rebuilds it', async () => {
   const { node } = await stoppedNode()
   await node.start()
   await node.expectFiles()
   // The checksum of its index, which LevelDB doesn't read.
   flip(node.fileOf('raft/state-0', /\.ldb$/), ({ length }) => length - 49)
-  expect((await node.run('verify')).stderr).toMatch(/is corrupt.*\nhint: try again/)
+  expect((await node.run('verify')).stderr).toMatch(
+    /is corrupt.*\nhint: the node rebuilds .* try again/,
+  )
   await eventually('it works again', async () => (await node.run('verify')).code === 0)
   await node.expectFiles()
   expect(await node.ok('status')).not.toContain('clock')
 })
 
-test('an older raft/ frees no newer files, so that the mistake can be undone', async () => {
+test('an outdated raft/ does not free newer files, so the mistake can be undone', async () => {
   const { node } = await stoppedNode()
   const [raft, old, newer] = [join(node.dataDir, 'raft'), tempDir(), join(tempDir(), 'raft')]
   cpSync(raft, old, { recursive: true })
@@ -151,7 +156,7 @@ test('an older raft/ frees no newer files, so that the mistake can be undone', a
   expect(await node.ok('cat /later')).toBe('later')
 })
 
-test('the history survives a corrupt index of its pages', async () => {
+test('the history survives a corrupt page index', async () => {
   const { node } = await stoppedNode()
   const peer = await node.start()
   await node.ok('rm /first')
@@ -164,7 +169,7 @@ test('the history survives a corrupt index of its pages', async () => {
   })
 })
 
-test('a purge also covers the checkpoint, and a state that was set aside', async () => {
+test('a purge also covers the checkpoint and a quarantined state', async () => {
   const { node } = await stoppedNode()
   truncateSync(node.fileOf('raft/state-0', /^CURRENT$/))
   let peer = await node.start()

@@ -1,4 +1,7 @@
-/** What a node says about itself and its cluster when disks hang, its replica stops, or files can't be read. */
+/**
+ * What a node says about itself and its cluster when disks hang, its replica stops, or files can't
+ * be read.
+ */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { loadSettings } from '../../src/config/config.js'
@@ -50,7 +53,7 @@ function clusterWith(failure: DpsError | undefined) {
   }
 }
 
-test('health: a disk that hangs fails health and readiness, and the status still answers', async () => {
+test('health: a hung disk fails health and readiness, and status still responds', async () => {
   const problems = () => [new DpsError('UNAVAILABLE', 'the disk of /d hangs')]
   const control = await controlWith({
     dir: {},
@@ -62,7 +65,7 @@ test('health: a disk that hangs fails health and readiness, and the status still
   expect([content, control.ready()]).toEqual([undefined, false])
 })
 
-test('health: a node whose replica has stopped is not ready, unless people must reach it to free space', async () => {
+test('health: a node whose replica has stopped is not ready, unless users must reach it to free space', async () => {
   const stateAfter = async (failure: DpsError | undefined) => {
     const control = await controlWith({ cluster: clusterWith(failure) })
     return { ok: (await control.health()).ok, ready: control.ready() }
@@ -80,7 +83,7 @@ test.for([
   [{ id: 'history', level: 'critical', node: '' }, false],
   [{ id: 'away/q', level: 'warning', node: 'q' }, true],
   [{ id: 'disk/d/q', level: 'critical', node: 'q' }, true],
-] as const)('health: lists the alert %o of the dashboard, and stays ready', async ([alert, ok]) => {
+] as const)('health: lists the dashboard alert %o, and stays ready', async ([alert, ok]) => {
   const alerts = [{ ...alert, message: 'what', hint: 'how' }]
   const control = await controlWith({
     watch: { cluster: () => ({ peerId: 'p', alerts, files: FILES }) },
@@ -91,9 +94,17 @@ test.for([
 })
 
 test.for([
-  ['a leader', { cluster: { ...clusterWith(undefined), isElecting: true } }, /^no leader yet/],
-  ['the extents', { watch: { cluster: () => ({ alerts: [] }) } }, /still reading the state/],
-] as const)('health: is not ok while it waits in vain for %s', async ([, parts, message]) => {
+  [
+    'a leader',
+    { cluster: { ...clusterWith(undefined), isElecting: true } },
+    /^no leader has been elected yet/,
+  ],
+  [
+    'the extents',
+    { watch: { cluster: () => ({ alerts: [] }) } },
+    /still loading the cluster state/,
+  ],
+] as const)('health: is not ok while it is stuck waiting for %s', async ([, parts, message]) => {
   const control = await controlWith(parts)
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   onTestFinished(() => void vi.useRealTimers())
@@ -105,7 +116,7 @@ test.for([
   })
 })
 
-test('health: warns of missing copies, unless they are being made', async () => {
+test('health: warns about missing copies, unless they are being created', async () => {
   const healthWith = async (secondsLeft: number | undefined) => {
     const files = { ...FILES, failuresTolerated: 0, underReplicated: 1, secondsLeft }
     return await (await controlWith({ watch: { cluster: () => ({ alerts: [], files }) } })).health()
@@ -115,7 +126,7 @@ test('health: warns of missing copies, unless they are being made', async () => 
   expect(await healthWith(5)).toMatchObject({ ok: true, problems: [] })
 })
 
-test('health: waits for the end of a short election', async () => {
+test('health: waits for a short election to finish', async () => {
   let looks = 0
   const cluster = Object.defineProperty(clusterWith(undefined), 'isElecting', {
     get: () => ++looks < 2,

@@ -1,4 +1,7 @@
-/** An idle node lets its disks sleep and wakes rarely. `npm run bench -- idle` measures the same with real nodes. */
+/**
+ * An idle node lets its disks sleep and wakes rarely. `npm run bench -- idle` measures the same
+ * with real nodes.
+ */
 
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
@@ -107,7 +110,7 @@ test('idle: a change restores the full pace, and the records are saved with it',
   expect((await runUntil(2 * HOUR_MS)).writes).toEqual([])
 })
 
-test('idle: the records are saved at the stop', async () => {
+test('idle: the records are saved at shutdown', async () => {
   const { runUntil, stop, writes } = await startParts()
   await runUntil(10 * MINUTE_MS)
   await stop()

@@ -1,5 +1,7 @@
 // @module-tag full
-/** What ends when a node is removed, and when it is reported as lost. Whole nodes in this process. */
+/**
+ * What ends when a node is removed, and when it is reported as lost. Whole nodes in this process.
+ */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -96,7 +98,7 @@ async function s3KeysOf({ client }: LocalPeer): Promise<string[]> {
   return (await client.s3.listKeys({})).keys.map(({ id }) => id)
 }
 
-test('a removed node takes the access of its owner with it, and that of people stays', async () => {
+test("removing a node revokes its owner's access, but other users keep theirs", async () => {
   const [a, w] = (await startPeers(2, FAST)) as [LocalPeer, LocalPeer]
   const usedByW = (await a.client.cluster.listInvitations({})).invitations[0]!
   expect(usedByW).toMatchObject({ createdBy: 'n0', usedBy: ['n1'], usesLeft: 1 })
@@ -146,12 +148,12 @@ test('a removed node takes the access of its owner with it, and that of people s
   const env = { DPS_NODE: a.node.api.url, DPS_TOKEN: later.secret }
   expect(await cli(['node', 'remove', '--lost', 'n1'], { env })).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('check that you know all members (n0)'),
+    stdout: expect.stringContaining('check that you recognize all members (n0)'),
   })
   expect([await works(a, later.secret), await works(a, ofMira.secret)]).toEqual([false, false])
 })
 
-test('a lost node is locked out, also of a member that was offline, and a second report changes nothing', async () => {
+test('a lost node is locked out, even by a member that was offline, and a second report changes nothing', async () => {
   const [a, b, w, away] = (await startPeers(4, WITH_TLS)) as [
     LocalPeer,
     LocalPeer,
@@ -228,7 +230,7 @@ test('a lost node is locked out, also of a member that was offline, and a second
   expect((await a.client.cluster.showAuthority({})).current).toEqual(current)
 })
 
-test('the authority can be replaced alone, and an invitation can be ended', async () => {
+test('the authority can be replaced on its own, and an invitation can be revoked', async () => {
   const [peer, other] = [await startPeer('a', WITH_TLS), await startPeer('b', FAST)]
   const { cluster } = peer.client
   const before = await eventually('a certificate', () => signerOf(peer))

@@ -31,7 +31,7 @@ async function started(
   return { node, client }
 }
 
-test('node API: two nodes connect, see each other, find contents and disconnect', async () => {
+test('node API: two nodes connect, see each other, find content and disconnect', async () => {
   const [a, b] = [await started('a'), await started('b')]
   const { peerId } = b.node
   expect(await a.client.node.id({})).toMatchObject({ peerId: a.node.peerId, name: 'a' })
@@ -70,7 +70,7 @@ test('node API: two nodes connect, see each other, find contents and disconnect'
   expect(lost?.error).not.toBe('')
 })
 
-test('node API: each of two nodes in one process lists its own workers, also in its metrics', async () => {
+test('node API: two nodes in one process each list their own workers, including in their metrics', async () => {
   const [a, b] = [await started('a'), await started('b', { 'node.mode': 'local_only' })]
   const namesOf = async ({ client }: typeof a) =>
     (await client.node.listWorkers({})).workers.map(({ name }) => name)
@@ -101,7 +101,7 @@ test('node API: each of two nodes in one process lists its own workers, also in 
   ).toBeLessThanOrEqual(workers.find(({ name }) => name === 'public-chunk-counts')!.steps)
 })
 
-test('node API: a node that should have no network says so', async () => {
+test('node API: a node with networking disabled says so', async () => {
   const { client } = await started('alone', { 'node.mode': 'local_only' })
   const { online, mode, peers } = await client.node.status({})
   expect({ online, mode, peers }).toEqual({ online: false, mode: 'local_only', peers: 0 })
@@ -112,7 +112,7 @@ test('node API: a node that should have no network says so', async () => {
   })
 })
 
-test('node API: a member reads the private files of another one, also from its disk', async () => {
+test("node API: a member reads another member's private files, including from its disk", async () => {
   const [a, b] = [await started('a'), await started('b')]
   const put = async (text: string, path: string) => {
     await a.client.put({ text }, path)
@@ -129,7 +129,7 @@ test('node API: a member reads the private files of another one, also from its d
   expect(members.map(({ name }) => name).sort()).toEqual(['a', 'b'])
 })
 
-test('node API: an erasure coded file leaves a node that is drained', async () => {
+test('node API: an erasure-coded file is moved off a drained node', async () => {
   const nodes = []
   for (const name of ['a', 'b', 'c', 'd']) nodes.push(await started(name))
   const [a, ...others] = nodes as [(typeof nodes)[0], ...typeof nodes]

@@ -24,7 +24,7 @@ async function newNode(dataDir?: string) {
 }
 
 describe('node: start and stop', () => {
-  test('a stop during the start leaves nothing running', async () => {
+  test('stopping during startup leaves nothing running', async () => {
     const dataDir = tempDir()
     const node = await newNode(dataDir)
     const starting = node.start()
@@ -59,7 +59,7 @@ describe('node: start and stop', () => {
   })
 })
 
-test('node: changes of the namespace reach a client, which can continue after them', async () => {
+test('node: namespace changes reach a client, which can resume after them', async () => {
   const node = await newNode()
   await node.start()
   const client = new ApiClient(node.api)

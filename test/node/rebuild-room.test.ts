@@ -1,5 +1,7 @@
 // @module-tag full
-/** A cluster whose disks are nearly full is rebuilt from its history. Whole nodes in this process. */
+/**
+ * A cluster whose disks are nearly full is rebuilt from its history. Whole nodes in this process.
+ */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -21,7 +23,7 @@ async function ok(peer: LocalPeer, ...words: string[]): Promise<string> {
 const until = (what: string, condition: () => Promise<boolean>) =>
   eventually(what, condition, { timeoutMs: 120_000 })
 
-test('a rebuild needs no room for large coded files, and says so if small ones lack it', async () => {
+test("a rebuild needs no free space for large erasure-coded files, and reports if small ones don't fit", async () => {
   const before = await startPeers(3)
   const [first] = before as [LocalPeer]
   const files = new Map([
@@ -61,7 +63,7 @@ test('a rebuild needs no room for large coded files, and says so if small ones l
   const [a, ...others] = peers as [LocalPeer, ...LocalPeer[]]
   await ok(a, 'history', 'rebuild', '--from', history)
   const waiting = await run(a, 'status')
-  expect(waiting.stdout).toMatch(/^Some files are not restored yet: the rebuild /)
+  expect(waiting.stdout).toMatch(/^Some files have not been restored yet: the rebuild /)
   expect(waiting.stdout).not.toContain('lost')
   const { token } = await a.client.cluster.invite({ uses: 2 })
   for (const { client } of others) await client.cluster.join({ token })
@@ -75,11 +77,13 @@ test('a rebuild needs no room for large coded files, and says so if small ones l
     return unreadable.join() === 'unavailable /small/a,unavailable /small/b'
   })
   await until('the lack of room is known', async () =>
-    (await run(a, 'status')).stdout.includes('more room'),
+    (await run(a, 'status')).stdout.includes('more free space'),
   )
   const { stdout: status } = await run(a, 'status')
-  expect(status).toMatch(/^Some files are not restored yet: the rebuild needs more room on n\d/)
-  expect(status).not.toMatch(/lost|away/)
+  expect(status).toMatch(
+    /^Some files have not been restored yet: the rebuild needs more free space on n\d/,
+  )
+  expect(status).not.toMatch(/lost|offline|not mounted/)
   expect((await run(a, 'repair', 'ls')).stderr).toContain(
     'the rebuild has not restored all files yet',
   )

@@ -9,7 +9,7 @@ import { type MetaDb, openMeta } from '../../src/store/index.js'
 import { all } from '../support/chunk-store-suite.js'
 import { eventually, tempDir } from '../support/temp.js'
 
-test('a repair of meta/ keeps the files and the used invitations, and forgets the looks at kept folders', async () => {
+test('a repair of meta/ keeps the files and used invitations, and discards the scans of kept folders', async () => {
   const dataDir = tempDir()
   const flags = { 'node.mode': 'local_only', 'api.listen': '127.0.0.1:0', 'log.level': 'error' }
   const settings = await loadSettings({ dataDir, flags, env: {} })

@@ -9,7 +9,7 @@ import { startPeer, startPeers } from '../support/nodes.js'
 import { partsOf, put, spaceOf } from '../support/space.js'
 import { eventually, tempDir } from '../support/temp.js'
 
-test('space: a full node refuses writes, says what takes the space, and has room after the advised command', {
+test('space: a full node rejects writes, reports what uses the space, and has free space after the suggested command', {
   tags: 'slow',
 }, async () => {
   const { client, dataDir } = await startPeer('a', { 'store.capacity': 64 * MIB })
@@ -41,7 +41,7 @@ test('space: a full node refuses writes, says what takes the space, and has room
   await put(client, '/f', 20, 4)
 })
 
-test('space: a file that was read through a node is cache there, and garbage on all nodes once it is deleted', {
+test('space: a file read through a node is cached there, and becomes garbage on all nodes once it is deleted', {
   tags: 'slow',
 }, async () => {
   const peers = await startPeers(2)

@@ -1,5 +1,8 @@
 // @module-tag full
-/** What a node serves while it has no quorum, and which clusters keep theirs while a laptop is closed. */
+/**
+ * What a node serves while it has no quorum, and which clusters keep theirs while a laptop is
+ * closed.
+ */
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { READING_COMMANDS } from '../../src/cli/program/reading.js'
 import { connect } from '../../src/index.js'
@@ -26,7 +29,7 @@ async function put(peer: LocalPeer, path: string, body: string): Promise<void> {
 
 const run = ({ dataDir }: LocalPeer, ...args: string[]) => cli([...args, '--data-dir', dataDir])
 
-test('without a quorum, a node serves its replica to people, says since when, and fails for those who need the truth', async () => {
+test('without a quorum, a node serves stale reads to users, reports their age, and fails consistent reads', async () => {
   const startMs = Date.now()
   const [first, other] = (await startPeers(2, FAST)) as [LocalPeer, LocalPeer]
   let peer = first
@@ -213,7 +216,7 @@ describe('with a laptop', () => {
     const laptop = await join(desktop, 'laptop', '\n')
     expect(laptop.stderr).toContain('Join as a part-time node? [Y/n]')
     expect(laptop.stderr).toContain(
-      'while laptop is off, desktop reads and writes; while desktop is off, laptop can only read the files that it has',
+      'if laptop is offline, desktop can still read and write; if desktop is offline, laptop can only read the files that it has',
     )
     await put(laptop, '/a', 'from the laptop')
     await laptop.node.stop()
@@ -222,7 +225,7 @@ describe('with a laptop', () => {
     expect([await answer.text(), answer.headers.has(SINCE)]).toEqual(['from the laptop', false])
   })
 
-  test('a machine with the name of a member is told how to get its own, and stat shows it', async () => {
+  test('a machine with the same name as a member is told how to get its own, and stat shows it', async () => {
     const first = await startPeer('vm', FAST)
     const second = await join(first, 'vm')
     const [, id] = /node set (\w{12}) --name NAME/.exec(second.stderr) ?? []
@@ -230,7 +233,7 @@ describe('with a laptop', () => {
     const run = (...argv: string[]) => cli([...argv, '--data-dir', second.dataDir])
     expect(await run('node', 'set', id!, '--name', 'laptop')).toMatchObject({ code: 0 })
     await put(second, '/a', 'text')
-    expect((await run('stat', '/a')).stdout).toMatch(/^Holder +laptop$/m)
+    expect((await run('stat', '/a')).stdout).toMatch(/^Stored on +laptop$/m)
   })
 
   async function twoAndLaptop() {
@@ -240,7 +243,9 @@ describe('with a laptop', () => {
       /while (desktop or nas|nas or desktop) is off, nothing can be changed/,
     )
     const laptop = await join(desktop, 'laptop', 'y\n')
-    expect(laptop.stderr).toContain('while any one machine is off, the others read and write')
+    expect(laptop.stderr).toContain(
+      'if any one machine is offline, the others can still read and write',
+    )
     await eventually('all three vote', async () => {
       const { members } = await desktop.client.cluster.clusterStatus({})
       return members.filter(({ role }) => role === 'voter').length === 3
@@ -248,7 +253,7 @@ describe('with a laptop', () => {
     return { desktop, nas, laptop }
   }
 
-  test('one of two full-time nodes may fail while the laptop is on', async () => {
+  test('the loss of one of two full-time nodes is tolerated while the laptop is on', async () => {
     const { desktop, nas, laptop } = await twoAndLaptop()
     await desktop.node.stop()
     await put(nas, '/a', 'still written')
@@ -269,18 +274,18 @@ describe('with a laptop', () => {
 })
 
 test.for([
-  [24 * HOUR_MS, 'Users can still read, but in about 23 hours only the owner'],
+  [
+    24 * HOUR_MS,
+    'Users can still read files, but in about 23 hours access will be limited to the owner',
+  ],
   [1, 'Only the owner of this machine can still read'],
 ] as const)(
-  'without a quorum, messages name the machine that is off, say who can read, and give a way out (%i ms)',
+  'without a quorum, messages name the offline machine, say who can read, and suggest a fix (%i ms)',
   async ([readsForMs, readers]) => {
     const flags = { ...FAST, 'api.stale_reads_for': readsForMs }
     const [peer, other] = (await startPeers(2, flags)) as [LocalPeer, LocalPeer]
     await other.node.stop()
-    const expected = new RegExp(
-      `n1 is off or unreachable. ${readers}.*start n1.*cluster recover`,
-      's',
-    )
+    const expected = new RegExp(`n1 is offline. ${readers}.*start n1.*cluster recover`, 's')
     for (const command of ['mkdir /new', 'status', 'cluster status']) {
       await eventually(`${command} explains it`, async () => {
         const { stdout, stderr } = await run(peer, ...command.split(' '))

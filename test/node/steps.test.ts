@@ -1,5 +1,8 @@
 // @module-tag full
-/** Counts what a small put and a small get cost in a cluster of three. docs/internals/writing-and-reading.md has the same numbers. */
+/**
+ * Counts what a small put and a small get cost in a cluster of three.
+ * docs/internals/writing-and-reading.md has the same numbers.
+ */
 
 import { randomBytes } from 'node:crypto'
 import { ClassicLevel } from 'classic-level'
@@ -8,7 +11,7 @@ import { PlacementSync } from '../../src/healing/index.js'
 import { MetadataMachine } from '../../src/metadata/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { RaftRunner } from '../../src/raft/index.js'
-import { QuickReads } from '../../src/store/chunks/quick-reads.js'
+import { SyncReadLimiter } from '../../src/store/chunks/sync-read-limiter.js'
 import { LevelChunkStore } from '../../src/store/index.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
@@ -27,7 +30,8 @@ const BACKGROUND_MS = 50
 const POSTPONED_MS_MAX = 3000
 
 /**
- * On a slow machine, a request lasts longer than the timers of the work that should follow its answer.
+ * On a slow machine, a request lasts longer than the timers of the work that should follow its
+ * answer.
  *
  * @returns a function that makes a request, and postpones these timers meanwhile
  */
@@ -50,7 +54,8 @@ function postponingTimers(): (request: Request) => Promise<void> {
 
 /**
  * @param settled resolves when the work that earlier requests have left for later is done
- * @returns a function that repeats a request and compares the median of each count, because work in the background adds steps to a few requests
+ * @returns a function that repeats a request and compares the median of each count, because work in
+ *   the background adds steps to a few requests
  */
 function countSteps(
   settled: () => Promise<unknown>,
@@ -94,12 +99,13 @@ function countSteps(
   }
 }
 
-test('a small put takes one round to the holders and one entry, and a small get no thread', async () => {
+test('a small put takes one round trip to the holders and one entry, and a small get needs no thread', async () => {
   const placementSyncs = vi.spyOn(PlacementSync.prototype, 'start').mock.contexts as PlacementSync[]
   const stores = vi.spyOn(LevelChunkStore.prototype, 'start').mock.contexts as LevelChunkStore[]
   const applying = vi.spyOn(MetadataMachine.prototype, 'apply').mock.contexts as MetadataMachine[]
-  // On a busy machine, an interrupted read looks like a slow disk, and the next ones would go to threads.
-  vi.spyOn(QuickReads.prototype, 'run').mockImplementation((read) => read())
+  // On a busy machine, an interrupted read looks like a slow disk, and the next ones would go to
+  // threads.
+  vi.spyOn(SyncReadLimiter.prototype, 'run').mockImplementation((read) => read())
   const peers = await startPeers(3)
   const key = await peers[0]!.client.s3.createKey({})
   const s3At = ({ node }: LocalPeer) => new S3Client({ ...key, endpoint: node.api.url })

@@ -97,7 +97,7 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   expect(entries.filter(({ timeUs }) => timeUs / 1000 > trueNow() + MINUTE_MS)).toEqual([])
 })
 
-test('a clock that is ahead ends no lock of an object, and makes none longer', async () => {
+test('a clock that is ahead neither expires nor extends an object lock', async () => {
   const { client } = await startPeer('a')
   const s3 = new S3Client(await client.s3.createKey({}))
   await s3.send('PUT', '/locked', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
@@ -120,7 +120,7 @@ test('a clock that is ahead ends no lock of an object, and makes none longer', a
   expect(Math.round(leftMs / HOUR_MS)).toBe(24)
 })
 
-test('a clock that falls back to 1970 brings no token back, and undo still counts from now', async () => {
+test('a clock that falls back to 1970 revives no token, and undo still counts from now', async () => {
   const peer = await startPeer('a')
   const { client } = peer
   await put(peer, '/old', 'one')

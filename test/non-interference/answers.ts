@@ -1,4 +1,7 @@
-/** Takes out of an answer what may differ between two clusters: ids, versions, times and free space. Nothing else. */
+/**
+ * Takes out of an answer what may differ between two clusters: ids, versions, times and free space.
+ * Nothing else.
+ */
 import { S3_VERSIONS_ATTRIBUTE } from '../../src/metadata/index.js'
 import type { S3Answer } from '../support/s3-client.js'
 import type { Draw } from './draw.js'

@@ -1,6 +1,7 @@
 /**
- * Random calls of every method, route and operation of S3. The lists come from the node itself, so a new one is called
- * without a change here. It only needs a line if it can't succeed with the arguments that its names suggest.
+ * Random calls of every method, route and operation of S3. The lists come from the node itself, so
+ * a new one is called without a change here. It only needs a line if it can't succeed with the
+ * arguments that its names suggest.
  */
 
 import { createHash, generateKeyPairSync } from 'node:crypto'
@@ -86,7 +87,9 @@ export function methodTargets(): Target[] {
 /** Only for their verbs: none of them runs. */
 const ACCESS_METHODS: Record<string, { verb: string }> = accessService({} as never, {} as never)
 
-/** These may need a session or a device. The file of rights only says what other tokens may call. */
+/**
+ * These may need a session or a device. The file of rights only says what other tokens may call.
+ */
 function isForOneself({ parent, localName }: DescMethod): boolean {
   if (parent === contract.DeviceService) return true
   return parent === contract.AccessService && ACCESS_METHODS[localName]?.verb === 'self'
@@ -441,7 +444,9 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
 
 const NEXTCLOUD_FILES = '/remote.php/dav/files/x'
 const NEXTCLOUD_NAMESPACES = 'xmlns="DAV:" xmlns:o="http://owncloud.org/ns"'
-/** Asks for every property that the node computes, because `allprop` leaves out the expensive ones. */
+/**
+ * Asks for every property that the node computes, because `allprop` leaves out the expensive ones.
+ */
 const NEXTCLOUD_PROP = `<prop>${[...LIVE_PROPERTIES, ...NEXTCLOUD_PROPERTIES]
   // These depend on the id of an entry, or on the free space of the disks.
   .filter(({ name }) => !/^(id|fileid|data-fingerprint|getetag|quota-available-bytes)$/.test(name))
@@ -504,7 +509,10 @@ function davRequest(method: string, draw: Draw, root: string): HttpRequest {
   }
 }
 
-/** Routes and operations of S3 that never succeed for these users, with the status that they should reach. */
+/**
+ * Routes and operations of S3 that never succeed for these users, with the status that they should
+ * reach.
+ */
 const FAILING: Record<string, number> = {
   'Http/metrics': 403,
   'Http/upload': 403,

@@ -77,7 +77,10 @@ export class Draw {
     return this.one(this.one([LEADING_FOLDERS, LEADING_FOLDERS, OTHER_FOLDERS, TRICKS]))
   }
 
-  /** A folder to look into. Those that lead to the user's are the most telling, because their entries are mixed. */
+  /**
+   * A folder to look into. Those that lead to the user's are the most telling, because their
+   * entries are mixed.
+   */
   listedFolder(): string {
     return !this.isPlain && this.chance(0.6) ? this.one(LEADING_FOLDERS) : this.folder()
   }
@@ -127,7 +130,10 @@ export class Draw {
     return this.one(this.world.told.of('height'))
   }
 
-  /** Like {@link told}, or a value that exists outside of the user's folders in one cluster, and not in the other. */
+  /**
+   * Like {@link told}, or a value that exists outside of the user's folders in one cluster, and not
+   * in the other.
+   */
   id(kind: string): string | number {
     if (this.isPlain || this.chance(0.6)) return this.told(kind)
     const hidden = this.one(this.world.hidden.of(kind))

@@ -1,7 +1,8 @@
 // @module-tag full
 /**
- * Non-interference (Goguen and Meseguer, 1982): two clusters differ only outside of a user's folders. The same random
- * calls of this user, over every method and protocol, must get the same answers, and must change nothing outside.
+ * Non-interference (Goguen and Meseguer, 1982): two clusters differ only outside of a user's
+ * folders. The same random calls of this user, over every method and protocol, must get the same
+ * answers, and must change nothing outside.
  *
  * `DPS_TEST_INTERFERENCE_SEEDS=1-50` runs more seeds, and `=17` one of them.
  */
@@ -33,7 +34,7 @@ function keepLocksOfEndedTokens(): void {
 }
 
 test.each(SEEDS)(
-  'a limited user neither learns nor changes anything outside (seed %i)',
+  'a limited user can neither observe nor change anything outside their scope (seed %i)',
   async (seed) => {
     const finding = vi.spyOn(Routes.prototype, 'find')
     onTestFinished(() => finding.mockRestore())

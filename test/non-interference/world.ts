@@ -1,6 +1,7 @@
 /**
- * One of two clusters that are equal inside of a user's folders, and differ everywhere else. The owner's part of the
- * test is here: what the clusters contain, and how they change between the user's calls.
+ * One of two clusters that are equal inside of a user's folders, and differ everywhere else. The
+ * owner's part of the test is here: what the clusters contain, and how they change between the
+ * user's calls.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ApiClient } from '../../src/client/index.js'
@@ -11,7 +12,10 @@ import { jpegTakenAt } from '../support/photos.js'
 import { S3Client, sendAsIs, valuesOf } from '../support/s3-client.js'
 import { eventually } from '../support/temp.js'
 
-/** `/pail` and `/keys` are buckets with keys of their own. Only the owner changes `/marks`, and only S3 makes `/fresh`. */
+/**
+ * `/pail` and `/keys` are buckets with keys of their own. Only the owner changes `/marks`, and only
+ * S3 makes `/fresh`.
+ */
 const SCOPE = ['/team/ann', '/home', '/pail/ann', '/keys', '/fresh', '/marks']
 export const OWN_FOLDERS = ['/home', '/home/sub', '/team/ann', 's3://pail/ann', 's3://keys']
 /** Their names sort before, between and behind the user's, and some begin like them. */
@@ -35,7 +39,10 @@ export const CONTENTS = [
   ...['one', 'two', 'PIN 0417', 'PIN 0418', 'PIN 0419'].map((text) => Buffer.from(text)),
   randomBytes(300_000, 1),
 ]
-/** Each is stored in only one of the clusters. There are many, because both have one as soon as the user has guessed it. */
+/**
+ * Each is stored in only one of the clusters. There are many, because both have one as soon as the
+ * user has guessed it.
+ */
 export const PINS = Array.from({ length: 100 }, (_, at) => Buffer.from(`PIN ${1000 + at}`))
 /** Real pictures. Only the first is the user's, and the last is in only one of the clusters. */
 export const PHOTOS = ['/home/photo.jpg', '/homework/photo.jpg', '/team/anna/photo.jpg']
@@ -136,7 +143,8 @@ export class World {
     await this.#s3.send('PUT', '/pail')
     await this.#s3.send('PUT', '/keys', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
     await durability.setPolicy({ name: 'single', needed: 1, shards: 1 })
-    // The second quota also counts the files of others. Rounding hides their sizes while it is far from a step.
+    // The second quota also counts the files of others. Rounding hides their sizes while it is far
+    // from a step.
     await namespace.setQuota({ path: '/home', limitBytes: 2 ** 30 })
     await namespace.setQuota({ path: '/team', limitBytes: 2 ** 24 + 2 ** 21 + 2 ** 20 })
     // Nobody asks for leaflets or flyers: anybody may learn what is public.
@@ -171,7 +179,10 @@ export class World {
     this.names.push(this.links.drop, peerId, this.clusterId, new URL(this.url).host)
   }
 
-  /** Gives both users a session and a token, unless theirs still work. The writer's token is that of a device. */
+  /**
+   * Gives both users a session and a token, unless theirs still work. The writer's token is that of
+   * a device.
+   */
   async logIn(): Promise<void> {
     for (const role of ['reader', 'writer'] as const) {
       let { cookie, token } = this.logins[role] ?? { cookie: '', token: '' }
@@ -231,8 +242,8 @@ export class World {
     // The user may have replaced the folder, which ends a link.
     this.links.view = (await access.createToken({ share: 'view', paths: ['/home'] })).secret
     this.names.push(this.links.view)
-    // A folder with the same files in both clusters, and another past in each. That past has the same size, because a
-    // quota counts it.
+    // A folder with the same files in both clusters, and another past in each. That past has the
+    // same size, because a quota counts it.
     const gift = `/${this.side === 0 ? 'away' : 'zoo'}/gift-${round}-${this.side}`
     await this.#put(`${gift}/a.txt`, CONTENTS[2 + this.side]!)
     await this.#put(`${gift}/${SECRET_NAMES[this.side]}`, CONTENTS[2]!)
@@ -242,7 +253,8 @@ export class World {
     if (this.side === 1) await namespace.removePath({ path: `${gift}/${FILE_NAMES[2]}` })
     await this.#put(`${gift}/a.txt`, CONTENTS[0]!)
     await this.#put(`${gift}/b.txt`, CONTENTS[1]!)
-    // It takes the place of one that leaves the user's folders, and has another future in each cluster.
+    // It takes the place of one that leaves the user's folders, and has another future in each
+    // cluster.
     const taken = `${gift}-taken`
     await namespace.move({ from: '/home/sub', to: taken, exactly: true })
     await namespace.move({ from: gift, to: '/home/sub', exactly: true })

@@ -6,7 +6,10 @@ import { expect, test } from 'vitest'
 import { ROOT } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
-/** Frees all but each hundredth of many buffers, and prints how many bytes trimming then returns to the system. */
+/**
+ * Frees all but each hundredth of many buffers, and prints how many bytes trimming then returns to
+ * the system.
+ */
 const FRAGMENTS = `
   import { setTimeout } from 'node:timers/promises'
   import { trimNativeHeap } from '../../src/observability/libc.js'

@@ -42,7 +42,10 @@ async function startProcess(
   })
   await part.start()
   cleanUp(() => part.stop())
-  /** Lets time pass, in which the process uses a share of a core and makes garbage. Returns what the part has called. */
+  /**
+   * Lets time pass, in which the process uses a share of a core and makes garbage. Returns what the
+   * part has called.
+   */
   const run = async (seconds: number, { cpuShare = 0.005, mibPerSecond = 0 } = {}) => {
     Object.assign(counts, { steps: 0, peakBytes: 0 })
     for (let tick = 0; tick < 20 * seconds; tick++) {
@@ -68,7 +71,7 @@ test('memory release: a job only trims, and its memory is released when it ends 
   expect(await run(100, { mibPerSecond: 0.05 })).toEqual([...release, ...release])
 })
 
-test('memory release: slow trims take at most a hundredth of a job', async () => {
+test("memory release: slow trims take at most one percent of a job's time", async () => {
   const { run } = await startProcess(memoryRelease, { trimMs: 250 })
   expect(await run(100, { cpuShare: 0.5, mibPerSecond: 10 })).toEqual(Array(4).fill('trim'))
 })

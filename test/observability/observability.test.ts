@@ -16,7 +16,7 @@ async function logTo(init: LogInit = {}) {
   return { log, lines, parsed: () => lines.map((line) => JSON.parse(line)) }
 }
 
-test('log: a line has the documented fields and no fields of the process', async () => {
+test('log: a line has the documented fields and no process fields', async () => {
   const { log, parsed } = await logTo({ bindings: { node_id: '12D3', instance_id: 'i1' } })
   const scope = log.child({ component: 'exchange', service_id: 'exchange' })
   scope.warn({ peer: '12D4', request_id: 'r1', trace_id: 't1' }, 'bad bytes')
@@ -59,7 +59,7 @@ test('log: only unexpected errors are logged with their stack', async () => {
   expect(unexpected.err.stack).toContain('observability.test')
 })
 
-test('log: a cycle of causes ends', () => {
+test('log: a cyclic cause chain terminates', () => {
   const error = new RangeError('loop')
   error.cause = error
   expect(describeError(new DpsError('INTERNAL', 'x', { cause: error })).cause).toBe(
@@ -67,7 +67,7 @@ test('log: a cycle of causes ends', () => {
   )
 })
 
-test('log: the pretty format is for people', async () => {
+test('log: the pretty format is human-readable', async () => {
   const { log, lines } = await logTo({ format: 'pretty', bindings: { node_id: '12D3' } })
   log.child({ component: 'raft', service_id: 'raft' }).info({ term: 7 }, 'elected')
   const text = lines.join('')
@@ -81,7 +81,7 @@ test('log: the silent log writes nothing', () => {
   expect(silentLog.isLevelEnabled('fatal')).toBe(false)
 })
 
-test('metrics: two nodes in one process do not mix', async () => {
+test('metrics: two nodes in one process are kept separate', async () => {
   const [a, b] = [new Metrics(), new Metrics()]
   a.counter({ name: 'dps_test_total', help: 'x' }).inc(3)
   b.counter({ name: 'dps_test_total', help: 'x' }).inc(5)
@@ -89,7 +89,7 @@ test('metrics: two nodes in one process do not mix', async () => {
   expect(await b.text()).toContain('dps_test_total 5')
 })
 
-test('metrics: asking twice for a name gives the same metric', async () => {
+test('metrics: requesting a name twice returns the same metric', async () => {
   const metrics = new Metrics()
   const ask = () =>
     metrics.histogram({ name: 'dps_test_seconds', help: 'x', labelNames: ['protocol'] })
@@ -159,7 +159,7 @@ test('metrics: process metrics are optional', async () => {
   expect(await metrics.text()).not.toContain('process_cpu')
 })
 
-test('metrics: the CPU time counts from the start of the process, not from the first scrape', async () => {
+test('metrics: CPU time is measured from process start, not from the first scrape', async () => {
   const metrics = new Metrics()
   metrics.collectProcess()
   const { user } = process.cpuUsage()
@@ -168,7 +168,7 @@ test('metrics: the CPU time counts from the start of the process, not from the f
 })
 
 test.runIf(process.platform === 'linux')(
-  'metrics: anonymous memory is a part of resident memory',
+  'metrics: anonymous memory is part of resident memory',
   async () => {
     const metrics = new Metrics()
     metrics.collectProcess()
@@ -180,7 +180,7 @@ test.runIf(process.platform === 'linux')(
   },
 )
 
-test('request ids: new ones differ, and ids that could break a log line are refused', () => {
+test('request ids: new ids are unique, and ids that could break a log line are rejected', () => {
   expect(newRequestId()).not.toBe(newRequestId())
   expect(isRequestId(newRequestId())).toBe(true)
   for (const bad of ['', 'a b', 'a\nb', 'x'.repeat(65), '"', undefined, 7]) {

@@ -22,7 +22,7 @@ test.each([
   expect(traceIdOf(traceparent)).toBe(traceId)
 })
 
-test('trace: a new id is a valid one, and differs from the others', () => {
+test('trace: a new id is valid and unique', () => {
   const ids = new Set(Array.from({ length: 1000 }, newTraceId))
   expect(ids.size).toBe(1000)
   for (const id of ids) expect(traceIdOf(`00-${id}-${STEP}-01`)).toBe(id)

@@ -16,7 +16,7 @@ function setUp() {
   const step = async (callers = 1) => {
     const endedMs = nowMs + 10
     nowMs = endedMs
-    await Promise.all(Array.from({ length: callers }, () => delays.rest()))
+    await Promise.all(Array.from({ length: callers }, () => delays.throttle()))
     return nowMs - endedMs
   }
   return { delays, step }
@@ -40,14 +40,14 @@ test('user delays: after a slow request, background work gets a fifth of the tim
   expect([await step(), delays.isSlowHere]).toEqual([0, false])
 })
 
-test('user delays: slow users of a peer pause the work too, but this node does not pass that on', async () => {
+test('user delays: slow user requests on a peer also pause the work, but this node does not propagate that', async () => {
   const { delays, step } = setUp()
   await step()
   delays.noteSlowPeer()
   expect([await step(), delays.isSlowHere]).toEqual([40, false])
 })
 
-test('user delays: one very long request does not make slow ones look usual', async () => {
+test('user delays: one very long request does not make slow ones look normal', async () => {
   const { delays, step } = setUp()
   delays.observe('get', 3_600_000)
   while (delays.isSlowHere) await step()

@@ -15,7 +15,7 @@ test.each([
   expect(networkOf(address)).toBe(network)
 })
 
-test('only addresses are loopback, and no name that looks like one', () => {
+test('only IP addresses count as loopback, not hostnames that resemble them', () => {
   const own = ['127.0.0.1', '127.9.9.9', '::1', '0:0:0:0:0:0:0:1', '::ffff:127.0.0.1']
   const others = ['127.example.org', '127.0.0.1.example.org', 'localhost', '128.0.0.1', '::', '']
   expect([...own, ...others].filter(isLoopback)).toEqual(own)

@@ -44,7 +44,7 @@ function count(disks: readonly Disk[], by: 'id' | 'node' | 'zone'): number {
 }
 
 describe('placement: limits', () => {
-  test('full disks get nothing, and shards are in different places as far as possible', () => {
+  test('full disks get nothing, and shards are spread as widely as possible', () => {
     fc.assert(
       fc.property(clusters, fc.constantFrom(...SCHEMES), fc.nat(), (disks, scheme, key) => {
         const usable = disks.filter(({ freeBytes }) => freeBytes > 0)
@@ -80,12 +80,12 @@ describe('placement: limits', () => {
     }
   })
 
-  test('there is one copy for each node while there are fewer nodes than copies', () => {
+  test('each node gets one copy while there are fewer nodes than copies', () => {
     expect(place(layoutOf(nodes(1), COPIES)!, 1)).toHaveLength(1)
     expect(count(place(layoutOf(nodes(2), COPIES)!, 1), 'node')).toBe(2)
   })
 
-  test('shards share nodes evenly while there are fewer nodes than shards', () => {
+  test('shards are spread evenly while there are fewer nodes than shards', () => {
     const layout = layoutOf(nodes(3), { shards: 6, needed: 4 })!
     expect(most(place(layout, 1), 'node')).toBe(2)
   })
@@ -101,7 +101,7 @@ describe('placement: shares', () => {
     return [...found.values()].map((of) => of / draws)
   }
 
-  test('equal disks get equally much', () => {
+  test('identical disks get equal shares', () => {
     for (const share of hits(nodes(10))) expect(share).toBeCloseTo(0.3, 1)
   })
 
@@ -132,7 +132,7 @@ describe('placement: shares', () => {
   })
 })
 
-describe('placement: further shards of an extent', () => {
+describe('placement: additional shards of an extent', () => {
   test('they go to other nodes, and to other zones if possible', () => {
     fc.assert(
       fc.property(clusters, fc.constantFrom(...SCHEMES), fc.nat(), (disks, scheme, key) => {
@@ -152,7 +152,7 @@ describe('placement: further shards of an extent', () => {
     )
   })
 
-  test('nodes that are lost or full count where they are', () => {
+  test('lost or full nodes still count in their location', () => {
     const layout = layoutOf(nodes(3, { zones: 3 }), COPIES)!
     const held = nodes(2, { zone: 'z0' }).map((each) => ({ ...each, id: 'old', node: 'old' }))
     for (let key = 0; key < 50; key++) {
@@ -160,7 +160,7 @@ describe('placement: further shards of an extent', () => {
     }
   })
 
-  test('the copies of a lost node go to all others', () => {
+  test('the copies of a lost node are spread over all others', () => {
     const layout = layoutOf(nodes(9), COPIES)!
     const found = new Map<string, number>()
     for (let key = 0; key < 3_000; key++) {
@@ -173,7 +173,7 @@ describe('placement: further shards of an extent', () => {
   })
 })
 
-test('placement: it depends on the key and on nothing else', () => {
+test('placement: depends only on the key', () => {
   const [some, same] = [layoutOf(nodes(8), COPIES)!, layoutOf(nodes(8), COPIES)!]
   const first = place(some, 7)
   place(some, 8)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { marksOf, pressureOf } from '../../src/placement/index.js'
+import { watermarksOf, pressureOf } from '../../src/placement/index.js'
 
 const MIB = 2 ** 20
 const GIB = 2 ** 30
@@ -12,13 +12,13 @@ function placed(sizeBytes: number, holders: string, { needed = 0, state = 'confi
   return { sizeBytes, needed, holders: [...holders].map((peerId) => ({ peerId, state })) }
 }
 
-test('the marks leave half of a tiny room, and a tenth of a large one', () => {
-  expect(marksOf(256 * MIB)).toMatchObject({ highBytes: 128 * MIB, lowBytes: 64 * MIB })
-  expect(marksOf(100 * GIB)).toMatchObject({ highBytes: 90 * GIB, lowBytes: 85 * GIB })
-  expect(marksOf(20_000 * GIB)).toMatchObject({ lowBytes: 17_992 * GIB, stepBytes: 256 * MIB })
+test('the watermarks leave half of a tiny capacity free, and a tenth of a large one', () => {
+  expect(watermarksOf(256 * MIB)).toMatchObject({ highBytes: 128 * MIB, lowBytes: 64 * MIB })
+  expect(watermarksOf(100 * GIB)).toMatchObject({ highBytes: 90 * GIB, lowBytes: 85 * GIB })
+  expect(watermarksOf(20_000 * GIB)).toMatchObject({ lowBytes: 17_992 * GIB, stepBytes: 256 * MIB })
 })
 
-test('only placed bytes count: slices by their size, and not those that leave', () => {
+test('only placed bytes count: slices by their size, excluding those being moved away', () => {
   const pressure = (...groups: ReturnType<typeof placed>[]) =>
     pressureOf([node('a', 400)], groups).get('a')
   expect(pressure(placed(100, 'a'), placed(90, 'a', { state: 'leaving' }))).toBeUndefined()
@@ -36,7 +36,7 @@ test('a small node is left to the balancer, unless its files can go nowhere else
   expect(pressed(node('a', 400, 0), 'ab')).toEqual(['a'])
 })
 
-test('a disk that something else has filled gives up what it has', () => {
+test('a disk filled by other data offloads what it holds', () => {
   expect(pressureOf([node('a', 400, 10)], [placed(30, 'a')]).get('a')).toMatchObject({
     excessBytes: 30,
     isHigh: true,

@@ -42,14 +42,14 @@ test('architecture: the checked graph contains the real imports', () => {
   }
 })
 
-test('architecture: every index.ts begins with what the module is for', () => {
+test("architecture: every index.ts starts with the module's purpose", () => {
   for (const [file, text] of sources()) {
     if (!file.endsWith('/index.ts') || moduleOf(file) === 'wire') continue
     expect(text.startsWith('/**'), file).toBe(true)
   }
 })
 
-test('architecture: commands of the state machine give the same result on every platform', () => {
+test('architecture: state machine commands give the same result on every platform', () => {
   for (const [file, text] of sources()) {
     if (!/^metadata\/(.*\/)?((s3-)?commands|machine|namespace\/(records|walk|fields))\b/.test(file))
       continue
@@ -117,7 +117,7 @@ test("architecture: nothing bypasses the vault's executor with a store's own typ
   expect(others(/'noteVault'/)).toEqual(['vault/member/writer.ts', 'vault/tasks/turn.ts'])
 })
 
-test('architecture: the web app does not tell errors apart by their wording either', () => {
+test('architecture: the web app does not distinguish errors by their wording either', () => {
   const files = [...sources('web/src')]
   expect(files.map(([file]) => file)).toContain('system/pages.ts')
   const found = files.flatMap(([file, text]) =>
@@ -126,7 +126,7 @@ test('architecture: the web app does not tell errors apart by their wording eith
   expect(found).toEqual([])
 })
 
-describe('architecture: each rule finds a violation', () => {
+describe('architecture: each rule detects a violation', () => {
   const a = 'export const a = 1\n'
   const cases: [what: string, rule: Rule, files: Record<string, string>][] = [
     [
@@ -233,7 +233,7 @@ describe('architecture: each rule finds a violation', () => {
   })
 })
 
-test('architecture: allowed imports are no violation', () => {
+test('architecture: allowed imports are not violations', () => {
   expect(
     broken({
       'base/index.ts': `/** What it is for. */\nexport * from './errors.js'\n`,

@@ -1,7 +1,8 @@
 // @module-tag full
 /**
- * The files in `deploy/` are correct as far as this machine can tell: the tools that read them check them where they
- * are installed, and the settings in them exist. `integration/containers.test.ts` runs nodes with these settings.
+ * The files in `deploy/` are correct as far as this machine can tell: the tools that read them
+ * check them where they are installed, and the settings in them exist.
+ * `integration/containers.test.ts` runs nodes with these settings.
  */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -20,7 +21,10 @@ const read = (name: string) => readFileSync(join(DEPLOY, name), 'utf8')
 const INSTALLED = ['dps-node-compose/bin', 'dps-node-promtool/usr/bin'].map((at) => join(CACHE, at))
 const TOOL_ENV = { ...process.env, PATH: [process.env.PATH, ...INSTALLED].join(delimiter) }
 
-/** Runs a tool in `deploy/`, and expects that it succeeds. Skips the test if the tool isn't installed. */
+/**
+ * Runs a tool in `deploy/`, and expects that it succeeds. Skips the test if the tool isn't
+ * installed.
+ */
 function check({ skip }: TestContext, command: string, ...args: string[]): void {
   const options = { cwd: DEPLOY, env: TOOL_ENV, encoding: 'utf8' } as const
   const { status, stdout, stderr, error } = spawnSync(command, args, options)
@@ -42,7 +46,7 @@ test.for([
   check(context, ...(line.split(' ') as [string, ...string[]]))
 })
 
-test('deploy: Prometheus understands the queries of the dashboard', (context) => {
+test("deploy: Prometheus accepts the dashboard's queries", (context) => {
   const { panels } = JSON.parse(read('monitoring/dashboard.json'))
   const rules = (panels as { targets?: { expr: string }[] }[])
     .flatMap(({ targets = [] }) => targets)
@@ -56,7 +60,7 @@ test('deploy: Prometheus understands the queries of the dashboard', (context) =>
   check(context, 'promtool', 'check', 'rules', file)
 })
 
-test('deploy: the YAML files have no mistakes and no duplicate keys', () => {
+test('deploy: the YAML files have no errors or duplicate keys', () => {
   const found = files.filter((name) => name.endsWith('.yaml'))
   expect(found.length).toBeGreaterThanOrEqual(3)
   for (const name of found) {

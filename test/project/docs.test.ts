@@ -57,9 +57,12 @@ describe('contracts', () => {
       table.source === undefined ? [] : [[`${name}: ${path}`, table] as const],
     ),
   )
-  test.each(constants)('contracts: %s has the value of the code', (_path, { value, source }) => {
-    expect(constantAt(source as string)).toEqual(value)
-  })
+  test.each(constants)(
+    'contracts: %s matches the value in the code',
+    (_path, { value, source }) => {
+      expect(constantAt(source as string)).toEqual(value)
+    },
+  )
 
   test('contracts: every value is compared with the code', () => {
     for (const name of CONTRACTS) {
@@ -77,7 +80,7 @@ describe('contracts', () => {
     expect(protoMessages(proto as string).get(message)).toEqual(fields)
   })
 
-  test('contracts: every message between peers and in manifests is described', () => {
+  test('contracts: every peer and manifest message is documented', () => {
     const named = new Set(messages.map(([name]) => name))
     const files = [
       'call/v1/call',
@@ -95,7 +98,7 @@ describe('contracts', () => {
     }
   })
 
-  test('contracts: the table of errors equals that of the code', () => {
+  test('contracts: the error table matches the code', () => {
     expect(definition('transport_rpc').errors).toEqual(ERROR_CODES)
   })
 
@@ -111,14 +114,14 @@ describe('contracts', () => {
   })
 })
 
-test('docs: a changed constant is noticed', () => {
+test('docs: a changed constant is detected', () => {
   expect(constantAt('src/content/chunking.ts#AUTO_CHUNKING.steps[1].sizeBytes')).toBe(2 ** 20)
   expect(constantAt('src/content/chunking.ts#AUTO_CHUNKING.kind')).toBe('fixed')
   expect(() => constantAt('src/content/chunking.ts#NO_SUCH')).toThrow('no constant NO_SUCH')
   expect(() => constantAt('src/content/chunking.ts#AUTO_CHUNKING.nothing')).toThrow('nothing at')
 })
 
-test('docs: each direct dependency has its line, and only those', () => {
+test('docs: exactly the direct dependencies are listed', () => {
   const manifest = JSON.parse(read('package.json'))
   const names = [...Object.keys(manifest.dependencies), ...Object.keys(manifest.devDependencies)]
   const lines = read('docs/internals/dependencies.md').matchAll(/^\| `([^`]+)` \| (.+) \|$/gm)
@@ -129,7 +132,7 @@ test('docs: each direct dependency has its line, and only those', () => {
   expect(described.sort()).toEqual(names.sort())
 })
 
-test('docs: files and folders that are named in code style exist', () => {
+test('docs: files and folders mentioned in code spans exist', () => {
   for (const file of allPages()) {
     for (const [, path] of read(file).matchAll(
       /`((?:src|test|scripts|protos|docs|bench|bin|\.ci)\/[\w./-]+)`/g,
@@ -139,7 +142,7 @@ test('docs: files and folders that are named in code style exist', () => {
   }
 })
 
-test('docs: each place that deletes bytes names its code, and tests that exist', () => {
+test('docs: each place that deletes data references its code and existing tests', () => {
   const rows = read('docs/internals/deletion.md')
     .split('\n')
     .filter((line) => /^\| (?!what goes)/.test(line))
@@ -154,30 +157,17 @@ test('docs: each place that deletes bytes names its code, and tests that exist',
   }
 })
 
-/** The decision records, in their order. Decision 1 describes how one replaces another. */
+/** Returns the file name and heading of each decision record, in numerical order. */
 function decisions() {
   const files = readdirSync(join(ROOT, 'docs', 'decisions')).filter((file) => file !== 'README.md')
-  return files.sort().map((file) => {
-    const [heading, ...paragraphs] = read('docs/decisions', file).split('\n\n')
-    const linksAfter = (start: RegExp) =>
-      paragraphs.flatMap((paragraph) => {
-        const [found, inPart] = start.exec(paragraph) ?? []
-        const links =
-          found === undefined ? [] : [...paragraph.matchAll(/\]\((\d{4}-[\w-]+\.md)\)/g)]
-        return links.map(([, other]) => ({ other: other!, inPart: inPart ?? '' }))
-      })
-    return {
-      file,
-      heading: heading!,
-      replaces: linksAfter(/^Replaces (in part )?/),
-      replacedBy: linksAfter(/^Replaced (in part )?by /),
-    }
-  })
+  return files
+    .sort()
+    .map((file) => ({ file, heading: read('docs/decisions', file).split('\n')[0]! }))
 }
 
 const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
 
-test('docs: examples of stored and sent data have the number of the current format', () => {
+test('docs: examples of stored and transmitted data use the current format version', () => {
   for (const page of ['docs/internals/formats.md', 'docs/how-to/recovery.md']) {
     const numbers = readFileSync(join(ROOT, page), 'utf8').match(
       /(?<="(?:dataFormat|format)":)\d+/g,
@@ -189,7 +179,7 @@ test('docs: examples of stored and sent data have the number of the current form
   }
 })
 
-test('docs: each decision has a number of its own', () => {
+test('docs: each decision has a unique number', () => {
   const numbers = decisions().map(({ file, heading }) => {
     expect(heading.startsWith(`# ${numberOf(file)}. `), file).toBe(true)
     return numberOf(file)
@@ -197,34 +187,17 @@ test('docs: each decision has a number of its own', () => {
   expect(new Set(numbers).size).toBe(numbers.length)
 })
 
-test('docs: a decision that is replaced says so, and so does the one that replaces it', () => {
-  const all = decisions()
-  const saidByNew = all.flatMap(({ file, replaces }) =>
-    replaces.map(({ other, inPart }) => `${file} replaces ${inPart}${other}`),
+test('docs: the index lists every decision (UPDATE_GOLDEN=1 writes it)', () => {
+  const rows = decisions().map(
+    ({ file, heading }) =>
+      `| ${numberOf(file)} | [${heading.replace(/^# \d+\. /, '')}](${file}) |\n`,
   )
-  const saidByOld = all.flatMap(({ file, replacedBy }) =>
-    replacedBy.map(({ other, inPart }) => `${other} replaces ${inPart}${file}`),
-  )
-  expect(saidByOld).toContain(
-    '0027-unary-calls-share-a-connection.md replaces in part 0011-one-api-port.md',
-  )
-  expect(saidByOld.sort()).toEqual(saidByNew.sort())
-})
-
-test('docs: the index lists every decision with its status (UPDATE_GOLDEN=1 writes it)', () => {
-  const rows = decisions().map(({ file, heading, replacedBy }) => {
-    const title = heading.replace(/^# \d+\. /, '')
-    const status = replacedBy.map(
-      ({ other, inPart }) => `replaced ${inPart}by [${numberOf(other)}](${other})`,
-    )
-    return `| ${numberOf(file)} | [${title}](${file}) | ${status.join(', ') || 'applies'} |\n`
-  })
   const head = `# Decisions
 
-Architecture decision records (ADRs): what was decided, why, and what was rejected. [Decision 1](0001-record-decisions.md) says how to add one.
+These architecture decision records (ADRs) explain the choices that had real alternatives. How each module works is described in its [design page](../README.md#internals). [Decision 1](0001-record-decisions.md) explains when to add a record.
 
-| number | decision | status |
-|---|---|---|
+| number | decision |
+|---|---|
 `
   const index = head + rows.join('')
   const path = 'docs/decisions/README.md'
@@ -232,13 +205,13 @@ Architecture decision records (ADRs): what was decided, why, and what was reject
   expect(read(path)).toBe(index)
 })
 
-test('docs: the table of layers equals the one that the code is checked with', () => {
+test('docs: the layer table matches the one that the code is checked against', () => {
   const rows = [...read('docs/internals/modules.md').matchAll(/^\| (\d+) \| `([\w.]+)\/?` \|/gm)]
   const shown = Object.fromEntries(rows.map(([, layer, module]) => [module, Number(layer)]))
   expect(shown).toEqual(LAYERS)
 })
 
-test('docs: the four diagrams are there, and name only modules and protocols that exist', () => {
+test('docs: the four diagrams exist, and mention only existing modules and protocols', () => {
   expect(readdirSync(MODELS).sort()).toEqual([
     'contract_dependency_map.mmd',
     'distributed_message_flow.mmd',
@@ -262,7 +235,7 @@ test('docs: the four diagrams are there, and name only modules and protocols tha
   }
 })
 
-test('docs: the map of dependencies equals the import graph', () => {
+test('docs: the dependency map matches the import graph', () => {
   const text = read('docs/architecture/models/contract_dependency_map.mmd')
   const shown = [...text.matchAll(/^ {2}(\w+(?:\.ts)?) --> (\w+(?:\.ts)?)$/gm)]
     .map(([, from, to]) => `${from} > ${to}`)

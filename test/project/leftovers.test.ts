@@ -9,7 +9,7 @@ describe.runIf(process.platform === 'linux')('leftovers', () => {
   const runs = (pid: string) =>
     existsSync(`/proc/${pid}`) && readFileSync(`/proc/${pid}/cmdline`).length > 0
 
-  test('leftovers: a test leaves a process that has no parent and a session of its own', async () => {
+  test('leftovers: a test leaves an orphaned process in its own session', async () => {
     left.folder = tempDir()
     const script = `const options = { detached: true, stdio: 'ignore' }
       const child = child_process.spawn(process.execPath, ['-e', 'setTimeout(() => {}, 600000)'], options)

@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * Checks the bundle, and that the program runs with only its external packages
- * installed. The installation by npm itself is tried by scripts/try-package.mjs, which needs the registry.
+ * Checks the bundle, and that the program runs with only its external packages installed. The
+ * installation by npm itself is tried by scripts/try-package.mjs, which needs the registry.
  */
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
@@ -74,14 +74,14 @@ function importedPackages(folder: string, ending: string): Map<string, string> {
   return found
 }
 
-test('package: every import from npm is a declared dependency, and every one is used', () => {
+test('package: every npm import is a declared dependency, and every dependency is used', () => {
   const imported = importedPackages('src', '.ts')
   expect([...imported.keys()].filter((name) => !dependencies.includes(name))).toEqual([])
   // protons writes the codecs in `src/wire`. `classic-level` is the compiled part of `level`.
   expect(dependencies.filter((name) => !imported.has(name))).toEqual(['classic-level', 'protons'])
 })
 
-test('package: the lock file names every platform, with a hash for each package', () => {
+test('package: the lock file covers every platform, with a hash for each package', () => {
   for (const [path, entry] of Object.entries(lock)) {
     if (path === '') continue
     expect(entry.version, path).toBeTruthy()
@@ -141,7 +141,7 @@ test('package: the audit reports vulnerabilities of shipped packages only', () =
   ])
 })
 
-test('package: the commands are one file without the code of a node', () => {
+test("package: the commands are bundled in one file without the node's code", () => {
   expect(packagesOf(join(ROOT, 'dist', 'cli.cjs'))).toEqual([])
   const { sources } = JSON.parse(readFileSync(join(ROOT, 'dist', 'cli.cjs.map'), 'utf8'))
   const ofNode = /node_modules\/(@?libp2p|level)\/|src\/(raft|gateway|wire\/metadata)\//

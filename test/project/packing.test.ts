@@ -1,5 +1,8 @@
 // @module-tag full
-/** Which packages the repository wants and which an installation gets. npm itself packs and publishes here. */
+/**
+ * Which packages the repository wants and which an installation gets. npm itself packs and
+ * publishes here.
+ */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -49,7 +52,7 @@ test('packing: the source package.json lists everything that the program is buil
   )
 })
 
-test('packing: each patch fits the only copy of its package, whose version is exact', () => {
+test('packing: each patch applies to the only copy of its package, whose version is pinned', () => {
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
   const patches = readdirSync(join(ROOT, 'patches')).filter((file) => file.endsWith('.patch'))
   expect(patches).not.toEqual([])
@@ -107,7 +110,7 @@ test('packing: the package contains the program, the schema and the licences, bu
   expect(strange).toEqual([])
 })
 
-test('packing: npm publish sends the short list of the tarball, and refuses the clone', async () => {
+test("packing: npm publish sends the tarball's short dependency list, and refuses to publish the clone", async () => {
   let published: { versions: Record<string, { dependencies: object }> } | undefined
   const registry = createServer((request, response) => {
     const pieces: Buffer[] = []

@@ -34,7 +34,7 @@ test('suites: each file with tests runs once: in npm test, among the slow tests,
   expect(inClone(shards().flatMap(({ paths }) => paths)).sort()).toEqual(full.sort())
 })
 
-test('suites: the script of each tier selects its tests', () => {
+test("suites: each tier's script selects its tests", () => {
   const { scripts } = JSON.parse(read(join(ROOT, 'package.json')))
   const commands = [scripts.test, scripts['test:slow'], scripts['test:full']]
   expect(commands.map((command) => command.replaceAll('"', ''))).toEqual(
@@ -51,18 +51,18 @@ test('suites: a test that needs root, a browser or many processes is not in npm 
   expect(wrong, 'these files need a tag: see docs/internals/hacking.md#tests').toEqual([])
 })
 
-test('suites: the frozen format and the rolling update are tested at each commit', () => {
+test('suites: the frozen format and the rolling update are tested on every commit', () => {
   const guards = testFiles().filter(({ path }) => /\/(format\/|formats|rolling-update)/.test(path))
   expect(guards.length).toBeGreaterThan(5)
   expect(guards.filter(({ tag }) => tag === 'full')).toEqual([])
 })
 
-test('suites: no test changes the interfaces of this machine while browsers use them', () => {
+test("suites: no test changes this machine's network interfaces while browsers use them", () => {
   const makesHosts = /support\/(hosts|mounts|containers)\.js'/
   expect(listed('--project', 'browsers').filter((path) => makesHosts.test(read(path)))).toEqual([])
 })
 
-test('suites: new files land in shards, and shards are added for them', () => {
+test('suites: new files are assigned to shards, and shards are added as needed', () => {
   const [model] = filesWith('full').filter(({ project }) => project === 'processes')
   const added = Array.from({ length: 100 }, (_, at) => ({ ...model!, path: `test/new-${at}` }))
   const after = shards([...testFiles(), ...added])
@@ -94,7 +94,7 @@ test.for([
   },
 )
 
-test('suites: the other tiers run on the Node.js of the executable', { tags: 'slow' }, ({
+test("suites: the other tiers run on the executable's Node.js version", { tags: 'slow' }, ({
   skip,
 }) => {
   skip(process.env.DPS_TEST_NODE === 'own', 'DPS_TEST_NODE is own')
@@ -102,7 +102,7 @@ test('suites: the other tiers run on the Node.js of the executable', { tags: 'sl
   expect(new Set(Object.values(optionalDependencies))).toEqual(new Set([process.versions.node]))
 })
 
-test('suites: hacking.md names tests for each module', () => {
+test('suites: hacking.md lists tests for each module', () => {
   const [table] = /^\| changed in `src\/`.*?\n\n/ms.exec(
     read(join(ROOT, 'docs/internals/hacking.md')),
   )!
@@ -114,7 +114,7 @@ test('suites: hacking.md names tests for each module', () => {
   expect(filters.filter((filter) => !paths.some((path) => path.includes(filter)))).toEqual([])
 })
 
-test('suites: the scripts of package.json use nothing that cmd.exe lacks', () => {
+test('suites: the package.json scripts use nothing that cmd.exe does not support', () => {
   const scripts = Object.values<string>(JSON.parse(read(join(ROOT, 'package.json'))).scripts)
   expect(scripts.filter((script) => /['$;`]|(^|&& )(\w+=|exec |rm |\.)/.test(script))).toEqual([])
 })

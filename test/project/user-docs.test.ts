@@ -1,4 +1,7 @@
-/** The pages for users stay short, can be found, and name only what exists. Their commands run in `documentation.test.ts`. */
+/**
+ * The pages for users stay short, can be found, and name only what exists. Their commands run in
+ * `documentation.test.ts`.
+ */
 import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import type { Command } from 'commander'
@@ -37,18 +40,18 @@ function exists(link: string): boolean {
   return existsSync(join(ROOT, path)) && (anchor === undefined || anchorsOf(path).includes(anchor))
 }
 
-test('user docs: the hand-written pages have at most 26,000 words, as `wc -w` counts', () => {
+test('user docs: the hand-written pages have at most 26,000 words, as counted by `wc -w`', () => {
   const words = userPages().flatMap((page) => handWritten(page).match(/\S+/g) ?? [])
   expect(words.length).toBeLessThanOrEqual(WORDS_MAX)
 })
 
-test('user docs: the index lists every page, and decisions have an index of their own', () => {
+test('user docs: the index lists every page, and decisions have their own index', () => {
   const listed = [INDEX, 'README.md', ...linksOf(INDEX)]
   const pages = allPages().filter((page) => !/^docs\/decisions\/\d/.test(page))
   expect(pages.filter((page) => !listed.includes(page))).toEqual([])
 })
 
-test('docs: the targets of links exist, with their anchors', () => {
+test('docs: link targets and their anchors exist', () => {
   const broken = allPages().flatMap((page) =>
     linksOf(page)
       .filter((link) => !exists(link))
@@ -58,7 +61,7 @@ test('docs: the targets of links exist, with their anchors', () => {
   expect(exists('README.md#no-such-heading')).toBe(false)
 })
 
-test('docs: the pages and anchors that the code names exist', () => {
+test('docs: the pages and anchors that the code references exist', () => {
   const files = ['src', 'web/src', 'protos', 'scripts', 'deploy'].flatMap((folder) =>
     filesIn(folder, /(?<!^src\/wire\/.*)\.(tsx?|mjs|proto|yaml)$/),
   )
@@ -96,7 +99,7 @@ const optionsOf = ({ options, parent }: Command): (string | undefined)[] => [
   ...(parent === null ? [] : optionsOf(parent)),
 ]
 
-test('user docs: the commands, options and settings that they name exist, also where no test runs them', () => {
+test('user docs: the commands, options and settings that they mention exist, even where no test runs them', () => {
   const program = buildProgram({
     out: { write: () => {}, columns: 80 },
     colors: { out: false, err: false },

@@ -218,7 +218,7 @@ describe('raft codecs: messages', () => {
     } else expect(decoded).toEqual(message)
   })
 
-  test('raft codecs: named entries and conflicts arrive, and member ids must name a peer', () => {
+  test('raft codecs: named entries and conflicts round-trip, and member ids must identify a peer', () => {
     const held = { index: 9, term: 2, checksum: 2 ** 32 - 1 }
     const base = { ...BASE, term: 3 }
     const append = { ...base, type: 'append' as const, prevIndex: 9, prevTerm: 2, commit: 8 }
@@ -262,7 +262,7 @@ describe('raft codecs: input from other nodes', () => {
   }
   const wire = (text: string) => () => decodeMessage(unhex(text))
 
-  test('raft codecs: entries that no leader could have written are refused', () => {
+  test('raft codecs: entries that no leader could have written are rejected', () => {
     const cases: [string, string][] = [
       ['a kind of the future', '04000000000000000200000000'],
       ['term 0', '02000000000000000000000000'],
@@ -280,7 +280,7 @@ describe('raft codecs: input from other nodes', () => {
     expect(() => decodeEntries(encodeEntries(ENTRIES), 7, 3), 'older than the one before').toThrow()
   })
 
-  test('raft codecs: messages out of range are refused', () => {
+  test('raft codecs: out-of-range messages are rejected', () => {
     expect(wire(''), 'no kind').toThrow(DpsError)
     expect(wire('0802'), 'no message').toThrow(DpsError)
     expect(wire('08021a00'), 'no type').toThrow('type of message: 0')
@@ -299,7 +299,7 @@ describe('raft codecs: input from other nodes', () => {
     )
   })
 
-  test('raft codecs: any bytes are decoded or refused', { tags: 'slow' }, () => {
+  test('raft codecs: arbitrary bytes are either decoded or rejected', { tags: 'slow' }, () => {
     const bytes = fc.uint8Array({ maxLength: 200 })
     const first = fc.integer({ min: 1, max: 2 ** 40 })
     fc.assert(
@@ -317,7 +317,7 @@ describe('raft codecs: input from other nodes', () => {
     )
   })
 
-  test('raft codecs: any frame with one byte changed is decoded or refused', () => {
+  test('raft codecs: any frame with one byte changed is either decoded or rejected', () => {
     const frames = MESSAGES.map(([, message]) => encodeMessage(message))
     fc.assert(
       fc.property(
@@ -339,7 +339,7 @@ describe('raft codecs: input from other nodes', () => {
     )
   })
 
-  test('raft codecs: a record with one bit changed, or under another key, is damaged', () => {
+  test('raft codecs: a record with a flipped bit, or under a different key, is corrupt', () => {
     const key = packKey(7)
     const value = encodePack(key, { prevTerm: 1, commit: 6, entries: ENTRIES })
     for (let bit = 0; bit < value.length * 8; bit++) {
@@ -350,7 +350,7 @@ describe('raft codecs: input from other nodes', () => {
     expect(() => decodePack(packKey(8), value)).toThrow('corrupt')
   })
 
-  test('raft codecs: entries of any kind are decoded unchanged', () => {
+  test('raft codecs: entries of any kind round-trip unchanged', () => {
     const data = fc.uint8Array({ maxLength: 50 })
     const kinds = fc.oneof(
       data.map((d) => ({ kind: 'command' as const, data: d })),

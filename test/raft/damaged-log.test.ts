@@ -71,7 +71,7 @@ test("damaged log: with three voters, it can't elect a node without committed en
  * new majority. If the old one could commit them alone, the new voter could be elected without
  * them, by the vote of a damaged log.
  */
-test('damaged log: entries after a change of members need a majority of the new members', () => {
+test('damaged log: entries after a membership change need a majority of the new members', () => {
   const cluster = Cluster.of(['a'], {}, ['b'])
   cluster.elect('a')
   cluster.cut.add('a>b')
@@ -86,7 +86,7 @@ test('damaged log: entries after a change of members need a majority of the new 
   expect(raft.committed).toBe(behind!.index)
 })
 
-test('damaged log: starts with two changes of members above the durable state', () => {
+test('damaged log: starts with two membership changes beyond the durable state', () => {
   const voters = ['a', 'b', 'c']
   const configuration = { voters, learners: [] }
   const change = (index: number, id: string): Entry => {

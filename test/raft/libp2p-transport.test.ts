@@ -53,7 +53,7 @@ test('transport: messages arrive in both directions, and appends stay in order',
   expect(indexes).toEqual(Array.from({ length: 300 }, (_, i) => i))
 })
 
-test('transport: an append arrives unchanged, and keeps no network buffer', async () => {
+test('transport: an append arrives unchanged, and retains no network buffer', async () => {
   const [a, b] = [await startMember(), await startMember()]
   connect(a, b)
   await connected(a, b)
@@ -106,7 +106,7 @@ test('transport: Raft has its own connection, whichever side connects first', as
   }
 })
 
-test('transport: messages of strangers, other clusters and earlier incarnations are ignored', async () => {
+test('transport: messages from non-members, other clusters and earlier incarnations are ignored', async () => {
   const [a, stranger, elsewhere] = [
     await startMember(),
     await startMember(),
@@ -132,7 +132,7 @@ test('transport: messages of strangers, other clusters and earlier incarnations 
   expect(stranger.transport.links().get(a.id)?.connected).toBe(false)
 })
 
-test("transport: a member can't send in the name of another one, or before its greeting", async () => {
+test("transport: a member can't impersonate another, or send before its handshake", async () => {
   const { log, lines } = recordingLog()
   const a = await startMember({ log, transport: { isMember: () => true } })
   const [b, c] = [await startMember(), await startHost()]
@@ -169,7 +169,7 @@ test("transport: a member can't send in the name of another one, or before its g
   expect(a.received).toEqual([])
 })
 
-test('transport: a removed member is disconnected at once', async () => {
+test('transport: a removed member is disconnected immediately', async () => {
   const [a, b] = [await startMember(), await startMember()]
   connect(a, b)
   await connected(a, b)
@@ -181,7 +181,7 @@ test('transport: a removed member is disconnected at once', async () => {
   expect(a.transport.links().size).toBe(0)
 })
 
-test('transport: a new member answers a leader that it knows only from its invitation', async () => {
+test('transport: a new member responds to a leader that it knows only from its invitation', async () => {
   const leader = await startMember()
   const newcomer = await startMember({ transport: { isMember: (id) => id === leader.id } })
   leader.transport.setMembers([newcomer.id])
@@ -214,7 +214,7 @@ test('transport: a restarted member is found again', async () => {
   })
 })
 
-test('transport: members exchange the time of their clocks', async () => {
+test('transport: members exchange clock readings', async () => {
   const clocks: number[] = []
   const a = await startMember({ transport: { onClock: (_, clockMs) => clocks.push(clockMs) } })
   const b = await startMember()
@@ -223,7 +223,7 @@ test('transport: members exchange the time of their clocks', async () => {
   expect(Math.abs(clocks[0]! - Date.now())).toBeLessThan(60_000)
 })
 
-test('transport: a message brings a ping with it only if the member has been silent', async () => {
+test('transport: a message triggers a ping only if the member has been idle', async () => {
   const pingEveryMs = 3_600_000
   let [nowMs, pongs] = [0, 0]
   const clock = { now: () => Date.now(), monotonicMs: () => nowMs }
@@ -247,7 +247,7 @@ test('transport: a message brings a ping with it only if the member has been sil
   await eventually('the ping is answered', () => pongs === 2)
 })
 
-test('transport: a member that stops answering is dialled again', async () => {
+test('transport: a member that stops responding is redialled', async () => {
   const a = await startMember({ transport: { pingTimeoutMs: 150 } })
   const deaf = await startHost()
   let streams = 0
@@ -268,7 +268,7 @@ test('transport: a member that stops answering is dialled again', async () => {
   })
 })
 
-test('transport: the queue for a slow member is limited, and further messages are dropped', async () => {
+test('transport: the queue for a slow member is bounded, and excess messages are dropped', async () => {
   const queueBytesMax = 4 * MIB
   const a = await startMember({ transport: { queueBytesMax, pingTimeoutMs: 60_000 } })
   const slow = await startHost()
@@ -344,7 +344,7 @@ test('transport: a small piece does not overtake the large ones before it', asyn
   expect(install?.pieces.map(({ length }) => length)).toEqual([MIB, MIB, MIB, 10])
 })
 
-test('transport: an interrupted snapshot continues', async () => {
+test('transport: an interrupted snapshot resumes', async () => {
   const [a, b] = await pair()
   const install = new MemoryInstall(META)
   b.receiver.install = install
@@ -364,7 +364,7 @@ test('transport: an interrupted snapshot continues', async () => {
   expect(Buffer.compare(Buffer.concat(install.pieces), Buffer.concat(PIECES))).toBe(0)
 })
 
-test('transport: the sender makes the pieces for the summary of the receiver', async () => {
+test("transport: the sender builds the pieces from the receiver's summary", async () => {
   const [a, b] = await pair()
   const summary = new Uint8Array(2 ** 21).fill(7)
   b.receiver.install = Object.assign(new MemoryInstall(META), { summary })
@@ -388,7 +388,7 @@ test('transport: a slow receiver slows the sender down', async () => {
   expect(ahead).toBeLessThanOrEqual(6)
 })
 
-test('transport: pieces that the receiver has are not sent', async () => {
+test('transport: pieces that the receiver already has are not sent', async () => {
   const [a, b] = await pair()
   b.receiver.needed = false
   const snapshot = snapshotOf(META, PIECES)
@@ -397,7 +397,7 @@ test('transport: pieces that the receiver has are not sent', async () => {
   expect(b.receiver.installs).toEqual([{ message: snapshotMessage(a, b), install: undefined }])
 })
 
-test('transport: a refusal ends the transfer; a lost connection interrupts it', async () => {
+test('transport: a rejection ends the transfer; a lost connection interrupts it', async () => {
   const [a, b] = await pair()
   b.receiver.refusal = new DpsError('DATA_LOSS', 'no')
   const send = () => a.transport.sendSnapshot(snapshotMessage(a, b), snapshotOf(META, PIECES))

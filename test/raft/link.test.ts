@@ -42,7 +42,7 @@ function linkOf(retryMs: number) {
   return { link, world }
 }
 
-test('link: a member that connects is dialled at once, without waiting for the pause', async () => {
+test('link: a member that connects is dialled immediately, without waiting for the backoff', async () => {
   const { link, world } = linkOf(HOUR_MS)
   await eventually('the first dial is refused', () => world.refused === 1)
   expect(world.dials).toBe(1)
@@ -54,7 +54,7 @@ test('link: a member that connects is dialled at once, without waiting for the p
   expect(world.refused).toBe(1)
 })
 
-test('link: a dial that hangs is restarted when the member connects', async () => {
+test('link: a hung dial is restarted when the member connects', async () => {
   const { link, world } = linkOf(1)
   world.answers = true
   await eventually('a dial without an answer', () => {

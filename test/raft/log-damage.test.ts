@@ -140,7 +140,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
     made = await makeImage(endsWith)
   })
 
-  test('log damage: the test image itself is undamaged', async () => {
+  test('log damage: the test image itself is intact', async () => {
     const { image, whole } = made
     expect(whole.damaged).toBe(false)
     expect(filesOf(image).some((name) => name.endsWith('.ldb'))).toBe(true)
@@ -149,7 +149,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
   })
 
   test(
-    'log damage: any flipped bit is found, and the vote is kept',
+    'log damage: any flipped bit is detected, and the vote is kept',
     async () => {
       const { image, whole } = made
       const files = filesOf(image)
@@ -176,7 +176,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
   )
 
   test(
-    'log damage: a truncated file is found, and the vote is kept',
+    'log damage: a truncated file is detected, and the vote is kept',
     async () => {
       const { image, whole } = made
       for (const file of filesOf(image)) {
@@ -192,7 +192,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
     TIMEOUT_MS,
   )
 
-  test('log damage: a missing file is found, and the vote is kept', async () => {
+  test('log damage: a missing file is detected, and the vote is kept', async () => {
     const { image, whole } = made
     for (const file of filesOf(image)) {
       const outcome = judge(await openChanged(image, file, () => undefined), whole)
@@ -202,7 +202,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
   })
 })
 
-test('log damage: if database and promises file are both damaged, the error says that the vote is lost', async () => {
+test('log damage: if both the database and the promises file are corrupt, the error says that the vote is lost', async () => {
   const { image } = await makeImage('vote')
   const bad = (bytes: Buffer) => bytes.fill(0xaa)
   writeFileSync(join(image, 'log.promises'), bad(readFileSync(join(image, 'log.promises'))))
@@ -212,7 +212,7 @@ test('log damage: if database and promises file are both damaged, the error says
   expect(found).toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('log damage: a bad sector in the promises file costs nothing', async () => {
+test('log damage: a bad sector in the promises file loses nothing', async () => {
   const path = join(tempDir(), 'log')
   const first = new LevelLogStore({}, { path })
   await first.open(BOOT)
@@ -230,7 +230,7 @@ test('log damage: a bad sector in the promises file costs nothing', async () => 
   expect(statSync(`${path}.promises`).ino, 'it is in new sectors').not.toBe(ino)
 })
 
-test('log damage: an interrupted start remembers the damage', async () => {
+test('log damage: an interrupted startup remembers the corruption', async () => {
   const { image } = await makeImage('entries')
   const file = filesOf(image).findLast((name) => /\d\.log$/.test(name))!
   const bytes = readFileSync(join(image, file))
@@ -246,7 +246,7 @@ test('log damage: an interrupted start remembers the damage', async () => {
   expect(damaged).toBe(true)
 })
 
-test('log damage: after a clean stop, a log that was cut between two records is found', async () => {
+test('log damage: after a clean shutdown, a log truncated between two records is detected', async () => {
   const directory = tempDir()
   const path = join(directory, 'log')
   const store = new LevelLogStore({}, { path })

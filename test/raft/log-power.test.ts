@@ -124,7 +124,7 @@ test('log power: acknowledged entries survive a power cut', async () => {
   expect(await lostSave()).toBeUndefined()
 })
 
-test('log power: a database or a file that is never synced is noticed', async () => {
+test('log power: a database or file that is never synced is detected', async () => {
   expect(await lostSave('database')).toBe(0)
   expect(await lostSave('promises')).toBe(0)
 })

@@ -99,7 +99,7 @@ describe('log recovery: the chain', () => {
       false,
     ],
     ['nothing behind it', [], [], false],
-  ])('log recovery: with a snapshot at 5, damage %s', (_name, packs, indexes, damaged) => {
+  ])('log recovery: with a snapshot at 5, corruption %s', (_name, packs, indexes, damaged) => {
     expect(judge({ packs, snapshot: from5 })).toMatchObject({ indexes, damaged })
   })
 })
@@ -160,7 +160,7 @@ describe('log recovery: the witnesses', () => {
     }
   })
 
-  test('log recovery: a missing entry that was durable or committed is a loss', () => {
+  test('log recovery: a missing entry that was durable or committed is data loss', () => {
     const kept = (index: number, term: number) => ({ ...PROMISES, kept: { index, term } })
     expect(judge({ packs, promises: kept(6, 1) }).damaged).toBe(false)
     expect(judge({ packs, promises: kept(7, 1) }).damaged).toBe(true)
@@ -172,7 +172,7 @@ describe('log recovery: the witnesses', () => {
     expect(judge({ snapshot: from5 }).commit).toBe(5)
   })
 
-  test('log recovery: keeps the mark of damage, and the generation of a lost snapshot', () => {
+  test('log recovery: keeps the corruption marker, and the generation of a lost snapshot', () => {
     expect(judge({ packs, hardState: { ...HARD, damaged: true } })).toMatchObject({
       damaged: true,
       losses: [],

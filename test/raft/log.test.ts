@@ -21,7 +21,7 @@ const termsOf = (log: RaftLog) => {
 const from = (start: number, ...terms: number[]): Entry[] =>
   entriesOf(...Array<number>(start - 1).fill(1), ...terms).slice(start - 1)
 
-test('log: an append that does not fit changes nothing', () => {
+test('log: an append that does not match changes nothing', () => {
   const log = logOf([1, 1, 2])
   expect(log.accept(3, 1, from(4, 3))).toBeUndefined()
   expect(log.accept(4, 2, from(5, 3))).toBeUndefined()
@@ -35,7 +35,7 @@ test("log: a late, short append doesn't remove newer entries", () => {
   expect(termsOf(log)).toEqual([1, 1, 1, 1, 1])
 })
 
-test('log: from the first different entry on, all entries are replaced, on disk too', () => {
+test('log: all entries from the first conflict onward are replaced, on disk too', () => {
   const log = logOf([1, 1, 1, 1, 1], 2)
   expect(log.stable).toBe(5)
   expect(log.accept(2, 1, from(3, 2, 2))).toBe(4)
@@ -67,14 +67,14 @@ test('log: back-off skips a whole term at once', () => {
   expect(log.conflict(8, 0)).toEqual({ index: 0, term: 0 })
 })
 
-test('log: a batch keeps within its bytes but holds at least one entry', () => {
+test('log: a batch stays within its byte limit but holds at least one entry', () => {
   const log = logOf([1, 1, 1, 1])
   expect(log.slice(1, 1).map(({ index }) => index)).toEqual([1])
   expect(log.slice(1, 75).map(({ index }) => index)).toEqual([1, 2])
   expect(log.slice(5, 75)).toEqual([])
 })
 
-test('log: committed entries are handed out once, and not before they are committed', () => {
+test('log: committed entries are delivered once, and not before they are committed', () => {
   const log = logOf([1, 1, 1, 1])
   expect(log.takeApplicable(1_000)).toEqual([])
   log.commitTo(3)

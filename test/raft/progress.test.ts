@@ -6,7 +6,7 @@ import { configurationOf } from '../../src/raft/index.js'
 const init = { next: 11, inflightMessagesMax: 2, inflightBytesMax: 100 }
 const snapshot = { index: 20, term: 3, configuration: configurationOf(['a']) }
 
-test('progress: a probe waits for its answer', () => {
+test('progress: a probe waits for its response', () => {
   const progress = new MemberProgress(init)
   progress.sent(3, 30, 0)
   expect(progress.isPaused).toBe(true)
@@ -15,7 +15,7 @@ test('progress: a probe waits for its answer', () => {
   expect([progress.next, progress.isPaused]).toEqual([7, false])
 })
 
-test('progress: an outdated answer is ignored', () => {
+test('progress: a stale response is ignored', () => {
   const progress = new MemberProgress(init)
   expect(progress.rejected(4, 2)).toBe(false)
   progress.acknowledged(12)

@@ -58,7 +58,7 @@ test('raft: messages that promise more than a stored term wait for the disk', ()
   expect([...seen.promises].sort()).toEqual(['appendReply', 'termNotice', 'vote', 'voteReply'])
 })
 
-test('raft: an answer in a new term waits until the term is on disk', () => {
+test('raft: a response in a new term waits until the term is on disk', () => {
   const { raft } = Cluster.of(['a', 'b', 'c']).get('b')
   raft.step({ type: 'heartbeat', commit: 0, round: 0, from: 'a', to: 'b', term: 3 })
   const ready = raft.ready()
@@ -101,7 +101,9 @@ test('raft: a new commit index waits for another message, but not for long', () 
   expect(known()).toBe(5)
 })
 
-/** The leader has just announced its commit index, and entries of 300 bytes follow without a tick. */
+/**
+ * The leader has just announced its commit index, and entries of 300 bytes follow without a tick.
+ */
 function streaming() {
   const cluster = led({ announceTicks: 2, announceBytes: 1_000 })
   const propose = () => {
@@ -112,14 +114,14 @@ function streaming() {
   return { cluster, propose }
 }
 
-test('raft: followers learn the commits of a stream in groups', () => {
+test("raft: followers learn of a stream's commits in batches", () => {
   const { cluster, propose } = streaming()
   expect(Array.from({ length: 8 }, propose)).toEqual([1, 1, 1, 4, 4, 4, 4, 8])
   cluster.tick(2)
   expect(cluster.raft('b').status().committed).toBe(9)
 })
 
-test('raft: a configuration change brings the commit index of the one before it', () => {
+test('raft: a configuration change carries the commit index of the previous one', () => {
   const { cluster } = streaming()
   for (const id of ['d', 'e']) {
     cluster.add(id, emptyDisk(configurationOf(['a', 'b', 'c'])))
@@ -132,7 +134,8 @@ test('raft: a configuration change brings the commit index of the one before it'
 test('raft: a follower that reads gets the commit index without a tick', () => {
   const { cluster, propose } = streaming()
   const deliver = cluster.deliver.bind(cluster)
-  // The acknowledgement of `b` crosses the heartbeat of the read, which so can't commit the entry there.
+  // The acknowledgement of `b` crosses the heartbeat of the read, which so can't commit the entry
+  // there.
   const late: Message[] = []
   cluster.deliver = (message) => {
     if (message.type === 'heartbeat') late.splice(0).forEach(deliver)
@@ -145,7 +148,7 @@ test('raft: a follower that reads gets the commit index without a tick', () => {
   expect(cluster.raft('b').status().committed).toBe(2)
 })
 
-test('raft: the own vote and the own entries count when they are on disk', () => {
+test("raft: a node's own vote and entries count once they are on disk", () => {
   const cluster = Cluster.of(['a'])
   const { raft } = cluster.get('a')
   raft.campaign()
@@ -222,7 +225,7 @@ test('raft: a commit index alone needs no sync; a term, a vote, entries and chan
   expect(raft.ready()).toMatchObject({ entries: [], mustSync: true })
 })
 
-test('raft: during a write, only entries on the own disk are applied, and no configuration', () => {
+test('raft: during a write, only locally persisted entries are applied, and no configuration changes', () => {
   const cluster = led()
   const { raft } = cluster.get('a')
   const acknowledge = (index: number) => {
@@ -361,7 +364,7 @@ test('raft: a learner that missed its promotion and has the longer log becomes t
   expect(cluster.leaders()).toEqual(['b'])
 })
 
-test('raft: a learner forgets a leader that has fallen silent, until it hears it again', () => {
+test('raft: a learner forgets an unresponsive leader until it hears from it again', () => {
   const cluster = Cluster.of(['a'], {}, ['b'])
   cluster.elect('a')
   cluster.tick(60)
@@ -386,7 +389,7 @@ test('raft: a restart restores the applied configuration', () => {
   expect(cluster.raft('a').configuration.voters).toEqual(['a', 'b'])
 })
 
-test('raft: a follower names the leader and appends nothing', () => {
+test('raft: a follower reports the leader and appends nothing', () => {
   const cluster = led()
   const propose = () => cluster.raft('b').propose(bytes('x'))
   expect(propose).toThrow(NotLeaderError)
@@ -440,7 +443,7 @@ test('raft: two leaders in one term end that term', () => {
   }
 })
 
-test('raft: a message for another node is an error of the transport', () => {
+test('raft: a message for another node is a transport error', () => {
   const cluster = led()
   const message = { type: 'termNotice' as const, from: 'c', to: 'b', term: 9 }
   expect(() => cluster.raft('a').step(message)).toThrow('a message to b reached a')
@@ -471,7 +474,7 @@ test('raft: each election timeout is random', () => {
   expect(waits).toEqual([10, 19, 15])
 })
 
-test('raft: a change that a new leader took over counts until it is applied', () => {
+test('raft: a change inherited by a new leader counts until it is applied', () => {
   const cluster = led({ random: { next: () => 0.5 } })
   const change = { kind: 'addLearner' as const, id: 'd', context: bytes('') }
   cluster.raft('a').proposeConfChange(change)

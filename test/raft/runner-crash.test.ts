@@ -84,7 +84,7 @@ const WAITS = {
 const NAMES = { leader: 'the leader', behind: 'the member that is behind' }
 
 for (const victim of ['leader', 'behind'] as const) {
-  test(`nothing acknowledged is lost when the power of ${NAMES[victim]} fails`, async () => {
+  test(`nothing acknowledged is lost when ${NAMES[victim]} loses power`, async () => {
     const seen = new Set<string>()
     let nth = 1
     for (; nth <= STEPS_MAX; nth++) {

@@ -24,7 +24,7 @@ function countWakes(world: World): { wakes: number } {
   return counted
 }
 
-test('rest: only the leader has a timer that fires, twice a second, and it stays the leader', async () => {
+test("rest: only the leader's timer fires, twice a second, and it remains the leader", async () => {
   const world = await restingWorld()
   const changes = vi.fn()
   for (const { runner } of world.nodes.values()) runner.onChange(changes)
@@ -39,7 +39,7 @@ test('rest: only the leader has a timer that fires, twice a second, and it stays
 })
 
 test.each([0, 130, 260, 390])(
-  'rest: a leader that falls silent is missed after one to two election timeouts (%i ms later)',
+  'rest: an unresponsive leader is detected after one to two election timeouts (%i ms later)',
   async (laterMs) => {
     const world = await restingWorld()
     world.time.after(laterMs, () => {})
@@ -61,7 +61,7 @@ test.each([0, 130, 260, 390])(
   },
 )
 
-test('rest: a pause of all machines causes no election', async () => {
+test('rest: pausing all machines causes no election', async () => {
   const world = await restingWorld()
   const changes = vi.fn()
   for (const { runner } of world.nodes.values()) runner.onChange(changes)
@@ -72,7 +72,7 @@ test('rest: a pause of all machines causes no election', async () => {
   expect(changes).not.toHaveBeenCalled()
 })
 
-test('rest: a lost request of a read is repeated', async () => {
+test('rest: a lost read request is retried', async () => {
   const world = await restingWorld()
   const { runner } = [...world.nodes.values()].find((node) => node !== world.leader)!
   let requests = 0

@@ -28,7 +28,7 @@ async function behind(world: World, count = 30): Promise<string> {
   return id
 }
 
-test('the log is kept within its limit, in memory and on the disk', async () => {
+test('the log stays within its limit, in memory and on disk', async () => {
   const world = await World.of(3, SMALL_LOG)
   for (let round = 0; round < 10; round++) {
     await write(world, 20)
@@ -76,7 +76,7 @@ test('a member that needs compacted entries gets the state', async () => {
   expect(commandsOf(world.node(id))).toEqual(commandsOf(world.leader!))
 })
 
-test('an interrupted transfer continues', async () => {
+test('an interrupted transfer resumes', async () => {
   const world = await World.of(3, SMALL_LOG)
   const id = await behind(world, 60)
   world.onStep = (_node, name) => {
@@ -118,7 +118,7 @@ test('applying finishes before a received state replaces the old one', async () 
   expect(commandsOf(node)).toEqual(commandsOf(world.leader!))
 })
 
-test('a receiver that refuses is asked again, with growing pauses', async () => {
+test('a transfer that the receiver rejects is retried with increasing backoff', async () => {
   const world = await World.of(3, SMALL_LOG)
   const id = await behind(world)
   const atMs: number[] = []
@@ -150,7 +150,7 @@ test('an invalid state is not installed, and is sent again', async () => {
   expect(commandsOf(world.node(id))).toEqual(commandsOf(world.leader!))
 })
 
-test('a change of leader during a transfer starts another one, and closes the first', async () => {
+test('a leader change during a transfer starts a new one, and closes the first', async () => {
   const world = await World.of(3, SMALL_LOG)
   const id = await behind(world, 60)
   const old = world.leader!
@@ -171,7 +171,7 @@ test('a change of leader during a transfer starts another one, and closes the fi
   expect(other.machine.snapshotsOpen).toBe(0)
 })
 
-test('the log after a state is kept during its transfer', async () => {
+test('the log after a snapshot is retained during its transfer', async () => {
   const world = await World.of(3, SMALL_LOG)
   const id = await behind(world, 30)
   let transfers = 0
@@ -186,7 +186,7 @@ test('the log after a state is kept during its transfer', async () => {
   expect(transfers).toBe(1)
 })
 
-test('the log after a state is kept until its receiver has the entries, and no longer', async () => {
+test('the log after a snapshot is retained only until the receiver has the entries', async () => {
   const world = await World.of(3, SMALL_LOG)
   const id = await behind(world, 30)
   let transfers = 0
@@ -255,7 +255,7 @@ async function transferBy(world: World, leader: FakeNode, to: FakeNode) {
   return { message, install, end: () => to.transport.receiver!.finishInstall(message, install) }
 }
 
-test('a transfer that was replaced by another one is not used', async () => {
+test('a superseded transfer is not used', async () => {
   const world = await World.of(3, SMALL_LOG)
   const leader = world.leader!
   const node = world.node(await behind(world))
@@ -282,7 +282,7 @@ test('a transfer that was replaced by another one is not used', async () => {
   expect(node.runner.status().failure).toBeUndefined()
 })
 
-test('a damaged log is repaired by the leader', async () => {
+test('a corrupt log is repaired by the leader', async () => {
   const world = await World.of(3)
   await write(world, 10)
   await world.settled()
@@ -331,7 +331,7 @@ async function replacedLog(world: World): Promise<{ id: string; agreed: number }
   return { id: id!, agreed }
 }
 
-test('the state replaces a damaged log with outdated entries', async () => {
+test('the state replaces a corrupt log with outdated entries', async () => {
   const world = await World.of(3)
   const { id } = await replacedLog(world)
   const healing = await world.start(id)
@@ -341,7 +341,7 @@ test('the state replaces a damaged log with outdated entries', async () => {
   expect(commandsOf(healing)).toEqual(commandsOf(world.leader!))
 })
 
-test('the commit index of a damaged log is ignored', async () => {
+test('the commit index of a corrupt log is ignored', async () => {
   const world = await World.of(3)
   const { id, agreed } = await replacedLog(world)
   const disk = world.disk(id)
@@ -359,7 +359,7 @@ test('the commit index of a damaged log is ignored', async () => {
   expect(commandsOf(healing)).toEqual(commandsOf(world.leader!))
 })
 
-test('a log that contradicts the state stops the start with DATA_LOSS', async () => {
+test('a log that contradicts the state fails startup with DATA_LOSS', async () => {
   const world = await World.of(3)
   await write(world, 10)
   await world.settled()

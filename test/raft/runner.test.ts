@@ -48,7 +48,7 @@ test('a proposal resolves with the result of the state machine', async () => {
   for (const node of world.nodes.values()) expect(commands(node)).toEqual(['x'])
 })
 
-test('a cluster of one leads at once, without waiting for an election', async () => {
+test('a single-node cluster leads immediately, without waiting for an election', async () => {
   const world = new World(['a'])
   const { runner } = await world.start('a')
   await world.until(() => runner.status().role === 'leader', 9)
@@ -95,7 +95,7 @@ test('callers in one turn of the event loop share an append', async () => {
   expect(sizes).toEqual([10, 10])
 })
 
-test('a proposal is handled in one turn, and applying it causes no further one', async () => {
+test('a proposal is handled in one turn, and applying it does not cause another', async () => {
   const world = await World.of(1)
   const { id, runner } = world.leader!
   await world.settled()
@@ -132,7 +132,7 @@ test('proposals during a write share the next batch', async () => {
   expect(commands(world.leader!)).toEqual(['first', ...rest.map((_, at) => `c${at}`)])
 })
 
-test('a leader sends appends before its own write is done, a follower answers after it', async () => {
+test('a leader sends appends before its own write completes; a follower responds after its write', async () => {
   const world = await World.of(3)
   const leader = world.leader!
   const [follower] = followersOf(world)
@@ -154,7 +154,7 @@ test('a leader sends appends before its own write is done, a follower answers af
   expect(text((await world.value(proposed)).result)).toBe('did x')
 })
 
-test("a slow disk of the leader doesn't delay commits by the others", async () => {
+test("a slow disk on the leader doesn't delay commits by the others", async () => {
   const world = await World.of(3)
   const leader = world.leader!
   const [one] = followersOf(world)
@@ -211,7 +211,7 @@ test('a commit index is written with the next batch', async () => {
   for (const id of world.boot.voters) expect(world.disk(id).hardState.commit).toBe(index)
 })
 
-test('a leader stays although the disks of all others hang', async () => {
+test("a leader stays in place even if all other nodes' disks hang", async () => {
   const world = await World.of(3)
   const leader = world.leader!
   const { term } = leader.runner.status()
@@ -225,7 +225,7 @@ test('a leader stays although the disks of all others hang', async () => {
   expect(leader.runner.status().term).toBe(term)
 })
 
-test('a leader hands over if its own disk hangs', async () => {
+test('a leader transfers leadership if its own disk hangs', async () => {
   for (const name of ['log.save', 'machine.apply']) {
     const world = await World.of(3, { stuckDiskMs: 1_000 })
     const old = world.leader!
@@ -244,7 +244,7 @@ test('a leader hands over if its own disk hangs', async () => {
   }
 })
 
-test('a follower refuses proposals and names the leader', async () => {
+test('a follower rejects proposals and reports the leader', async () => {
   const world = await World.of(3)
   const [follower] = followersOf(world)
   const error = await world.error(follower!.runner.propose(bytes('x')))
@@ -269,7 +269,7 @@ test('a leader that lost its majority reports an unknown outcome', async () => {
   for (const node of world.nodes.values()) expect(commands(node)).toEqual(['kept', 'next'])
 })
 
-test('entries committed before the leadership was lost return their results', async () => {
+test('entries committed before leadership was lost return their results', async () => {
   const world = await World.of(3)
   const leader = world.leader!
   const applying = hold(world, leader.id, 'machine.apply')
@@ -295,12 +295,12 @@ test("aborting a call doesn't cancel the proposal", async () => {
   expect(commands(leader)).toEqual(['x'])
 })
 
-test("a timeout of a call doesn't cancel the proposal", async () => {
+test("a call that times out doesn't cancel the proposal", async () => {
   const world = await World.of(3)
   const leader = world.leader!
   let giveUp: (reason: unknown) => void = () => {}
   const deadline = {
-    onPassed: (end: typeof giveUp) => {
+    onExpired: (end: typeof giveUp) => {
       giveUp = end
     },
   }
@@ -311,7 +311,7 @@ test("a timeout of a call doesn't cancel the proposal", async () => {
   giveUp(new DpsError('CANCELLED', 'nobody hears of it'))
 })
 
-test('proposals are refused while too many bytes are uncommitted', async () => {
+test('proposals are rejected while too many bytes are uncommitted', async () => {
   const world = await World.of(3, { uncommittedBytesMax: 1000 })
   const leader = world.leader!
   for (const { id } of followersOf(world)) world.isolate(id)
@@ -392,7 +392,7 @@ test('after a disk error, the replica stops and reports the reason', async () =>
   expect(leader.runner.status().state).toBe('stopped')
 })
 
-test("a follower doesn't answer after a failed write", async () => {
+test("a follower doesn't respond after a failed write", async () => {
   const world = await World.of(3)
   const [follower] = followersOf(world)
   const sent: Message[] = []
@@ -449,7 +449,7 @@ test('concurrent reads share a round and see all acknowledged writes', async () 
   expect(commands(follower!)).toEqual(['x', 'y'])
 })
 
-test('a replaced leader answers no reads', async () => {
+test('a deposed leader serves no reads', async () => {
   const world = await World.of(3)
   const old = world.leader!
   await world.value(world.propose('x'))
@@ -467,7 +467,7 @@ test('a replaced leader answers no reads', async () => {
   expect(commands(old)).toEqual(['x', 'y'])
 })
 
-test('a read is repeated if a message was lost', async () => {
+test('a read is retried if a message was lost', async () => {
   const world = await World.of(3)
   const [follower] = followersOf(world)
   const contexts: string[] = []
@@ -495,7 +495,7 @@ test('a read without a majority fails with UNAVAILABLE after its timeout', async
   expect(codeOf(await world.error(aborted))).toBe('CANCELLED')
 })
 
-test('the leadership can be transferred, also by asking a follower', async () => {
+test('leadership can be transferred, even by asking a follower', async () => {
   const world = await World.of(3)
   const [one, two] = followersOf(world)
   await world.value(world.leader!.runner.transfer(one!.id))
@@ -510,7 +510,7 @@ test('the leadership can be transferred, also by asking a follower', async () =>
   expect(await world.value(world.propose('x'))).toBe('did x')
 })
 
-test('a stopping leader hands over first', async () => {
+test('a stopping leader transfers leadership first', async () => {
   const world = await World.of(3)
   const old = world.leader!
   await world.value(world.propose('x'))
@@ -522,7 +522,7 @@ test('a stopping leader hands over first', async () => {
   expect(old.runner.status().state).toBe('stopped')
 })
 
-test('every call of stop waits until everything is closed', async () => {
+test('every call to stop waits until everything is closed', async () => {
   const world = await World.of(3)
   const { runner, machine } = world.leader!
   let closed = false
@@ -536,7 +536,7 @@ test('every call of stop waits until everything is closed', async () => {
   expect(closed).toBe(true)
 })
 
-test('a leader without a successor stops in limited time', async () => {
+test('a leader without a successor stops in bounded time', async () => {
   const world = await World.of(3, { handOverMs: 300 })
   const old = world.leader!
   await world.run(30)
@@ -550,7 +550,7 @@ test('a leader without a successor stops in limited time', async () => {
   expect(codeOf(await world.error(old.runner.propose(bytes('y'))))).toBe('UNAVAILABLE')
 })
 
-test('the transport follows changes of members', async () => {
+test('the transport follows membership changes', async () => {
   const world = await World.of(3)
   const leader = world.leader!
   const change = (kind: 'addVoter' | 'addLearner' | 'remove', id: string) =>
@@ -570,7 +570,7 @@ test('the transport follows changes of members', async () => {
   expect(codeOf(await world.error(both))).toBe('ABORTED')
 })
 
-test('a new member answers an unknown leader', async () => {
+test('a new member responds to an unknown leader', async () => {
   const world = await World.of(1)
   const change = (kind: 'addVoter' | 'remove', id: string) =>
     world.value(world.leader!.runner.proposeChange({ kind, id, context: new Uint8Array() }))
@@ -584,7 +584,7 @@ test('a new member answers an unknown leader', async () => {
   expect(newcomer.runner.status().configuration.voters).toEqual(['a', 'b', 'c'])
 })
 
-test('changes of the leader are reported, and a failing listener does no harm', async () => {
+test('leader changes are reported, and a failing listener does no harm', async () => {
   const world = await World.of(3)
   const [follower] = followersOf(world)
   const leaders: (string | undefined)[] = []
@@ -605,7 +605,7 @@ test('changes of the leader are reported, and a failing listener does no harm', 
   expect(leaders).toHaveLength(length)
 })
 
-test('measures the time of the disk and of the state machine', async () => {
+test('measures disk and state machine latency', async () => {
   const metrics = new Metrics()
   const world = new World(['a'])
   world.metrics = metrics

@@ -27,7 +27,9 @@ function backUp(cluster: Cluster, ...ids: string[]): () => void {
   }
 }
 
-/** Sets the leader `a` back while it runs: its place takes the leader of an equal, younger cluster. */
+/**
+ * Sets the leader `a` back while it runs: its place takes the leader of an equal, younger cluster.
+ */
 function resumeLeader(cluster: Cluster, earlier: Cluster): void {
   Object.assign(cluster.get('a').disk, earlier.get('a').disk)
   cluster.get('a').raft = earlier.raft('a')
@@ -51,7 +53,7 @@ function reelect(cluster: Cluster, ...ids: string[]): void {
 
 const states = (cluster: Cluster) => [...cluster.members.values()].map(({ disk }) => disk.state)
 
-test('set back: a follower catches up by itself', () => {
+test('set back: a follower catches up automatically', () => {
   const cluster = led()
   const setBack = backUp(cluster, 'c')
   write(cluster, 'a', 'x', 'y')
@@ -61,7 +63,7 @@ test('set back: a follower catches up by itself', () => {
   expect(cluster.get('c').disk).toMatchObject({ state: ['old', 'x', 'y'], damaged: false })
 })
 
-test('set back: after one heartbeat it elects no leader that lacks its entries, also after a restart', () => {
+test('set back: after one heartbeat it elects no leader that is missing its entries, even after a restart', () => {
   const cluster = led()
   const setBack = backUp(cluster, 'c')
   cluster.isolate('b')
@@ -126,7 +128,7 @@ test('set back: a resumed leader confirms no read, and commits nothing if its fi
   expect(cluster.raft('a').status()).toMatchObject({ role: 'follower', committed: 2 })
 })
 
-test('set back: the only voter goes on, and its learner steps aside', () => {
+test('set back: the only voter continues, and its learner fences itself', () => {
   const cluster = led(['a'], ['l'])
   write(cluster, 'a', 'x', 'y')
   resumeLeader(cluster, led(['a'], ['l']))
@@ -155,7 +157,7 @@ test.for([
   ['its log', () => {}],
   ['a compacted log', (cluster: Cluster) => cluster.get('c').compact()],
   ['a leader with a compacted log', (cluster: Cluster) => cluster.get('a').compact()],
-] as const)('diverged: the minority steps aside and keeps its state, with %s', ([, prepare]) => {
+] as const)('diverged: the minority fences itself and keeps its state, with %s', ([, prepare]) => {
   const cluster = forked()
   prepare(cluster)
   cluster.heal()
@@ -167,7 +169,7 @@ test.for([
   expect(states(cluster)).toEqual([majority, majority, ['old', 'x', 'y', 'z']])
 })
 
-test('diverged: the majority does not step aside for a leader of the minority', () => {
+test('diverged: the majority does not fence itself because of a minority leader', () => {
   const cluster = forked()
   // `c` has the longest log of the newest term, so the others can't tell when they vote.
   const { disk } = cluster.get('c')
@@ -184,7 +186,7 @@ test('diverged: the majority does not step aside for a leader of the minority', 
   expect(['a', 'b', 'c'].map((id) => cluster.raft(id).diverged)).toEqual([false, false, true])
 })
 
-test('invalid messages are ignored and named', () => {
+test('invalid messages are ignored and reported', () => {
   const cluster = led(['a', 'b'])
   const raft = cluster.raft('b')
   const remove = (index: number, id: string) => {
@@ -195,7 +197,7 @@ test('invalid messages are ignored and named', () => {
   const append = { ...envelope, type: 'append' as const, prevIndex: 2, prevTerm: 1 }
   const entries = [remove(3, 'a'), remove(4, 'b')]
   const invalid: [Message, string][] = [
-    [{ ...envelope, type: 'termNotice', from: 'b' }, 'as its sender'],
+    [{ ...envelope, type: 'termNotice', from: 'b' }, 'claims to come from this node'],
     [{ ...envelope, type: 'termNotice', term: Number.MAX_SAFE_INTEGER }, 'too high'],
     [{ ...append, entries, commit: 2 }, 'before the previous one is committed'],
     [{ ...append, entries, commit: 4 }, 'b is the last voter'],
@@ -205,7 +207,7 @@ test('invalid messages are ignored and named', () => {
   expect(raft.status()).toEqual(before)
 })
 
-test('diverged: a restored majority always gets a leader again, whichever terms it repeats', {
+test('diverged: a restored majority always elects a leader again, whichever terms it repeats', {
   tags: 'slow',
 }, () => {
   for (let seed = 1; seed <= 250; seed++) {

@@ -43,7 +43,7 @@ test('tracker: learners count neither for votes nor for commits', () => {
   expect(tracker.voteResult()).toBe('won')
 })
 
-test('tracker: only the first answer of a voter counts, and a lost election ends early', () => {
+test("tracker: only a voter's first response counts, and a lost election ends early", () => {
   const tracker = new Tracker(configurationOf(['a', 'b', 'c', 'd']), settings)
   tracker.recordVote('a', 'compared')
   tracker.recordVote('b', 'refused')
@@ -113,7 +113,7 @@ test('configuration: canonical, and changed by one member at a time', () => {
   })
   expect(changeConfiguration(start, { kind: 'remove', id: 'z', context })).toBe(start)
   expect(() => configurationOf([])).toThrow('needs at least one voter')
-  expect(() => configurationOf(['a'], ['a'])).toThrow('as a voter and as a learner')
+  expect(() => configurationOf(['a'], ['a'])).toThrow('as both a voter and a learner')
   const one = configurationOf(['a'])
   expect(() => changeConfiguration(one, { kind: 'remove', id: 'a', context })).toThrow('last voter')
 })
@@ -149,7 +149,7 @@ test('reads: a round confirms earlier reads, but no later ones', () => {
   expect(reads.hasWaiting).toBe(false)
 })
 
-test('settings: impossible values are refused by name', () => {
+test('settings: invalid values are rejected by name', () => {
   const start = Cluster.of(['a']).get('a').disk
   const make = (electionTicks: number, heartbeatTicks: number, appendBytesMax = 1) =>
     new Raft({

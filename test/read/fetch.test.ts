@@ -74,7 +74,7 @@ test('fetch: a resumed fetch requests only missing chunks', async () => {
   expect(here.asked.length).toBe(1 + refs.length - had.length)
 })
 
-test('fetch: a composed file is checked against the hash that the cluster knows', async () => {
+test('fetch: a composed file is verified against the hash recorded by the cluster', async () => {
   const bytes = randomBytes(3 * MIB)
   const { there, root } = await pair(bytes)
   const { store } = there
@@ -133,7 +133,7 @@ test('fetch: fetches a folder completely, and a pin keeps it', async () => {
   expect(stat).toMatchObject({ kind: 'directory', localBytes: stat.sizeBytes, pinned: 'recursive' })
 })
 
-test('fetch: a manifest with a wrong hash of the whole file is reported', async () => {
+test('fetch: a manifest with an incorrect whole-file hash is reported', async () => {
   const there = await world()
   const blocks: ManifestBlock[] = []
   const builder = new FileTreeBuilder(AUTO_CHUNKING, (block) => {
@@ -150,7 +150,7 @@ test('fetch: a manifest with a wrong hash of the whole file is reported', async 
   await expect(collect(here.files.fetch(cid))).rejects.toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('fetch: folders with wrong sizes, or too large for any disk, are refused', async () => {
+test('fetch: folders with wrong sizes, or too large for any disk, are rejected', async () => {
   const there = await world()
   const { root } = summaryOf(
     await collect(there.files.publishStream(pieces(randomBytes(10), 10), {})),
@@ -182,7 +182,7 @@ test('fetch: NOT_FOUND without a provider, UNAVAILABLE without a network', async
   await expect(collect(alone.files.fetch(cid))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
-test('read: any range returns the right bytes, from this disk or from a peer', async () => {
+test('read: any range returns the correct bytes, from the local disk or from a peer', async () => {
   const bytes = randomBytes(1_200_000)
   const { there, here, root } = await pair(bytes)
   const cid = parseCid(root)
@@ -196,7 +196,7 @@ test('read: any range returns the right bytes, from this disk or from a peer', a
   )
 })
 
-test('read: a raw CID is a file of one chunk', async () => {
+test('read: a raw CID is a single-chunk file', async () => {
   const { files, store } = await world()
   const bytes = randomBytes(1000)
   await store.put([{ digest: sha256(bytes), bytes, kind: 'chunk' }])
@@ -225,7 +225,7 @@ async function nested(store: World['store'], depth: number, times: number) {
   return cid
 }
 
-test('fetch: refuses a folder with 2^60 entries, and stat shows their number', async () => {
+test('fetch: rejects a folder with 2^60 entries, and stat shows the count', async () => {
   const there = await world()
   const here = await world({ other: there.store })
   const cid = await nested(there.store, 60, 2)
@@ -243,7 +243,7 @@ test('fetch: an entry that occurs several times counts each time', async () => {
   })
 })
 
-test('fetch: folders deeper than any path are refused', async () => {
+test('fetch: folders deeper than any valid path are rejected', async () => {
   const there = await world()
   const here = await world({ other: there.store })
   const cid = await nested(there.store, 2100, 1)
@@ -324,12 +324,12 @@ test.each(['hash', 'size'])(
     })
     const here = await world({ other: there.store })
     await expect(collect(here.files.fetch((await folder.finish()).cid))).rejects.toThrow(
-      /sha|claims/,
+      /sha|its folder lists it as/,
     )
   },
 )
 
-test('fetch: the progress of a folder counts no file behind one that is still missing', async () => {
+test('fetch: folder progress does not count files after one that is still missing', async () => {
   const there = await world()
   const folder = await tempFolder()
   const slow = randomBytes(200)

@@ -110,7 +110,7 @@ class Disk {
   }
 }
 
-test('handle: only whole chunks from this disk are freed at once', async () => {
+test('handle: only whole chunks from the local disk are freed immediately', async () => {
   const chunkBytes = 256 * KIB
   const disk = new Disk()
   const cid = await disk.file(randomBytes(2 * chunkBytes, 1), chunkBytes)
@@ -125,7 +125,7 @@ test('handle: only whole chunks from this disk are freed at once', async () => {
   expect(await lengthsAfterFree()).toEqual([chunkBytes, KIB])
 })
 
-test('handle: every read returns its range of the bytes', async () => {
+test('handle: every read returns the requested byte range', async () => {
   const bytes = randomBytes(7 * CHUNK + 123, 1)
   const disk = new Disk({ shareBytes: 3 * CHUNK })
   const handle = await disk.open(await disk.file(bytes))
@@ -151,7 +151,7 @@ test('handle: a chunk of a raw CID is a file', async () => {
   expect(Buffer.from(await handle.read(10, 20)).equals(bytes.subarray(10, 30))).toBe(true)
 })
 
-test('handle: reads in one chunk load it once, and the manifest never again', async () => {
+test('handle: reads within one chunk load it once, and never reload the manifest', async () => {
   const disk = new Disk()
   const handle = await disk.open(await disk.file(randomBytes(5 * CHUNK, 3)))
   for (let i = 0; i < 20; i++) await handle.read(3 * CHUNK + 1000 * i, 4 * KIB)
@@ -176,7 +176,7 @@ test('handle: a manifest and a chunk in the middle are requested with their offs
   expect(disk.offsets).toEqual([2500 * CHUNK, 2500 * CHUNK])
 })
 
-test('handle: random reads load only their chunks, reads in order load ahead', async () => {
+test('handle: random reads load only their chunks, and sequential reads prefetch', async () => {
   const disk = new Disk()
   const handle = await disk.open(await disk.file(randomBytes(80 * CHUNK, 4)))
   for (const chunk of [70, 3, 41, 20, 60]) await handle.read(chunk * CHUNK, 4 * KIB)
@@ -192,7 +192,7 @@ test('handle: random reads load only their chunks, reads in order load ahead', a
   release()
 })
 
-test('handle: random reads load only a part of a large chunk, until it belongs in memory', async () => {
+test('handle: random reads load only part of a large chunk, until it is worth caching', async () => {
   const disk = new Disk()
   const size = 4 * CHUNK
   const bytes = randomBytes(40 * size, 10)
@@ -201,7 +201,8 @@ test('handle: random reads load only a part of a large chunk, until it belongs i
     const expected = bytes.subarray(offset, offset + length)
     expect(Buffer.compare(await handle.read(offset, length), expected)).toBe(0)
   }
-  // The first four reads of the chunk 30 together are twice as long as the chunk. The next one loads it.
+  // The first four reads of the chunk 30 together are twice as long as the chunk. The next one
+  // loads it.
   for (let i = 0; i < 6; i++) {
     await read(30 * size + 100, 2 * CHUNK)
     await read(i * 5 * size + size - 5, 10)
@@ -215,7 +216,7 @@ test('handle: random reads load only a part of a large chunk, until it belongs i
   expect(disk.loaded).toEqual([size, size])
 })
 
-test('handle: all handles together keep the limit, and the ones in use keep their chunks', async () => {
+test('handle: all handles share one limit, and those in use keep their chunks', async () => {
   const totalBytes = 20 * CHUNK
   const disk = new Disk({ totalBytes, shareBytes: 8 * CHUNK })
   const bytes = randomBytes(16 * CHUNK, 5)
@@ -234,7 +235,7 @@ test('handle: all handles together keep the limit, and the ones in use keep thei
   expect(disk.reading).toBe(0)
 })
 
-test('handle: an idle handle gives its memory back, and can be read again', async () => {
+test('handle: an idle handle releases its memory, and can be read again', async () => {
   const disk = new Disk({ idleMs: 5 })
   const bytes = randomBytes(5 * CHUNK, 6)
   const handle = await disk.open(await disk.file(bytes))
@@ -246,7 +247,7 @@ test('handle: an idle handle gives its memory back, and can be read again', asyn
   )
 })
 
-test('handle: close ends running reads and frees everything', async () => {
+test('handle: close aborts running reads and frees everything', async () => {
   const disk = new Disk()
   const handle = await disk.open(await disk.file(randomBytes(5 * CHUNK, 7)))
   let release = () => {}
@@ -266,7 +267,7 @@ test('handle: close ends running reads and frees everything', async () => {
   expect([disk.memory.usedBytes, disk.reading]).toEqual([0, 0])
 })
 
-test('handle: a failed read can be repeated', async () => {
+test('handle: a failed read can be retried', async () => {
   const disk = new Disk()
   const bytes = randomBytes(2 * CHUNK, 8)
   const handle = await disk.open(await disk.file(bytes))
@@ -276,7 +277,7 @@ test('handle: a failed read can be repeated', async () => {
   expect(Buffer.from(await handle.read(0, 2 * CHUNK)).equals(bytes)).toBe(true)
 })
 
-test('handle: a reader that leaves does not disturb another one', async () => {
+test('handle: a cancelled reader does not affect another', async () => {
   const disk = new Disk()
   const bytes = randomBytes(CHUNK, 9)
   const handle = await disk.open(await disk.file(bytes))

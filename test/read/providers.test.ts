@@ -67,16 +67,16 @@ async function all(parts: ProvidersComponents): Promise<string[]> {
   return ids.sort()
 }
 
-test('providers: returns connected peers and those of the DHT, each once', async () => {
+test('providers: returns connected peers and peers from the DHT, without duplicates', async () => {
   const parts = components({ has: { a: true, b: false, c: 'error' }, dht: ['a', 'd'] })
   expect(await all(parts)).toEqual(['a', 'd'])
 })
 
-test('providers: a peer that sent wrong bytes is not asked again', async () => {
+test('providers: a peer that sent corrupt data is not asked again', async () => {
   expect(await all(components({ has: { a: true, b: true }, dht: [], liar: 'a' }))).toEqual(['b'])
 })
 
-test('providers: the first provider is returned at once, and the search can be cancelled', async () => {
+test('providers: the first provider is returned immediately, and the search can be cancelled', async () => {
   const parts = components({ has: { slow: 'never', quick: true }, dht: [] })
   for await (const { peerId } of providersOf(cid, parts)) {
     expect(peerId).toBe('quick')
@@ -85,14 +85,14 @@ test('providers: the first provider is returned at once, and the search can be c
   await expect.poll(() => parts.aborted).toEqual(['slow'])
 })
 
-test('providers: an error of the DHT is reported only if there is no other provider', async () => {
+test('providers: a DHT error is reported only if there is no other provider', async () => {
   expect(await all(components({ has: { a: true }, dht: [], dhtFails: true }))).toEqual(['a'])
   await expect(all(components({ has: { a: false }, dht: [], dhtFails: true }))).rejects.toThrow(
     'DHT',
   )
 })
 
-test('providers: near peers send a short manifest with their answer', async () => {
+test('providers: nearby peers include a short manifest in their response', async () => {
   const given = async (root: Uint8Array) => {
     const parts = components({ has: { a: true }, dht: [], root })
     for await (const provider of providersOf(cid, parts)) return provider
@@ -102,7 +102,7 @@ test('providers: near peers send a short manifest with their answer', async () =
   expect(await given(new Uint8Array(20_000))).toEqual({ peerId: 'a', addrs: ['/a/a'] })
 })
 
-test('providers: asks the DHT if the connected peers were not enough', async () => {
+test('providers: queries the DHT if the connected peers are not enough', async () => {
   const parts = components({ has: { a: true }, dht: ['d'] })
   const providers = providersOf(cid, parts)
   expect((await providers.next()).value?.peerId).toBe('a')
@@ -110,7 +110,7 @@ test('providers: asks the DHT if the connected peers were not enough', async () 
   expect((await providers.next()).value?.peerId).toBe('d')
 })
 
-test('providers: a wrong manifest counts against its peer, even if nobody waits for it', async () => {
+test('providers: an invalid manifest counts against its peer, even if nobody is waiting for it', async () => {
   const parts = components({ has: { a: true }, dht: ['d'], root: new Uint8Array([7]) })
   expect(await all(parts)).toEqual(['d'])
   expect(parts.reported).toEqual(['a'])

@@ -1,4 +1,6 @@
-/** Reading an erasure coded extent from its holders, some of which are away or too busy to answer. */
+/**
+ * Reading an erasure coded extent from its holders, some of which are away or too busy to answer.
+ */
 import { randomBytes } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
@@ -97,7 +99,7 @@ class Holders {
   }
 }
 
-test('sliced extents: everything is read without two holders, and no chunk is fetched twice', async () => {
+test('sliced extents: everything is readable with two holders down, and no chunk is fetched twice', async () => {
   const holders = await Holders.of(24)
   holders.away.add(0).add(4)
   const extent = await holders.open()
@@ -129,14 +131,14 @@ test('sliced extents: holders that disappear while the file is read', async () =
   await holders.expectAll(extent)
 })
 
-test('sliced extents: nothing is called lost because a busy holder answers too late', async () => {
+test('sliced extents: nothing is reported as lost because a busy holder responds too late', async () => {
   const holders = await Holders.of(8)
   holders.away.add(0).add(1)
   holders.late[3] = 2
   await holders.expectAll(await holders.open())
 })
 
-test('sliced extents: with three holders of 4+2, a chunk that none has is lost', async () => {
+test('sliced extents: with three holders of 4+2 left, a chunk that none of them has is lost', async () => {
   const holders = await Holders.of(4)
   for (const i of [0, 1, 2]) holders.away.add(i)
   const extent = await holders.open()
@@ -146,7 +148,7 @@ test('sliced extents: with three holders of 4+2, a chunk that none has is lost',
   )
 })
 
-test('sliced extents: all extents of a file together keep 16 MiB of chunks', async () => {
+test('sliced extents: all extents of a file share a 16 MiB chunk cache', async () => {
   const recent = sharedChunks()
   for (const [chunks, chunkBytes] of [
     [40, 20_000],
@@ -162,7 +164,10 @@ test('sliced extents: all extents of a file together keep 16 MiB of chunks', asy
 
 const SEGMENT_BYTES = 64 * MIB
 
-/** A state with one file, which has a segment for each of these extents if there are several. Its index is on this disk. */
+/**
+ * A state with one file, which has a segment for each of these extents if there are several. Its
+ * index is on this disk.
+ */
 async function slicedFile(extents: readonly Holders[]) {
   const [state, store, root] = [new NamespaceState(), new MemoryChunkStore(), fileId('file')]
   const { transactionId } = state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
@@ -231,7 +236,7 @@ test('sliced extents: an extent stays open for its reader while others replace i
   expect(await extents.open(holders).opened).not.toBe(await opened)
 })
 
-test('sliced extents: an extent that could not be read is tried again at once', async () => {
+test('sliced extents: an extent that could not be read is retried immediately', async () => {
   const holders = await Holders.of(8)
   const extents = new OpenExtents({ network: holders.network, store: new MemoryChunkStore() })
   for (const i of holders.blocks.keys()) holders.away.add(i)
@@ -248,7 +253,7 @@ test.each([1, 2, 3])('sliced extents: the end of a large file has %i chunks', as
   await holders.expectAll(extent)
 })
 
-test('sliced extents: a range is read though an extent before it has no holders', async () => {
+test('sliced extents: a range is readable even if an earlier extent has no holders', async () => {
   const [lost, holders] = [await Holders.of(4), await Holders.of(4)]
   const file = await slicedFile([lost, holders])
   const asked = new Set<string>()
@@ -275,7 +280,7 @@ test('sliced extents: a range is read though an extent before it has no holders'
   await expect(open().fetch(lostRef)).rejects.toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('sliced extents: the error for a lost file names the nodes that are away, and no path', async () => {
+test('sliced extents: the error for a lost file lists the offline nodes, but no path', async () => {
   const holders = await Holders.of(4)
   const { open } = await slicedFile([holders])
   const { network } = holders
@@ -287,7 +292,7 @@ test('sliced extents: the error for a lost file names the nodes that are away, a
   await expect(later.fetch(ref)).rejects.toMatchObject({
     code: 'DATA_LOSS',
     message: expect.stringMatching(
-      /^the file can't be read: too many nodes that have parts of it are away: a, b, c \(stripe \d+ has 3 chunks left, and 4 are needed\)$/,
+      /^the file can't be read: too many nodes that store parts of it are offline: a, b, c \(stripe \d+ has only 3 chunks left, but 4 are needed\)$/,
     ),
   })
 
@@ -299,7 +304,7 @@ test('sliced extents: the error for a lost file names the nodes that are away, a
   })
 })
 
-test('extent session: a reader can finish a segmented file that was removed meanwhile', async () => {
+test('extent session: a reader can finish a segmented file that was removed during the read', async () => {
   const [first, holders] = [await Holders.of(4), await Holders.of(4)]
   const { state, open } = await slicedFile([first, holders])
   const session = open(holders.network)

@@ -1,4 +1,6 @@
-/** Published files and folders that the cluster keeps on several nodes, although they have no path. */
+/**
+ * Published files and folders that the cluster keeps on several nodes, although they have no path.
+ */
 import fs from 'node:fs/promises'
 import path from 'node:path'
 import type { CID } from 'multiformats/cid'
@@ -58,7 +60,7 @@ test.each(['file', 'folder'] as const)(
   },
 )
 
-test('pin rm: ends the placement, and the chunks can be freed', async () => {
+test('pin rm: removes the placement, so that the chunks can be freed', async () => {
   const { it, node } = await clusterOfThree()
   const cid = await publish(node, 'folder')
   await collect(node.pins.add(cid, { policy: '2-copies' }))
@@ -82,7 +84,7 @@ test('pin add: another policy replaces the first one', async () => {
   ])
 })
 
-test('pin add: a pin stays as it was if the policy is unknown or can not store a folder', async () => {
+test('pin add: a pin is unchanged if the policy is unknown or cannot store a folder', async () => {
   const { node } = await clusterOfThree()
   const folder = await publish(node, 'folder')
   const unknown = collect(node.pins.add(folder, { policy: 'nope' }))
@@ -93,7 +95,7 @@ test('pin add: a pin stays as it was if the policy is unknown or can not store a
   expect(await pinsOf(node)).toEqual([])
 })
 
-test('pins of the cluster are public, unless a path keeps the content private', async () => {
+test('cluster pins are public, unless a path keeps the content private', async () => {
   const { it, node } = await clusterOfThree()
   const cid = await publish(node, 'file')
   await collect(node.pins.add(cid, { policy: 'default' }))
@@ -109,7 +111,7 @@ test('pins of the cluster are public, unless a path keeps the content private', 
   checkLedger(it.metadata.state)
 })
 
-test('a holder looks for everything below a folder that it must have', async () => {
+test('a holder fetches everything below a folder that it must store', async () => {
   const { it, node, stores } = await clusterOfThree()
   const cid = await publish(node, 'folder')
   await collect(node.pins.add(cid, { policy: '3-copies' }))

@@ -64,7 +64,7 @@ async function setUp() {
   return { time, state, announcer, publish, announced }
 }
 
-test('roots are announced at the start, when published, and every 22 hours while public', async () => {
+test('roots are announced at startup, when published, and every 22 hours while public', async () => {
   const { time, state, announcer, publish, announced } = await setUp()
   await publish('earlier')
   await announcer.start()
@@ -79,7 +79,7 @@ test('roots are announced at the start, when published, and every 22 hours while
   expect(await announced()).toEqual([])
 })
 
-test('a root that no peer has accepted is announced again, and delays no other', async () => {
+test('a root that no peer has accepted is announced again, without delaying others', async () => {
   const { time, state, announcer, publish, announced } = await setUp()
   state.refused.add('first')
   await publish('first')

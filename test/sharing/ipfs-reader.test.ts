@@ -41,7 +41,7 @@ async function readAll(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(all)
 }
 
-test('a range needs only its own blocks and those above them', async () => {
+test('a range needs only its own blocks and their ancestors', async () => {
   const { cid, data, source, requested } = await someFile(400)
   const whole = new IpfsReader(source)
   expect((await whole.open(cid)).sizeBytes).toBe(data.length)
@@ -61,7 +61,7 @@ test('a range needs only its own blocks and those above them', async () => {
   }
 })
 
-test('a part with another size than its parent says is refused', async () => {
+test('a part whose size differs from what its parent declares is rejected', async () => {
   const part = Buffer.from('five!')
   const chunk = cidOf('chunk', sha256(part))
   const file = new UnixFS({ type: 'file', blockSizes: [4n] })
@@ -69,7 +69,9 @@ test('a part with another size than its parent says is refused', async () => {
   const root = encode(prepare({ Data: file.marshal(), Links: links }))
   const cid = CID.createV1(0x70, cidOf('chunk', sha256(root)).multihash)
   const reader = new IpfsReader({ get: async ({ code }) => (code === 0x70 ? root : part) })
-  await expect(readAll(reader.read(cid))).rejects.toThrow('a part has another size than it says')
+  await expect(readAll(reader.read(cid))).rejects.toThrow(
+    'one of its parts does not have the declared size',
+  )
 })
 
 async function gateway(answer: (cid: CID) => Uint8Array | undefined): Promise<string> {
@@ -86,7 +88,7 @@ async function gateway(answer: (cid: CID) => Uint8Array | undefined): Promise<st
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-test('a gateway that lacks a block or sends wrong bytes is passed over', async () => {
+test('a gateway that is missing a block or sends corrupt bytes is skipped', async () => {
   const { cid, data, blocks } = await someFile(3)
   const good = await gateway((cid) => blocks.get(cid.toString()))
   const empty = await gateway(() => undefined)

@@ -12,7 +12,7 @@ const cids = Array.from({ length: 600 }, (_, i) => {
   return cidOf('chunk', digest)
 })
 
-test('pins: announces everything public at the start, with few writes', async () => {
+test('pins: announces everything public at startup, with few writes', async () => {
   const announced: (readonly CID[])[] = []
   const announcer = pinAnnouncer({
     references: {

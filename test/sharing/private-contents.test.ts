@@ -1,5 +1,6 @@
 /**
- * A peer outside of the cluster asks a whole node for chunks, and must not learn which private files it has.
+ * A peer outside of the cluster asks a whole node for chunks, and must not learn which private
+ * files it has.
  */
 import { multiaddr } from '@multiformats/multiaddr'
 import type { CID } from 'multiformats/cid'
@@ -31,7 +32,7 @@ async function* once(text: string) {
   yield Buffer.from(text)
 }
 
-test('private files: strangers get only pinned and public contents', async () => {
+test('private files: strangers can fetch only pinned and public content', async () => {
   const { node, client } = await onlineNode()
   const stranger = await bareNode()
   await stranger.libp2p.dial(node.addrs().map((addr) => multiaddr(addr)))

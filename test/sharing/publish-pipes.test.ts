@@ -8,7 +8,7 @@ import { parseCid } from '../../src/content/index.js'
 import { SmallReads } from '../../src/ingest/small-reads.js'
 import { at, collect, summaryOf, tempFolder, world } from '../support/files.js'
 
-test('publish: small files that have changed or vanished since the listing are not read together', async () => {
+test('publish: small files that changed or vanished since the listing are not read in a batch', async () => {
   const folder = await tempFolder()
   const listed = []
   for (const name of ['grown', 'same', 'gone', 'pipe', 'touched']) {

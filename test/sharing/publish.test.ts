@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { bytesOfName, cidOf, formatCid, parseCid, sha256 } from '../../src/content/index.js'
 import type { AddedEvent } from '../../src/ingest/index.js'
-import { leftOut } from '../../src/ingest/paths.js'
+import { skippedNotice } from '../../src/ingest/paths.js'
 import type { NewChunk } from '../../src/store/index.js'
 import { at, collect, pieces, readAll, summaryOf, tempFolder, world } from '../support/files.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
@@ -51,7 +51,7 @@ test('publish: reports a ttl that has no effect, because a longer pin exists', a
     expect.stringMatching(/^photo.jpg is already pinned until 2\S+Z;/),
   ])
   expect(await notices(0)).toEqual([])
-  const forEver = expect.stringMatching(/^photo.jpg is already pinned without an end/)
+  const forEver = expect.stringMatching(/^photo.jpg is already pinned indefinitely/)
   expect(await notices(1000)).toEqual([forEver])
   const { root } = summaryOf(await collect(files.publishPaths(at(file), {})))
   const pinned = await collect(files.pinAdd(parseCid(root), { ttlMs: 1000 }))
@@ -135,7 +135,7 @@ test('publish: a folder keeps names, nesting, empty files and symlinks; the root
   expect(await references.pinOf(parseCid(root))).toBeDefined()
 })
 
-test('publish: many small files are read together, and get the file_ids that they have alone', {
+test('publish: small files are read in batches, and get the same file_ids as when read individually', {
   tags: 'slow',
 }, async () => {
   const folder = await tempFolder()
@@ -152,7 +152,7 @@ test('publish: many small files are read together, and get the file_ids that the
   }
 })
 
-test('publish: refuses another file at the path, a symlink, and a folder without -r', async () => {
+test('publish: rejects a different file at the path, a symlink, and a folder without -r', async () => {
   const { files } = await world()
   const folder = await tempFolder()
   const file = path.join(folder, 'file')
@@ -173,7 +173,7 @@ test('publish: refuses another file at the path, a symlink, and a folder without
   )
 })
 
-test('publish: a file that cannot be read is left out, named and counted', async ({ skip }) => {
+test('publish: an unreadable file is skipped, reported and counted', async ({ skip }) => {
   if (process.getuid?.() === 0) skip('root reads everything')
   const { files } = await world()
   const folder = await tempFolder()
@@ -187,16 +187,18 @@ test('publish: a file that cannot be read is left out, named and counted', async
   expect(summaryOf(events)).toMatchObject({ files: 1, failed: 1 })
 })
 
-test('publish: an error leaves a file out only if it concerns this file', () => {
+test('publish: an error skips a file only if it is specific to that file', () => {
   const system = (code: string) =>
     Object.assign(new Error(`${code}: open`), { code, syscall: 'open' })
-  expect(leftOut('/d/f', system('EACCES')).message).toBe('/d/f left out: permission denied')
-  expect(leftOut('/d/f', system('ENOENT')).message).toBe(
-    '/d/f was deleted while its folder was read',
+  expect(skippedNotice('/d/f', system('EACCES')).message).toBe(
+    '/d/f was skipped: permission denied',
   )
-  expect(() => leftOut('/d/f', system('EIO'))).toThrow('/d/f')
+  expect(skippedNotice('/d/f', system('ENOENT')).message).toBe(
+    '/d/f was deleted while its folder was being read',
+  )
+  expect(() => skippedNotice('/d/f', system('EIO'))).toThrow('/d/f')
   const ofTheStore = new DpsError('PERMISSION_DENIED', 'the store is read-only')
-  expect(() => leftOut('/d/f', ofTheStore)).toThrow(ofTheStore)
+  expect(() => skippedNotice('/d/f', ofTheStore)).toThrow(ofTheStore)
 })
 
 test('publish: names and targets that are not UTF-8 keep their bytes', async () => {
@@ -220,7 +222,7 @@ test('publish: names and targets that are not UTF-8 keep their bytes', async () 
   expect(entries[2]?.kind === 'symlink' && bytesOfName(entries[2].target)).toEqual(name)
 })
 
-test('publish: many concurrent publishes cause no warnings about listeners', async () => {
+test('publish: many concurrent publishes cause no listener warnings', async () => {
   const { files } = await world()
   const folder = await tempFolder()
   for (let i = 0; i < 40; i++) await writeFile(path.join(folder, `f${i}`), `${i}`)
@@ -258,7 +260,7 @@ test('publish: reports the entries of a folder as added after its root is pinned
   expect(await collect(references.pins())).toEqual([])
 })
 
-test("publish: repeated failures on a full disk don't use up memory", async () => {
+test("publish: repeated failures on a full disk don't leak memory", async () => {
   class FullStore extends MemoryChunkStore {
     override put(): Promise<never> {
       return Promise.reject(new DpsError('RESOURCE_EXHAUSTED', 'disk full'))
@@ -313,7 +315,7 @@ test('publish: a directory of stored files equals the published folder', async (
   expect(formatCid(parseCid(made.root))).toBe(root)
 })
 
-test('publish: refuses a directory with files that are not stored', async () => {
+test('publish: rejects a directory with files that are not stored', async () => {
   const { files } = await world()
   const cid = cidOf('chunk', sha256(randomBytes(8)))
   const entries = [{ name: 'f', kind: 'file' as const, cid, sizeBytes: 8 }]

@@ -57,7 +57,7 @@ async function folderWorld() {
   return { folder, store, references, publish }
 }
 
-test('unchanged files: are read again only on request', async () => {
+test('unchanged files: are reread only on request', async () => {
   const { publish } = await folderWorld()
   later(10_000)
   const first = await publish()
@@ -68,7 +68,7 @@ test('unchanged files: are read again only on request', async () => {
   expect((await publish({ chunkSizeBytes: 64 * KIB })).read).toBe(11)
 })
 
-test('unchanged files: notices a change with the same size and time', async () => {
+test('unchanged files: detects a change with the same size and timestamp', async () => {
   const { folder, publish } = await folderWorld()
   later(10_000)
   const { root } = await publish()
@@ -81,14 +81,14 @@ test('unchanged files: notices a change with the same size and time', async () =
   expect(second.root).not.toBe(root)
 })
 
-test('unchanged files: reads files again that changed just before they were read', async () => {
+test('unchanged files: rereads files that changed just before they were read', async () => {
   const { publish } = await folderWorld()
   later(1_000)
   await publish()
   expect((await publish()).read).toBe(4)
 })
 
-test('unchanged files: stores chunks again that are missing', async () => {
+test('unchanged files: stores missing chunks again', async () => {
   const { folder, store, publish } = await folderWorld()
   later(10_000)
   const { root } = await publish()
@@ -103,7 +103,7 @@ test('unchanged files: stores chunks again that are missing', async () => {
   expect(await publish()).toEqual({ root, read: 0 })
 })
 
-test('unchanged files: after a restart, reads recently changed files again', async () => {
+test('unchanged files: rereads recently changed files after a restart', async () => {
   const folder = await tempFolder()
   const meta = await openMeta(path.join(folder, 'meta'))
   try {
@@ -142,7 +142,7 @@ test('unchanged files: after a restart, reads recently changed files again', asy
   }
 })
 
-test('an interrupted publish: its chunks stay until the next publish has pinned them', async () => {
+test('an interrupted publish: its chunks are kept until the next publish has pinned them', async () => {
   const { folder, store, references, publish } = await folderWorld()
   const collector = new Collector({ store, references })
   onTestFinished(() => collector.stop())

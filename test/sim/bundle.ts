@@ -47,7 +47,10 @@ byType.set(SIM_REGISTER.type, SIM_REGISTER as never)
 byTag.set(SIM_REGISTER.tag, SIM_REGISTER as never)
 `
 
-/** Lets the receiver of a tiny state have several ranges, and the sender make several pieces of them. */
+/**
+ * Lets the receiver of a tiny state have several ranges, and the sender make several pieces of
+ * them.
+ */
 const TINY_RANGES: Patch[] = [
   {
     file: 'metadata/machine/held-ranges.ts',
@@ -129,7 +132,9 @@ const TINY_SYNC: Patch[] = [
   { file: 'sync/plan/planner.ts', find: 'NEWEST_ITEMS = 100', replace: 'NEWEST_ITEMS = 1' },
 ]
 
-/** Modules of Node.js and of tests whose functions would make runs differ, or don't work in a run. */
+/**
+ * Modules of Node.js and of tests whose functions would make runs differ, or don't work in a run.
+ */
 const REPLACED: Record<string, string> = {
   'node:timers/promises':
     'export const setImmediate = () => new Promise((resolve) => globalThis.setImmediate(resolve))',

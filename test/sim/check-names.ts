@@ -48,8 +48,8 @@ export const CHECKS = [
    */
   'no-stop',
   /**
-   * Once a leader has shown a member that it was set back, the member vouches for no candidate's log
-   * until it has caught up. All other checks go on, so nothing is lost.
+   * Once a leader has shown a member that it was set back, the member vouches for no candidate's
+   * log until it has caught up. All other checks go on, so nothing is lost.
    */
   'set-back',
 ] as const

@@ -9,7 +9,7 @@ import { ROOT } from './bundle.js'
 const run = (...args: string[]) =>
   promisify(execFile)(process.execPath, [join(ROOT, 'test/sim/main.mjs'), ...args])
 
-test('sim: a seed alone is one run, told step by step or written as a trace', {
+test('sim: a single seed is one run, printed step by step or written as a trace', {
   tags: 'slow',
 }, async () => {
   const trace = join(tempDir(), 'trace.ndjson')

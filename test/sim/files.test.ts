@@ -1,5 +1,8 @@
 // @module-tag full
-/** Simulates the copies of files in clusters with random faults. `npm run sim -- --files` runs more seeds. */
+/**
+ * Simulates the copies of files in clusters with random faults. `npm run sim -- --files` runs more
+ * seeds.
+ */
 import { expect, test } from 'vitest'
 import { bundleFilesWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
@@ -10,7 +13,7 @@ const SEEDS = Math.ceil(Number(process.env.DPS_SIM_SEEDS ?? 600) / 24)
 let clean: ReturnType<typeof bundleFilesWorker> | undefined
 const cleanWorker = () => (clean ??= bundleFilesWorker())
 
-test('sim: no file is lost while no more nodes fail than may fail', async () => {
+test('sim: no file is lost while node failures stay within the tolerated number', async () => {
   const worker = await cleanWorker()
   const { failures, counts, seeds } = await runSeeds({
     worker,
@@ -44,7 +47,7 @@ test('sim: no file is lost while no more nodes fail than may fail', async () => 
   }
 })
 
-test('sim: past versions stay as long as promised, and health is true, also if disks fill up or hang', async () => {
+test('sim: past versions are retained as promised, and health is accurate, even if disks fill up or hang', async () => {
   const worker = await cleanWorker()
   const { failures, counts } = await runSeeds({ worker, from: 100, count: 7, firstOnly: true })
   expect(failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)).toEqual([])
@@ -57,7 +60,7 @@ test('sim: past versions stay as long as promised, and health is true, also if d
     expect(counts[what], what).toBeGreaterThan(0)
 })
 
-test('sim: clocks that jump drop nothing early, and leave no wrong dates', async () => {
+test('sim: clock jumps expire nothing early, and leave no wrong dates', async () => {
   const worker = await cleanWorker()
   const { failures, counts } = await runSeeds({ worker, from: 200, count: 5, firstOnly: true })
   expect(failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)).toEqual([])
@@ -66,7 +69,7 @@ test('sim: clocks that jump drop nothing early, and leave no wrong dates', async
   }
 })
 
-test('sim: equal seeds of files are equal runs', async () => {
+test('sim: the same seed produces the same file simulation', async () => {
   const worker = await cleanWorker()
   const run = async () => (await runSeeds({ worker, from: 1, count: 3, workers: 1 })).hashes
   expect(await run()).toEqual(await run())

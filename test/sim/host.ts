@@ -112,7 +112,9 @@ export class Host implements TransportEndpoint {
     this.#checks.disks.set(id, this.log)
   }
 
-  /** Copies the disk. @returns a function that stops the machine and sets its disk back to the copy */
+  /**
+   * Copies the disk. @returns a function that stops the machine and sets its disk back to the copy
+   */
   backUp(): () => void {
     const log = this.log.copy()
     const state = new Map([...this.#state].map(([number, rows]) => [number, rows.copy()]))
@@ -222,7 +224,10 @@ export class Host implements TransportEndpoint {
     return metadata
   }
 
-  /** Starts the worker that changes the members as the node records demand, ten times as fast as usual. */
+  /**
+   * Starts the worker that changes the members as the node records demand, ten times as fast as
+   * usual.
+   */
   #startWorker(process: SimProcess, replaceAfterMs: number): void {
     const metadata = this.metadata!
     const worker = membershipWorker(

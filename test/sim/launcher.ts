@@ -15,7 +15,10 @@ export interface LaunchOptions {
   count: number
   /** Number of processes. @default one per core */
   workers?: number
-  /** Idle processes of this bundle, whose code is already compiled. They are used first, and return here. The caller ends them. */
+  /**
+   * Idle processes of this bundle, whose code is already compiled. They are used first, and return
+   * here. The caller ends them.
+   */
   idle?: ChildProcess[]
   /** Checks that are switched off. */
   off?: readonly CheckName[]
@@ -117,7 +120,10 @@ async function work(
   }
 }
 
-/** A seed that takes this long counts as stuck. Normally it takes at most some seconds, but other work can slow it, most of all at a low priority. */
+/**
+ * A seed that takes this long counts as stuck. Normally it takes at most some seconds, but other
+ * work can slow it, most of all at a low priority.
+ */
 const STUCK_MS = getPriority() > 0 ? 1_200_000 : 300_000
 
 function ask(child: ChildProcess, order: Order): Promise<Report> {

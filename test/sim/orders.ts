@@ -1,4 +1,7 @@
-/** The loop of a worker process: runs the seeds that it receives, and reports them. See `launcher.ts`. */
+/**
+ * The loop of a worker process: runs the seeds that it receives, and reports them. See
+ * `launcher.ts`.
+ */
 import type { CheckName } from './check-names.js'
 import type { RunResult } from './simulation.js'
 import type { World } from './world.js'

@@ -1,5 +1,6 @@
 /**
- * Follows the members whose disk was set back, and decides whether Raft can still keep its promises.
+ * Follows the members whose disk was set back, and decides whether Raft can still keep its
+ * promises.
  *
  * It can as long as such a member takes no part in an election, and follows no outdated leader,
  * before a leader has shown it the loss or it has everything again.

@@ -1,4 +1,7 @@
-/** A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands: docs/internals/simulator.md. */
+/**
+ * A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands:
+ * docs/internals/simulator.md.
+ */
 import { expect, test } from 'vitest'
 import { bundleFilesWorker, bundleSyncWorker, bundleVaultsWorker, bundleWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
@@ -20,7 +23,7 @@ test.for([
   { ...FILES, from: 27, count: 3 },
   { ...SYNC, from: 201, count: 20 },
   { ...VAULTS, from: 41, count: 4 },
-])('sim: $count seeds from $from keep every promise', { tags: 'slow' }, simulate)
+])('sim: $count seeds from $from uphold every guarantee', { tags: 'slow' }, simulate)
 
 async function simulate(run: typeof RAFT & { from: number; count: number }): Promise<void> {
   const { flags, bundle, from, count, happens } = run

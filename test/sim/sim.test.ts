@@ -19,7 +19,7 @@ beforeAll(async () => {
   worker = await bundleWorker()
 })
 
-test('sim: hundreds of clusters keep every promise in bad weather', async () => {
+test('sim: hundreds of clusters uphold every guarantee under fault injection', async () => {
   const { failures, counts, seeds, seconds, virtualMs } = await runSeeds({
     worker,
     from: 1,
@@ -57,7 +57,7 @@ test('sim: hundreds of clusters keep every promise in bad weather', async () => 
   expect(each('undecided'), 'histories that were too hard to check').toBeLessThan(0.02)
 })
 
-test('sim: the consensus core alone keeps every promise under random schedules', async () => {
+test('sim: the consensus core alone upholds every guarantee under random schedules', async () => {
   const { failures, counts, seeds } = await runSeeds({
     worker,
     from: 1,
@@ -79,7 +79,7 @@ test('sim: the consensus core alone keeps every promise under random schedules',
   expect(each('excused'), 'runs that end with only one check').toBeLessThan(0.35)
 })
 
-test('sim: equal seeds are equal runs, traced or not', async () => {
+test('sim: the same seed produces the same run, traced or not', async () => {
   const from = 5_000
   const one = await runSeeds({ worker, from, count: 40, workers: 2 })
   const again = await runSeeds({ worker, from, count: 40, workers: 1 })

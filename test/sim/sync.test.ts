@@ -6,7 +6,7 @@ import { runSeeds } from './launcher.js'
 
 const SEEDS = 200
 
-test('sim: three devices come together, and lose nothing', async () => {
+test('sim: three devices converge, and lose nothing', async () => {
   const worker = await bundleSyncWorker()
   const { failures } = await runSeeds({ worker, from: 1, count: SEEDS, firstOnly: true })
   expect(failures.map(({ seed, failure }) => ({ seed, check: failure!.check }))).toEqual([])

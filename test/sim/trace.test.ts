@@ -23,7 +23,7 @@ function short({ name, nid, msg, prop }: TraceEvent): string {
   return [name, nid, ...(change ?? prop?.cc.newconf ?? [])].join(' ')
 }
 
-test('one voter elects itself and commits, told as etcd tells it', () => {
+test('a single voter elects itself and commits, traced the way etcd traces it', () => {
   const events = traced(() => {
     const cluster = Cluster.of(['a'])
     cluster.elect('a')
@@ -52,7 +52,7 @@ test('one voter elects itself and commits, told as etcd tells it', () => {
   ])
 })
 
-test('an event has the fields of etcd, in its order and its numbers', () => {
+test("an event has etcd's fields, with the same order and numbering", () => {
   const events = traced(() => {
     const cluster = Cluster.of(['a', 'b'])
     cluster.elect('a')
@@ -87,7 +87,7 @@ test('an event has the fields of etcd, in its order and its numbers', () => {
   )
 })
 
-test('membership changes tell what is asked for and what takes effect', () => {
+test('membership changes record what is requested and what takes effect', () => {
   const events = traced(() => {
     const cluster = Cluster.of(['a', 'b'])
     cluster.elect('a')
@@ -108,7 +108,7 @@ test('membership changes tell what is asked for and what takes effect', () => {
   ])
 })
 
-test('lines sort as text in the order in which things happened', () => {
+test('lines sort lexicographically in chronological order', () => {
   const [event] = traced(() => Cluster.of(['a']))
   const lines = [0, 7, 999_999, 1_000_000, 12_000_000_000].map((nowUs, order) =>
     traceLine(event!, nowUs, order),
@@ -156,7 +156,7 @@ function proposeIfLeading(cluster: Cluster, id: string, step: number): void {
   }
 }
 
-test('what is received was sent, and left with a Ready of its sender', () => {
+test('every received message was sent, in a Ready of its sender', () => {
   for (const seed of [1, 2, 3]) {
     const events = traced(() => randomRun(seed))
     const pending = new Map<string, string[]>()
@@ -177,7 +177,7 @@ test('what is received was sent, and left with a Ready of its sender', () => {
   }
 })
 
-test('a traced run is the same run', () => {
+test('tracing does not change a run', () => {
   const outcome = (cluster: Cluster) =>
     [...cluster.members.values()].map(({ raft, disk }) => [raft.status(), disk.state])
   const plain = outcome(randomRun(4))

@@ -11,7 +11,7 @@ const SEEDS = 40
 let clean: Promise<string> | undefined
 const cleanWorker = () => (clean ??= bundleVaultsWorker())
 
-test('sim: a vault loses no complete snapshot and no cold file, and equal seeds are equal runs', async () => {
+test('sim: a vault loses no complete snapshot or cold file, and the same seed produces the same run', async () => {
   const worker = await cleanWorker()
   const { failures, counts, hashes } = await runSeeds({ worker, from: 1, count: SEEDS })
   const told = failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)

@@ -7,7 +7,9 @@ import { ensureBuilt, ROOT } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
 const DIST = join(ROOT, 'dist')
-/** Each worker is the only bundle of its thread, and the decoder of pictures that of its process. */
+/**
+ * Each worker is the only bundle of its thread, and the decoder of pictures that of its process.
+ */
 const WORKER = /(-worker|^decoder)\.js$/
 
 const read = (name: string) => readFileSync(join(DIST, name), 'utf8')
@@ -48,7 +50,7 @@ test('bundles: each of our error classes is defined once', () => {
   }
 })
 
-test('bundles: a bundle that another one requires comes from the loader, not also from Node.js', () => {
+test('bundles: a bundle required by another comes only from the loader, not from Node.js as well', () => {
   const script = `
     const { loadBundle } = require('./bin/load.cjs')
     const { DpsError } = loadBundle('node').library()
@@ -59,7 +61,10 @@ test('bundles: a bundle that another one requires comes from the loader, not als
   expect(stdout, stderr).toBe('function []\n')
 })
 
-/** Runs `code` in a copy of the program, where `update()` replaces a bundle with that of another build. */
+/**
+ * Runs `code` in a copy of the program, where `update()` replaces a bundle with that of another
+ * build.
+ */
 function whileUpdated(code: string) {
   const root = tempDir()
   cpSync(join(ROOT, 'bin'), join(root, 'bin'), { recursive: true })

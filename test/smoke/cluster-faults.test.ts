@@ -21,7 +21,7 @@ test('a cluster of three survives repeated kills of its leader under load', asyn
   printFailOvers('3 nodes, kill -9 of the leader', failOversMs)
 })
 
-test('a suspended leader gives no outdated answers when it continues', async () => {
+test('a suspended leader serves no stale responses when it resumes', async () => {
   const cluster = await TestCluster.start(3)
   const registers = new Registers({ pick: () => undefined, keys: 1, timeoutMs: PATIENCE_MS })
   const [key] = registers.keys as [string]

@@ -6,7 +6,7 @@ import { metric, publish } from '../support/commands.js'
 import { jsonLines, spawnNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
-test('lone node: knows its contents, and announces nothing that was freed', {
+test('lone node: knows which content it stores, and announces nothing that was freed', {
   tags: 'slow',
 }, async () => {
   const node = await spawnNode()

@@ -1,4 +1,6 @@
-/** Nodes with the mode `cluster_only` find each other's files, and strangers get nothing from them. */
+/**
+ * Nodes with the mode `cluster_only` find each other's files, and strangers get nothing from them.
+ */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { publish, untilProvided } from '../support/commands.js'
@@ -7,7 +9,7 @@ import { spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-test('cluster_only: published files are found by members, and by nobody else', async () => {
+test('cluster_only: only members can find published files', async () => {
   const cluster = await TestCluster.start(2, () => ({ flags: ['--mode', 'cluster_only'] }))
   const [first, second] = cluster.nodes as [TestNode, TestNode]
   const stranger = await spawnNode({ bootstrap: first.addrs })

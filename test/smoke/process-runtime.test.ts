@@ -1,4 +1,7 @@
-/** The memory limit and the signals of the built program. CI runs this on Node.js 20 and 24, which restart in different ways. */
+/**
+ * The memory limit and the signals of the built program. CI runs this on Node.js 20 and 24, which
+ * restart in different ways.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -60,7 +63,7 @@ test('memory limit: a stop signal before the restart is not lost', async () => {
 })
 
 // Without that collection, Node.js 24 sometimes deadlocks in `process.exit`.
-test('a node with a small budget collects its garbage after all other exit listeners', async () => {
+test('a node with a small budget runs garbage collection after all other exit listeners', async () => {
   const script = join(tempDir(), 'exit.cjs')
   writeFileSync(
     script,
@@ -76,14 +79,14 @@ test('a node with a small budget collects its garbage after all other exit liste
 })
 
 test.runIf(process.platform === 'linux')(
-  'memory limit: a cgroup that is too small gets a warning',
+  'memory limit: a cgroup that is too small triggers a warning',
   async () => {
     const node = await startAfter(`
     const fs = require('node:fs')
     const { readFileSync } = fs
     const files = { '/proc/self/cgroup': '0::/', '/sys/fs/cgroup/memory.max': '134217728' }
     fs.readFileSync = (path, ...rest) => files[path] ?? readFileSync(path, ...rest)`)
-    expect(node.log).toContain('may use only 128')
+    expect(node.log).toContain('is limited to 128')
   },
 )
 

@@ -39,7 +39,7 @@ test('node: two nodes find each other through a bootstrap address', async () => 
   await a.connectedTo(b)
 })
 
-test('device: reaches its node with the bundles of a device alone', async () => {
+test('device: reaches its node using only the device bundles', async () => {
   const node = await spawnNode()
   await node.ok(['mkdir', '/shared'])
   const laptop = await pairDevice(node)

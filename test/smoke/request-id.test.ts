@@ -35,7 +35,7 @@ async function startCollector() {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, spans }
 }
 
-test('logs: the request id of a get is in the log of the peer that serves it', {
+test('logs: the request id of a get appears in the log of the peer that serves it', {
   tags: 'slow',
 }, async () => {
   const a = await spawnNode({ flags: FLAGS })
@@ -96,7 +96,7 @@ test('logs: the request id of a get is in the log of the peer that serves it', {
   }
 })
 
-test('logs: the trace of a change stands in the log of the leader that carries it out', {
+test('logs: the trace of a change appears in the log of the leader that executes it', {
   tags: 'slow',
 }, async () => {
   const [a, b] = await Promise.all([spawnNode({ flags: FLAGS }), spawnNode({ flags: FLAGS })])

@@ -4,7 +4,10 @@ import { envNameOf, settingsTable } from '../../src/config/index.js'
 import { spawnNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 
-/** The value of each secret setting, and the part of it that must stay hidden. Nothing listens on port 1. */
+/**
+ * The value of each secret setting, and the part of it that must stay hidden. Nothing listens on
+ * port 1.
+ */
 const PLANTED: Record<string, [value: string, secret: string]> = {
   'api.shared_key': ['5ec2e7'.padEnd(64, 'a'), '5ec2e7aaaa'],
   'openid.client_secret': ['plantedOpenId', 'plantedOpenId'],
@@ -33,7 +36,7 @@ test('no output contains a secret', async () => {
   expect((await fetch(`${node.api}/v1/sharex/${token}`, { headers })).status).toBe(404)
   await fetch(`${node.api}/v1/shared/${token}/a`, { method: 'PATCH', headers })
   await eventually('the node has failed to use its secrets', () =>
-    ['unknown path', 'spans are lost', "alerts don't reach"].every((text) =>
+    ['unknown path', 'dropping spans', "can't send alerts to"].every((text) =>
       node.log.includes(text),
     ),
   )

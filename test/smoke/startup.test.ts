@@ -1,5 +1,6 @@
 /**
- * Limits the modules that commands load. Each module of Node.js makes every command slower by milliseconds.
+ * Limits the modules that commands load. Each module of Node.js makes every command slower by
+ * milliseconds.
  */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -82,7 +83,7 @@ test('startup: a command loads one file, and only modules that it uses', async (
   }
 })
 
-test('startup: compiled code is kept, and replaced if it is damaged', () => {
+test('startup: compiled code is cached, and replaced if it is corrupt', () => {
   const home = tempDir()
   const env: NodeJS.ProcessEnv = { ...process.env, XDG_CACHE_HOME: home }
   delete env.NODE_V8_COVERAGE

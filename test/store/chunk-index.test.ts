@@ -5,7 +5,7 @@ import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
-test('chunk index: a chunk that leaves the quarantine can be found at every moment', async () => {
+test('chunk index: a chunk can be found at all times while it leaves quarantine', async () => {
   const index = new ChunkIndex(tempDir(), {
     bufferBytes: 2 ** 20,
     verifiesAll: false,

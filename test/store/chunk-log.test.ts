@@ -37,7 +37,7 @@ const tables = async (path: string) =>
 // A synced marker protects earlier records only while they are in the same log file. So our count
 // must reach the limit before LevelDB's own measure of its memtable does.
 for (const sizeBytes of [0, 300, 700, 1000, 1100, 4096, 60_000, 300_000]) {
-  test(`chunk log: estimates correctly what fits into one log (records of ${sizeBytes} bytes)`, async () => {
+  test(`chunk log: correctly estimates what fits into one log (records of ${sizeBytes} bytes)`, async () => {
     const { log, path } = await openLog()
     // Leaves space for the marker, which is counted too.
     const count = Math.floor((ONE_LOG - OVERHEAD) / (sizeBytes + OVERHEAD))
@@ -61,7 +61,7 @@ for (const sizeBytes of [0, 300, 700, 1000, 1100, 4096, 60_000, 300_000]) {
   })
 }
 
-test('chunk log: a barrier flushes small records when they take 8 MiB', async () => {
+test('chunk log: a barrier flushes small records once they reach 8 MiB', async () => {
   const { log, path } = await openLog()
   const found: number[] = []
   for (const mib of [7, 2, 7]) {
@@ -93,7 +93,7 @@ test.for([
   expect(await tables(path)).toBe(given.isFlushed ? 1 : 0)
 })
 
-test('chunk log: with the smallest budget, writes that a flush may overtake count for the next log', async () => {
+test('chunk log: with the smallest budget, writes that a flush may overtake count towards the next log', async () => {
   setMemoryBudget(MEMORY_BYTES_MIN)
   cleanUp(() => setMemoryBudget(0))
   const { log, path } = await openLog()
@@ -104,7 +104,7 @@ test('chunk log: with the smallest budget, writes that a flush may overtake coun
   expect(await tables(path)).toBeGreaterThan(before)
 })
 
-test('chunk log: keys, including markers, are written in the order of their sequences', async () => {
+test('chunk log: keys, including markers, are written in sequence order', async () => {
   const { log, path } = await openLog()
   const writes: Promise<void>[] = []
   for (let i = 0; i < 200; i++) {
@@ -143,7 +143,7 @@ test("chunk log: a stream of chunks creates tables that don't overlap", {
   expect(count).toBeLessThanOrEqual(18)
 })
 
-test('chunk log: a record that a marker has overtaken is synced by the next barrier', async () => {
+test('chunk log: a record overtaken by a marker is synced by the next barrier', async () => {
   const { log } = await openLog()
   const { put } = Level.prototype
   const order: string[] = []

@@ -103,13 +103,13 @@ test.for(CASES)('corrupt volume %i, %s, %s', { tags: 'slow' }, async ([volume, n
   }
 })
 
-test('corrupt volume: a flipped bit in MANIFEST deletes no table', async () => {
+test('corrupt volume: a flipped bit in MANIFEST deletes no tables', async () => {
   const { path, chunks } = await filledDisk()
   inject(fileOf(volumesOf(path)[1]!, /^MANIFEST/), 'a flipped bit')
   expect(await unreadable(await open(path), chunks)).toEqual([])
 })
 
-test('corrupt volume: a flipped bit in the log costs one chunk, which then does not count as stored', async () => {
+test('corrupt volume: a flipped bit in the log loses one chunk, which no longer counts as stored', async () => {
   const { path, chunks } = await filledDisk()
   const log = fileOf(volumesOf(path)[1]!, /\.log$/)
   const [file, hit] = [readFileSync(log), chunks.at(-7)!]
@@ -134,7 +134,7 @@ test('corrupt volume: a table that was missing is used again when it returns', a
   expect(await unreadable(await open(path), chunks)).toEqual([])
 })
 
-test('corrupt volume: an erased chunk does not stay in the files that a repair has kept', async () => {
+test('corrupt volume: an erased chunk does not remain in files kept by a repair', async () => {
   const { path, chunks } = await filledDisk()
   const secret = chunks.shift()!
   inject(fileOf(volumesOf(path)[0]!, /\.ldb$/), 'a flipped bit')

@@ -18,7 +18,10 @@ const CHUNKS = Array.from({ length: 12 }, (_, i) => newChunk(Buffer.alloc(100 + 
 const [HIT, ...OTHERS] = CHUNKS as [NewChunk, ...NewChunk[]]
 const NO_PAUSE = { pace: async () => {} }
 
-/** `end` is where the digest of {@link HIT} ends. LevelDB's tag of 8 bytes follows, and then the location. */
+/**
+ * `end` is where the digest of {@link HIT} ends. LevelDB's tag of 8 bytes follows, and then the
+ * location.
+ */
 const flip = (distance: number) => (table: Buffer, end: number) => {
   table[end + distance]! ^= 1
 }
@@ -82,7 +85,10 @@ const KINDS = Object.keys(DAMAGE) as (keyof typeof DAMAGE)[]
 
 const MERGED_KINDS = KINDS.filter((kind) => kind !== 'block')
 
-/** LevelDB rewrites the table with valid checksums, so that only the index's own checks can find the damage. */
+/**
+ * LevelDB rewrites the table with valid checksums, so that only the index's own checks can find the
+ * damage.
+ */
 async function mergedDisk(damage: keyof typeof DAMAGE) {
   const path = await damagedDisk(damage)
   await withLevel(join(path, 'index'), async (db) => {
@@ -93,7 +99,7 @@ async function mergedDisk(damage: keyof typeof DAMAGE) {
   return path
 }
 
-test.each(KINDS)('damaged index: a start builds it again: %s', async (damage) => {
+test.each(KINDS)('damaged index: is rebuilt at startup: %s', async (damage) => {
   await expectAll(await open(await damagedDisk(damage)))
 })
 
@@ -113,7 +119,7 @@ test.each(MERGED_KINDS)(
   },
 )
 
-test('damaged index: the dead bytes find a hidden entry in a region without a checksum', async () => {
+test('damaged index: the dead byte count reveals a hidden entry in a region without a checksum', async () => {
   const path = await mergedDisk('type of the row')
   await withLevel(join(path, 'index'), (db) => db.del(sumKey(0)))
   const store = await open(path)
@@ -121,7 +127,7 @@ test('damaged index: the dead bytes find a hidden entry in a region without a ch
   await expectAll(store)
 })
 
-test('damaged index: a wrong newest sequence does not move the end of the log', async () => {
+test('damaged index: a wrong latest sequence number does not move the end of the log', async () => {
   const path = tempDir()
   await (await open(path)).stop()
   await withLevel(join(path, 'index'), (db) => db.put(NEWEST_KEY, Buffer.alloc(8, 1)))
@@ -150,23 +156,26 @@ test.each(MERGED_KINDS)(
   },
 )
 
-test.each([true, false])('a whole index restores no freed record; with sums: %s', async (has) => {
-  const path = tempDir()
-  const first = await open(path)
-  await first.put(CHUNKS)
-  await first.stop()
-  if (!has) await withLevel(join(path, 'index'), (db) => db.del(sumKey(0)))
-  const reset = vi.spyOn(ChunkIndex.prototype, 'reset')
-  cleanUp(() => reset.mockRestore())
-  const store = await open(path)
-  for (const { digest } of OTHERS.slice(0, 3)) await store.quarantine(digest, 'a test')
-  await store.put([OTHERS[0]!])
-  await free(store, [HIT.digest])
-  expect(await store.recount(NO_PAUSE)).toBe(false)
-  await clearOpenRegion(store)
-  // Now the region has only quarantined records.
-  await erase(store, OTHERS[1]!)
-  expect(await store.recount(NO_PAUSE)).toBe(false)
-  expect(await store.has([HIT.digest])).toEqual([false])
-  expect(reset).not.toHaveBeenCalled()
-})
+test.each([true, false])(
+  'an intact index does not resurrect freed records; with checksums: %s',
+  async (has) => {
+    const path = tempDir()
+    const first = await open(path)
+    await first.put(CHUNKS)
+    await first.stop()
+    if (!has) await withLevel(join(path, 'index'), (db) => db.del(sumKey(0)))
+    const reset = vi.spyOn(ChunkIndex.prototype, 'reset')
+    cleanUp(() => reset.mockRestore())
+    const store = await open(path)
+    for (const { digest } of OTHERS.slice(0, 3)) await store.quarantine(digest, 'a test')
+    await store.put([OTHERS[0]!])
+    await free(store, [HIT.digest])
+    expect(await store.recount(NO_PAUSE)).toBe(false)
+    await clearOpenRegion(store)
+    // Now the region has only quarantined records.
+    await erase(store, OTHERS[1]!)
+    expect(await store.recount(NO_PAUSE)).toBe(false)
+    expect(await store.has([HIT.digest])).toEqual([false])
+    expect(reset).not.toHaveBeenCalled()
+  },
+)

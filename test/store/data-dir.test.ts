@@ -20,7 +20,7 @@ test('data dir: a missing directory gives exit code 10 and a hint', async () => 
   await expect(stat(path)).rejects.toThrow()
 })
 
-test('data dir: a folder that the file system refuses is tried twice, without recursion', async () => {
+test('data dir: a folder that the file system rejects is tried twice, without recursion', async () => {
   const path = join(tempDir(), 'refused')
   const real = fs.mkdir
   const tries: unknown[] = []
@@ -34,11 +34,11 @@ test('data dir: a folder that the file system refuses is tried twice, without re
     spy.mockRestore()
     syncBuiltinESMExports()
   })
-  await expect(DataDir.open(path, { create: true })).rejects.toThrow('allows no new folders')
+  await expect(DataDir.open(path, { create: true })).rejects.toThrow("doesn't allow new folders")
   expect(tries).toEqual([{ mode: 0o700 }, { mode: 0o700 }])
 })
 
-test('data dir: is created with private permissions and a version, and opens again', async () => {
+test('data dir: is created with private permissions and a version, and can be reopened', async () => {
   const path = join(tempDir(), 'new')
   const dir = await DataDir.open(path, { create: true })
   expect((await stat(path)).mode & 0o777).toBe(0o700)
@@ -48,7 +48,7 @@ test('data dir: is created with private permissions and a version, and opens aga
   expect((await readdir(path)).sort()).toEqual(['version.json', 'version.json.copy'])
 })
 
-test("data dir: refuses a folder with other files, and doesn't change it", async () => {
+test('data dir: rejects a folder containing other files, and leaves it unchanged', async () => {
   const path = tempDir()
   await chmod(path, 0o755)
   await writeFile(join(path, 'thesis.tex'), 'x')
@@ -80,7 +80,7 @@ test('data dir: only one user at a time, even within a process', async () => {
   await (await DataDir.open(path, { create: false })).close()
 })
 
-test('data dir: a lock counts while its process is running', async () => {
+test('data dir: a lock is valid while its process is running', async () => {
   const path = tempDir()
   await (await DataDir.open(path, { create: true })).close()
   const child = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)'])
@@ -97,7 +97,7 @@ test('data dir: a lock counts while its process is running', async () => {
   await (await DataDir.open(path, { create: false })).close()
 })
 
-test('data dir: a lock of a process id that belongs to another process by now is stale', async () => {
+test('data dir: a lock is stale if its process id has been reused', async () => {
   const path = tempDir()
   await (await DataDir.open(path, { create: true })).close()
   // The parent process of this test is alive, but it has another start time.
@@ -105,7 +105,7 @@ test('data dir: a lock of a process id that belongs to another process by now is
   await (await DataDir.open(path, { create: false })).close()
 })
 
-test('data dir: the lock of a killed process is stale before its parent has waited for it', async ({
+test("data dir: a killed process's lock is stale even before its parent reaps it", async ({
   skip,
 }) => {
   if (process.platform !== 'linux') skip('only Linux tells zombies apart')
@@ -135,7 +135,7 @@ test.skipIf(process.platform === 'win32').each([
     async (path: string) => (await DataDir.open(path, { create: true })).close(),
   ],
   ['a disk', async (path: string) => (await openStore(path)).stop()],
-])('%s is closed to other users at each start, unless only a group shares it', async (_, use) => {
+])('%s is made private at each startup, unless it is only shared with a group', async (_, use) => {
   const path = tempDir()
   const modeAfter = async (mode: number) => {
     await chmod(path, mode)
@@ -147,7 +147,7 @@ test.skipIf(process.platform === 'win32').each([
   expect(await modeAfter(0o750)).toBe(0o750)
 })
 
-test('data dir: of ten processes, one gets a stale lock', async () => {
+test('data dir: only one of ten processes takes over a stale lock', async () => {
   const path = tempDir()
   await (await DataDir.open(path, { create: true })).close()
   await writeFile(join(path, 'lock'), '{"pid":999999999}')
@@ -158,7 +158,7 @@ test('data dir: of ten processes, one gets a stale lock', async () => {
   expect(won).toHaveLength(1)
 })
 
-test('data dir: refuses a newer version without changing it', async () => {
+test('data dir: rejects a newer version without changing it', async () => {
   const path = tempDir()
   await writeFile(join(path, 'version.json'), JSON.stringify({ dataFormat: FORMAT + 1 }))
   await expect(DataDir.open(path, { create: true })).rejects.toMatchObject({
@@ -169,7 +169,7 @@ test('data dir: refuses a newer version without changing it', async () => {
   expect(await readdir(path)).toEqual(['version.json'])
 })
 
-test('data dir: a damaged or missing version is an error, and old data stays', async () => {
+test('data dir: a corrupt or missing version is an error, and existing data is kept', async () => {
   const path = tempDir()
   await writeFile(join(path, 'version.json'), 'oops')
   await expect(DataDir.open(path, { create: true })).rejects.toMatchObject({ code: 'DATA_LOSS' })
@@ -178,7 +178,7 @@ test('data dir: a damaged or missing version is an error, and old data stays', a
   await expect(DataDir.open(other, { create: true })).rejects.toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('meta: a second user gets an error; damage is DATA_LOSS', async () => {
+test('meta: a second user gets an error; corruption is DATA_LOSS', async () => {
   const path = join(tempDir(), 'meta')
   const meta = await openMeta(path)
   await expect(openMeta(path)).rejects.toMatchObject({ exitCode: 11 })
@@ -190,7 +190,7 @@ test('meta: a second user gets an error; damage is DATA_LOSS', async () => {
   })
 })
 
-test('data dir: a new one does not get the identity that release 0.2.0 has erased', async () => {
+test('data dir: a new directory does not reuse an identity erased by release 0.2.0', async () => {
   const path = tempDir()
   await writeFile(join(path, 'identity.key.copy'), 'x')
   await (await DataDir.open(path, { create: true })).close()

@@ -53,7 +53,7 @@ test('disks: chunks are spread by free space, and each one is on one disk', asyn
   })
 })
 
-test('disks: an emptied disk is reported once, nothing is written to its folder, and the node goes on', async () => {
+test('disks: a wiped disk is reported once, nothing is written to its folder, and the node continues', async () => {
   const { disks, folders, root } = await several(2)
   const [, folder] = folders as [string, string]
   const chunks = Array.from({ length: 40 }, () => randomChunk(10_000))
@@ -85,7 +85,7 @@ test('disks: an emptied disk is reported once, nothing is written to its folder,
   expect(reports).toBe(1)
 })
 
-test('disks: a disk that has just disappeared stops neither puts nor the list of disks', async () => {
+test('disks: a disk that has just disappeared blocks neither puts nor disk listing', async () => {
   const { disks, folders } = await several(2)
   await rm(folders[1]!, { recursive: true })
   expect(await disks.list()).toMatchObject([{ state: 'ok' }, { state: 'failing' }])
@@ -96,7 +96,7 @@ test('disks: a disk that has just disappeared stops neither puts nor the list of
   expect((await disks.chunks.stats()).capacityBytes).toBeGreaterThan(0)
 })
 
-test('disks: the emptied disk of a data directory is made anew', { tags: 'slow' }, async () => {
+test("disks: a data directory's wiped disk is recreated", { tags: 'slow' }, async () => {
   const { disks, folders } = await several(1)
   let reports = 0
   disks.watch(async () => void reports++)
@@ -137,7 +137,7 @@ test('disks: retire moves everything, and leaves an empty folder', async () => {
   expect((await again.chunks.stats()).chunks).toBe(37)
 })
 
-test('disks: an interrupted retire needs room only for the rest', async () => {
+test('disks: an interrupted retire needs free space only for the remainder', async () => {
   const { disks, folders } = await several(1)
   await disks.chunks.put(Array.from({ length: 12 }, () => randomChunk(2 ** 20)))
   await expect(all(disks.retire(folders[0]!))).rejects.toThrow('this node has no other disk')
@@ -148,12 +148,12 @@ test('disks: an interrupted retire needs room only for the rest', async () => {
     'the copies count',
     async () => (await disks.list())[1]!.leftBytes < 12 * 2 ** 20,
   )
-  expect(await disks.lackingBytes(folders[0]!)).toBe(0)
+  expect(await disks.spaceShortfallBytes(folders[0]!)).toBe(0)
   await all(disks.retire(folders[0]!))
   expect((await disks.chunks.stats()).chunks).toBe(12)
 })
 
-test('disks: a node that stops while it retires a disk uses the disk again', async () => {
+test('disks: a node stopped while retiring a disk uses that disk again', async () => {
   const { disks, folders, root } = await several(2)
   await disks.retire(folders[1]!).next()
   expect(await disks.list()).toMatchObject([{ state: 'ok' }, { state: 'retiring' }])
@@ -175,7 +175,10 @@ test('disks: the loss of a missing disk is reported when it is retired', async (
   expect(await again.list()).toHaveLength(1)
 })
 
-/** Puts so many MiB without a barrier, takes the folder of the chunks away, and puts more until the store fails. */
+/**
+ * Puts so many MiB without a barrier, takes the folder of the chunks away, and puts more until the
+ * store fails.
+ */
 async function storeThatFailed(sizeMib: number) {
   const path = tempDir()
   const store = await openStore(path)
@@ -196,7 +199,7 @@ async function storeThatFailed(sizeMib: number) {
 }
 
 test.each([1, 100])(
-  'disks: one that has lost confirmed chunks has a problem until they are stored again (%i MiB)',
+  'disks: a disk that lost acknowledged chunks is unhealthy until they are stored again (%i MiB)',
   async (sizeMib) => {
     const { store, chunks } = await storeThatFailed(sizeMib)
     await eventually('the loss is known', () => /were lost/.test(store.problem()?.message ?? ''))
@@ -221,7 +224,7 @@ test('disks: no chunk goes to a disk that could not be listed', async () => {
   expect((await (await openDisks(root)).chunks.stats()).chunks).toBe(20)
 })
 
-test('disks: only an empty folder or an own disk can be added', async () => {
+test("disks: only an empty folder or one of the node's own disks can be added", async () => {
   const { disks, folders } = await several(2)
   const other = tempDir()
   await expect(disks.add(folders[1]!, OWNER)).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
@@ -231,6 +234,6 @@ test('disks: only an empty folder or an own disk can be added', async () => {
   await expect(disks.add(tempDir(), { peerId: 'p1' })).rejects.toThrow('on the same disk')
   const { disks: stranger } = await several(1)
   await expect(stranger.add(folders[1]!, { ...OWNER, peerId: 'p2' })).rejects.toThrow(
-    'disk of another node',
+    'disk that belongs to another node',
   )
 })

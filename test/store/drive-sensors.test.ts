@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { DriveSensors } from '../../src/store/disks/drive-sensors.js'
+import { DriveSensors } from '../../src/store/multi-disk/drive-sensors.js'
 import { eventually, tempDir } from '../support/temp.js'
 
 /** A copy of what Linux shows of the drive with this folder. */
@@ -29,7 +29,7 @@ function system({ volume = false } = {}) {
 test.each([
   ['partition', false],
   ['encrypted volume', true],
-])('the temperature and age of the drive below a %s', async (_, volume) => {
+])('the temperature and age of the drive underlying a %s', async (_, volume) => {
   const sys = system({ volume })
   const smartctl = join(sys, 'smartctl')
   const json = '{"power_on_time":{"hours":18250}}'
@@ -43,7 +43,7 @@ test.each([
   expect(sensors.stateOf(sys)).toEqual({ celsius: 34, hoursOn: 18_250 })
 })
 
-test('a drive without sensors is no problem', async () => {
+test('a drive without sensors is not an error', async () => {
   const sensors = new DriveSensors({ sys: tempDir(), smartctl: 'no-such-program' })
   await sensors.read('/no/such/folder')
   await sensors.read(tempDir())

@@ -9,7 +9,7 @@ import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 
-test.runIf(canMount())('disks: the chunks of a full disk can still be read', async () => {
+test.runIf(canMount())('disks: chunks on a full disk remain readable', async () => {
   const root = smallDisk(64 * 2 ** 20)!
   const disks = await openDisks(root)
   const chunks = [randomChunk(2 ** 20)]
@@ -21,7 +21,8 @@ test.runIf(canMount())('disks: the chunks of a full disk can still be read', asy
     for (;;) await disks.chunks.put([randomChunk(2 ** 20)])
   }
   await expect(fill()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
-  // In one go: a store that begins to open again while its last space is taken stays closed until there is space.
+  // In one go: a store that begins to open again while its last space is taken stays closed until
+  // there is space.
   fillWith(join(root, 'filler'))
   await expect(disks.chunks.barrier()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
   expect(disks.problems()).toHaveLength(1)
@@ -34,7 +35,7 @@ test.runIf(canMount())('disks: the chunks of a full disk can still be read', asy
 })
 
 test.skipIf(process.platform === 'win32')(
-  'disks: one that hangs is reported and left out, until it answers again',
+  'disks: a hung disk is reported and skipped until it responds again',
   async () => {
     const disks = await openDisks(tempDir(), 10_000, { hangAfterMs: 1_000, checkMs: 50 })
     const folder = tempDir()
@@ -53,7 +54,7 @@ test.skipIf(process.platform === 'win32')(
     try {
       await eventually('it is left out', () => !disks.areLossesReported && !disks.isHanging)
       expect(disks.problems().map(({ message }) => message)).toEqual([
-        expect.stringContaining(`the disk of ${folder} hangs`),
+        expect.stringContaining(`the disk holding ${folder} has not responded`),
       ])
       expect((await disks.list()).map(({ state }) => state)).toEqual(['ok', 'failing'])
       await disks.chunks.put(Array.from({ length: 10 }, () => randomChunk(10_000)))

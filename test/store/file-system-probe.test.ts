@@ -1,4 +1,7 @@
-/** File systems with missing features or figures, as stand-ins. `integration/file-systems.test.ts` mounts real ones. */
+/**
+ * File systems with missing features or figures, as stand-ins. `integration/file-systems.test.ts`
+ * mounts real ones.
+ */
 import fs, { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
@@ -33,33 +36,36 @@ test.each([
   ['lock /db/LOCK: No locks available', 'file locks'],
   ['/db/000002.dbtmp: Operation not permitted', 'renaming'],
   ['/db: Invalid argument', 'fsync'],
-])('after "%s", no data directory is created, and the error names %s', async (detail, feature) => {
-  const path = tempDir()
-  failLevel(detail)
-  await expect(DataDir.open(path, { create: true })).rejects.toMatchObject({
-    code: 'FAILED_PRECONDITION',
-    message: expect.stringContaining(feature),
-    hint: expect.stringContaining('another file system'),
-  })
-  expect(await readdir(path)).toEqual([])
-})
+])(
+  'after "%s", no data directory is created, and the error mentions %s',
+  async (detail, feature) => {
+    const path = tempDir()
+    failLevel(detail)
+    await expect(DataDir.open(path, { create: true })).rejects.toMatchObject({
+      code: 'FAILED_PRECONDITION',
+      message: expect.stringContaining(feature),
+      hint: expect.stringContaining('another file system'),
+    })
+    expect(await readdir(path)).toEqual([])
+  },
+)
 
 test.each(['No space left on device', 'Read-only file system', 'Input/output error'])(
-  'the probe does not take "%s" for a missing feature',
+  'the probe does not mistake "%s" for a missing feature',
   async (text) => {
     failLevel(`/db/000005.ldb: ${text}`)
     expect(await probeFileSystem(tempDir())).toEqual({ exposure: undefined })
   },
 )
 
-test('a database that was not probed also names a missing mmap, and does not count as corrupt', () => {
+test('an unprobed database also reports missing mmap support, and is not treated as corrupt', () => {
   expect(levelError(new Error('IO error: /db/000005.ldb: No such device'), '/db')).toMatchObject({
     code: 'UNAVAILABLE',
     hint: expect.stringContaining('cache.files'),
   })
 })
 
-test('what a crashed probe has left blocks neither init nor disk add, and is removed', async () => {
+test('leftovers from a crashed probe block neither init nor disk add, and are removed', async () => {
   const [root, disk] = [tempDir(), tempDir()]
   for (const folder of [root, disk]) {
     await mkdir(join(folder, PROBE_FOLDER, 'db'), { recursive: true })
@@ -70,7 +76,7 @@ test('what a crashed probe has left blocks neither init nor disk add, and is rem
   for (const folder of [root, disk]) expect(await readdir(folder)).not.toContain(PROBE_FOLDER)
 })
 
-test('a data directory and its key are created without hard links and chmod', async () => {
+test('a data directory and its key are created without hard links or chmod', async () => {
   failCall('link', 'EPERM')
   failCall('chmod', 'EPERM')
   const dir = await DataDir.open(tempDir(), { create: true })
@@ -80,7 +86,7 @@ test('a data directory and its key are created without hard links and chmod', as
 })
 
 test.skipIf(process.platform === 'win32')(
-  'a data directory that stays open because it belongs to another user gets a warning',
+  "a data directory that can't be made private because another user owns it causes a warning",
   async () => {
     const root = tempDir()
     await fs.chmod(root, 0o777)
@@ -92,7 +98,7 @@ test.skipIf(process.platform === 'win32')(
 )
 
 test.skipIf(process.platform === 'win32')(
-  'a key that stays readable is refused unless its file system has no permissions, and is never called corrected',
+  'a key that stays readable is rejected unless its file system has no permissions, and is never reported as fixed',
   async () => {
     const path = join(tempDir(), 'identity.key')
     await loadIdentity(path)
@@ -105,7 +111,7 @@ test.skipIf(process.platform === 'win32')(
   },
 )
 
-test('a disk that reports no size says so, and stores files once it has a capacity', async () => {
+test('a disk of unknown size is reported, and stores files once a capacity is set', async () => {
   const statfs = async (_: unknown, options?: { bigint: boolean }) => {
     const number = options?.bigint ? BigInt : Number
     return { type: number(0), bsize: number(4096), blocks: number(0), bavail: number(0) }

@@ -67,7 +67,7 @@ async function expectAll(store: ChunkStore, chunks: readonly NewChunk[]): Promis
 }
 
 test.runIf(mountable)(
-  'full disk: puts stop at the reserve, nothing is lost, and a collection makes room',
+  'full disk: puts stop at the reserve, nothing is lost, and garbage collection frees space',
   async () => {
     const path = smallDisk(300)
     const store = await openStore(path, { reserveBytes: 100 * MIB })
@@ -91,7 +91,7 @@ test.runIf(mountable)(
 )
 
 test.runIf(mountable)(
-  'full disk: after an error in LevelDB, the store opens again once there is space',
+  'full disk: after a LevelDB error, the store reopens once there is free space',
   async () => {
     const path = smallDisk(200)
     const filler = join(path, 'filler')
@@ -142,7 +142,7 @@ test.runIf(mountable)(
 )
 
 test.runIf(mountable)(
-  'full disk: freeing takes enough of the ballast file to write the newest chunks as tables',
+  'full disk: freeing releases enough of the ballast file to write the newest chunks as tables',
   async () => {
     const path = smallDisk(200)
     const store = await openStore(path, { reserveBytes: 0 })
@@ -159,7 +159,7 @@ test.runIf(mountable)(
 )
 
 test.runIf(mountable)(
-  'full disk: the ballast that freeing has used is back when it ends',
+  'full disk: ballast used while freeing space is restored afterwards',
   async () => {
     const path = smallDisk(300)
     const store = await openStore(path, { reserveBytes: 10 * MIB, ballastBytes: 96 * MIB })
@@ -179,7 +179,7 @@ test.runIf(mountable).each([
   // The copies of each region would fit, but not the table that the two share.
   { chunks: 110, freeMib: 40, fits: false },
 ])(
-  'full disk: a reclaim begins only what it can finish ($chunks chunks, $freeMib MiB free)',
+  'full disk: a reclaim starts only work it can finish ($chunks chunks, $freeMib MiB free)',
   async ({ chunks, freeMib, fits }) => {
     const path = smallDisk(200)
     const layout = { tableBytes: (chunks > 64 ? 40 : 32) * MIB }
@@ -202,7 +202,7 @@ test.runIf(mountable).each([
   },
 )
 
-test.runIf(mountable)('full disk: earlier volumes are read without a free byte', async () => {
+test.runIf(mountable)('full disk: older volumes are readable with no free space', async () => {
   const path = smallDisk(40)
   const init = { reserveBytes: 0, layout: { volumeBytes: MIB, tableBytes: MIB } }
   const chunks = Array.from({ length: 60 }, (_, i) => randomChunk(i % 2 === 0 ? 900 : 300_000))
@@ -217,7 +217,7 @@ test.runIf(mountable)('full disk: earlier volumes are read without a free byte',
 })
 
 test.runIf(mountable)(
-  'a read-only disk is read, frees nothing, and works again later',
+  'a read-only disk stays readable, frees nothing, and recovers later',
   async () => {
     const [root, path] = [tempDir(), smallDisk(200)]
     const options = { checkMs: 20, layout: { volumeBytes: MIB, tableBytes: MIB } }

@@ -21,7 +21,7 @@ function harness() {
   return { state, gates, barrier }
 }
 
-test('group barrier: starts in the same turn if there is only one writer', async () => {
+test('group barrier: starts in the same tick if there is only one writer', async () => {
   const { state, barrier } = harness()
   barrier.wait()
   await nextTurn()
@@ -82,7 +82,7 @@ test('group barrier: starts earlier after 64 MiB, or when all writers wait', asy
   expect(other.state.runs).toBe(1)
 })
 
-test('group barrier: a failure is returned to all waiting callers, and the next sync is tried again', async () => {
+test('group barrier: a failure is returned to all waiting callers, and the next sync retries', async () => {
   const { gates, barrier } = harness()
   const failed = barrier.wait()
   await nextTurn()
@@ -94,7 +94,7 @@ test('group barrier: a failure is returned to all waiting callers, and the next 
   await next
 })
 
-test('group barrier: patient callers wait for others, until one of them has no patience', async () => {
+test('group barrier: callers that allow a delay wait for others, until one needs an immediate sync', async () => {
   const { state, barrier, gates } = harness()
   const waits = [barrier.wait(60_000), barrier.wait(50_000)]
   await nextTurn()

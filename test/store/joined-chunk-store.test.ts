@@ -1,7 +1,7 @@
 /** Chunks that were confirmed survive the failure of one of several disks. */
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { JoinedChunkStore, type JoinedDisk } from '../../src/store/disks/joined-chunk-store.js'
+import { JoinedChunkStore, type JoinedDisk } from '../../src/store/multi-disk/joined-chunk-store.js'
 import { all, each, randomChunk } from '../support/chunk-store-suite.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
@@ -51,7 +51,7 @@ test('joined store: a barrier writes the chunks of a failed disk to another one'
   expect(await store.get(chunk.digest)).toBeDefined()
 })
 
-test('joined store: a barrier also covers the chunks of a disk that was removed meanwhile', async () => {
+test('joined store: a barrier also covers the chunks of a disk removed in the meantime', async () => {
   const { store, good, leave } = twoDisks()
   const chunk = randomChunk()
   await store.put([chunk])
@@ -69,7 +69,7 @@ test('joined store: a barrier fails if no other disk can take the chunks', async
   await expect(store.barrier()).rejects.toThrow('the disk fails')
 })
 
-test('joined store: a full or failing disk gets no new chunks, and the others go on', async () => {
+test('joined store: a full or failing disk gets no new chunks, and the others continue', async () => {
   for (const failure of [FAILURE, FULL]) {
     const { store, bad, good } = twoDisks()
     const [first, second] = [randomChunk(), randomChunk()]
@@ -81,7 +81,7 @@ test('joined store: a full or failing disk gets no new chunks, and the others go
   }
 })
 
-test('joined store: a put that fails forgets no chunk on which an earlier put relies', async () => {
+test('joined store: a failed put drops no chunk that an earlier put relies on', async () => {
   const { store, bad, good } = twoDisks()
   const chunk = randomChunk()
   await store.put([chunk])
@@ -94,7 +94,7 @@ test('joined store: a put that fails forgets no chunk on which an earlier put re
   expect(await good.get(chunk.digest)).toBeDefined()
 })
 
-test('joined store: chunks survive the only disk that works', async () => {
+test('joined store: chunks survive the removal of the only working disk', async () => {
   const [bad, good] = [new FailingStore(), new FailingStore()]
   const store = new JoinedChunkStore({ next: 1 }, { next: () => 0 })
   store.hasSeveral = true
@@ -107,7 +107,7 @@ test('joined store: chunks survive the only disk that works', async () => {
   expect(await good.get(chunk.digest)).toBeDefined()
 })
 
-test('joined store: two disks that are retired together leave all chunks on the others', async () => {
+test('joined store: retiring two disks together leaves all chunks on the others', async () => {
   const disk = (): JoinedDisk => ({ store: new FailingStore(), takesNew: true })
   const [first, second, third] = [disk(), disk(), disk()]
   const store = new JoinedChunkStore({ next: 1 }, { next: () => 0 })

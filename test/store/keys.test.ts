@@ -46,7 +46,7 @@ test('store keys: golden bytes', () => {
   expect(Buffer.from(quarantineKey(digest)).toString('hex')).toMatch(/^(ff){8}71000102/)
 })
 
-test('store keys: are decoded unchanged, and sort by sequence', () => {
+test('store keys: round-trip, and sort by sequence', () => {
   fc.assert(
     fc.property(digests, locations, locations, fc.string(), (digest, at, other, reason) => {
       expect(decodeLocation(encodeLocation(at))).toEqual(at)

@@ -16,7 +16,7 @@ async function diskBytes(disk: string): Promise<number> {
   return bytes
 }
 
-test('level store: opens after a clean stop without counting again', async () => {
+test('level store: opens after a clean shutdown without recounting', async () => {
   const path = tempDir()
   const store = await openStore(path)
   const chunks = Array.from({ length: 50 }, (_, i) => randomChunk(i * 100))
@@ -28,7 +28,7 @@ test('level store: opens after a clean stop without counting again', async () =>
   expect(await again.stats()).toMatchObject({ chunks: 50, bytes: 50 * 49 * 50 })
 })
 
-test('level store: after a crash, everything that was synced is there', async () => {
+test('level store: all synced data survives a crash', async () => {
   const path = tempDir()
   const crashed = tempDir()
   const store = await openStore(path)
@@ -48,7 +48,7 @@ test('level store: after a crash, everything that was synced is there', async ()
   expect(await again.put([chunks[7]!])).toEqual([{ stored: false }])
 })
 
-test('level store: never uses a sequence twice', async () => {
+test('level store: never reuses a sequence number', async () => {
   const path = tempDir()
   let store = await openStore(path)
   const chunk = randomChunk(5_000_000 - 1_000_000)
@@ -91,7 +91,7 @@ for (const [what, hurt] of [
   })
 }
 
-test('level store: a second process is refused with exit code 11', async () => {
+test('level store: a second process is rejected with exit code 11', async () => {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())
@@ -103,7 +103,7 @@ test('level store: a second process is refused with exit code 11', async () => {
   await store.barrier()
 })
 
-test('level store: refuses a disk with a newer format, or without its marker', async () => {
+test('level store: rejects a disk with a newer format or a missing marker', async () => {
   const path = tempDir()
   await (await openStore(path)).stop()
   const marker = join(path, 'disk.json')
@@ -120,7 +120,7 @@ test('level store: refuses a disk with a newer format, or without its marker', a
   await (await openStore(path)).stop()
 })
 
-test('level store: a log that a power cut interrupted opens with the records before it', async () => {
+test('level store: a log torn by a power cut opens with the preceding records', async () => {
   const path = tempDir()
   const crashed = tempDir()
   const store = await openStore(path)
@@ -160,7 +160,7 @@ test('level store: freed space is returned to the disk', { tags: 'slow' }, async
   }
 })
 
-test('level store: parts of chunks are read alone, also after a restart and a reclaim', {
+test('level store: supports partial chunk reads, even after a restart and a reclaim', {
   tags: 'slow',
 }, async () => {
   const path = tempDir()
@@ -195,7 +195,7 @@ test('level store: parts of chunks are read alone, also after a restart and a re
   await eventually('the chunks are in tables', () => expectParts(kept).then(() => true))
 })
 
-test('level store: a part with a flipped bit is not returned, the others are', async () => {
+test('level store: a part with a flipped bit is not returned, but the others are', async () => {
   const path = tempDir()
   const store = await openStore(path)
   const [first, ...others] = Array.from({ length: 30 }, () => randomChunk(1_000_000))
@@ -289,7 +289,7 @@ test('level store: the next start completes an interrupted reclaim', async () =>
   for (const { digest } of chunks.slice(150)) expect(await last.get(digest)).toBeDefined()
 })
 
-test('level store: a full store refuses puts, loses nothing, and accepts puts after a collection', async () => {
+test('level store: a full store rejects puts, loses nothing, and accepts puts after garbage collection', async () => {
   const path = tempDir()
   const store = await openStore(path, { capacityBytes: 100_000 })
   cleanUp(() => store.stop())
@@ -304,7 +304,7 @@ test('level store: a full store refuses puts, loses nothing, and accepts puts af
   expect(await store.put([randomChunk(20_000)])).toEqual([{ stored: true }])
 })
 
-test('level store: the cache leaves room for other puts', async () => {
+test('level store: the cache leaves free space for other puts', async () => {
   const store = await openStore(tempDir(), { capacityBytes: 100_000 })
   cleanUp(() => store.stop())
   await store.put([randomChunk(70_000)], { isCache: true })
@@ -324,7 +324,7 @@ test("level store: doesn't use the reserve", async () => {
   })
 })
 
-test('level store: is unavailable before the start and after the stop', async () => {
+test('level store: is unavailable before startup and after shutdown', async () => {
   const store = new LevelChunkStore({}, { path: tempDir(), ballastBytes: 0 })
   await expect(store.get(randomChunk().digest)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   await store.start()

@@ -11,7 +11,7 @@ const place = (sequence: number): Location => ({
   sequence,
 })
 
-test('lookups: all lookups of one turn are one read, each with its own answer', async () => {
+test('lookups: all lookups in one tick share one read, and each gets its own result', async () => {
   const looks: number[] = []
   const lookUp = sharedLookups(async (asked) => {
     looks.push(asked.length)

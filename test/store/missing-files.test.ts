@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import { LevelStateStore } from '../../src/metadata/machine/index.js'
-import { DATA_DIRECTORY, missingFiles } from '../../src/store/disk/missing-files.js'
+import { DATA_DIRECTORY, missingFiles } from '../../src/store/filesystem/missing-files.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 /** Creates a data directory with one database, whose MANIFEST names a log. */
@@ -36,7 +36,7 @@ describe('the leftovers of a crash are not missing files', () => {
     expect(await missing()).toEqual([`raft/state-1/${log}`])
   })
 
-  test('a state that was being deleted, whose rest is deleted at the next start', async () => {
+  test('a partially deleted state, whose remainder is deleted at the next startup', async () => {
     const { store, path, missing } = await dataDirectory()
     const rm = vi.spyOn(fs, 'rm')
     syncBuiltinESMExports()

@@ -5,7 +5,7 @@ function clockAt(ms: { now: number }) {
   return { now: () => ms.now, monotonicMs: () => ms.now }
 }
 
-test('own writes: trusts only records that were written since the start', () => {
+test('own writes: trusts only records written since startup', () => {
   const time = { now: 0 }
   const own = new OwnWrites(clockAt(time), 60)
   own.mark(100)

@@ -51,7 +51,7 @@ async function world() {
   return world
 }
 
-test('placed: a content that is pinned and placed counts once', async () => {
+test('placed: an object that is both pinned and placed is counted once', async () => {
   const it = await world()
   const [one, two, three] = [await it.file('one'), await it.file('two'), await it.file('three')]
   expect(await it.references.countKeptRoots()).toBe(0)
@@ -69,7 +69,7 @@ test('placed: a content that is pinned and placed counts once', async () => {
   expect(await it.references.countKeptRoots()).toBe(1)
 })
 
-test('placed: the count follows the changes, and no placements are read for it', async () => {
+test('placed: the count tracks changes without reading placements', async () => {
   const it = await world()
   const [one, two, three] = [await it.file('one'), await it.file('two'), await it.file('three')]
   await it.references.place([one])
@@ -111,7 +111,7 @@ test('placed: only pins and public placements are announced', async () => {
   expect(await all(references.announcedRoots())).toEqual([pinned, open])
 })
 
-test('placed: a placed content stays, also after restarts, until its placement is removed', async () => {
+test('placed: a placed object is kept, even across restarts, until its placement is removed', async () => {
   const it = await world()
   const [one, two] = [await it.file('one'), await it.file('two')]
   await it.references.place([one, two])
@@ -140,7 +140,7 @@ test('placed: pins and placements are independent', async () => {
   expect(await it.garbage()).toBe(2)
 })
 
-test('placed: contents of a former cluster stay, even after a recount, until they are released', async () => {
+test('placed: objects from a former cluster are kept until released, even after a recount', async () => {
   const it = await world()
   const [one, two] = [await it.file('one'), await it.file('two')]
   await it.references.place([one, two])
@@ -171,7 +171,7 @@ test('placed: are listed in byte order, and can be looked up', async () => {
   expect(await it.references.placements(cids)).toEqual(placements)
 })
 
-test('placed: nothing may be freed while it is unknown what must be kept', async () => {
+test('placed: nothing can be freed until it is known what must be kept', async () => {
   const it = await world()
   await it.file('nobody wants it')
   const first = it.references.keepEverything()
@@ -184,7 +184,7 @@ test('placed: nothing may be freed while it is unknown what must be kept', async
   expect(await it.garbage()).toBe(2)
 })
 
-test("placed: a sweep doesn't free contents that are placed meanwhile", async () => {
+test("placed: a sweep doesn't free objects placed while it runs", async () => {
   const it = await world()
   const cid = await it.file('late')
   await it.references.settle()
@@ -198,7 +198,7 @@ test("placed: a sweep doesn't free contents that are placed meanwhile", async ()
   sweep.end()
 })
 
-test('placed: all contents count as incomplete after the disk was replaced', async () => {
+test('placed: all objects count as incomplete after the disk is replaced', async () => {
   const it = await world()
   const cids = [await it.file('one'), await it.file('two')]
   await it.references.place(cids)

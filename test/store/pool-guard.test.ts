@@ -10,7 +10,7 @@ import { canMountPool, mergerfsPool } from '../support/pool.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 
-describe.skipIf(!canMountPool())('the guard of a pool', () => {
+describe.skipIf(!canMountPool())('the pool guard', () => {
   /** Opens a data directory that is on both disks of a pool. */
   async function openOnPool() {
     const { path, disks } = mergerfsPool({ extra: 'cache.files=auto-full' })
@@ -49,7 +49,7 @@ describe.skipIf(!canMountPool())('the guard of a pool', () => {
     await (await open()).close()
   })
 
-  test('gives a branch a new witness after a restore or a rebalance has moved it', async () => {
+  test('gives a branch a new witness after a restore or rebalance has moved the old one', async () => {
     const { root, disks, dir } = await openOnPool()
     await dir.close()
     const [kept, emptied] = disks.map(({ path }) => join(path, 'dps', 'dps-pool'))
@@ -59,10 +59,10 @@ describe.skipIf(!canMountPool())('the guard of a pool', () => {
     await (await open()).close()
     // Only a witness shows this loss, because the branch has no other file.
     renameSync(join(disks[1].path, 'dps'), join(disks[1].path, 'lost'))
-    await expect(open()).rejects.toThrow('a disk of its pool')
+    await expect(open()).rejects.toThrow('a disk in its pool')
   })
 
-  test('opens a copy on a local disk after a crash while its record was being removed', async () => {
+  test('opens a copy on a local disk after a crash during removal of its record', async () => {
     const { root, dir } = await openOnPool()
     await dir.close()
     const copy = join(tempDir(), 'dps')
@@ -87,7 +87,7 @@ describe.skipIf(!canMountPool())('the guard of a pool', () => {
     expect(existsSync(join(copy, 'dps-pool'))).toBe(false)
   })
 
-  test('does not accept the loss of a disk that drops out after the start', async () => {
+  test('does not accept the loss of a disk that drops out after startup', async () => {
     const pool = mergerfsPool({ extra: 'cache.files=auto-full' })
     for (const disk of pool.disks) mkdirSync(join(disk.path, 'dps'))
     const warn = vi.fn()
@@ -97,7 +97,7 @@ describe.skipIf(!canMountPool())('the guard of a pool', () => {
     disks.watch(async () => {})
     pool.disks[1].unmount()
     const warnings = () => JSON.stringify(warn.mock.calls)
-    await eventually('another attempt to open it', () => warnings().includes('a part of'))
+    await eventually('another attempt to open it', () => warnings().includes('part of'))
     expect(warnings()).not.toContain('accepted')
   })
 })

@@ -74,7 +74,7 @@ test('public: chunks of pins, public placements and shared copies, and no others
   expect(await arePublic(references, secret)).toEqual([true, true])
 })
 
-test('public: counts that are missing are made at the start', async () => {
+test('public: missing counts are computed at startup', async () => {
   const { start, file } = await world()
   const old = await start(false)
   const [pinned, secret] = [await file('pinned'), await file('secret')]
@@ -86,7 +86,7 @@ test('public: counts that are missing are made at the start', async () => {
   expect(await arePublic(references, [...pinned, ...secret])).toEqual([true, true, false, false])
 })
 
-test('a lookup that waits for the counting ends when it is cancelled, or when the node stops', async () => {
+test('a lookup waiting for the count aborts when it is cancelled or the node stops', async () => {
   const { start, file } = await world()
   // Without serving, the counting never begins.
   const references = await start(false)

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { QuickReads } from '../../src/store/chunks/quick-reads.js'
+import { SyncReadLimiter } from '../../src/store/chunks/sync-read-limiter.js'
 
-test('quick reads: a turn of the event loop has a limited number', async () => {
-  const quick = new QuickReads(true, () => 0)
+test('quick reads: are limited per event loop tick', async () => {
+  const quick = new SyncReadLimiter(true, () => 0)
   let reads = 0
   while (reads < 1000 && quick.allows(1)) quick.run(() => reads++)
   expect(reads).toBe(128)
@@ -10,9 +10,9 @@ test('quick reads: a turn of the event loop has a limited number', async () => {
   expect([quick.allows(128), quick.allows(129)]).toEqual([true, false])
 })
 
-test('quick reads: after one has waited for the disk, there are none for twenty times as long', () => {
+test('quick reads: after one blocks on the disk, they are disabled for twenty times as long', () => {
   let nowMs = 0
-  const quick = new QuickReads(true, () => nowMs)
+  const quick = new SyncReadLimiter(true, () => nowMs)
   quick.run(() => (nowMs += 10))
   nowMs = 199
   expect(quick.allows(1)).toBe(false)
@@ -20,6 +20,6 @@ test('quick reads: after one has waited for the disk, there are none for twenty 
   expect(quick.allows(1)).toBe(true)
 })
 
-test('quick reads: a further disk has none', () => {
-  expect(new QuickReads(false).allows(1)).toBe(false)
+test('quick reads: are disabled on additional disks', () => {
+  expect(new SyncReadLimiter(false).allows(1)).toBe(false)
 })

@@ -96,7 +96,7 @@ test('references: a pin keeps everything below it, and nothing else', async () =
   expect(await garbage()).toEqual(dead.digests)
 })
 
-test('references: a chunk of two roots stays until both are unpinned', async () => {
+test('references: a chunk shared by two roots is kept until both are unpinned', async () => {
   const { store, references, garbage } = await world()
   const shared = await file(store, 'shared', 2)
   const own = await file(store, 'own', 1)
@@ -130,7 +130,7 @@ test('references: a chunk that occurs several times in a file is released once',
   expect((await garbage()).size).toBe(2)
 })
 
-test('references: a raw CID can be pinned: a file of one chunk', async () => {
+test('references: a raw CID can be pinned as a single-chunk file', async () => {
   const { store, references, garbage } = await world()
   const [a, b] = [randomChunk(), randomChunk()]
   await store.put([a!, b!])
@@ -165,7 +165,7 @@ test('references: pins are listed with their names and times, and survive a rest
   expect(await it.garbage()).toEqual(b.digests)
 })
 
-test('references: a wrong clock ends no pin and no lease, and makes none last longer', async () => {
+test('references: a wrong clock neither expires nor extends pins and leases', async () => {
   const rightMs = Date.UTC(2027, 0, 1)
   let [nowMs, jumpMs] = [1_000, 0]
   const clock: Clock = {
@@ -196,7 +196,7 @@ test('references: a wrong clock ends no pin and no lease, and makes none last lo
   expect(await left()).toEqual([0, 0])
 })
 
-test('references: pinning again can only extend the time of a pin', async () => {
+test("references: pinning again can only extend a pin's lifetime", async () => {
   const now = { value: 0 }
   const { store, references } = await world({
     clock: { now: () => now.value, monotonicMs: () => now.value },
@@ -224,7 +224,7 @@ test('references: a lease protects new and existing chunks of its puts', async (
   expect((await garbage()).size).toBe(3)
 })
 
-test('a lease keeps no chunks of other operations, and a part of it can end earlier', async () => {
+test("a lease does not keep other operations' chunks, and part of it can be released early", async () => {
   const { store, references, garbage } = await world()
   const lease = await references.openLease({ ttlMs: 60_000, purpose: 'put' })
   const [early, late] = [lease.part(), lease.part()]
@@ -239,16 +239,16 @@ test('a lease keeps no chunks of other operations, and a part of it can end earl
   expect((await garbage()).size).toBe(3)
 })
 
-test('a lease with too many new chunks for its memory still keeps them', async () => {
+test('a lease keeps its new chunks even if there are too many to track in memory', async () => {
   const { store, references, garbage } = await world()
   const lease = await references.openLease({ ttlMs: 60_000, purpose: 'publish' })
   await store.put([randomChunk()], { lease })
-  lease.unprotect(Array.from({ length: 17_000 }, (_, i) => Buffer.from(`${i}`.padEnd(32))))
+  lease.markNew(Array.from({ length: 17_000 }, (_, i) => Buffer.from(`${i}`.padEnd(32))))
   await store.put([randomChunk()], { lease })
   expect((await garbage()).size).toBe(0)
 })
 
-test('references: a lease that ends during a sweep protects its chunks until the end of the sweep', async () => {
+test('references: a lease released during a sweep protects its chunks until the sweep finishes', async () => {
   const { store, references } = await world()
   const lease = await references.openLease({ ttlMs: 60_000, purpose: 'publish' })
   const chunk = randomChunk()
@@ -265,7 +265,7 @@ test('references: a lease that ends during a sweep protects its chunks until the
   next.end()
 })
 
-test('references: a sweep ignores chunks that were stored after its start', async () => {
+test('references: a sweep ignores chunks stored after it started', async () => {
   const { store, references } = await world()
   const sweep = references.sweep()
   const chunk = randomChunk()
@@ -297,7 +297,7 @@ test('references: nothing counts as garbage while a pin is being written or coun
   sweep.end()
 })
 
-test('references: a lease with very many chunks protects them, and after a restart everything', async () => {
+test('references: a very large lease protects its chunks, and all chunks after a restart', async () => {
   const it = await world()
   const [early, late, other] = [randomChunk(100), randomChunk(100), newChunk(Buffer.from('other'))]
   await it.store.put([early, late, other])
@@ -315,7 +315,7 @@ test('references: a lease with very many chunks protects them, and after a resta
     )
   }
   lease.protect([late.digest])
-  lease.unprotect([early.digest])
+  lease.markNew([early.digest])
   expect(await it.garbage()).toEqual(new Set([hex(other.digest)]))
   await lease.flush()
   await it.restart()
@@ -342,7 +342,7 @@ test('references: leases of a crashed process protect its chunks until they expi
   expect((await it.garbage()).size).toBe(3)
 })
 
-test('references: a pinned manifest that is missing stops collecting, until it is unpinned', async () => {
+test('references: a missing pinned manifest blocks garbage collection until it is unpinned', async () => {
   const { store, references, garbage } = await world()
   const content = await file(store, 'whole', 2)
   const root = await directory(store, { f: content })
@@ -367,7 +367,7 @@ test('references: unpinning a root with a missing manifest leaves no counts', as
   expect((await garbage()).size).toBe(4)
 })
 
-test('references: counting a large folder continues after restarts', { tags: 'slow' }, async () => {
+test('references: counting a large folder resumes after restarts', { tags: 'slow' }, async () => {
   const it = await world()
   const entries: Record<string, { cid: CID; sizeBytes: number }> = {}
   for (let i = 0; i < 1500; i++) {

@@ -15,7 +15,7 @@ function reads() {
   return { calls, read }
 }
 
-test('reads of one turn share calls of limited size', async () => {
+test('reads in one tick are batched into calls of limited size', async () => {
   const { calls, read } = reads()
   const values = await Promise.all([read(1), read(0), read(2, MIB), read(3), read(4, 4 * MIB)])
   expect(values.map((value) => value?.[0])).toEqual([1, undefined, 2, 3, 4])
@@ -23,7 +23,7 @@ test('reads of one turn share calls of limited size', async () => {
   expect(await read(5)).toEqual(Uint8Array.of(5))
 })
 
-test('a damaged record does not fail the others', async () => {
+test('a corrupt record does not fail the other reads', async () => {
   const { read } = reads()
   const results = await Promise.allSettled([read(1), read(9), read(2)])
   expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])

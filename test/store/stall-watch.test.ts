@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { StallWatch } from '../../src/store/disk/stall-watch.js'
+import { StallWatch } from '../../src/store/filesystem/stall-watch.js'
 
-test('stall watch: a process that was paused for an hour blames its disk only if the operation goes on', () => {
+test('stall watch: a process paused for an hour blames its disk only if the operation remains stalled', () => {
   let nowMs = 0
   const stalls = new StallWatch({ path: '/d', clock: { monotonicMs: () => nowMs } })
   void stalls.track(new Promise(() => {}))

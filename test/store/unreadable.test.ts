@@ -9,7 +9,7 @@ import { retireDisk } from '../../src/node/retire-disk.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { Databases } from '../../src/store/chunks/databases.js'
 import { LevelChunkStore } from '../../src/store/chunks/level-chunk-store.js'
-import { StallWatch } from '../../src/store/disk/stall-watch.js'
+import { StallWatch } from '../../src/store/filesystem/stall-watch.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, each, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -54,7 +54,7 @@ async function bytesInLog(path: string): Promise<number> {
   return Buffer.concat((await Promise.all(volumesOf(path).map(read))).flat()).length
 }
 
-test('a chunk that could not be read outlasts a collection, and returns with its disk', async () => {
+test('an unreadable chunk survives garbage collection, and returns with its disk', async () => {
   const { path, store, references, kept, collect } = await world()
   const endFault = failReads(kept)
   expect((await collect()).at(-1)).toMatchObject({ chunks: 2 })
@@ -79,7 +79,7 @@ test('a quarantined chunk is erased when nothing needs it', async () => {
   expect(await bytesInLog(path)).toBe(0)
 })
 
-test('a pinned chunk stays if a damaged filter of meta/ hides its count', async () => {
+test('a pinned chunk is kept if a corrupt filter in meta/ hides its count', async () => {
   const { store, references, kept, collect } = await world()
   await references.settle()
   const spy = vi.spyOn(Level.prototype, 'getMany')
@@ -102,7 +102,7 @@ async function twoDisks(moreMib = 0) {
   return { disks, chunk, root, own: join(root, 'disk'), other }
 }
 
-test('retire erases no disk while a chunk or its copy can not be read', async () => {
+test('retire does not erase a disk while a chunk or its copy is unreadable', async () => {
   for (const isCopy of [false, true]) {
     const { disks, chunk, own } = await twoDisks()
     const endFault = failReads(chunk, isCopy ? disks.chunks.nextSequence : 0)
@@ -135,14 +135,14 @@ async function nearlyRetired() {
   return { ...it, firstCopy, retiring }
 }
 
-test('retire erases no disk after the other one has vanished', async () => {
+test('retire does not erase a disk after the other one has vanished', async () => {
   const { disks, chunk, other, retiring } = await nearlyRetired()
   await rename(other, join(tempDir(), 'unplugged'))
   await expect(all(retiring)).rejects.toThrow(/was not erased/)
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test('retire erases no disk after damage has turned up in a copy that it had read', async () => {
+test('retire does not erase a disk after corruption is found in a copy it has already read', async () => {
   const get = vi.spyOn(LevelChunkStore.prototype, 'get')
   cleanUp(() => get.mockRestore())
   const { disks, chunk, firstCopy, retiring } = await nearlyRetired()
@@ -153,16 +153,16 @@ test('retire erases no disk after damage has turned up in a copy that it had rea
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test('a second retire of a disk is refused, and lets no new chunk onto it', async () => {
+test('a second retire of a disk is rejected, and does not reopen it to new chunks', async () => {
   const { disks, own, retiring } = await nearlyRetired()
-  await expect(all(disks.retire(own))).rejects.toThrow(/is being retired already/)
+  await expect(all(disks.retire(own))).rejects.toThrow(/is already being retired/)
   const chunks = Array.from({ length: 20 }, () => randomChunk(SIZE_BYTES))
   for (const chunk of chunks) await disks.chunks.put([chunk])
   await all(retiring)
   expect(await disks.chunks.has(chunks.map(({ digest }) => digest))).not.toContain(false)
 })
 
-test('a put that reaches a disk after its retirement has begun goes on to another', async () => {
+test('a put that reaches a retiring disk is redirected to another', async () => {
   const [root, chunk] = [tempDir(), randomChunk(SIZE_BYTES)]
   const disks = await openDisks(root)
   disks.chunks.hasSeveral = true
@@ -180,7 +180,7 @@ test('a put that reaches a disk after its retirement has begun goes on to anothe
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test('retire copies the chunk of a late put that has failed, because lookups find it', async () => {
+test('retire copies the chunk of a late failed put, because lookups can find it', async () => {
   const [root, chunk] = [tempDir(), randomChunk(SIZE_BYTES)]
   const disks = await openDisks(root)
   disks.chunks.hasSeveral = true
@@ -200,7 +200,7 @@ test('retire copies the chunk of a late put that has failed, because lookups fin
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test('retire copies a chunk that leaves the quarantine during a pass', async () => {
+test('retire copies a chunk that leaves quarantine during a pass', async () => {
   const { disks, chunk, own } = await twoDisks(10)
   const endFault = failReads(chunk)
   await expect(all(disks.retire(own))).rejects.toThrow(/1 chunk on it can't be read/)
@@ -212,22 +212,22 @@ test('retire copies a chunk that leaves the quarantine during a pass', async () 
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test("retire erases no disk while the other one doesn't answer", async () => {
+test('retire does not erase a disk while the other one is unresponsive', async () => {
   const { other, retiring } = await nearlyRetired()
   const probe = vi.spyOn(StallWatch.prototype, 'probe')
   cleanUp(() => probe.mockRestore())
   probe.mockResolvedValueOnce().mockRejectedValueOnce(new Error('Input/output error'))
-  await expect(all(retiring)).rejects.toThrow(`was not erased: ${other} doesn't answer`)
+  await expect(all(retiring)).rejects.toThrow(`was not erased: ${other} is not responding`)
 })
 
 test('only one disk is retired at a time', async () => {
   const { disks, own, other } = await nearlyRetired()
-  await expect(disks.lackingBytes(other)).rejects.toThrow(`${own} is being retired already`)
+  await expect(disks.spaceShortfallBytes(other)).rejects.toThrow(`${own} is already being retired`)
   await disks.add(tempDir(), OWNER)
-  await expect(all(disks.retire(other))).rejects.toThrow(`${own} is being retired already`)
+  await expect(all(disks.retire(other))).rejects.toThrow(`${own} is already being retired`)
 })
 
-test('of two retires that begin together, one is refused', async () => {
+test('one of two concurrent retires is rejected', async () => {
   const { disks, own, other } = await twoDisks()
   const listed = await disks.list()
   const stats = vi.spyOn(LevelChunkStore.prototype, 'stats')
@@ -239,7 +239,7 @@ test('of two retires that begin together, one is refused', async () => {
     await Promise.allSettled([own, other].map((path) => all(disks.retire(path)))),
   ).toMatchObject([
     { status: 'fulfilled' },
-    { reason: { message: `${own} is being retired already` } },
+    { reason: { message: `${own} is already being retired` } },
   ])
 })
 
@@ -262,7 +262,7 @@ test('retire waits for a put that began when the disk was the only one', async (
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test('retire names a disk that has vanished in the middle of a pass', async () => {
+test('retire reports a disk that vanishes in the middle of a pass', async () => {
   const { disks, chunk, own, other } = await twoDisks(10)
   const retiring = disks.retire(own)
   await retiring.next()
@@ -273,9 +273,9 @@ test('retire names a disk that has vanished in the middle of a pass', async () =
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
-test('retire does not give up a disk that vanishes while files move to other nodes', async () => {
+test('retire does not abandon a disk that vanishes while files move to other nodes', async () => {
   const { disks, other } = await twoDisks()
-  vi.spyOn(disks, 'lackingBytes').mockResolvedValue(1)
+  vi.spyOn(disks, 'spaceShortfallBytes').mockResolvedValue(1)
   const balancer = { moveBytesFrom: () => each([1]) }
   const collector = { collect: () => each([]) }
   const protectedDisks = { has: () => false, retire: () => each([]) }

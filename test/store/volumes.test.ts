@@ -9,7 +9,7 @@ import type { LevelDb } from '../../src/leveldb/index.js'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { encodeCounts, regionKey, TOTALS_KEY } from '../../src/store/chunks/keys.js'
-import { DiskSpace } from '../../src/store/disk/disk-space.js'
+import { DiskSpace } from '../../src/store/filesystem/disk-space.js'
 import type { LevelChunkStore, LevelChunkStoreInit, NewChunk } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -70,7 +70,7 @@ async function filesOf(folders: readonly string[]): Promise<string[]> {
 const free = (store: LevelChunkStore, chunks: readonly NewChunk[], erases = false) =>
   store.collect(each(chunks.map(({ digest }) => digest)), { isGarbage: () => true, erases })
 
-test('volumes: a start, reads and new chunks write nothing to the earlier ones', async () => {
+test('volumes: startup, reads and new chunks write nothing to older volumes', async () => {
   const { path, chunks } = await filledDisk()
   const earlier = volumesOf(path).slice(0, -1)
   const before = await filesOf(earlier)
@@ -83,7 +83,7 @@ test('volumes: a start, reads and new chunks write nothing to the earlier ones',
   expect(await filesOf(earlier)).toEqual(before)
 })
 
-test('volumes: their size may change between two starts', async () => {
+test('volumes: their size can change across restarts', async () => {
   const { path, chunks } = await filledDisk()
   for (const volumeBytes of [8 * MIB, 100_000, 3 * MIB]) {
     const store = await open(path, { layout: { ...LAYOUT, volumeBytes } })
@@ -95,7 +95,7 @@ test('volumes: their size may change between two starts', async () => {
   expect(await unreadable(await open(path), chunks)).toEqual([])
 })
 
-test('volumes: an interrupted rebuild of the index continues after the last complete one', async () => {
+test('volumes: an interrupted index rebuild resumes after the last completed volume', async () => {
   const { path, chunks } = await filledDisk()
   await rm(join(path, 'index'), { recursive: true })
   const { keysFrom } = ChunkLog.prototype
@@ -110,14 +110,14 @@ test('volumes: an interrupted rebuild of the index continues after the last comp
   expect(spy.mock.calls[0]![0]).toBe(Number(basename(volumesOf(path)[1]!)))
 })
 
-test('volumes: the used bytes are those of the files', async () => {
+test('volumes: used bytes match the file sizes', async () => {
   const { path } = await filledDisk()
   const store = await open(path)
   const sizes = (await filesOf(volumesOf(path))).map((line) => Number.parseInt(line, 10))
   expect(await store.volumeBytes()).toBe(sizes.reduce((sum, each) => sum + each))
 })
 
-test('volumes: those without a live record are deleted, while reads go on', async () => {
+test('volumes: those without live records are deleted while reads continue', async () => {
   const { path, chunks } = await filledDisk()
   const store = await open(path)
   const kept = chunks.filter((_, i) => i % 50 < 7)
@@ -138,7 +138,7 @@ test('volumes: those without a live record are deleted, while reads go on', asyn
   expect(await store.recount(NO_PAUSE), 'the counts are right').toBe(false)
 })
 
-test('volumes: one with a quarantined record stays', async () => {
+test('volumes: a volume with a quarantined record is kept', async () => {
   const { path, chunks } = await filledDisk()
   const store = await open(path)
   const [first, ...others] = chunks.slice(1)
@@ -153,7 +153,7 @@ for (const [which, at] of [
   ['an earlier', 1],
   ['the last', -1],
 ] as const) {
-  test(`volumes: ${which} one that can't be repaired yet costs only its own chunks`, async () => {
+  test(`volumes: ${which} one that can't be repaired yet affects only its own chunks`, async () => {
     const { path, chunks } = await filledDisk()
     const volume = volumesOf(path).at(at)!
     const allowRepair = breakVolume(volume)
@@ -196,7 +196,10 @@ for (const [which, at] of [
   })
 }
 
-/** Changes the last byte of one table, so that LevelDB refuses it. @param at its place among those of the volume */
+/**
+ * Changes the last byte of one table, so that LevelDB refuses it. @param at its place among those
+ * of the volume
+ */
 async function spoilTable(volume: string, at: number): Promise<void> {
   const name = (await readdir(volume))
     .filter((each) => each.endsWith('.ldb'))
@@ -207,7 +210,7 @@ async function spoilTable(volume: string, at: number): Promise<void> {
   await appendFile(table, 'x')
 }
 
-test('volumes: a table that LevelDB skips in a long listing is not taken for garbage', async () => {
+test('volumes: a table that LevelDB skips in a long listing is not mistaken for garbage', async () => {
   const path = tempDir()
   let store = await open(path)
   const chunks = Array.from({ length: 6000 }, () => randomChunk(200))
@@ -234,7 +237,7 @@ test('volumes: a table that LevelDB skips in a long listing is not taken for gar
   expect(await unreadable(await open(path), chunks)).toEqual([])
 })
 
-test('volumes: records that were being cleared are not indexed again', async () => {
+test('volumes: records that were being cleared are not reindexed', async () => {
   const { path, chunks } = await filledDisk()
   let store = await open(path)
   await free(store, chunks)
@@ -249,7 +252,7 @@ test('volumes: records that were being cleared are not indexed again', async () 
   expect(await all(store.list())).toEqual([])
 })
 
-test('volumes: the chunks of one that is given up are absent', async () => {
+test('volumes: the chunks of an abandoned volume are absent', async () => {
   const { path, chunks } = await filledDisk()
   await rm(volumesOf(path)[1]!, { recursive: true })
   const store = await open(path, { repair: true })
@@ -258,7 +261,7 @@ test('volumes: the chunks of one that is given up are absent', async () => {
   expect(await unreadable(store, chunks)).toEqual(chunks.filter((_, i) => !has[i]))
 })
 
-test('a reclaim deletes no record that a damaged filter of the index hides', async () => {
+test('a reclaim does not delete records hidden by a corrupt index filter', async () => {
   const { path, chunks } = await filledDisk()
   let store = await open(path)
   await free(store, chunks.splice(0, 1), true)
@@ -270,7 +273,7 @@ test('a reclaim deletes no record that a damaged filter of the index hides', asy
   expect(await unreadable(store, chunks)).toEqual([])
 })
 
-test('volumes: a missing one is noticed, and a disk that is away has no damage', async () => {
+test('volumes: a missing volume is detected, and an offline disk is not reported as corrupt', async () => {
   const { path, chunks } = await filledDisk()
   const [volume, aside] = [volumesOf(path)[1]!, join(tempDir(), 'aside')]
   await rename(volume, aside)
@@ -286,7 +289,7 @@ test('volumes: a missing one is noticed, and a disk that is away has no damage',
   expect([await unreadable(store, chunks), store.damagedVolumes()]).toEqual([[], []])
 })
 
-test('volumes: a disk with a damaged one is not erased, even if its index lacks those chunks', async () => {
+test('volumes: a disk with a corrupt volume is not erased, even if its index is missing those chunks', async () => {
   const root = tempDir()
   const { path } = await filledDisk(join(root, 'disk'))
   breakVolume(volumesOf(path)[1]!)
@@ -296,7 +299,7 @@ test('volumes: a disk with a damaged one is not erased, even if its index lacks 
   await expect(all(disks.retire(path))).rejects.toThrow('was not erased')
 })
 
-test('volumes: retire counts no copy in a damaged one, although it can be read', async () => {
+test('volumes: retire does not count a copy in a corrupt volume, even if it is readable', async () => {
   const [root, other, chunk] = [tempDir(), tempDir(), randomChunk(20_000)]
   let disks = await openDisks(root)
   await disks.chunks.put([chunk])
@@ -315,7 +318,7 @@ test('volumes: retire counts no copy in a damaged one, although it can be read',
   expect(await disks.chunks.has([chunk.digest])).toEqual([true])
 })
 
-test('volumes: a damaged one is reported as a loss, so that its chunks are fetched', async () => {
+test('volumes: a corrupt volume is reported as a loss, so that its chunks are fetched', async () => {
   const root = tempDir()
   const { path } = await filledDisk(join(root, 'disk'))
   breakVolume(lastVolume(path))
@@ -328,7 +331,7 @@ test('volumes: a damaged one is reported as a loss, so that its chunks are fetch
   expect(onLost).toHaveBeenCalledTimes(1)
 })
 
-test('volumes: a copy of one that was still written is read, with its log file', async () => {
+test('volumes: a copy taken while a volume was being written is read with its log file', async () => {
   const path = tempDir()
   const [volume, early] = [join(path, 'chunks', '0'.repeat(16)), tempDir()]
   const chunks = [randomChunk(100), randomChunk(MIB), randomChunk(100)]
@@ -354,7 +357,7 @@ async function stepBack(path: string, folder: string, later: readonly NewChunk[]
   await rename(backup, folder)
 }
 
-test('restored: an older index lacks no chunk, so that a reclaim deletes none', async () => {
+test('restored: an older index is not missing any chunks, so a reclaim deletes none', async () => {
   const { path, chunks } = await filledDisk()
   const later = [randomChunk(100)]
   await stepBack(path, join(path, 'index'), later)
@@ -364,7 +367,7 @@ test('restored: an older index lacks no chunk, so that a reclaim deletes none', 
   expect(await unreadable(store, later)).toEqual([])
 })
 
-test('restored: the chunks that an older last volume lacks do not count as stored', async () => {
+test('restored: chunks missing from an older last volume do not count as stored', async () => {
   const { path, chunks } = await filledDisk()
   const later = [randomChunk(100), randomChunk(100)]
   await stepBack(path, lastVolume(path), later)
@@ -396,7 +399,7 @@ test('restored: a chunk that follows the missing ones can be erased', async () =
   expect(hasBytes(restored, secret)).toBe(false)
 })
 
-test('restored: a volume that was given up and is put back is indexed again', async () => {
+test('restored: an abandoned volume is reindexed when it is put back', async () => {
   const { path, chunks } = await filledDisk()
   const [volume, aside] = [volumesOf(path)[1]!, join(tempDir(), 'aside')]
   await rename(volume, aside)
@@ -405,7 +408,7 @@ test('restored: a volume that was given up and is put back is indexed again', as
   expect(await unreadable(await open(path), chunks)).toEqual([])
 })
 
-test('erasing: outlasts a crash before the reclaim, and a disk without room', async () => {
+test('erasing: survives a crash before the reclaim, and a full disk', async () => {
   const { path, chunks } = await filledDisk()
   const [secret] = chunks.splice(5, 1)
   const [first, crashed] = [await open(path), tempDir()]
@@ -426,23 +429,23 @@ test('erasing: outlasts a crash before the reclaim, and a disk without room', as
   expect((await open(crashed)).unerased()).toBeUndefined()
 })
 
-test('erasing: is done by one reclaim while chunks are put', async () => {
+test('erasing: completes in one reclaim despite concurrent puts', async () => {
   const store = await open(tempDir())
   const secret = randomChunk(100)
   await store.put([secret])
   await free(store, [secret], true)
-  const { nominated } = ChunkIndex.prototype
-  const spy = vi.spyOn(ChunkIndex.prototype, 'nominated')
+  const { reclaimCandidates } = ChunkIndex.prototype
+  const spy = vi.spyOn(ChunkIndex.prototype, 'reclaimCandidates')
   cleanUp(() => spy.mockRestore())
   spy.mockImplementationOnce(async function (this: ChunkIndex, grade) {
     await store.put([randomChunk(100)])
-    return nominated.call(this, grade)
+    return reclaimCandidates.call(this, grade)
   })
   await store.reclaim()
   expect(store.unerased()).toBeUndefined()
 })
 
-test('erasing: does not wait for a damaged volume before the one that it has deleted', async () => {
+test('erasing: does not wait for a corrupt volume that precedes the deleted one', async () => {
   const { path, chunks } = await filledDisk()
   breakVolume(volumesOf(path)[0]!)
   const store = await open(path)
@@ -452,7 +455,7 @@ test('erasing: does not wait for a damaged volume before the one that it has del
   expect([store.damagedVolumes().length, store.unerased()]).toEqual([1, undefined])
 })
 
-test.for([0, -1])('erasing: is not done if the compaction of volume %i fails', async (at) => {
+test.for([0, -1])('erasing: is incomplete if the compaction of volume %i fails', async (at) => {
   const { path, chunks } = await filledDisk()
   const store = await open(path)
   const volume = volumesOf(path).at(at)!
@@ -475,7 +478,7 @@ test.for([0, -1])('erasing: is not done if the compaction of volume %i fails', a
   expect(store.unerased()).toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 })
 
-test('counts: a start after a crash, the statistics and a reclaim read no other entries', async () => {
+test('counts: crash recovery, statistics and a reclaim read no other entries', async () => {
   const [path, crashed] = [tempDir(), tempDir()]
   const first = await open(path)
   const chunks = Array.from({ length: 5000 }, (_, i) => newChunk(Buffer.from(`chunk ${i}`)))
@@ -500,7 +503,7 @@ test('counts: a start after a crash, the statistics and a reclaim read no other 
   expect(find).not.toHaveBeenCalled()
 })
 
-test('counts: wrong ones delete nothing, and a recount corrects them', async () => {
+test('counts: wrong counts delete nothing, and a recount corrects them', async () => {
   const { path, chunks } = await filledDisk()
   const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes.length, 0)
   await withLevel(join(path, 'index'), async (db) => {
@@ -525,7 +528,7 @@ test('counts: wrong ones delete nothing, and a recount corrects them', async () 
   expect(await store.recount(NO_PAUSE)).toBe(false)
 })
 
-test('index: freeing a few of many chunks writes no table, and many changes do', async () => {
+test('index: freeing a few of many chunks writes no table, but many changes do', async () => {
   const path = tempDir()
   const index = new ChunkIndex(path)
   await index.open()

@@ -1,6 +1,6 @@
 /**
- * The rules that the import graph of `src/` must keep. Files are given as path → text, so that tests
- * can show that each rule catches a violation.
+ * The rules that the import graph of `src/` must keep. Files are given as path → text, so that
+ * tests can show that each rule catches a violation.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix, sep } from 'node:path'

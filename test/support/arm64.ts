@@ -18,8 +18,9 @@ export function noEmulationReason(): string | undefined {
 /**
  * Returns the path of a script that runs the executable under emulation.
  *
- * The program starts copies of itself through `process.execPath`, and the kernel can run those only with binfmt_misc,
- * which needs root or Linux 6.7. So a preloaded module points `process.execPath` at the script instead.
+ * The program starts copies of itself through `process.execPath`, and the kernel can run those only
+ * with binfmt_misc, which needs root or Linux 6.7. So a preloaded module points `process.execPath`
+ * at the script instead.
  */
 export function emulated(executable: string): string {
   const folder = tempDir()
@@ -31,7 +32,8 @@ export function emulated(executable: string): string {
     '#!/bin/sh',
     `export NODE_OPTIONS="$NODE_OPTIONS "${posixWord(`--require ${JSON.stringify(preload)}`)}`,
     `qemu=$(PATH=${posixWord(process.env.PATH ?? '')} command -v qemu-aarch64)`,
-    // A CPU without pointer authentication, which is slow to emulate. It is the one of the Raspberry Pi 4.
+    // A CPU without pointer authentication, which is slow to emulate. It is the one of the
+    // Raspberry Pi 4.
     `exec "$qemu" -cpu cortex-a72 -L ${SYSROOT} ${posixWord(executable)} "$@"`,
   ]
   writeFileSync(script, `${lines.join('\n')}\n`, { mode: 0o755 })

@@ -34,7 +34,7 @@ function fakeLease(): Lease & { names: Set<string> } {
     protect: (digests) => {
       for (const digest of digests) names.add(digestHex(digest))
     },
-    unprotect: (digests) => {
+    markNew: (digests) => {
       for (const digest of digests) names.delete(digestHex(digest))
     },
     covers: (digest) => names.has(digestHex(digest)),

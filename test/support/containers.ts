@@ -1,6 +1,7 @@
 /**
- * Runs a node as the image of `deploy/Dockerfile` would, without a container engine: with the image's command and
- * environment, as its user, on a host of its own, and with a read-only root. Needs root on Linux.
+ * Runs a node as the image of `deploy/Dockerfile` would, without a container engine: with the
+ * image's command and environment, as its user, on a host of its own, and with a read-only root.
+ * Needs root on Linux.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -26,7 +27,9 @@ export const IMAGE = {
   uid: 1000,
 }
 
-/** Arguments: the shared folder, the project, Node.js, the volume, the user, and then the command. */
+/**
+ * Arguments: the shared folder, the project, Node.js, the volume, the user, and then the command.
+ */
 const ENTER = `set -e
 mount --bind "$2" "$1/app"; mount --bind "$3" "$1/bin/node"; mount --bind "$1/hosts" /etc/hosts
 mount --bind "$4" "$1/data"; mount -t tmpfs tmpfs "$1/tmp"; mount -o remount,bind,ro /
@@ -68,7 +71,10 @@ export class Containers {
     writeFileSync(join(folder, 'bin/dps-node'), program, { mode: 0o755 })
   }
 
-  /** Runs a program of this machine on a host that knows the names of the containers, and returns its output. */
+  /**
+   * Runs a program of this machine on a host that knows the names of the containers, and returns
+   * its output.
+   */
   async run(host: number, env: Record<string, string>, command: string[]): Promise<string> {
     const bind = `mount --bind ${this.#folder}/hosts /etc/hosts && exec "$@"`
     const [enter, ...args] = [...this.hosts.prefix(host), 'unshare', '--mount', 'sh', '-c', bind]

@@ -12,7 +12,9 @@ export class CountingProxy {
   url = ''
   /** As the client sees it. */
   traffic: Traffic = { sent: 0, received: 0 }
-  /** Called for each piece from the node. If it returns true, the connection ends after that piece. */
+  /**
+   * Called for each piece from the node. If it returns true, the connection ends after that piece.
+   */
   cuts: (traffic: Traffic) => boolean = () => false
   #cutsSent = () => false
 

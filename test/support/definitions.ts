@@ -9,7 +9,10 @@ import ts from 'typescript'
 import { protocolId } from '../../src/base/index.js'
 import { ROOT } from './processes.js'
 
-/** The value of `path/file.ts#NAME.property[0].property`, a path from the project's root. Or the values of `path/file.proto#Enum`. */
+/**
+ * The value of `path/file.ts#NAME.property[0].property`, a path from the project's root. Or the
+ * values of `path/file.proto#Enum`.
+ */
 export function constantAt(reference: string): unknown {
   const [file, path] = reference.split('#') as [string, string | undefined]
   if (path === undefined) throw new Error(`${reference}: no name behind a #`)

@@ -1,6 +1,6 @@
 /**
- * Finds the processes that a test has started, and those that they have started. A mark in the environment finds
- * also a process whose parent was killed, or that has left its process group.
+ * Finds the processes that a test has started, and those that they have started. A mark in the
+ * environment finds also a process whose parent was killed, or that has left its process group.
  */
 import { spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -10,7 +10,10 @@ export type ProcessMark = { TEST_PROCESS_MARK: string }
 
 export const newMark = (): ProcessMark => ({ TEST_PROCESS_MARK: randomUUID() })
 
-/** Sends SIGKILL to the processes with one of these marks. Returns how many there were. Finds none on Windows. */
+/**
+ * Sends SIGKILL to the processes with one of these marks. Returns how many there were. Finds none
+ * on Windows.
+ */
 export function killMarked(marks: readonly ProcessMark[]): number {
   const marked = environments().filter(([, text]) =>
     marks.some(({ TEST_PROCESS_MARK }) => text.includes(`TEST_PROCESS_MARK=${TEST_PROCESS_MARK}`)),

@@ -81,8 +81,8 @@ export async function inviteDevice(node: TestNode, flags: readonly string[] = []
 }
 
 /**
- * Returns a device that has joined, and doesn't run yet. If the node restarts, it needs a fixed port to be found again:
- * see `freePort`.
+ * Returns a device that has joined, and doesn't run yet. If the node restarts, it needs a fixed
+ * port to be found again: see `freePort`.
  */
 export async function pairDevice(node: TestNode, options: PairOptions = {}): Promise<TestDevice> {
   const { name = 'laptop', invite = [], dataDir = tempDir('dps-device-'), ...rest } = options

@@ -1,16 +1,22 @@
 /**
- * Runs the commands that a page of the documentation shows, in their order, as a reader would paste them.
+ * Runs the commands that a page of the documentation shows, in their order, as a reader would paste
+ * them.
  *
- * - A block with the language `sh` contains commands. In a `console` block, they follow `$ `, and the other lines are
- *   their output. Each of these lines must appear.
- * - `…` in the output stands for any text. In a command, `z…` stands for the last printed word that begins with `z`.
- * - `<!-- on nas -->` before a block runs it on this node, `<!-- not run: REASON -->` leaves it out.
- * - A `python` block is a program. After `<!-- saved as NAME -->`, a block is written to this file and not run.
+ * - A block with the language `sh` contains commands. In a `console` block, they follow `$ `, and
+ *   the other lines are their output. Each of these lines must appear.
+ * - `…` in the output stands for any text. In a command, `z…` stands for the last printed word that
+ *   begins with `z`.
+ * - `<!-- on nas -->` before a block runs it on this node, `<!-- not run: REASON -->` leaves it
+ *   out.
+ * - A `python` block is a program. After `<!-- saved as NAME -->`, a block is written to this file
+ *   and not run.
  * - `<!-- the output is an example -->` runs the commands, and doesn't compare their output.
  * - A command may fail if its output has a line that begins with `error:`.
  * - A line that ends with `# on the NAME` or `# on the NAME machine` runs on this node.
- * - A command that starts a node returns when the node is ready, as if it ran in a terminal of its own.
- * - `<!-- repeated until the output fits -->` is for blocks that only read, and show what becomes true soon.
+ * - A command that starts a node returns when the node is ready, as if it ran in a terminal of its
+ *   own.
+ * - `<!-- repeated until the output fits -->` is for blocks that only read, and show what becomes
+ *   true soon.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -74,7 +80,10 @@ export function completeWords(commands: string, seen: string): string {
   })
 }
 
-/** Whether the output has this line. `…` stands for any text, and the width of spaces doesn't matter. */
+/**
+ * Whether the output has this line. `…` stands for any text, and the width of spaces doesn't
+ * matter.
+ */
 export function hasLine(output: string, line: string): boolean {
   const parts = line
     .split('…')
@@ -85,7 +94,10 @@ export function hasLine(output: string, line: string): boolean {
 export interface PageInit {
   /** Nodes by name. Commands start in the home directory, after the words of `prefix`. */
   nodes: Record<string, { dataDir: string; home: string; prefix?: readonly string[] }>
-  /** Replaces what this machine doesn't have, for example `/mnt` or a fixed port, in the text of the page. */
+  /**
+   * Replaces what this machine doesn't have, for example `/mnt` or a fixed port, in the text of the
+   * page.
+   */
   adapt?: (page: string) => string
 }
 

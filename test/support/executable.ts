@@ -5,7 +5,9 @@ import { promisify } from 'node:util'
 import { ensureBuilt, ROOT, type SpawnOptions } from './processes.js'
 import { tempDir } from './temp.js'
 
-/** Builds the executable, unless `DPS_TEST_EXECUTABLE` names one for this machine. @returns its path */
+/**
+ * Builds the executable, unless `DPS_TEST_EXECUTABLE` names one for this machine. @returns its path
+ */
 export async function buildExecutable(arch = process.arch): Promise<string> {
   ensureBuilt()
   const { DPS_TEST_EXECUTABLE: built } = process.env
@@ -14,7 +16,10 @@ export async function buildExecutable(arch = process.arch): Promise<string> {
   return (await promisify(execFile)(process.execPath, build)).stdout.trim()
 }
 
-/** Makes `spawnNode` run the node and its commands with the executable, and with a home folder of their own. */
+/**
+ * Makes `spawnNode` run the node and its commands with the executable, and with a home folder of
+ * their own.
+ */
 export function withExecutable(executable: string): Pick<SpawnOptions, 'prefix'> {
   const home = ['env', '-u', 'XDG_DATA_HOME', `HOME=${tempDir()}`]
   // The first two arguments are Node.js and the script of the normal build.

@@ -1,4 +1,7 @@
-/** A real exFAT, as on a memory stick: it folds case, and has neither modes nor links. Needs root, FUSE and loop devices. */
+/**
+ * A real exFAT, as on a memory stick: it folds case, and has neither modes nor links. Needs root,
+ * FUSE and loop devices.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'

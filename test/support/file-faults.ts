@@ -4,7 +4,10 @@ import { existsSync, readFileSync, rmSync, symlinkSync, truncateSync, writeFileS
 /** Reading the start of this file fails with EIO. Only Linux has it. */
 const UNREADABLE = '/proc/self/mem'
 
-/** Flips the lowest bit of a digit if the file has one near its start, so that a text usually still parses. */
+/**
+ * Flips the lowest bit of a digit if the file has one near its start, so that a text usually still
+ * parses.
+ */
 export function flipBit(path: string): void {
   const bytes = readFileSync(path)
   const digit = bytes.toString('latin1', 0, 32).search(/\d/)

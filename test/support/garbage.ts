@@ -4,7 +4,10 @@ import { GarbageSearch } from '../../src/healing/space/garbage.js'
 import type { ChunkInfo, ChunkStore, References } from '../../src/store/index.js'
 import { all } from './chunk-store-suite.js'
 
-/** The chunks that a collection would free now. Checks that a look at the whole index finds the same. */
+/**
+ * The chunks that a collection would free now. Checks that a look at the whole index finds the
+ * same.
+ */
 export async function garbageOf(store: ChunkStore, references: References): Promise<ChunkInfo[]> {
   const sweep = references.sweep()
   try {

@@ -1,4 +1,7 @@
-/** A limited user who takes all the connections, calls and bytes that a node on loopback gives. Each loop is bounded. */
+/**
+ * A limited user who takes all the connections, calls and bytes that a node on loopback gives. Each
+ * loop is bounded.
+ */
 import { once } from 'node:events'
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import { connect, type Socket } from 'node:net'
@@ -85,7 +88,10 @@ export async function greedyUser(url: string, ownersToken: string): Promise<Gree
   }
 }
 
-/** Returns tokens of a new user, whose folder has a file with the largest chunks and the largest picture. */
+/**
+ * Returns tokens of a new user, whose folder has a file with the largest chunks and the largest
+ * picture.
+ */
 async function prepare(url: string, ownersToken: string, name: string): Promise<string[]> {
   const send = async (method: string, path: string, body: string | Uint8Array, headers: object) => {
     const all = { 'content-type': 'application/json', origin: url, ...headers }

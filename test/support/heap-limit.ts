@@ -11,7 +11,10 @@ interface Runtime {
   env: Record<string, string>
 }
 
-/** Starts a node with a preloaded script that reports on its runtime. `preload` is the flag in `NODE_OPTIONS` that loads it. */
+/**
+ * Starts a node with a preloaded script that reports on its runtime. `preload` is the flag in
+ * `NODE_OPTIONS` that loads it.
+ */
 export async function spawnObservedNode(options: SpawnOptions = {}) {
   const folder = tempDir()
   const [script, report] = [join(folder, 'observe.cjs'), join(folder, 'runtime.json')]

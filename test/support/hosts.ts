@@ -72,7 +72,10 @@ export class Hosts {
     return `${this.#prefix}b${side}`
   }
 
-  /** The words with which a command on this host must begin. All hosts see the folders that one of them mounts. */
+  /**
+   * The words with which a command on this host must begin. All hosts see the folders that one of
+   * them mounts.
+   */
   prefix(at: number): string[] {
     return ['nsenter', `--net=/run/netns/${this.#name(at)}`]
   }
@@ -97,7 +100,8 @@ export class Hosts {
     const inside = (...args: string[]) => ip('-n', name, ...args)
     inside('link', 'set', 'lo', 'up')
     const bringUp = (link: string) => {
-      // A link-local address of IPv6 would appear seconds later, and make a browser on this host abort its requests.
+      // A link-local address of IPv6 would appear seconds later, and make a browser on this host
+      // abort its requests.
       tryIp('-n', name, 'link', 'set', link, 'addrgenmode', 'none')
       inside('link', 'set', link, 'up')
     }
@@ -120,7 +124,10 @@ export class Hosts {
     ip('-n', this.#name(at), ...words.split(' '))
   }
 
-  /** Hosts of this list hear each other only, and so do those that are not in it. Nothing is refused: it is lost. */
+  /**
+   * Hosts of this list hear each other only, and so do those that are not in it. Nothing is
+   * refused: it is lost.
+   */
   split(apart: readonly number[]): void {
     for (let at = 0; at < this.#count; at++) {
       ip('link', 'set', `${this.#name(at)}d`, 'master', this.#bridge(apart.includes(at) ? 1 : 0))

@@ -55,7 +55,10 @@ export class Files {
     return path
   }
 
-  /** Writes small and large files without a pause. The returned function ends that, and returns the errors. */
+  /**
+   * Writes small and large files without a pause. The returned function ends that, and returns the
+   * errors.
+   */
   keepWriting(node: TestNode): () => Promise<unknown[]> {
     const errors: unknown[] = []
     let isStopped = false

@@ -1,8 +1,10 @@
 /**
- * A local network for tests: machines (network namespaces) on one switch (a bridge in a namespace of its own).
- * Nothing leaves these namespaces, so the machines may use mDNS and public addresses. Needs root on Linux, `ip` and `tc`.
+ * A local network for tests: machines (network namespaces) on one switch (a bridge in a namespace
+ * of its own). Nothing leaves these namespaces, so the machines may use mDNS and public addresses.
+ * Needs root on Linux, `ip` and `tc`.
  *
- * The router at 192.168.1.1 silently drops packets for other networks, as an internet line does with private addresses.
+ * The router at 192.168.1.1 silently drops packets for other networks, as an internet line does
+ * with private addresses.
  *
  * @example
  * test.skipIf(!canMakeLan())('…', async () => {
@@ -61,7 +63,8 @@ function probe(): boolean {
 
 export interface LanMachineOptions {
   /**
-   * The addresses of `eth0`, IPv4 or IPv6, each with its prefix length. The machine also has a link-local IPv6 address.
+   * The addresses of `eth0`, IPv4 or IPv6, each with its prefix length. The machine also has a
+   * link-local IPv6 address.
    * @default 192.168.1.10/24 for the first machine, 192.168.1.11/24 for the second, and so on
    */
   addresses?: readonly string[]
@@ -106,7 +109,9 @@ export class Lan {
 export class LanMachine {
   /** The words with which a command on this machine must begin. */
   readonly prefix: readonly string[]
-  /** The first address of `eth0`, without its prefix length. Empty if it has only a link-local one. */
+  /**
+   * The first address of `eth0`, without its prefix length. Empty if it has only a link-local one.
+   */
   address = ''
   readonly #name = addNamespace()
   readonly #switch: string
@@ -124,7 +129,10 @@ export class LanMachine {
     this.exec('ip link set eth0 up')
   }
 
-  /** Runs a command line (without quoting) on this machine, and returns its output. @throws if it fails */
+  /**
+   * Runs a command line (without quoting) on this machine, and returns its output. @throws if it
+   * fails
+   */
   exec(line: string): string {
     return run(`${this.prefix.join(' ')} ${line}`)
   }
@@ -142,7 +150,10 @@ export class LanMachine {
     this.setAddresses([`192.168.1.${number}/24`], ROUTER)
   }
 
-  /** Adds an interface that leads nowhere, like a Docker bridge or a VPN. @param address with its prefix length */
+  /**
+   * Adds an interface that leads nowhere, like a Docker bridge or a VPN. @param address with its
+   * prefix length
+   */
   addDeadEnd(name: string, address: string): void {
     this.exec(`ip link add ${name} type veth peer name x${name}`)
     this.exec(`ip addr add ${address} dev ${name}`)
@@ -154,8 +165,8 @@ export class LanMachine {
    *
    * @param rate in the units of `tc`, for example `40mbit`
    * @param queueMs how long a packet may wait in the queue before it is dropped
-   * @param burst the bytes that pass at once. At a very low rate, use about two packets (`3kb`), or else the link is
-   * silent for seconds between bursts
+   * @param burst the bytes that pass at once. At a very low rate, use about two packets (`3kb`), or
+   *   else the link is silent for seconds between bursts
    */
   limit(rate: string, queueMs = 50, burst = '64kb'): void {
     this.exec(`tc qdisc replace dev eth0 root tbf rate ${rate} burst ${burst} latency ${queueMs}ms`)

@@ -50,8 +50,8 @@ async function read(place: LogPlace): Promise<LogContents> {
 }
 
 /**
- * Checks that the log has exactly these entries after the snapshot. Older entries may exist, but must be
- * equal to these.
+ * Checks that the log has exactly these entries after the snapshot. Older entries may exist, but
+ * must be equal to these.
  */
 function expectLog(contents: LogContents, wanted: readonly Entry[]): void {
   const { entries, snapshot } = contents
@@ -81,7 +81,7 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
   }
 
   describe('log store', () => {
-    test(`${name}: an empty folder gives the initial contents, also the second time`, async () => {
+    test(`${name}: an empty folder gives the initial contents, even when reopened`, async () => {
       const place = await makePlace()
       for (let i = 0; i < 2; i++) {
         expect(await read(place)).toEqual({
@@ -125,23 +125,26 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
     })
 
     const cuts = Array.from({ length: 9 }, (_, i) => i + 2)
-    test.each(cuts)(`${name}: entries from %i on are replaced by fewer`, async (from) => {
-      const place = await makePlace()
-      const store = place.store()
-      await store.open(BOOT)
-      const hardState: HardState = { term: 2, vote: undefined, commit: 1 }
-      // Records of several, of one, and of several entries.
-      await store.save({ hardState, entries: commands(1, 4, 1), sync: true })
-      await store.save({ entries: commands(5, 5, 1), sync: true })
-      await store.save({ entries: commands(6, 10, 1), sync: true })
-      const wanted = [...commands(1, from - 1, 1), ...commands(from, from, 2)]
-      await store.save({ hardState, entries: commands(from, from, 2), sync: true })
-      expectLog(await again(store, place), wanted)
-      const next = place.store()
-      await next.open(BOOT)
-      await next.save({ entries: commands(from + 1, from + 3, 2), sync: true })
-      expectLog(await again(next, place), [...wanted, ...commands(from + 1, from + 3, 2)])
-    })
+    test.each(cuts)(
+      `${name}: entries from %i onwards are replaced by fewer entries`,
+      async (from) => {
+        const place = await makePlace()
+        const store = place.store()
+        await store.open(BOOT)
+        const hardState: HardState = { term: 2, vote: undefined, commit: 1 }
+        // Records of several, of one, and of several entries.
+        await store.save({ hardState, entries: commands(1, 4, 1), sync: true })
+        await store.save({ entries: commands(5, 5, 1), sync: true })
+        await store.save({ entries: commands(6, 10, 1), sync: true })
+        const wanted = [...commands(1, from - 1, 1), ...commands(from, from, 2)]
+        await store.save({ hardState, entries: commands(from, from, 2), sync: true })
+        expectLog(await again(store, place), wanted)
+        const next = place.store()
+        await next.open(BOOT)
+        await next.save({ entries: commands(from + 1, from + 3, 2), sync: true })
+        expectLog(await again(next, place), [...wanted, ...commands(from + 1, from + 3, 2)])
+      },
+    )
 
     scenario('a snapshot replaces the whole log, and entries continue it', async (store, place) => {
       const hardState: HardState = { term: 7, vote: undefined, commit: 3 }
@@ -268,7 +271,7 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
       }
     })
 
-    test(`${name}: a closed log refuses saves`, async () => {
+    test(`${name}: a closed log rejects saves`, async () => {
       const place = await makePlace()
       const store = place.store()
       await store.open(BOOT)

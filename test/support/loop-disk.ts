@@ -1,11 +1,17 @@
-/** Disks that can fail, lose power and be replaced: ext4 on loop devices. Needs root and the right to mount. */
+/**
+ * Disks that can fail, lose power and be replaced: ext4 on loop devices. Needs root and the right
+ * to mount.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { canMount } from './small-disk.js'
 import { cleanUp, tempDir } from './temp.js'
 
-/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as xfstests uses it: all that was not synced is lost, and each later call fails. */
+/**
+ * EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as xfstests uses it: all that was not synced
+ * is lost, and each later call fails.
+ */
 const SHUTDOWN = `import fcntl, os, struct, sys
 fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))`
 
@@ -35,7 +41,10 @@ export class LoopDisk {
     this.replace()
   }
 
-  /** Drops all writes that were not synced, and fails every further operation until the disk is mounted again. */
+  /**
+   * Drops all writes that were not synced, and fails every further operation until the disk is
+   * mounted again.
+   */
   fail(): void {
     run('python3', '-c', SHUTDOWN, this.#mountPoint)
   }

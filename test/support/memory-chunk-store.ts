@@ -71,7 +71,7 @@ export class MemoryChunkStore implements ChunkStore {
       this.#bytes += copy.length
       this.#damaged.delete(key)
       lease?.protect([digest])
-      lease?.unprotect([digest])
+      lease?.markNew([digest])
       return { stored: true }
     })
   }
@@ -98,7 +98,10 @@ export class MemoryChunkStore implements ChunkStore {
     return digests.map((digest) => this.#info(digest))
   }
 
-  /** The bytes of the chunk with this {@link digestKey}, without a check. Undefined if it isn't here. */
+  /**
+   * The bytes of the chunk with this {@link digestKey}, without a check. Undefined if it isn't
+   * here.
+   */
   peek(key: string): Uint8Array | undefined {
     return this.#chunks.get(key)?.bytes
   }

@@ -10,7 +10,10 @@ import type {
 } from '../../src/metadata/machine/state-store.js'
 import type { Row } from '../../src/metadata/machine/view.js'
 
-/** Keeps its data as long as the object lives, so closing and reopening it acts like a clean restart. */
+/**
+ * Keeps its data as long as the object lives, so closing and reopening it acts like a clean
+ * restart.
+ */
 export class MemoryStateStore implements StateStore {
   readonly #generations = new Map<number, MemoryGeneration>()
 
@@ -38,7 +41,8 @@ export class MemoryStateStore implements StateStore {
   }
 
   /**
-   * A copy as a crashed process leaves it on disk: with every completed write, and with no generation open.
+   * A copy as a crashed process leaves it on disk: with every completed write, and with no
+   * generation open.
    */
   afterCrash(): MemoryStateStore {
     const after = new MemoryStateStore()

@@ -47,7 +47,9 @@ export class SoloMetadata {
   readonly commands: Command[] = []
   readonly feed = new ChangeFeed()
   readonly #listeners = new AppliedListeners()
-  /** Commands and linearizable reads wait for this promise. By default there is a quorum at once. */
+  /**
+   * Commands and linearizable reads wait for this promise. By default there is a quorum at once.
+   */
   quorum: () => Promise<unknown> = () => Promise.resolve()
   /** Returns an error to throw, and whether the command is applied before that. */
   failure: (command: Command) => { error: Error; applied: boolean } | undefined = () => undefined
@@ -263,7 +265,7 @@ export class NamespaceWorld {
         store,
         hashes,
         network,
-        userDelays: { rest: (options) => this.onRest(options) },
+        userDelays: { throttle: (options) => this.onRest(options) },
         log: silentLog,
       },
       { peerId: SELF },

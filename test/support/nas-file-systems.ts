@@ -1,4 +1,7 @@
-/** Real file systems of NAS boxes and USB disks. Each is unmounted when the test ends. Needs root and FUSE. */
+/**
+ * Real file systems of NAS boxes and USB disks. Each is unmounted when the test ends. Needs root
+ * and FUSE.
+ */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -34,7 +37,10 @@ export function mergerfsMount(options: string): { path: string; remount(options:
   return { path, remount }
 }
 
-/** Returns the mount point of an NTFS as ntfs-3g mounts it by default: open to all users, whatever `chmod` says. */
+/**
+ * Returns the mount point of an NTFS as ntfs-3g mounts it by default: open to all users, whatever
+ * `chmod` says.
+ */
 export function ntfsMount(): string {
   const { base, path } = mountPoint()
   const image = join(base, 'image')

@@ -36,7 +36,10 @@ export async function startPeer(
   return { node, client, dataDir }
 }
 
-/** Starts nodes that are members of one cluster, and connected to each other. Of three or more, any one may stop. */
+/**
+ * Starts nodes that are members of one cluster, and connected to each other. Of three or more, any
+ * one may stop.
+ */
 export async function startPeers(count: number, flags = {}): Promise<LocalPeer[]> {
   const peers: LocalPeer[] = []
   for (let at = 0; at < count; at++) peers.push(await startPeer(`n${at}`, flags))

@@ -11,7 +11,10 @@ export function hasFfmpeg(): boolean {
 export const photo = (name: string) =>
   readFileSync(new URL(`../fixtures/photos/${name}`, import.meta.url))
 
-/** A HEIC as Samsung writes it: the picture, its EXIF block, and a video. The block is far from both ends. */
+/**
+ * A HEIC as Samsung writes it: the picture, its EXIF block, and a video. The block is far from both
+ * ends.
+ */
 export function motionPhoto(): Buffer {
   const video = Buffer.alloc(400_000)
   video.write('mpvd', video.writeUInt32BE(video.length))

@@ -54,7 +54,9 @@ export async function placedBlocks(world: NamespaceWorld) {
     }
   }
 
-  /** The session of a node that has nothing itself. It asks only the nodes that it is told to ask. */
+  /**
+   * The session of a node that has nothing itself. It asks only the nodes that it is told to ask.
+   */
   const open = (root: CID, away: readonly string[] = []) => {
     const having = (cid: CID) =>
       [...disks].flatMap(([peerId, blocks]) =>

@@ -21,11 +21,12 @@ export interface PoolDisk {
 }
 
 /**
- * Mounts a pool of two disks, which is removed when the test ends. An unmounted disk leaves an empty folder on a file
- * system that is larger than the disk, as on a real server.
+ * Mounts a pool of two disks, which is removed when the test ends. An unmounted disk leaves an
+ * empty folder on a file system that is larger than the disk, as on a real server.
  *
  * @param options.sharesDisk both branches are folders of one file system
- * @param options.policy mergerfs's `category.create`. With the default, renames between the disks fail with EXDEV
+ * @param options.policy mergerfs's `category.create`. With the default, renames between the disks
+ *   fail with EXDEV
  * @param options.extra more mount options
  */
 export function mergerfsPool({ sharesDisk = false, policy = 'epmfs', extra = '' } = {}): {

@@ -35,7 +35,10 @@ const NEEDS_PROCESS = /^(start|stop|reset|salvage|mount|umount|sync|service|benc
 /** These commands only read or change the replicated state. */
 const SETS_UP = /^(mkdir|mv|cp|rm|ls|token|user|s3|quota)$/
 
-/** `NODE_EXTRA_CA_CERTS` makes Node.js parse all its certificates at the start, which takes as long as a command. */
+/**
+ * `NODE_EXTRA_CA_CERTS` makes Node.js parse all its certificates at the start, which takes as long
+ * as a command.
+ */
 const NOT_INHERITED = /^(DPS_|VITEST|NODE_OPTIONS$|NODE_EXTRA_CA_CERTS$)/
 
 export interface RunOptions {
@@ -73,7 +76,10 @@ export interface SpawnOptions {
   dataDir?: string
   /** Multiaddr to listen on. @default a free port on 127.0.0.1 */
   listen?: string
-  /** Passes neither `--no-mdns` nor a default `--listen`. Only for a node in a network namespace: see `lan.ts`. */
+  /**
+   * Passes neither `--no-mdns` nor a default `--listen`. Only for a node in a network namespace:
+   * see `lan.ts`.
+   */
   usesDefaultNetwork?: boolean
   /** Flags for node itself, before the script: `--expose-gc`. */
   nodeFlags?: readonly string[]
@@ -173,7 +179,10 @@ export async function runCli(
   return resultOf(code ?? -1, signal, stdout, stderr)
 }
 
-/** As {@link runCli}, but runs the built command in this process, which takes a tenth of the CPU time. */
+/**
+ * As {@link runCli}, but runs the built command in this process, which takes a tenth of the CPU
+ * time.
+ */
 async function runHere(args: readonly string[], options: RunOptions): Promise<RunResult> {
   const { input, timeoutMs = COMMAND_TIMEOUT_MS } = options
   const commands = createRequire(import.meta.url)(join(ROOT, 'dist', 'cli.cjs')).commands()
@@ -331,8 +340,9 @@ export class TestNode {
   }
 
   /**
-   * Runs a command on the host of this node (when it is down, on its data directory). A command that polls or sets up
-   * runs in this process, unless it has an environment, a folder or a host of its own.
+   * Runs a command on the host of this node (when it is down, on its data directory). A command
+   * that polls or sets up runs in this process, unless it has an environment, a folder or a host of
+   * its own.
    */
   run(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
     const { prefix = this.#options.prefix ?? [], env, cwd } = options
@@ -418,7 +428,10 @@ export function nodeLogs(): string[] {
   return [...nodes].map(({ peerId, log }) => `log of ${peerId}:\n${log.slice(-PRINTED_LOG_BYTES)}`)
 }
 
-/** Kills a process. While coverage is measured, it may end by itself, because a killed process writes no report. */
+/**
+ * Kills a process. While coverage is measured, it may end by itself, because a killed process
+ * writes no report.
+ */
 async function end(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return
   const ended = once(child, 'exit')

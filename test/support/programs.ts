@@ -11,5 +11,8 @@ export const pythonWith = (...modules: string[]) =>
 
 export const pythonWithBoto = pythonWith('boto3')
 
-/** `.ci/run` doesn't download the newest releases of clients, because they can fail without any commit here. */
+/**
+ * `.ci/run` doesn't download the newest releases of clients, because they can fail without any
+ * commit here.
+ */
 export const clientsAreOff = process.env.DPS_TEST_CLIENTS === 'off'

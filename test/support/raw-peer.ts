@@ -47,7 +47,10 @@ export function yamuxFrame({ type, flags = 0, streamId = 0, length, body }: Yamu
 export class RawPeer {
   readonly libp2p: Libp2p
   readonly connection: Connection
-  /** The stream below yamux, which is encrypted on its way. libp2p's own muxer still reads it and answers. */
+  /**
+   * The stream below yamux, which is encrypted on its way. libp2p's own muxer still reads it and
+   * answers.
+   */
   readonly wire: MessageStream
 
   private constructor(libp2p: Libp2p, connection: Connection, wire: MessageStream) {

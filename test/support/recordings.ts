@@ -45,7 +45,8 @@ export function essenceOf({ status, headers, bytes }: S3Answer) {
 }
 
 /**
- * Starts a proxy that passes requests on to a node, unchanged, and keeps them in the order of their answers.
+ * Starts a proxy that passes requests on to a node, unchanged, and keeps them in the order of their
+ * answers.
  * @returns with `ca`, the file with its certificate
  */
 export async function startRecorder(node: string, scheme: 'http' | 'https') {

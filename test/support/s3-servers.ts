@@ -68,8 +68,8 @@ export async function startMinio({
 }
 
 /**
- * Each node has a copy of everything, and the first one gets the requests. Its region is `garage`, as in its manual. So a
- * client has to find that out.
+ * Each node has a copy of everything, and the first one gets the requests. Its region is `garage`,
+ * as in its manual. So a client has to find that out.
  */
 export async function startGarage(nodeCount = 1): Promise<S3Server> {
   const nodes: Awaited<ReturnType<typeof spawnGarage>>[] = []
@@ -88,7 +88,8 @@ export async function startGarage(nodeCount = 1): Promise<S3Server> {
     ...(await serving(port, log, { region: 'garage' })),
     ...(nodeCount > 1 && { stopOneNode: nodes.at(-1)!.stop }),
     async setQuota(bucket, sizeBytes) {
-      // A bucket that was created through S3 has its name only for that key, so the command needs its id.
+      // A bucket that was created through S3 has its name only for that key, so the command needs
+      // its id.
       const rows = (await run('bucket list')).stdout.split('\n')
       const [bucketId] = rows
         .find((row) => row.includes(`:${bucket}`))!

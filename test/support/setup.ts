@@ -1,6 +1,6 @@
 /**
- * Runs before each test file. Most files share their process with others, so modules are loaded once, but this
- * file is loaded again for each of them.
+ * Runs before each test file. Most files share their process with others, so modules are loaded
+ * once, but this file is loaded again for each of them.
  */
 import { readFileSync } from 'node:fs'
 import { afterAll, afterEach, beforeEach, expect } from 'vitest'
@@ -27,7 +27,10 @@ function cpuMs(): number {
   return ticks.reduce((ms, each) => ms + 10 * Number(each), (user + system) / 1000)
 }
 
-/** `toEqual` would take seconds for each MiB. It still decides about all bytes that aren't plainly equal. */
+/**
+ * `toEqual` would take seconds for each MiB. It still decides about all bytes that aren't plainly
+ * equal.
+ */
 function areSameBytes(a: unknown, b: unknown): true | undefined {
   const areAlike =
     a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor

@@ -1,4 +1,7 @@
-/** The messages of `protos/dps/state/v1/` with random values, made from the schema: nobody has to think of a new field. */
+/**
+ * The messages of `protos/dps/state/v1/` with random values, made from the schema: nobody has to
+ * think of a new field.
+ */
 import { join } from 'node:path'
 import fc from 'fast-check'
 import protobuf from 'protobufjs'
@@ -27,7 +30,10 @@ export const STATE_WORDS: [value: string, word: string][] = TYPES.filter(
     .map(([word, number]: [string, number]) => [`${type.name} ${number}`, word]),
 )
 
-/** Values of a message as decoding gives them: a field with `omit_default` is missing, and never has its default. */
+/**
+ * Values of a message as decoding gives them: a field with `omit_default` is missing, and never has
+ * its default.
+ */
 export function stateValues(type: protobuf.Type | protobuf.Enum): fc.Arbitrary<unknown> {
   if (type instanceof protobuf.Enum) {
     return fc.constantFrom(...generator.wordsOf(type).map(([word]: [string]) => word))

@@ -29,8 +29,8 @@ const unused: string[] = []
 const expired: ProcessMark[] = []
 
 /**
- * Variables for the environment of a child. It and all its descendants are killed after the test (or file), when
- * all cleaners have run, and before the folders are removed.
+ * Variables for the environment of a child. It and all its descendants are killed after the test
+ * (or file), when all cleaners have run, and before the folders are removed.
  */
 export function endsWithTest(): ProcessMark {
   const mark = newMark()
@@ -58,8 +58,8 @@ export async function cleanUpFile(): Promise<void> {
 }
 
 /**
- * A new empty folder, removed with everything in it after the test (or file), when all other cleaners have run:
- * a node that still runs would write into it.
+ * A new empty folder, removed with everything in it after the test (or file), when all other
+ * cleaners have run: a node that still runs would write into it.
  */
 export function tempDir(prefix = 'dps-test-'): string {
   const path = mkdtempSync(join(tmpdir(), prefix))
@@ -67,16 +67,23 @@ export function tempDir(prefix = 'dps-test-'): string {
   return path
 }
 
-/** How long a test waits for something that must happen. It only ends a test that hangs: a busy machine needs far less. */
+/**
+ * How long a test waits for something that must happen. It only ends a test that hangs: a busy
+ * machine needs far less.
+ */
 export const PATIENCE_MS = 60_000
 
 /**
- * A timeout that outlasts every test. A test that waits for something to end gives this value to all timeouts that it
- * doesn't test, because one of them would otherwise end the wait even if the tested feature is broken.
+ * A timeout that outlasts every test. A test that waits for something to end gives this value to
+ * all timeouts that it doesn't test, because one of them would otherwise end the wait even if the
+ * tested feature is broken.
  */
 export const NEVER_MS = 3_600_000
 
-/** Waits for `promise`, and fails with `what` after {@link PATIENCE_MS}. Fake timers don't affect this limit. */
+/**
+ * Waits for `promise`, and fails with `what` after {@link PATIENCE_MS}. Fake timers don't affect
+ * this limit.
+ */
 export function bounded<T>(what: string, promise: Promise<T>): Promise<T> {
   const limit = AbortSignal.timeout(PATIENCE_MS)
   return new Promise((resolve, reject) => {
@@ -86,10 +93,16 @@ export function bounded<T>(what: string, promise: Promise<T>): Promise<T> {
   })
 }
 
-/** An expensive probe must leave the CPU to the nodes, so the pause after it is longer than the probe, within limits. */
+/**
+ * An expensive probe must leave the CPU to the nodes, so the pause after it is longer than the
+ * probe, within limits.
+ */
 const pauseAfter = (probeMs: number) => Math.min(Math.max(25, 5 * probeMs), 250)
 
-/** Resolves with the first answer that is not undefined or false; bounded, and says what it waited for. */
+/**
+ * Resolves with the first answer that is not undefined or false; bounded, and says what it waited
+ * for.
+ */
 export async function eventually<T>(
   what: string,
   probe: () => T | undefined | false | Promise<T | undefined | false>,

@@ -19,8 +19,9 @@ import { cleanUp, eventually, PATIENCE_MS } from './temp.js'
 const STATUS_TIMEOUT_MS = 2_000
 
 /**
- * Linux gives ports from 32768 on to connections, and to listeners that want any port. So nobody takes one of these
- * before the node listens, or while it restarts. Tests that run at the same time have different ones.
+ * Linux gives ports from 32768 on to connections, and to listeners that want any port. So nobody
+ * takes one of these before the node listens, or while it restarts. Tests that run at the same time
+ * have different ones.
  */
 const PORTS_FROM = 12_000
 const PORTS_OF_WORKER = 2_000
@@ -56,7 +57,10 @@ export class TestCluster {
     })
   }
 
-  /** Resolves when all of them have caught up, see `whole`. `kinds` are those of the nodes after the first. */
+  /**
+   * Resolves when all of them have caught up, see `whole`. `kinds` are those of the nodes after the
+   * first.
+   */
   static async start(
     count: number,
     optionsOf: (index: number) => SpawnOptions = () => ({}),
@@ -160,7 +164,10 @@ export class TestCluster {
     )
   }
 
-  /** Resolves when the cluster has its voters, and all nodes know the same leader and have caught up. */
+  /**
+   * Resolves when the cluster has its voters, and all nodes know the same leader and have caught
+   * up.
+   */
   async whole({ timeoutMs = PATIENCE_MS } = {}): Promise<void> {
     await eventually(
       `${this.nodes.length} members in step`,

@@ -6,8 +6,8 @@ import { sha256 } from './data.js'
 import { collect } from './files.js'
 
 /**
- * Contents by path. A symlink has `-> target`, and a large file its hash. A folder is named only if it is empty, with a
- * final `/`.
+ * Contents by path. A symlink has `-> target`, and a large file its hash. A folder is named only if
+ * it is empty, with a final `/`.
  */
 export type Tree = Record<string, string>
 
@@ -32,7 +32,9 @@ export function localTree(root: string, prefix = ''): Tree {
   return tree
 }
 
-/** Every name below a folder with its time and the hash of its bytes. It differs after any write. */
+/**
+ * Every name below a folder with its time and the hash of its bytes. It differs after any write.
+ */
 export function exactTree(root: string): string[] {
   return ['.', ...fs.readdirSync(root, { recursive: true, encoding: 'utf8' })].map((name) => {
     const stats = fs.statSync(join(root, name))

@@ -1,4 +1,7 @@
-/** Pairs on the real disk, with a real node in this process. The test decides when a pass runs, and moves its clock. */
+/**
+ * Pairs on the real disk, with a real node in this process. The test decides when a pass runs, and
+ * moves its clock.
+ */
 import { randomBytes, randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -81,7 +84,10 @@ export class Drive {
     return (await this.peer.client.versions.listVersions({ path })).versions
   }
 
-  /** Syncs the computers in turn, and the earlier ones again. Then each of them, and the drive, must have this tree. */
+  /**
+   * Syncs the computers in turn, and the earlier ones again. Then each of them, and the drive, must
+   * have this tree.
+   */
   async expectEverywhere(computers: readonly Computer[], tree: Tree): Promise<void> {
     for (const computer of [...computers, ...computers.slice(0, -1)]) await computer.sync()
     expect(await this.tree()).toEqual(tree)
@@ -185,7 +191,10 @@ export class Computer {
     return entries.map(([path, text]) => `${path.replace(/^[^/]*\//, '')}: ${text}`).sort()
   }
 
-  /** A file that exists gets another ctime, as it would after the quiet time that the test's clock skips. */
+  /**
+   * A file that exists gets another ctime, as it would after the quiet time that the test's clock
+   * skips.
+   */
   write(tree: Record<string, string | Buffer>): void {
     for (const [name, content] of Object.entries(tree)) {
       const before = this.disk.stat(name)

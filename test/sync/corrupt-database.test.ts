@@ -1,4 +1,6 @@
-/** The database of a pair is corrupt or rolled back in a way that LevelDB's checksums don't reveal. */
+/**
+ * The database of a pair is corrupt or rolled back in a way that LevelDB's checksums don't reveal.
+ */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
@@ -31,13 +33,13 @@ async function rewrite(computer: Computer, change: (text: string, key: string) =
   computer.restart()
 }
 
-test('a flipped bit in a recorded name moves and deletes nothing', async () => {
+test('a flipped bit in a recorded name causes no moves or deletions', async () => {
   const { drive, a } = await synced()
   await rewrite(a, (text) => text.replace('"plan"', '"plao"'))
   await drive.expectEverywhere([a], FILES)
 })
 
-test('an outdated record among current ones overwrites nothing', async () => {
+test('a stale record among current ones overwrites nothing', async () => {
   const { drive, a } = await synced()
   const before = new Map<string, string>()
   await rewrite(a, (text, key) => before.set(key, text).get(key)!)
@@ -61,7 +63,7 @@ test('an intact database is trusted after a restart, even without a checksum', a
   await drive.expectEverywhere([a], {})
 })
 
-test('a log that has lost only its last save makes the pair ask', async () => {
+test('a log that has lost only its last save makes the pair ask for confirmation', async () => {
   const { drive, a } = await synced()
   await drive.put({ plan: 'later' })
   await a.pass()
@@ -84,7 +86,7 @@ test.for(
   ['CURRENT', 'MANIFEST', '.log'].flatMap((file) =>
     Object.keys(FAULTS).map((fault) => [file, fault] as const),
   ),
-)('a database whose %s file is %s costs no file', async ([file, fault]) => {
+)('a database whose %s file is %s loses no files', async ([file, fault]) => {
   const { drive, a } = await synced()
   await drive.put({ plan: 'later' })
   await a.pass()

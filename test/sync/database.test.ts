@@ -1,4 +1,7 @@
-/** The database of a pair: large writes, which go through its journal, and the verification before it is opened. */
+/**
+ * The database of a pair: large writes, which go through its journal, and the verification before
+ * it is opened.
+ */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
@@ -14,7 +17,9 @@ const BEFORE: [string, string][] = [['old', 'old']]
 
 afterEach(() => void vi.restoreAllMocks())
 
-/** Replaces the content of a new database by a large write, of which only so many batches succeed. */
+/**
+ * Replaces the content of a new database by a large write, of which only so many batches succeed.
+ */
 async function writeLarge(succeeding: number) {
   const path = tempDir()
   const database = await PairDatabase.open(path)
@@ -48,14 +53,11 @@ test('a large write reaches LevelDB in small batches', async () => {
   expect(await recordsAt(path)).toEqual(LARGE)
 })
 
-test.for([0, 1, 2, 4, 5])(
-  'a large write that ends after %i batches is whole or absent',
-  async (n) => {
-    const { path, error } = await writeLarge(n)
-    expect(error).toBe('RESOURCE_EXHAUSTED')
-    expect(await recordsAt(path)).toEqual(n === 0 ? BEFORE : LARGE)
-  },
-)
+test.for([0, 1, 2, 4, 5])('a large write interrupted after %i batches is atomic', async (n) => {
+  const { path, error } = await writeLarge(n)
+  expect(error).toBe('RESOURCE_EXHAUSTED')
+  expect(await recordsAt(path)).toEqual(n === 0 ? BEFORE : LARGE)
+})
 
 test.for<[string, (path: string) => void]>([
   ['missing', (path) => fs.rmSync(path)],
@@ -64,7 +66,7 @@ test.for<[string, (path: string) => void]>([
     'changed',
     (path) => fs.writeFileSync(path, fs.readFileSync(path, 'utf8').replace('1999', '1998')),
   ],
-])('a database with half a write is replaced if its journal is %s', async ([, damage]) => {
+])('a database with a partial write is replaced if its journal is %s', async ([, damage]) => {
   const { path } = await writeLarge(2)
   damage(join(path, 'journal'))
   expect(await recordsAt(path)).toEqual([])
@@ -72,7 +74,10 @@ test.for<[string, (path: string) => void]>([
 
 const VALUE = 'a value in which one bit flips'
 
-/** Creates a database that has {@link VALUE} in its log, or in a table. @returns a function that flips a bit inside the value */
+/**
+ * Creates a database that has {@link VALUE} in its log, or in a table. @returns a function that
+ * flips a bit inside the value
+ */
 async function withValueIn(path: string, extension: '.log' | '.ldb'): Promise<() => void> {
   const database = await PairDatabase.open(path)
   await database.write([['first', VALUE]])

@@ -19,7 +19,10 @@ const fixed = (bytes: Buffer, sizeBytes = CHUNK_BYTES) => chunksOf(bytes, () => 
 const byContent = (bytes: Buffer) =>
   chunksOf(bytes, (rest) => new FastCdc(fastCdcChunking()).cut(rest, true))
 
-/** Rebuilds the file from the old one as a node would. @returns the number of bytes that had to travel */
+/**
+ * Rebuilds the file from the old one as a node would. @returns the number of bytes that had to
+ * travel
+ */
 async function newBytesOf(file: Buffer, known: ListedChunk[], old = OLD, pieceBytes = MIB) {
   const parts = await collect(findChunks(pieces(file, pieceBytes), known))
   const rebuilt = parts.map(({ bytes, chunk }) =>
@@ -61,7 +64,7 @@ test('an overwritten byte costs one chunk of a fixed size', async () => {
   await fc.assert(property, RUNS)
 })
 
-test('after an insertion or a removal, no chunk travels that FastCDC finds in both files', {
+test('after an insertion or removal, chunks that FastCDC finds in both files are not transferred', {
   tags: 'slow',
 }, async () => {
   const known = byContent(OLD)
@@ -86,7 +89,7 @@ test('after an insertion or a removal, no chunk travels that FastCDC finds in bo
   await fc.assert(property, RUNS)
 })
 
-test('the largest chunks are found in a file that is longer than the window, and appended bytes cost only themselves', {
+test('maximum-size chunks are found in a file longer than the window, and an append sends only the new bytes', {
   tags: 'slow',
 }, async () => {
   const old = randomBytes(21 * MIB, 3)

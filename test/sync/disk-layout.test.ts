@@ -6,7 +6,10 @@ import { PairState } from '../../src/sync/engine/state.js'
 
 const TRAITS = { foldsCase: false, foldsUnicode: false, hasModes: true, refusesSymbols: false }
 
-/** A pair without a saved layout, as version 0.2.0 leaves it, which then reads these layouts in turn. */
+/**
+ * A pair without a saved layout, as version 0.2.0 leaves it, which then reads these layouts in
+ * turn.
+ */
 function afterReading(...layouts: Partial<DiskLayout>[]) {
   const state = new PairState({ marker: '', revision: 1, traits: TRAITS, recentLosses: [] })
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs }
@@ -41,7 +44,7 @@ test.each<[string, Partial<DiskLayout>[]]>([
   expect(afterReading(...layouts).isSuspect()).toBe(false)
 })
 
-test('only a second full scan ends the suspicion, because the first may have read caches', () => {
+test('only a second full scan clears the suspicion, because the first may have read cached data', () => {
   const { watch, clock, isSuspect } = afterReading(...sizes(1000, 500))
   watch.noteCompleteScan()
   expect([isSuspect(), watch.needsFullScan()]).toEqual([true, false])

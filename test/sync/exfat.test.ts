@@ -22,7 +22,7 @@ describe.skipIf(!canMountExfat())('on exFAT', () => {
     return { drive, a, stick, disk }
   }
 
-  test('a file that comes into an older folder of the trash does not count as written there', async () => {
+  test('a file moved into an older trash folder does not count as written there', async () => {
     const { drive, stick } = await start({ first: 'old', second: 'old' })
     await stick.sync()
     await drive.put({ first: 'new' })
@@ -34,7 +34,7 @@ describe.skipIf(!canMountExfat())('on exFAT', () => {
     expect(stick.trash()).toEqual(['first: old', 'second: old'])
   })
 
-  test('what it cannot store is named with the reason, and stays in the drive', async () => {
+  test('files it cannot store are reported with the reason, and stay in the drive', async () => {
     const { drive, a, stick } = await start({ Readme: 'older' })
     a.write({
       README: 'newer',
@@ -49,17 +49,17 @@ describe.skipIf(!canMountExfat())('on exFAT', () => {
     const { problems } = await stick.sync()
     expect(problems.map(({ path, reason }) => `${path}: ${reason}`).sort()).toMatchInlineSnapshot(`
       [
-        "README: this file system doesn't tell its name from "Readme"",
-        "a:b: this system forbids the name: its file system does not allow the character :",
-        "large?: this system forbids the name: its file system does not allow the character ?",
-        "link: symlinks can't be made in this folder",
-        "what?: this system forbids the name: its file system does not allow the character ?",
+        "README: this file system can't distinguish its name from "Readme"",
+        "a:b: the name is not allowed on this system: the file system does not allow the character :",
+        "large?: the name is not allowed on this system: the file system does not allow the character ?",
+        "link: symlinks can't be created in this folder",
+        "what?: the name is not allowed on this system: the file system does not allow the character ?",
       ]
     `)
     expect([stick.tree(), await drive.tree()]).toEqual([{ Readme: 'older' }, a.tree()])
   })
 
-  test('a name changes only its case, on either side', async () => {
+  test('a case-only rename works on either side', async () => {
     const { drive, a, stick } = await start({ 'folder/file': 'text' })
     await stick.sync()
     const { id } = await drive.stat('folder/file')
@@ -72,7 +72,7 @@ describe.skipIf(!canMountExfat())('on exFAT', () => {
     expect((await drive.stat('FOLDER/File')).id).toBe(id)
   })
 
-  test('other inode numbers after a new mount change nothing, and neither do modes or rounded times', async () => {
+  test('new inode numbers after a remount cause no changes, and neither do modes or rounded times', async () => {
     const files = {
       ...manyFiles(3, 'x/', 'x'),
       ...manyFiles(3, 'y/', 'y'),

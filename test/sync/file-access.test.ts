@@ -13,7 +13,10 @@ import { contentOf } from '../support/trees.js'
 import { syncedPair, systemError } from './computer.js'
 
 const ACL = 'system.posix_acl_access'
-/** In the format of Linux: the owner may read and write, the user 4321 may read, the group and others nothing. */
+/**
+ * In the format of Linux: the owner may read and write, the user 4321 may read, the group and
+ * others nothing.
+ */
 const ONE_READER = Buffer.from(
   '02000000 01000600ffffffff 02000400e1100000 04000000ffffffff 10000400ffffffff 20000000ffffffff'.replaceAll(
     ' ',
@@ -63,7 +66,7 @@ describe.runIf(process.platform === 'linux' && process.getuid?.() === 0)('as roo
     expect(names.map((name) => accessOf(b.at(name)))).toEqual(before)
   })
 
-  test('a secret stays one after a restart between the rename and the download of a conflict', async () => {
+  test('a private file stays private after a restart between the rename and the download of a conflict', async () => {
     const { a, b } = await syncedPair(peer, { saved: 'old', unsaved: 'old' })
     a.write({ saved: 'new', unsaved: 'new' })
     await a.sync()
@@ -84,7 +87,7 @@ describe.runIf(process.platform === 'linux' && process.getuid?.() === 0)('as roo
     for (const name of Object.keys(b.tree())) expect(accessOf(b.at(name)).mode, name).toBe(0o600)
   })
 
-  test('an old conflict copy gives a new secret of its name no readers', async () => {
+  test('a new private file does not inherit read access from an old conflict copy of the same name', async () => {
     const { a, b } = await syncedPair(peer, {})
     b.write({ [b.copyOf('key')]: 'old' })
     a.write({ key: 'new' })
@@ -94,7 +97,7 @@ describe.runIf(process.platform === 'linux' && process.getuid?.() === 0)('as roo
     expect(accessOf(b.at('key')).mode).toBe(0o600)
   })
 
-  test('new bytes get neither the setuid bit, nor an ACL that the old file lacked', async () => {
+  test('new content gets neither the setuid bit nor an ACL that the old file did not have', async () => {
     const { a, b } = await syncedPair(peer, { tool: 'old' })
     setAttributeSync(b.at('.dps-sync/incoming'), 'system.posix_acl_default', ONE_READER)
     fs.chmodSync(b.at('tool'), 0o4640)
@@ -115,7 +118,7 @@ describe.runIf(process.platform === 'linux' && process.getuid?.() === 0)('as roo
       expect(accessOf(b.at(name)), name).toMatchObject({ uid: 1234, gid: 5678 })
   })
 
-  test("a user who can't keep the group doesn't give its rights to another group", () => {
+  test("a user who can't preserve the group doesn't grant its permissions to another group", () => {
     const folder = tempDir()
     const [old, incoming] = [join(folder, 'old'), join(folder, 'new')]
     for (const path of [old, incoming]) fs.writeFileSync(path, '', { mode: 0o600 })
@@ -125,7 +128,7 @@ describe.runIf(process.platform === 'linux' && process.getuid?.() === 0)('as roo
     copyAccess(old, old, 0o640)
     process.seteuid!(1234)
     try {
-      expect(() => copyAccess(old, incoming, 0o640)).toThrow("can't get its group 5678")
+      expect(() => copyAccess(old, incoming, 0o640)).toThrow("can't preserve its group 5678")
       expect(accessOf(incoming).mode).toBe(0o600)
       copyAccess(old, incoming, 0o644)
       expect(accessOf(incoming).mode).toBe(0o644)

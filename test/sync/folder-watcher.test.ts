@@ -32,7 +32,7 @@ function watched(tree: Tree) {
 }
 
 describe.runIf(process.platform === 'linux')('the watcher', () => {
-  test('names the folder of an edit, also after a save by rename, and of a new mode', async () => {
+  test('reports the folder of an edit, a save by rename, or a mode change', async () => {
     const { root, taken, move } = watched({ 'a/b/file': '1', 'c/file': '1', '.dps-sync/': '' })
     writeTree(root, { 'a/b/new': '2', '.dps-sync/own': '' })
     move('a/b/new', 'a/b/file')
@@ -42,7 +42,7 @@ describe.runIf(process.platform === 'linux')('the watcher', () => {
     expect(await taken()).toEqual(['a/b', 'c'])
   })
 
-  test('follows a tree that is moved in, in place of one that is moved out', async () => {
+  test('follows a tree that is moved in to replace one that was moved out', async () => {
     const { root, scan, taken } = watched({ 'a/b/file': '1' })
     const outside = tempDir()
     writeTree(outside, { 'new/b/file': '2' })
@@ -57,7 +57,7 @@ describe.runIf(process.platform === 'linux')('the watcher', () => {
   })
 
   test.each(['after', 'before'])(
-    'reports under the new path of a folder that is scanned %s the event of its rename',
+    'reports the new path of a folder that is scanned %s its rename event',
     async (order) => {
       const { root, scan, taken, move } = watched({ 'a/b/file': '1' })
       move('a', 'z')
@@ -71,7 +71,7 @@ describe.runIf(process.platform === 'linux')('the watcher', () => {
     },
   )
 
-  test('watches a folder that was removed and made again', async () => {
+  test('watches a folder that was removed and recreated', async () => {
     const { root, scan, taken } = watched({ 'a/file': '1' })
     fs.rmSync(join(root, 'a'), { recursive: true })
     writeTree(root, { 'a/': '' })
@@ -81,7 +81,7 @@ describe.runIf(process.platform === 'linux')('the watcher', () => {
     expect(await taken()).toEqual(['a'])
   })
 
-  test('says that anything may have changed if the events of another pair fill the queue', async () => {
+  test("reports that anything may have changed if another pair's events overflow the queue", async () => {
     const [busy, quiet] = [watched({ 0: '', 1: '' }), watched({})]
     for (let i = 0; i < 17_000; i++) fs.utimesSync(join(busy.root, `${i % 2}`), i, i)
     writeTree(quiet.root, { lost: '' })

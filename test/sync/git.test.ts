@@ -34,7 +34,7 @@ async function repository() {
   return pair
 }
 
-test('gc, repack and prune ask nothing, and the removal of the packed history does', async () => {
+test('gc, repack and prune need no confirmation, but removing the packed history does', async () => {
   const { drive, a, b } = await repository()
   const steps = [
     'for i in $(seq 25); do git tag t$i; echo $i | git hash-object -w --stdin; done',
@@ -57,7 +57,7 @@ test('gc, repack and prune ask nothing, and the removal of the packed history do
   expect(await drive.tree()).toEqual(before)
 })
 
-test('the loose objects stay until their pack has arrived', async () => {
+test('loose objects are kept until their pack has arrived', async () => {
   const { drive, a } = await repository()
   const before = Object.keys(await drive.tree()).filter((path) => !path.endsWith('/'))
   git(a, 'git repack -d')
@@ -85,7 +85,7 @@ test.each([
     'a pack that is damaged',
     'git repack -d; for f in .git/objects/pack/*.pack; do rm -f $f; echo no >$f; done',
   ],
-])('%s asks on each computer', async (_, script) => {
+])('%s needs confirmation on each computer', async (_, script) => {
   const { a, b } = await repository()
   git(a, script)
   await ask(a)

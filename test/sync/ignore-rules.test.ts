@@ -45,24 +45,27 @@ test.each<[string, (a: Computer, b: Computer) => void, string?]>([
       b.write({ '.dpsignore': `${PATTERNS}*.key\n!public.key\n`, 'build/out': 'out' })
     },
   ],
-])('after %s, the pair asks as its dry run has said', async (_, change, path = SECRET) => {
-  const { a, b, isUploaded } = await withSecret()
-  change(a, b)
-  await a.sync()
-  const halt = { cause: 'unignored', examples: [path] }
-  const uploads = expect.arrayContaining([expect.stringContaining('[my]')])
-  expect(await dryRun(b)).toMatchObject({ halt, uploads })
-  expect(await b.sync()).toMatchObject({ halt })
+])(
+  'after %s, the pair asks for confirmation as its dry run predicted',
+  async (_, change, path = SECRET) => {
+    const { a, b, isUploaded } = await withSecret()
+    change(a, b)
+    await a.sync()
+    const halt = { cause: 'unignored', examples: [path] }
+    const uploads = expect.arrayContaining([expect.stringContaining('[my]')])
+    expect(await dryRun(b)).toMatchObject({ halt, uploads })
+    expect(await b.sync()).toMatchObject({ halt })
 
-  await b.answer('merge')
-  expect([(await b.sync()).halt, await isUploaded()]).toEqual([undefined, false])
+    await b.answer('merge')
+    expect([(await b.sync()).halt, await isUploaded()]).toEqual([undefined, false])
 
-  await b.set({ ignore: [], asks: false })
-  fs.rmSync(b.database, { recursive: true })
-  expect([await b.sync(), await isUploaded()]).toMatchObject([{ halt }, false])
-  await b.answer('apply')
-  expect([(await b.sync()).halt, await isUploaded()]).toEqual([undefined, true])
-})
+    await b.set({ ignore: [], asks: false })
+    fs.rmSync(b.database, { recursive: true })
+    expect([await b.sync(), await isUploaded()]).toMatchObject([{ halt }, false])
+    await b.answer('apply')
+    expect([(await b.sync()).halt, await isUploaded()]).toEqual([undefined, true])
+  },
+)
 
 test('a synced file that was moved to an ignored folder and edited there is not uploaded without asking', async () => {
   const { a, b, isUploaded } = await withSecret()
@@ -75,7 +78,7 @@ test('a synced file that was moved to an ignored folder and edited there is not 
   expect(await isUploaded()).toBe(false)
 })
 
-test('an answer holds only for the patterns of its question, also for files that come later', async () => {
+test('a confirmation covers only the patterns it was asked about, including files added later', async () => {
   const { a, b } = await withSecret()
   a.remove('.dpsignore')
   for (const each of [a, b]) await each.sync()
@@ -84,7 +87,7 @@ test('an answer holds only for the patterns of its question, also for files that
   expect((await b.sync()).halt).toMatchObject({ examples: ['build'], patterns: ['build/'] })
 })
 
-test("new patterns hold in a dry run too, and the user's own edit asks nothing", async () => {
+test("new patterns also apply in a dry run, and the user's own edit needs no confirmation", async () => {
   const { drive, b, isUploaded } = await withSecret()
   await drive.put({ '.dpsignore': `*.log\n${PATTERNS}` })
   b.write({ 'app.log': 'log' })
@@ -95,7 +98,7 @@ test("new patterns hold in a dry run too, and the user's own edit asks nothing",
 })
 
 test.each([{ ignore: ['/work/private'] }, { except: ['work/private'] }])(
-  'what %j keeps on one computer stays there after a negation and a move',
+  'files that %j keeps on one computer stay there after a negation and a move',
   async (settings) => {
     const { drive, a, b } = await syncedPair(peer, {
       'work/plan': 'plan',
@@ -111,13 +114,13 @@ test.each([{ ignore: ['/work/private'] }, { except: ['work/private'] }])(
   },
 )
 
-test('a pattern strands no folder under its interim name, but holds for the files in it', () => {
+test('a pattern does not strand a folder under its temporary name, but applies to the files in it', () => {
   const filter = new PathFilter('build/', { only: [], except: [] })
   expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build', true)).toBe(false)
   expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build/out', false)).toBe(true)
 })
 
-test('a pattern of one computer ends when its user takes it back, but not with lost settings', async () => {
+test('a per-computer pattern applies until its user removes it, even if settings are lost', async () => {
   const { drive, a } = await syncedPair(peer, { plan: 'plan' })
   await a.set({ ignore: ['draft', '.env'] })
   a.write({ draft: 'draft', '.env': 'secret' })
@@ -131,7 +134,7 @@ test('a pattern of one computer ends when its user takes it back, but not with l
   expect(await drive.tree()).toEqual({ plan: 'plan', draft: 'draft' })
 })
 
-test('new patterns come before the uploads, also if the old ones were just removed here', async () => {
+test('new patterns are applied before uploads, even if the old ones were just removed locally', async () => {
   const { drive, b } = await syncedPair(peer, { '.dpsignore': PATTERNS })
   await drive.put({ '.dpsignore': '*.log' })
   b.remove('.dpsignore')
@@ -141,7 +144,7 @@ test('new patterns come before the uploads, also if the old ones were just remov
   expect(await drive.tree()).toEqual({ '.dpsignore': '*.log' })
 })
 
-test('on a disk that folds case, an ignored file is no edit of a removed one', async () => {
+test('on a case-insensitive disk, an ignored file is not treated as an edit of a removed one', async () => {
   const drive = new Drive(peer)
   const a = await drive.computer('a', {
     disk: (root) => foldingDisk(root, (name) => name.toLowerCase()),

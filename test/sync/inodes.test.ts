@@ -12,7 +12,10 @@ import { Drive } from './computer.js'
 
 const OFFSET = 2n ** 63n
 
-/** Stands in for NTFS by adding `OFFSET` to all ids. As plain numbers, thousands of neighbours are then equal. */
+/**
+ * Stands in for NTFS by adding `OFFSET` to all ids. As plain numbers, thousands of neighbours are
+ * then equal.
+ */
 function useLargeIds(): void {
   for (const name of ['statSync', 'lstatSync', 'fstatSync'] as const) {
     const stat = fs[name] as (...args: unknown[]) => fs.Stats | fs.BigIntStats | undefined
@@ -37,7 +40,7 @@ afterEach(() => {
   syncBuiltinESMExports()
 })
 
-test('large ids are exact, and the times are those of a plain stat', () => {
+test('large ids are exact, and times match a plain stat', () => {
   const root = tempDir()
   writeTree(root, { new: '', old: '' })
   fs.utimesSync(`${root}/old`, new Date(-1234567), new Date(-1234567))
@@ -49,7 +52,7 @@ test('large ids are exact, and the times are those of a plain stat', () => {
   )
 })
 
-test('after the rounded ids of 0.2.0, no file is read again, and moves are recognised', async () => {
+test('upgrading from the rounded ids of 0.2.0 rereads no files, and moves are recognised', async () => {
   useLargeIds()
   const drive = new Drive(peer)
   const a = await drive.computer('a')
@@ -76,7 +79,7 @@ test('after the rounded ids of 0.2.0, no file is read again, and moves are recog
   expect((await drive.stat('z')).id).toBe(id)
 })
 
-test('folders of the same age that swap their inode numbers have not moved', async () => {
+test('folders of the same age that swap inode numbers are not treated as moved', async () => {
   const a = await new Drive(peer).computer('a')
   a.write({ 'x/1': 'one', 'y/2': 'two' })
   const stat = a.disk.stat.bind(a.disk)

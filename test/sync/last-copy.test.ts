@@ -1,5 +1,8 @@
 // @module-tag full
-/** Sync gives up no local bytes on metadata alone, and takes nothing for gone that it only could not see. */
+/**
+ * Sync gives up no local bytes on metadata alone, and takes nothing for gone that it only could not
+ * see.
+ */
 
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -44,7 +47,7 @@ const refuse = () => {
   throw new DpsError('UNAVAILABLE', 'its holder does not answer')
 }
 
-describe('a drive with damaged chunks', () => {
+describe('a drive with corrupt chunks', () => {
   const [large, small] = [randomBytes(MIB, 1), randomBytes(60 * KIB, 2)]
   const FILES = { 'old/large': contentOf(large), 'old/small': contentOf(small) }
 
@@ -76,7 +79,7 @@ describe('a drive with damaged chunks', () => {
     return { drive, a, notice, lost }
   }
 
-  test('is repaired before an unselected copy goes, also if nobody knew of the damage', async () => {
+  test('is repaired before an unselected copy is removed, even if the corruption was undetected', async () => {
     const { drive, a } = await damaged('sync')
     await a.set({ except: ['old'] })
     const steps: string[] = []
@@ -89,14 +92,14 @@ describe('a drive with damaged chunks', () => {
     await notice()
     expect(await collect(a.client.sync.listLostFiles({ path: '/elsewhere' }))).toEqual([])
     await a.set({ direction: 'download-only', except: ['old'] })
-    const reason = expect.stringContaining('the drive has lost it')
+    const reason = expect.stringContaining('the drive has lost this file')
     expect(await a.sync()).toMatchObject({ changes: 0, problems: [{ reason }, { reason }] })
     await a.set({ direction: 'two-way', except: [] })
     await drive.expectEverywhere([a], FILES)
     expect(await lost()).toEqual([])
   })
 
-  test('lists lost files of the trash only for those who may use the place of their removal', async () => {
+  test('lists lost files in the trash only to users with access to their original location', async () => {
     const { drive, notice } = await damaged('put')
     const { client, node } = drive.peer
     await notice()
@@ -114,7 +117,7 @@ describe('a drive with damaged chunks', () => {
     expect(await lostFor(['/given'])).toEqual([])
   })
 
-  test('leaves the last copy of a removed or replaced file on the computer for good', async () => {
+  test('permanently leaves the last copy of a removed or replaced file on the computer', async () => {
     const { drive, a, notice } = await damaged('sync')
     await notice()
     await drive.put({ 'old/small': 'replaced' })
@@ -128,7 +131,7 @@ describe('a drive with damaged chunks', () => {
   })
 })
 
-test('an unselected file stays, and is named, while the drive cannot read it', async () => {
+test('an unselected file is kept and reported while the drive cannot read it', async () => {
   const { a } = await syncedPair(peer, { 'old/photo': 'photo' })
   await a.set({ except: ['old'] })
   const hashFile = vi.spyOn(a.client.sync, 'hashFile').mockImplementation(refuse)
@@ -138,7 +141,7 @@ test('an unselected file stays, and is named, while the drive cannot read it', a
   expect([(await a.sync()).problems, a.tree()]).toEqual([[], {}])
 })
 
-describe('local bytes that have changed without a trace', () => {
+describe('local bytes that have changed silently', () => {
   test('are not evicted, and do not replace those in the drive', async () => {
     const { drive, a } = await syncedPair(peer, { 'old/plan': 'before' })
     changeSilently(a, 'old/plan', 'after!')
@@ -160,7 +163,7 @@ describe('local bytes that have changed without a trace', () => {
     await drive.expectEverywhere([b, a], kept)
   })
 
-  test.each([KIB, MIB])('repair no lost file of %i bytes', async (sizeBytes) => {
+  test.each([KIB, MIB])('are not used to repair a lost file of %i bytes', async (sizeBytes) => {
     const { drive, a } = await syncedPair(peer, { photo: randomBytes(sizeBytes, 3) })
     const before = await drive.stat('photo')
     vi.spyOn(ApiRemote.prototype, 'lost').mockResolvedValue([{ ...before, content: undefined }])
@@ -174,7 +177,7 @@ describe('local bytes that have changed without a trace', () => {
   })
 })
 
-test('a file that a crash has emptied replaces nothing, unlike one that the user has emptied', async () => {
+test('a file truncated by a crash replaces nothing, unlike one emptied by the user', async () => {
   const drive = new Drive(peer)
   const [a, b] = [await drive.computer('a'), await drive.computer('b')]
   a.write({ exact: 'exact', rounded: 'rounded', log: 'log' })
@@ -199,7 +202,7 @@ test('a file that a crash has emptied replaces nothing, unlike one that the user
 })
 
 describe.each(['upload-only', 'download-only'] as const)('%s with keepsRemoved', (direction) => {
-  test('keeps both files if a name is used again, and one if it has only grown', async () => {
+  test('keeps both files if a name is reused, and one if the file has only grown', async () => {
     const drive = new Drive(peer)
     const a = await drive.computer('a', { direction, keepsRemoved: true })
     const isUpload = direction === 'upload-only'
@@ -220,7 +223,7 @@ describe.each(['upload-only', 'download-only'] as const)('%s with keepsRemoved',
 })
 
 describe('an open file', () => {
-  test.runIf(process.platform === 'linux')('stays until its writer has closed it', async () => {
+  test.runIf(process.platform === 'linux')('is kept until its writer closes it', async () => {
     const written = { both: '1', 'old/evicted': '2', removed: '3', replaced: '4' }
     const { drive, a, b } = await syncedPair(peer, { ...written, read: '5' })
     const writers = Object.keys(written).map((path) => fs.openSync(a.at(path), 'a'))
@@ -246,7 +249,7 @@ describe('an open file', () => {
     })
   })
 
-  test('that the system did not tell of is rescued from the trash after a write', async () => {
+  test('that the system did not report is rescued from the trash after a write', async () => {
     const { drive, a } = await syncedPair(peer, { log: 'one' })
     await drive.put({ log: 'theirs' })
     await a.sync()
@@ -260,7 +263,7 @@ describe('an open file', () => {
   })
 })
 
-test('nothing in the local trash expires while the drive is silent, or the pair has stopped', async () => {
+test('nothing in the local trash expires while the drive is unresponsive or the pair is stopped', async () => {
   const { drive, a } = await syncedPair(peer, { plan: 'old' })
   await drive.put({ plan: 'new' })
   await a.sync()
@@ -272,7 +275,7 @@ test('nothing in the local trash expires while the drive is silent, or the pair 
   expect([(await a.sync()).halt, a.trash()]).toEqual([{ cause: 'folder-missing' }, ['plan: old']])
 })
 
-describe('a file is not gone', () => {
+describe('a file is not treated as deleted', () => {
   const FILES = { 'in/one': 'one', 'in/two': 'two' }
   function failing(): string[] {
     throw systemError('EIO', 'i/o error')
@@ -296,7 +299,7 @@ describe('a file is not gone', () => {
   })
 
   test.each(['is back without an event', 'fails'])(
-    'if its folder looks empty once, and then %s',
+    'if its folder appears empty once, and then %s',
     async (then) => {
       const { drive, a } = await syncedPair(peer, FILES)
       a.remove('in/one', 'in/two')
@@ -322,7 +325,7 @@ describe('a file is not gone', () => {
     expect([(await a.sync()).problems, await drive.tree()]).toEqual([problems, FILES])
   })
 
-  test('if the drive refuses a listing', async () => {
+  test('if the drive rejects a listing', async () => {
     const { drive, a } = await syncedPair(peer, FILES)
     await drive.put({ 'in/three': 'three' })
     vi.spyOn(a.client.namespace, 'listPath').mockImplementation(refuse)
@@ -330,7 +333,7 @@ describe('a file is not gone', () => {
     expect(a.tree()).toEqual(FILES)
   })
 
-  test('if the computer has lost the right to see it', async () => {
+  test('if the computer has lost permission to see it', async () => {
     const { drive, a } = await syncedPair(peer, { ...FILES, hidden: 'hidden' })
     const paths = [`${drive.path}/in`]
     const { secret } = await peer.client.access.createToken({

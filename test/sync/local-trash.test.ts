@@ -1,5 +1,8 @@
 // @module-tag full
-/** The local trash has a bound, and gives way to downloads, but only with bytes that the drive has got. */
+/**
+ * The local trash has a bound, and gives way to downloads, but only with bytes that the drive has
+ * got.
+ */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -60,7 +63,7 @@ async function withVersions(versions: readonly Buffer[], at = peer) {
 const versionsOf = (count: number, sizeBytes: number) =>
   Array.from({ length: count }, (_, at) => randomBytes(sizeBytes, at + 1))
 
-test('it keeps what sync has replaced or removed, for 30 days', async () => {
+test('keeps files that sync replaced or removed for 30 days', async () => {
   const { a, b } = await syncedPair(peer, { edited: 'first', 'in/removed': 'removed' })
   a.remove('in')
   for (const edited of ['second', 'third']) {
@@ -78,7 +81,7 @@ test('it keeps what sync has replaced or removed, for 30 days', async () => {
   expect([b.trash(), fs.readdirSync(b.at('.dps-sync/receipts'))]).toEqual([[], []])
 })
 
-test('it takes at most half of the free space, and a tenth after an hour; the oldest go first', async () => {
+test('uses at most half of the free space, and a tenth after an hour, evicting the oldest first', async () => {
   const versions = versionsOf(6, 100 * KIB)
   const { a } = await withVersions(versions)
   a.write({ '.dps-sync/trash/mine/note': 'not from sync' })
@@ -92,7 +95,7 @@ test('it takes at most half of the free space, and a tenth after an hour; the ol
   expect(a.trash()).toEqual([...lines('log', versions[4]!), 'note: not from sync'])
 })
 
-test('it has a limited number of folders', async () => {
+test('limits its number of folders', async () => {
   const versions = versionsOf(4, KIB)
   const { drive, a } = await withVersions(versions)
   const trash = new LocalTrash(a.pair.local, new ApiRemote(a.client, drive.path), { foldersMax: 1 })
@@ -101,7 +104,7 @@ test('it has a limited number of folders', async () => {
 })
 
 test.each(['folders', 'bytes', 'bytes after a restart'])(
-  'earlier versions of a busy file go before an older document, for the limit of %s',
+  'evicts earlier versions of a busy file before an older document, for the limit of %s',
   async (limit) => {
     const versions = versionsOf(5, 100 * KIB)
     const { drive, a } = await syncedPair(peer, { plan: 'first', log: versions[0]! })
@@ -124,7 +127,7 @@ test.each(['folders', 'bytes', 'bytes after a restart'])(
   },
 )
 
-test('small files give way by the space that they really free', async () => {
+test('evicts small files by the space they actually free', async () => {
   const files = (seed: number) =>
     Object.fromEntries(Array.from({ length: 20 }, (_, at) => [at, randomBytes(4 * KIB, seed + at)]))
   const { drive, a } = await syncedPair(peer, files(100))
@@ -139,7 +142,7 @@ test('small files give way by the space that they really free', async () => {
   expect(a.trash()).toHaveLength(10)
 })
 
-test('a pass that replaces a file reads nothing of a trash that is within its bound', async () => {
+test('a pass that replaces a file does not read a trash that is within its limit', async () => {
   const { drive, a } = await withVersions(versionsOf(3, KIB))
   await drive.put({ log: 'next' })
   const [names, isIntact] = [
@@ -155,7 +158,7 @@ describe.each([
   ['small', 100 * KIB],
   ['large', 600 * KIB],
 ])('for a %s download', (_, sizeBytes) => {
-  test('it gives up as much as is needed, and nothing if that would not be enough', async () => {
+  test('frees as much as is needed, and nothing if that would not be enough', async () => {
     const versions = versionsOf(4, sizeBytes)
     const { drive, a } = await withVersions(versions)
     await drive.put({ new: randomBytes(sizeBytes, 9) })
@@ -185,7 +188,7 @@ describe('on a full disk', () => {
   }
   const rescued = (computer: Computer) => Object.values(localTree(computer.at('.dps-sync/rescued')))
 
-  test('it keeps files that were never synced', async () => {
+  test('keeps files that were never synced', async () => {
     const { drive, a } = await syncedPair(peer, { 'in/plan': 'plan' })
     a.write({ 'in/.plan.swp': 'unsaved' })
     await peer.client.namespace.removePath({ path: `${drive.path}/in`, recursive: true })
@@ -194,7 +197,7 @@ describe('on a full disk', () => {
     expect(a.trash()).toEqual(['in/.plan.swp: unsaved'])
   })
 
-  test('it gives up files whose receipts could not be written', async () => {
+  test('evicts files whose receipts could not be written', async () => {
     const { drive, a } = await syncedPair(peer, { plan: 'first' })
     fs.symlinkSync('missing', a.at('.dps-sync/receipts'))
     await drive.put({ plan: 'second' })
@@ -206,7 +209,7 @@ describe('on a full disk', () => {
     expect(a.trash()).toEqual([])
   })
 
-  test('it rescues a file whose bytes have changed there', async () => {
+  test('rescues a file that was modified in the trash', async () => {
     const { a } = await withVersions([FIRST, SECOND])
     const path = join(a.at('.dps-sync/trash'), fs.readdirSync(a.at('.dps-sync/trash'))[0]!, 'log')
     fs.writeFileSync(path, THIRD)
@@ -215,7 +218,7 @@ describe('on a full disk', () => {
     expect(rescued(a)).toEqual([contentOf(THIRD)])
   })
 
-  test('it deletes nothing while the drive is silent, and rescues what the drive has lost', async () => {
+  test('deletes nothing while the drive is unresponsive, and rescues files the drive has lost', async () => {
     const { drive, a } = await syncedPair(peer, { log: FIRST })
     const { sha256 } = await drive.stat('log')
     await drive.put({ log: SECOND })
@@ -231,7 +234,7 @@ describe('on a full disk', () => {
     expect(rescued(a)).toEqual([contentOf(FIRST)])
   })
 
-  test('it lets nothing expire while the drive has a loss, which may have moved out of the folder', async () => {
+  test('expires nothing while the drive has lost files, which may have moved out of the folder', async () => {
     const { drive, a } = await syncedPair(peer, { log: FIRST })
     await drive.put({ log: SECOND })
     await a.sync()
@@ -245,7 +248,7 @@ describe('on a full disk', () => {
   })
 
   test.each([{ unreadable: 'lost' }, { unreadable: 'away' }, { isPastUnreadable: true }] as const)(
-    'it deletes nothing, and lists no losses, while the health of the drive has %o',
+    "deletes nothing and lists no losses while the drive's health has %o",
     async (trouble) => {
       const { a } = await withVersions([FIRST, SECOND])
       const { health } = CopiesService.prototype
@@ -262,23 +265,26 @@ describe('on a full disk', () => {
     },
   )
 
-  test.each(['trash/MINUTE', 'trash', 'receipts'])('it follows no symlink at %s', async (place) => {
-    const { drive, a } = await withVersions([FIRST, SECOND])
-    const [minute] = fs.readdirSync(a.at('.dps-sync/trash'))
-    const path = join('.dps-sync', place.replace('MINUTE', minute!))
-    const outside = join(tempDir(), 'outside')
-    fs.cpSync(a.at(path), outside, { recursive: true })
-    for (const name of ['note', '2020-01-01T0000Z']) fs.writeFileSync(join(outside, name), 'mine')
-    const before = localTree(outside)
-    a.remove(path)
-    fs.symlinkSync(outside, a.at(path))
-    if (place === 'receipts') await drive.put({ log: THIRD })
-    await a.sync()
-    await fill(a)
-    expect(localTree(outside)).toEqual(before)
-  })
+  test.each(['trash/MINUTE', 'trash', 'receipts'])(
+    'does not follow a symlink at %s',
+    async (place) => {
+      const { drive, a } = await withVersions([FIRST, SECOND])
+      const [minute] = fs.readdirSync(a.at('.dps-sync/trash'))
+      const path = join('.dps-sync', place.replace('MINUTE', minute!))
+      const outside = join(tempDir(), 'outside')
+      fs.cpSync(a.at(path), outside, { recursive: true })
+      for (const name of ['note', '2020-01-01T0000Z']) fs.writeFileSync(join(outside, name), 'mine')
+      const before = localTree(outside)
+      a.remove(path)
+      fs.symlinkSync(outside, a.at(path))
+      if (place === 'receipts') await drive.put({ log: THIRD })
+      await a.sync()
+      await fill(a)
+      expect(localTree(outside)).toEqual(before)
+    },
+  )
 
-  test('it leaves foreign names among the receipts alone, and still gives way', async () => {
+  test('ignores unknown names among the receipts, and still frees space', async () => {
     const { a } = await withVersions([FIRST, SECOND])
     const foreign = { '@eaDir/index': 'x', '2020-01-01T0000Z/in': 'x', note: 'x' }
     for (const [path, text] of Object.entries(foreign))
@@ -288,7 +294,7 @@ describe('on a full disk', () => {
     expect([a.trash(), fs.readdirSync(a.at('.dps-sync/receipts')).length]).toEqual([[], 3])
   })
 
-  test('it keeps what a restored drive has never had, also after the merge', async () => {
+  test('keeps files that a restored drive never had, even after the merge', async () => {
     const first = await startPeer('restored')
     const { drive, a } = await withVersions([FIRST, SECOND], first)
     await first.node.stop()

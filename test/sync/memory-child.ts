@@ -1,4 +1,7 @@
-/** The script of `memory.test.ts`. It gets a folder for its database, and prints its figures as JSON. */
+/**
+ * The script of `memory.test.ts`. It gets a folder for its database, and prints its figures as
+ * JSON.
+ */
 import { createHash } from 'node:crypto'
 import { getHeapStatistics } from 'node:v8'
 import { systemClock } from '../../src/base/index.js'
@@ -54,7 +57,7 @@ async function scan({ tree }: PairState, onLastFile = () => {}): Promise<void> {
   const filter = new PathFilter('', { only: [], except: [] })
   const transfers = { defersChange: () => false }
   const scanning = new LocalScan({ tree, local, filter, traits: TRAITS, transfers }, {})
-  await scanning.look(new Map([[tree.root, true]]))
+  await scanning.collect(new Map([[tree.root, true]]))
   scanning.apply()
 }
 

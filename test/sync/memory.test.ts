@@ -10,10 +10,11 @@ import { ItemsById } from '../../src/sync/plan/items-by-id.js'
 import { bundleScript } from '../support/child-script.js'
 import { tempDir } from '../support/temp.js'
 
-test('a file takes less than 400 bytes before and after its upload and after a start, and a scan adds little', async () => {
+test('a file uses less than 400 bytes before and after upload and after a restart, and a scan adds little', async () => {
   const script = join(tempDir(), 'memory.mjs')
   await bundleScript(join(import.meta.dirname, 'memory-child.ts'), script)
-  // The figures depend on what V8 has compiled by then. So neither other tests nor a thread of the compiler may take part.
+  // The figures depend on what V8 has compiled by then. So neither other tests nor a thread of the
+  // compiler may take part.
   const args = ['--expose-gc', '--single-threaded', script, tempDir()]
   const { stdout } = await promisify(execFile)(process.execPath, args)
   const { planned, uploaded, loaded, scanning, counts } = JSON.parse(stdout)
@@ -25,7 +26,7 @@ test('a file takes less than 400 bytes before and after its upload and after a s
   expect(scanning).toBeLessThan(130)
 })
 
-test('the table of ids behaves like a map', () => {
+test('the id table behaves like a map', () => {
   const step = fc.tuple(fc.nat(39), fc.option(fc.nat(59), { freq: 3 }))
   const property = fc.property(fc.array(step, { size: 'large' }), (steps) => {
     const items = Array.from({ length: 40 }, (_, key) => new SyncItem(key, false))

@@ -53,7 +53,7 @@ test('a pair without the patterns syncs everything', async () => {
   expect(await drive.tree()).toEqual({ ...USERS, ...SYSTEMS })
 })
 
-test('thumbnails do not keep a removed folder, but follow it into the trash', async () => {
+test("thumbnails do not block a folder's removal, but follow it into the trash", async () => {
   const { drive, nas } = await start(NAS_PATTERNS)
   await peer.client.namespace.removePath({ path: `${drive.path}/album`, recursive: true })
   expect(await nas.sync()).toMatchObject({ problems: [], pending: 0 })
@@ -61,13 +61,13 @@ test('thumbnails do not keep a removed folder, but follow it into the trash', as
   expect(nas.trash()).toContain('album/@eaDir/1.jpg/SYNOPHOTO_THUMB_M.jpg: thumbnail')
 })
 
-test('the patterns leave nothing behind when the pair ends', async () => {
+test('the patterns leave nothing behind when the pair is removed', async () => {
   const { nas } = await start(NAS_PATTERNS)
   await releaseFolder(nas.pair)
   expect(readdirSync(nas.pair.local)).not.toContain('.dps-sync')
 })
 
-test('thumbnails that another computer has uploaded do not keep a removed folder', async () => {
+test("thumbnails uploaded by another computer do not block a folder's removal", async () => {
   const { drive, nas } = await start(NAS_PATTERNS)
   await drive.put({ 'album/._1.jpg': 'attributes', 'album/@eaDir/1.jpg/thumb.jpg': 'thumbnail' })
   await nas.sync()
@@ -89,7 +89,7 @@ test.each(['#recycle', '#snapshot', '._folder'])(
   },
 )
 
-test('the unfinished copy of a move is reported, and does not keep a removed folder', async () => {
+test("the unfinished copy from a move is reported, and does not block a folder's removal", async () => {
   const { drive, nas } = await start(NAS_PATTERNS)
   nas.write({ 'album/.dps-move-1a2b3c4d/part': 'part' })
   expect((await nas.sync()).problems).toMatchObject([{ path: 'album/.dps-move-1a2b3c4d' }])

@@ -18,7 +18,7 @@ function desktop() {
   /** @returns what is shown while the pair has this status */
   const during = async (ms: number, status: Partial<SyncStatus>) => {
     for (const endMs = state.nowMs + ms; state.nowMs < endMs; state.nowMs += 5_000)
-      await notifier.look([{ pair, status: { ...NEW_STATUS, ...status } }])
+      await notifier.notifyDue([{ pair, status: { ...NEW_STATUS, ...status } }])
     return state.shown.splice(0)
   }
   return { state, during }
@@ -26,11 +26,11 @@ function desktop() {
 
 const ASKING = { state: 'asking', message: 'why' } as const
 
-test('trouble is told soon, once, and again while it lasts', async () => {
+test('a problem is notified promptly, once, and again if it persists', async () => {
   const { during } = desktop()
   expect(await during(5_000, ASKING), 'too short').toEqual([])
   expect(await during(MINUTE_MS, {})).toEqual([])
-  expect(await during(4 * HOUR_MS, ASKING)).toEqual(['“docs” waits for your answer: why'])
+  expect(await during(4 * HOUR_MS, ASKING)).toEqual(['“docs” is waiting for your answer: why'])
   expect(await during(HOUR_MS, ASKING)).toHaveLength(1)
   const problems = [{ path: 'b', reason: 'no room' }]
   const rest = { conflictCount: 1, conflicts: ['a'], problemCount: 2, problems }
@@ -39,7 +39,7 @@ test('trouble is told soon, once, and again while it lasts', async () => {
   ])
 })
 
-test('a new question is told at once, and one that grows is not', async () => {
+test('a new question is notified immediately, but a growing one is not', async () => {
   const { during } = desktop()
   const told = []
   for (const id of ['first.a', 'first.b', 'second.a']) {
@@ -49,7 +49,7 @@ test('a new question is told at once, and one that grows is not', async () => {
   expect(told).toEqual([1, 0, 1])
 })
 
-test('trouble that flaps or grows is no flood', async () => {
+test('a flapping or growing problem does not cause a flood of notifications', async () => {
   const { during } = desktop()
   const shown = []
   for (let turn = 1; turn <= 120; turn++)
@@ -57,7 +57,7 @@ test('trouble that flaps or grows is no flood', async () => {
   expect(shown).toHaveLength(4)
 })
 
-test('without a desktop, it is told when there is one', async () => {
+test('notifications are deferred until a desktop is available', async () => {
   const { state, during } = desktop()
   state.isThere = false
   await during(HOUR_MS, ASKING)
@@ -68,7 +68,7 @@ test('without a desktop, it is told when there is one', async () => {
   expect(await notifyDesktop({ title: 't', lines: [] })).toBe(false)
 })
 
-test('a name is never an option, a script, markup or another line', () => {
+test('a name is never interpreted as an option, a script, markup or another line', () => {
   const lines = ['-u <b>&"$(x)\\n\n\u202e\0', 'x'.repeat(999)]
   const rest = `\n${'x'.repeat(200)}…`
   const on = (platform: NodeJS.Platform) => notificationCommand({ title: 't', lines }, platform)

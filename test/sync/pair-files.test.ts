@@ -6,7 +6,7 @@ import { tempDir } from '../support/temp.js'
 
 const PAIR = { id: '0123456789abcdef', local: '/here', remote: '/there' } as SyncPair
 
-test('the copy of the settings keeps a pair, unless release 0.2.0 has removed the pair', async () => {
+test('the settings copy preserves a pair, unless release 0.2.0 has removed the pair', async () => {
   const files = new PairFiles(tempDir())
   await files.write(PAIR)
   rmSync(join(files.folder, `${PAIR.id}.json`))
@@ -16,7 +16,7 @@ test('the copy of the settings keeps a pair, unless release 0.2.0 has removed th
 })
 
 test.each(['{"id":"a","qort":4000}', '{"id":"a","port":94000}', '\0'])(
-  'a corrupt port file names no daemon: %j',
+  'a corrupt port file yields no daemon: %j',
   async (text) => {
     const files = new PairFiles(tempDir())
     await files.write(PAIR)

@@ -1,4 +1,7 @@
-/** What the daemon says about a process that is silent or has ended, and what the log of a pair keeps. */
+/**
+ * What the daemon says about a process that is silent or has ended, and what the log of a pair
+ * keeps.
+ */
 import type { ChildProcess } from 'node:child_process'
 import { EventEmitter } from 'node:events'
 import * as fs from 'node:fs'
@@ -37,11 +40,14 @@ async function start() {
   return { files, child, spawn, live, status: () => files.readStatus(id) }
 }
 
-test('a silent process is first not synced, then stopped, and makes a pass when it is back', async () => {
+test('an unresponsive process is shown as not synced, then as stopped, and runs a pass when it recovers', async () => {
   const { files, child, live, status } = await start()
   await Promise.all([live.check(), vi.advanceTimersByTimeAsync(3_000)])
-  const message = expect.stringContaining('does not answer')
-  expect(status()).toMatchObject({ state: 'syncing', message })
+  const message = expect.stringContaining('is not responding')
+  expect(status()).toMatchObject({
+    state: 'syncing',
+    message: 'waiting for the local folder to respond',
+  })
   await vi.advanceTimersByTimeAsync(17_000)
   expect(status()).toMatchObject({ state: 'stopped', message })
   child.emit('message', 'checked')
@@ -61,7 +67,7 @@ test('a process that lists a slow folder does not count as hung', async () => {
   }
 })
 
-test('a process that has crashed is named, and started again', async () => {
+test('a crashed process is reported and restarted', async () => {
   const { child, spawn, live, status } = await start()
   child.emit('exit', null, 'SIGKILL')
   expect(status()).toMatchObject({ state: 'stopped', message: expect.stringContaining('SIGKILL') })
@@ -69,7 +75,7 @@ test('a process that has crashed is named, and started again', async () => {
   expect(spawn).toHaveBeenCalledTimes(2)
 })
 
-test('a process that crashes again and again is started less often, until it has synced', async () => {
+test('a process that keeps crashing is restarted with backoff until it has synced', async () => {
   const { child, spawn, live, status } = await start()
   const crash = () => {
     child.emit('exit', null, 'SIGABRT')
@@ -77,7 +83,7 @@ test('a process that crashes again and again is started less often, until it has
   }
   for (let crashes = 0; crashes < 3; crashes++) crash()
   expect(spawn).toHaveBeenCalledTimes(3)
-  expect(status().message).toContain('after 1 minute')
+  expect(status().message).toContain('in 1 minute')
   await vi.advanceTimersByTimeAsync(60_000)
   live.start()
   child.emit('message', SYNCED)

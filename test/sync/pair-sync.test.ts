@@ -37,7 +37,7 @@ test('a first pass merges both sides, and deletes nothing', async () => {
   })
 })
 
-test('times, executable bits, symlinks and empty folders arrive, and so do their changes', async () => {
+test('times, executable bits, symlinks and empty folders are synced, and so are changes to them', async () => {
   const tree = { run: 'run', none: '', 'empty/': '', link: '-> empty', out: '-> /not/there' }
   const drive = new Drive(peer)
   const [a, b] = [await drive.computer('a'), await drive.computer('b')]
@@ -62,7 +62,7 @@ test('times, executable bits, symlinks and empty folders arrive, and so do their
   expect(attributes(a.at('run'))).toEqual([false, 1_500_000_000_000])
 })
 
-test('nothing is written through a symlink that has taken the place of a folder', async () => {
+test('nothing is written through a symlink that has replaced a folder', async () => {
   const { drive, a } = await syncedPair(peer, { 'in/old': 'old' })
   const outside = tempDir()
   await drive.put({ 'in/new': 'new' })
@@ -75,7 +75,7 @@ test('nothing is written through a symlink that has taken the place of a folder'
   expect(fs.readdirSync(outside)).toEqual([])
 })
 
-test('one undo takes back one pass, with all kinds of changes', async () => {
+test('one undo reverts one pass, with all kinds of changes', async () => {
   const first = { edited: 'old', removed: 'removed', 'folder/moved': 'moved' }
   const { drive, a, b } = await syncedPair(peer, first)
   a.write({ earlier: 'stays' })
@@ -131,7 +131,7 @@ describe('a large file', () => {
     }
   })
 
-  test('that `put` has stored sends only the chunks that were overwritten, in both directions', {
+  test('stored with `put` sends only the overwritten chunks, in both directions', {
     tags: 'slow',
   }, async () => {
     const drive = new Drive(peer)
@@ -149,9 +149,10 @@ describe('a large file', () => {
     expect(a.tree()).toEqual({ film: contentOf(film) })
   })
 
-  // A node waits many seconds for lost chunks, so the client gives its answers here. sync-service.test.ts checks them.
+  // A node waits many seconds for lost chunks, so the client gives its answers here.
+  // sync-service.test.ts checks them.
   test.each(['listed', 'read'])(
-    'is sent whole if the chunks of the version that it replaces cannot be %s',
+    'is sent in full if the chunks of the previous version cannot be %s',
     async (what) => {
       const drive = new Drive(peer)
       await drive.put({ film: original })
@@ -180,7 +181,7 @@ describe('a large file', () => {
 test.each([
   ['small files', Object.fromEntries([1, 2, 3, 4].map((i) => [i, randomBytes(150 * KIB, i)]))],
   ['a large file', { film: randomBytes(600 * KIB, 5) }],
-])('a limit for the bandwidth slows down %s, in both directions', async (_, files) => {
+])('a bandwidth limit slows down %s, in both directions', async (_, files) => {
   const drive = new Drive(peer)
   const limited = { limitBytesPerSecond: 1000 * KIB }
   const [a, b] = [await drive.computer('a', limited), await drive.computer('b', limited)]
@@ -194,14 +195,14 @@ test.each([
   expect(b.tree()).toEqual(a.tree())
 })
 
-describe('a file that cannot be synced is named, and holds up no other:', () => {
-  test('above a quota', async () => {
+describe('a file that cannot be synced is reported, and does not block others:', () => {
+  test('over quota', async () => {
     const { drive, a } = await syncedPair(peer, {})
     await peer.client.namespace.setQuota({ path: drive.path, limitBytes: 1000 })
     const large = randomBytes(MIB, 6)
     const files = { a: 'fits', b: 'x'.repeat(2000), c: 'fits too' }
     a.write({ ...files, large })
-    const reason = expect.stringContaining('may have 1000 B')
+    const reason = expect.stringMatching(/is full \(the limit for .* is 1000 B\)/)
     const problems = [
       { path: 'b', reason },
       { path: 'large', reason },
@@ -241,7 +242,9 @@ describe('a file that cannot be synced is named, and holds up no other:', () => 
     fs.writeFileSync(Buffer.concat([Buffer.from(a.at('caf')), Buffer.of(0xe9)]), 'Latin-1')
     const fine = { 'caf\ufffd': 'a replacement character', 'new\nline %2e?#': 'odd' }
     a.write(fine)
-    const problems = [{ path: expect.stringMatching(/^caf/), reason: 'its name is not UTF-8' }]
+    const problems = [
+      { path: expect.stringMatching(/^caf/), reason: 'its name is not valid UTF-8' },
+    ]
     expect([(await a.sync()).problems, await drive.tree()]).toEqual([problems, fine])
   })
 })
@@ -250,7 +253,7 @@ test.each([
   ['has no manifest', (name: string) => name.startsWith('MANIFEST')],
   ['has a damaged log', (name: string) => name.endsWith('.log')],
   ['has damaged tables', (name: string) => name.endsWith('.ldb')],
-])('a database that %s is replaced, and nothing is deleted or doubled', async (_, isDamaged) => {
+])('a database that %s is replaced, and nothing is deleted or duplicated', async (_, isDamaged) => {
   const files = manyFiles(5, 'in/')
   const drive = new Drive(peer)
   const a = await drive.computer('a')
@@ -304,7 +307,7 @@ describe('a pair', () => {
     expect([a.tree(), await drive.tree()]).toEqual([{ top: 'top', 'x/one': 'edited' }, all])
   })
 
-  test('is not synced while an unselected folder has a file that the drive lacks', async () => {
+  test('is not synced while an unselected folder has a file that is missing from the drive', async () => {
     const { a } = await syncedPair(peer, FILES)
     await a.set({ except: ['x'] })
     a.write({ 'x/deep/unsent': 'only here' })
@@ -316,7 +319,7 @@ describe('a pair', () => {
     expect(a.files.readStatus(a.pair.id).state).toBe('synced')
   })
 
-  test('deletes no file because it is ignored now', async () => {
+  test('does not delete a file because it has become ignored', async () => {
     const { drive, a, b } = await syncedPair(peer, FILES)
     a.write({ '.dpsignore': 'x/\n*.log\n' })
     b.write({ 'build.log': 'log' })

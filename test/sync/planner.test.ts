@@ -175,7 +175,7 @@ test.for<
   expect([textOf(pair.local), textOf(pair.remote)]).toEqual([local, remote])
 })
 
-test('planner: makes no second conflict copy with the same bytes', () => {
+test('planner: does not create a second conflict copy with the same content', () => {
   const pair = pairWith('', 'a=1', 'a=2')
   pair.sync()
   pair.local.write('a', '1')
@@ -255,7 +255,7 @@ describe('planner, on random trees', () => {
     fc.assert(property, { numRuns: 400 })
   }
 
-  test('both sides become equal, and keep each content that no side has replaced or removed', () => {
+  test('both sides converge, and keep all content that neither side replaced or removed', () => {
     forAll((pair, sync) => {
       const [local, remote] = [contentsOf(pair.local), contentsOf(pair.remote)]
       const wanted = [...local, ...remote].filter(
@@ -285,7 +285,7 @@ describe('planner, on random trees', () => {
     ['an upload-only', UPLOAD_ONLY, 'local', 'remote'],
     ['a download-only', DOWNLOAD_ONLY, 'remote', 'local'],
   ] as const)(
-    '%s pair leaves its source alone, and copies all that is new',
+    '%s pair leaves its source alone, and copies everything new',
     ([, rules, from, to]) => {
       forAll((pair, sync) => {
         const before = pair[from].list()
@@ -306,7 +306,7 @@ describe('planner, on random trees', () => {
     })
   })
 
-  test('without bases, the sides are merged and keep all contents', () => {
+  test('without bases, the sides are merged and keep all content', () => {
     forAll((old) => {
       const pair = new Pair()
       for (const side of SIDES) for (const line of old[side].list()) pair[side].edit(line)
@@ -317,7 +317,7 @@ describe('planner, on random trees', () => {
     })
   })
 
-  test('with an unselected folder, each new local content stays on one side', () => {
+  test('with an unselected folder, all new local content is kept on one side', () => {
     forAll((pair, sync) => {
       const fresh = contentsOf(pair.local).filter((each) => each.startsWith('local'))
       expect(sync(WITHOUT_X).pending.items).toBe(0)
@@ -326,7 +326,7 @@ describe('planner, on random trees', () => {
     })
   })
 
-  test('planning changes nothing, and gives the same plan again', () => {
+  test('planning has no side effects, and is deterministic', () => {
     forAll(({ tree }) => {
       const summary = () => {
         const { actions, corrections, pending } = planSync(tree, RULES)
@@ -340,12 +340,12 @@ describe('planner, on random trees', () => {
   })
 })
 
-describe('of 10,200 new files', () => {
+describe('with 10,200 new files', () => {
   const MANY = Array.from({ length: 10_200 }, (_, at) => `new-${at}=1`).join(' ')
   const namesIn = ({ actions }: SyncPlan) =>
     actions.map(({ item }) => (item.local ?? item.remote)!.name)
 
-  test('a plan has 10,000, the newest and the running ones, and counts all', () => {
+  test('a plan includes 10,000, including the newest and those in progress, and counts them all', () => {
     const { tree } = pairWith('', MANY, '')
     const plan = planSync(tree, { ...RULES, isRunning: ({ local }) => local!.name === 'new-10050' })
     expect(plan.actions.length).toBe(10_101)
@@ -353,13 +353,13 @@ describe('of 10,200 new files', () => {
     expect(plan.pending).toEqual({ items: 10_200, sizeBytes: 10_200 })
   })
 
-  test('none holds up an edit or new patterns', () => {
+  test('an edit or new patterns are not delayed', () => {
     const others = MANY.replaceAll('new', 'other')
     const { tree } = pairWith('edited=1', 'edited=2', `${MANY} .dpsignore=1 ${others}`)
     expect(namesIn(planSync(tree, RULES))).toEqual(expect.arrayContaining(['edited', '.dpsignore']))
   })
 
-  test('a removal waits until one plan has all that are left', () => {
+  test('a removal waits until all remaining files fit in one plan', () => {
     const pair = pairWith('gone=1', `-gone ${MANY}`, '')
     const plan = planSync(pair.tree, RULES)
     expect(namesIn(plan)).not.toContain('gone')

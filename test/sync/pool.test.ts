@@ -21,7 +21,7 @@ beforeAll(async () => {
   peer = await startPeer('pool')
 })
 
-describe('on a stand-in for a pool', () => {
+describe('on a simulated pool', () => {
   async function start(settings: ComputerOptions = {}) {
     const drive = new Drive(peer)
     const nas = await drive.computer('nas', settings)
@@ -70,7 +70,7 @@ describe('on a stand-in for a pool', () => {
     { direction: 'upload-only', keepsRemoved: true, choice: undefined, isStopped: true },
     { direction: 'upload-only', keepsRemoved: false, choice: 'merge', isStopped: false },
     { direction: 'two-way', keepsRemoved: false, choice: 'apply', isStopped: true },
-  ] as const)('asks before it uploads what a lost .dpsignore ignored: %o', async (each) => {
+  ] as const)('asks before uploading files that a lost .dpsignore ignored: %o', async (each) => {
     const { choice, isStopped, ...settings } = each
     const { drive, nas, loseDisk } = await start(settings)
     loseDisk('.dpsignore')
@@ -86,7 +86,7 @@ describe('on a stand-in for a pool', () => {
     expect(await drive.tree()).toHaveProperty('secret')
   })
 
-  test('asks before it uploads what a .dpsignore ignored that was lost with the marker', async () => {
+  test('asks before uploading files ignored by a .dpsignore that was lost with the marker', async () => {
     const { drive, nas, loseDisk } = await start({ direction: 'upload-only' })
     loseDisk('.dpsignore', '.dps-sync')
     nas.restart()
@@ -107,7 +107,7 @@ describe('on a stand-in for a pool', () => {
     expect(await ask(nas)).toMatchObject({ removed: 1, hasDiskChanged: true })
   })
 
-  test('a folder that is unreadable and has nothing synced causes no questions', async () => {
+  test('an unreadable folder with no synced files needs no confirmation', async () => {
     const { nas, unreadable, loseDisk } = await start()
     unreadable.add('lost+found')
     loseDisk()
@@ -181,7 +181,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
   })
 
   test.for(['absolute', 'relative'])(
-    'the pair asks if an overlayfs lacks a lower disk with a path that is %s',
+    'the pair asks if an overlayfs is missing a lower disk with a path that is %s',
     async (form, { skip }) => {
       skip(!fs.readFileSync('/proc/filesystems', 'utf8').includes('overlay'), 'needs overlayfs')
       const { disks } = mergerfsPool()
@@ -202,7 +202,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     },
   )
 
-  test('the pair asks even if the folder was created again in the place of the disk', async () => {
+  test('the pair asks even if the folder was recreated in place of the disk', async () => {
     const { nas, disk } = await start()
     disk.unmount()
     fs.mkdirSync(join(disk.path, 'home'))
@@ -212,7 +212,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
   test.each([
     ['apply', FIRST],
     ['merge', { ...FIRST, ...SECOND }],
-  ] as const)('after the answer %s, removals are ordinary again', async (choice, tree) => {
+  ] as const)('after the answer %s, removals are handled normally again', async (choice, tree) => {
     const { drive, nas, disk } = await start()
     fs.mkdirSync(join(disk.path, 'home/empty'))
     await nas.sync()
@@ -256,7 +256,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     expect(nas.tree()).toEqual(await drive.tree())
   })
 
-  test('what the .dpsignore on a lost disk ignores is not uploaded', async () => {
+  test('files ignored by the .dpsignore on a lost disk are not uploaded', async () => {
     const { drive, nas, disk } = await start({}, { second: { '.dpsignore': 'secret\n' } })
     nas.write({ 'photos/secret': 'secret' })
     await nas.sync()
@@ -268,7 +268,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     expect(await drive.tree()).toEqual(before)
   })
 
-  test('a disk without synced files leaves and joins without a question', async () => {
+  test('a disk without synced files leaves and joins without confirmation', async () => {
     const { nas, disk } = await start({}, { second: { 'Thumbs.db': '' } })
     disk.unmount()
     await expectNoQuestion(nas)
@@ -279,7 +279,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     await expectNoQuestion(nas)
   })
 
-  test('files are downloaded, replaced, moved and removed where a rename gives EXDEV', async () => {
+  test('files are downloaded, replaced, moved and removed when rename fails with EXDEV', async () => {
     const second = {
       'x/edited': 'old',
       'x/removed': 'old',
@@ -323,7 +323,7 @@ describe.skipIf(!canMountPool())('on mergerfs', () => {
     expect(openFiles()(name, inodeOf(name))).toBe(true)
   })
 
-  test('a tmpfs that shrinks, and a mount point in it that goes away, cause no question', async () => {
+  test('a shrinking tmpfs and a disappearing mount point in it need no confirmation', async () => {
     const local = tempDir()
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=400M', 'dps', local])
     cleanUp(() => void execFileSync('umount', ['--lazy', local]))

@@ -1,4 +1,7 @@
-/** A simulated disk loses its power right after each save of a pass. The drive must keep what it has acknowledged. */
+/**
+ * A simulated disk loses its power right after each save of a pass. The drive must keep what it has
+ * acknowledged.
+ */
 import { expect, test } from 'vitest'
 import { type RecordStore, SyncEngine } from '../../src/sync/engine/index.js'
 import { MemoryCluster, remoteOf } from '../sim/sync/cluster.js'
@@ -36,7 +39,10 @@ class Laptop {
     this.disk = disk
   }
 
-  /** Starts a process, and syncs. @returns false if the power has failed, which it does after so many saves */
+  /**
+   * Starts a process, and syncs. @returns false if the power has failed, which it does after so
+   * many saves
+   */
   async sync(saves = Infinity): Promise<boolean> {
     const records = this.#records
     const store: RecordStore = {
@@ -60,7 +66,7 @@ class Laptop {
       {
         disk: this.disk,
         remote: remoteOf(this.cluster, nothing, nothing),
-        trash: { addReceipt: nothing, makeRoom: async () => {} },
+        trash: { addReceipt: nothing, freeUpSpace: async () => {} },
         clock: { now, monotonicMs: now },
         newId: () => `id ${++this.#ids}`,
       },
@@ -117,24 +123,27 @@ const TEARS: Record<string, (data: string) => string> = {
 const filesOf = (side: MemoryCluster | MemoryDisk) =>
   Object.fromEntries(side.entries().map(([path, { data }]) => [path, data]))
 
-test.for(Object.keys(CHANGES))('a power cut after %s costs the drive nothing', async (change) => {
-  for (const [name, tear] of Object.entries(TEARS)) {
-    for (let saves = 1, isDone = false; !isDone; saves++) {
-      const laptop = new Laptop()
-      const { disk, cluster } = laptop
-      disk.create('old', disk.newNode('file', 'old text', 0o644))
-      await laptop.sync()
-      CHANGES[change]!(laptop)
-      isDone = await laptop.sync(saves)
-      const [acknowledged, written] = [filesOf(cluster), filesOf(disk)]
-      disk.losePower(tear)
-      await laptop.sync()
-      const what = `${name} after ${saves} saves`
-      // A version that the user has replaced may go, but only for the complete new one.
-      for (const [path, data] of Object.entries(acknowledged))
-        expect([data, written[path]], what).toContain(filesOf(cluster)[path])
-      expect(filesOf(disk), what).toEqual(filesOf(cluster))
-      if (isDone) expect(filesOf(cluster), what).toEqual(written)
+test.for(Object.keys(CHANGES))(
+  'a power cut after %s loses no data in the drive',
+  async (change) => {
+    for (const [name, tear] of Object.entries(TEARS)) {
+      for (let saves = 1, isDone = false; !isDone; saves++) {
+        const laptop = new Laptop()
+        const { disk, cluster } = laptop
+        disk.create('old', disk.newNode('file', 'old text', 0o644))
+        await laptop.sync()
+        CHANGES[change]!(laptop)
+        isDone = await laptop.sync(saves)
+        const [acknowledged, written] = [filesOf(cluster), filesOf(disk)]
+        disk.losePower(tear)
+        await laptop.sync()
+        const what = `${name} after ${saves} saves`
+        // A version that the user has replaced may go, but only for the complete new one.
+        for (const [path, data] of Object.entries(acknowledged))
+          expect([data, written[path]], what).toContain(filesOf(cluster)[path])
+        expect(filesOf(disk), what).toEqual(filesOf(cluster))
+        if (isDone) expect(filesOf(cluster), what).toEqual(written)
+      }
     }
-  }
-})
+  },
+)

@@ -27,7 +27,7 @@ print(flush=True)
 sys.stdin.read()`
 
 test.runIf(process.platform === 'linux' && hasProgram('python3'))(
-  'a file that is mapped for writing is open, also without a descriptor',
+  'a file mapped for writing counts as open, even without a descriptor',
   async () => {
     const cwd = tempDir()
     writeTree(cwd, { 'my data': 'written', 'in/my data': 'read' })

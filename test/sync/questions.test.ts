@@ -41,8 +41,8 @@ function spread(computer: Computer, paths: string[], days: number): void {
   }
 }
 
-describe('while a pair asks', () => {
-  test('all else goes on in both directions, and nothing of the question, however long it takes', async () => {
+describe('while a pair awaits confirmation', () => {
+  test('everything else syncs in both directions, but the held changes wait indefinitely', async () => {
     const others = { mine: 'one', theirs: 'one', gone: 'one', moved: 'one', 'old/saved': 'saved' }
     const { drive, a, b } = await syncedPair(peer, { ...OLD, ...others })
     fs.mkdirSync(a.at('old/empty'))
@@ -77,7 +77,7 @@ describe('while a pair asks', () => {
     expect(await drive.tree()).toEqual(a.tree())
   })
 
-  test('what ransomware does later joins the question, and the edits of a person do not', async () => {
+  test("later ransomware changes are added to the question, but a user's edits are not", async () => {
     const files = letters(30)
     const { drive, a } = await syncedPair(peer, { ...files, photo: Buffer.alloc(600, 1) })
     const encrypt = (at: number) => a.write({ [`${at}.txt`]: randomBytes(400) })
@@ -109,7 +109,7 @@ describe('while a pair asks', () => {
     expect(b.tree()).toEqual(files)
   })
 
-  test('files that come back here, and are removed in the drive, are asked about again', async () => {
+  test('files that reappear locally and are removed in the drive need confirmation again', async () => {
     const { drive, a } = await syncedPair(peer, OLD)
     a.move('old', '../aside')
     await ask(a)
@@ -119,7 +119,7 @@ describe('while a pair asks', () => {
     expect(await ask(a)).toMatchObject({ side: 'local', removed: 25 })
   })
 
-  test('about ignored files, the others travel', async () => {
+  test('for ignored files, other files still sync', async () => {
     const { drive, a, b } = await syncedPair(peer, { '.dpsignore': 'private', plan: 'one' })
     b.write({ 'private/key': 'secret' })
     await b.sync()
@@ -142,7 +142,7 @@ describe('after a week', () => {
     return { drive, a, b }
   }
 
-  test('of ordinary edits, neither their computer nor another one asks', async () => {
+  test('of ordinary edits, no computer asks for confirmation', async () => {
     const { a, b } = await lastMonth()
     a.write(letters(35, 'new'))
     spread(a, Object.keys(letters(35)), 7)
@@ -154,7 +154,7 @@ describe('after a week', () => {
     expect(b.tree()).toEqual(a.tree())
   })
 
-  test('of edits, the removal of the same files still asks on each computer', async () => {
+  test('of edits, removing the same files still needs confirmation on each computer', async () => {
     const { a, b } = await lastMonth()
     const edited = letters(35, 'new')
     a.write(edited)
@@ -170,7 +170,7 @@ describe('after a week', () => {
   test.each([
     ['in place', ''],
     ['with new names', '.locked'],
-  ])('of slow ransomware %s, both ask', async (_, extension) => {
+  ])('of slow ransomware %s, both computers ask for confirmation', async (_, extension) => {
     const { a, b } = await lastMonth()
     const names = Object.keys(letters(40))
     const encrypt = (some: string[]) => {
@@ -196,7 +196,7 @@ describe('after a week', () => {
   })
 })
 
-test('encrypted files with new names do not raise the limit, and the question names them', async () => {
+test('encrypted files with new names do not raise the limit, and the question lists them', async () => {
   const files = letters(100)
   const { drive, a } = await syncedPair(peer, files)
   const names = Object.keys(files).slice(0, 70)
@@ -211,7 +211,7 @@ test('encrypted files with new names do not raise the limit, and the question na
   expect(await drive.tree()).toMatchObject(files)
 })
 
-test('a question about more files than are examined also says that they look encrypted', async () => {
+test('a question about more files than were sampled still says that they look encrypted', async () => {
   const names = Array.from({ length: 1001 }, (_, at) => `${at}.txt`)
   const { a } = await syncedPair(peer, Object.fromEntries(names.map((name) => [name, 'text'])))
   const noise = randomBytes(4000)
@@ -220,7 +220,7 @@ test('a question about more files than are examined also says that they look enc
   expect((await ask(a)).encrypted).toBeGreaterThan(0)
 })
 
-test('the bytes tell what has happened to a file', () => {
+test("a file's content reveals what happened to it", () => {
   const [text, noise] = [Buffer.from(prose('ü')), () => randomBytes(600)]
   const zip = (body: Buffer) => Buffer.concat([Buffer.from('PK\x03\x04'), Buffer.alloc(99), body])
   const harms = (before: Buffer, ...afters: (Buffer | string)[]) =>
@@ -258,7 +258,7 @@ describe('a decision for all computers', () => {
     expect(await ask(b)).toMatchObject({ removed: 25, replaced: 1 })
   })
 
-  test('allows nothing that the person has not seen, and no later question', async () => {
+  test('allows nothing that the user has not seen, and does not answer later questions', async () => {
     const { a, b } = await syncedPair(peer, OLD)
     a.move('old', '../aside')
     const first = await ask(a)
@@ -279,14 +279,14 @@ describe('a decision for all computers', () => {
   test.each([
     { path: 'tmp', isFolder: true, removed: 25, replaced: 0 },
     { path: 'old', isFolder: false, removed: 25, replaced: 0 },
-  ])('allows nothing else by the id that another device has copied: $path', async (place) => {
+  ])('allows nothing else if another device has copied its id: $path', async (place) => {
     const { a } = await syncedPair(peer, OLD)
     a.remove('old')
     decide({ ...(await ask(a)), places: [place] }, 'apply')
     expect(await ask(a)).toMatchObject({ removed: 25 })
   })
 
-  test('allows nothing again after an undo', async () => {
+  test('no longer applies after an undo', async () => {
     const { drive, a } = await syncedPair(peer, OLD)
     a.remove('old')
     decide(await ask(a), 'apply')
@@ -297,7 +297,7 @@ describe('a decision for all computers', () => {
     expect(await ask(a)).toMatchObject({ side: 'local', removed: 25 })
   })
 
-  test('is needed again for the new places of files whose folder has moved', async () => {
+  test('is needed again for the new paths of files whose folder has moved', async () => {
     const { a } = await syncedPair(peer, { ...OLD, 'old/stays': 'stays' })
     a.remove(...Object.keys(OLD))
     const before = await ask(a)
@@ -316,7 +316,7 @@ describe('a decision for all computers', () => {
     await drive.expectEverywhere([b, a], OLD)
   })
 
-  test('is bounded, and names a removed folder of any size', () => {
+  test('is limited in size, and can cover a removed folder of any size', () => {
     const tree = new SyncTree()
     const add = (parent: SyncItem, name: string, isFolder: boolean) => {
       const item = tree.newItem(isFolder)
@@ -353,7 +353,8 @@ describe('a decision for all computers', () => {
     const decision = new DecidedChanges({ ...question, choice: 'apply' })
     const covered = (used: number[] = []) =>
       [...tree.asked].filter(
-        ([item, loss]) => decision.names(item, loss) && decision.shows(tree, item, loss, used),
+        ([item, loss]) =>
+          decision.hasFingerprint(item, loss) && decision.fitsShownCounts(tree, item, loss, used),
       ).length
     expect([covered(), covered([11_000])]).toEqual([12_000, 1000])
     top.version++

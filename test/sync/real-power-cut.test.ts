@@ -1,7 +1,7 @@
 // @module-tag full
 /**
- * A real power cut: a copy of a loop device's image has only what the file system has written to that device.
- * `DPS_TEST_FILE_SYSTEMS=ext4,xfs,btrfs` runs it on several file systems.
+ * A real power cut: a copy of a loop device's image has only what the file system has written to
+ * that device. `DPS_TEST_FILE_SYSTEMS=ext4,xfs,btrfs` runs it on several file systems.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
@@ -37,7 +37,7 @@ function loopDisk(type: string) {
 }
 
 test.for((process.env.DPS_TEST_FILE_SYSTEMS ?? 'ext4').split(','))(
-  'synced files survive a power cut on %s, although their writer has flushed nothing',
+  'synced files survive a power cut on %s, even if their writer never flushed them',
   async (type, { skip }) => {
     skip(
       !canMount() || spawnSync('losetup', ['--find']).status !== 0,

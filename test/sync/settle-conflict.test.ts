@@ -54,7 +54,7 @@ test.each([
   },
 )
 
-test('the feed names every copy that is gone, and the replaced original is an earlier version', async () => {
+test('the feed lists every removed copy, and the replaced original becomes an earlier version', async () => {
   const { drive } = await syncedPair(peer, { plan: 'a', [FIRST]: 'b', [SECOND]: 'c' })
   const { namespace, sync } = peer.client
   const request = await keeping(drive, FIRST, 'plan', SECOND)
@@ -71,7 +71,7 @@ test('the feed names every copy that is gone, and the replaced original is an ea
   expect(await drive.pastVersions('plan')).toMatchObject([{ cid: request.others[0]!.cid }])
 })
 
-test('nothing changes if a version is not as it was seen, or would be gone for good', async () => {
+test('nothing changes if a version differs from the one seen, or would be lost permanently', async () => {
   const { drive } = await syncedPair(peer, { plan: 'a', [FIRST]: 'b', [`${SECOND}/deep/x`]: 'c' })
   const refuses = async (request: Awaited<ReturnType<typeof keeping>>, code: string) => {
     const before = await drive.tree()
@@ -99,6 +99,6 @@ test.each([
   ['.env (conflicted copy Mira K 2026-12-26 143012)', { original: '.env', user: 'Mira K' }],
   ['war (conflict, history).txt', undefined],
   [' (conflict, a, 2026-12-26)', undefined],
-])('the name %j is read as %j', (name, read) => {
+])('the name %j is parsed as %j', (name, read) => {
   expect(parseConflictName(name)).toEqual(read)
 })

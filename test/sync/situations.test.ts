@@ -1,5 +1,8 @@
 // @module-tag full
-/** Twenty situations in which other sync tools have lost or mangled files, on a real disk with a real node. */
+/**
+ * Twenty situations in which other sync tools have lost or mangled files, on a real disk with a
+ * real node.
+ */
 import * as fs from 'node:fs'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { FolderDisk, PairDatabase } from '../../src/sync/adapters/index.js'
@@ -18,7 +21,7 @@ afterEach(() => void vi.restoreAllMocks())
 const FILES = { 'plan.txt': 'plan', 'notes/one': 'one', 'notes/deep/two': 'two' }
 
 describe('1. an unmounted disk', () => {
-  test('deletes nothing, and sync goes on when it is back', async () => {
+  test('deletes nothing, and sync resumes when it is back', async () => {
     const { drive, a, b } = await syncedPair(peer, FILES)
     const { local } = a.pair
     fs.renameSync(local, `${local}.away`)
@@ -33,7 +36,7 @@ describe('1. an unmounted disk', () => {
     await drive.expectEverywhere([a, b], { ...FILES, late: 'late' })
   })
 
-  test('deletes nothing if it goes in the middle of a scan', async () => {
+  test('deletes nothing if it disappears in the middle of a scan', async () => {
     const { drive, a } = await syncedPair(peer, FILES)
     a.remove('plan.txt')
     await a.pass()
@@ -42,7 +45,7 @@ describe('1. an unmounted disk', () => {
     expect(await drive.tree()).toEqual(FILES)
   })
 
-  test('is filled again if the user says that the empty folder is the new one', async () => {
+  test('is refilled if the user confirms that the empty folder is the new one', async () => {
     const { drive, a } = await syncedPair(peer, FILES)
     a.remove('.dps-sync', 'notes', 'plan.txt')
     await a.sync()
@@ -52,7 +55,7 @@ describe('1. an unmounted disk', () => {
 })
 
 describe('2. an empty server', () => {
-  test('that has a bucket with the name of the folder gets no empty folder beside it', async () => {
+  test('with a bucket named like the folder gets no empty folder beside it', async () => {
     const drive = new Drive(peer)
     await peer.client.namespace.mkdir({ path: `s3:/${drive.path}` })
     const a = await drive.computer('a')
@@ -70,7 +73,7 @@ describe('2. an empty server', () => {
     await drive.expectEverywhere([a], FILES)
   })
 
-  test('whose folder was removed and made again deletes nothing', async () => {
+  test('whose folder was removed and recreated deletes nothing', async () => {
     const { drive, a } = await syncedPair(peer, FILES)
     await peer.client.namespace.removePath({ path: drive.path, recursive: true })
     expect((await a.sync()).halt).toEqual({ cause: 'folder-missing' })
@@ -81,7 +84,7 @@ describe('2. an empty server', () => {
   })
 })
 
-test('3. a server that is restored from an old backup takes back no local work', async () => {
+test('3. a server restored from an old backup does not revert local work', async () => {
   const first = await startPeer('restored')
   const { drive, a } = await syncedPair(first, { 'plan.txt': 'old' })
   await first.node.stop()
@@ -109,7 +112,7 @@ test('3. a server that is restored from an old backup takes back no local work',
 describe('4. a full disk', () => {
   const full = () => systemError('ENOSPC', 'no space left on device')
 
-  test('on which downloads fail leaves the old files, and deletes nothing in the drive', async () => {
+  test('on which downloads fail keeps the old files, and deletes nothing in the drive', async () => {
     const { drive, a, b } = await syncedPair(peer, FILES)
     const changes = { 'plan.txt': 'new plan', added: 'added' }
     await drive.put(changes)
@@ -140,7 +143,7 @@ describe('4. a full disk', () => {
   })
 })
 
-test('5. after a lost database, an old version does not win, also with a later time', async () => {
+test('5. after losing the database, an old version does not win, even with a later timestamp', async () => {
   const { drive, a, b } = await syncedPair(peer, FILES)
   b.write({ 'plan.txt': 'new plan' })
   await b.sync()
@@ -153,7 +156,7 @@ test('5. after a lost database, an old version does not win, also with a later t
   expect(await drive.stat('notes/one')).toEqual(untouched)
 })
 
-test('6. a renamed folder keeps the files in its subfolders, also those that changed meanwhile', async () => {
+test('6. a renamed folder keeps the files in its subfolders, including concurrently changed ones', async () => {
   const { drive, a, b } = await syncedPair(peer, FILES)
   const { id } = await drive.stat('notes/deep/two')
   a.move('notes', 'papers')
@@ -167,7 +170,7 @@ test('6. a renamed folder keeps the files in its subfolders, also those that cha
   expect((await drive.stat('papers/deep/two')).id).toBe(id)
 })
 
-test('7. files that are moved into a new folder arrive there, also if their old folder is removed', async () => {
+test('7. files moved into a new folder arrive there, even if their old folder is removed', async () => {
   const { drive, a, b } = await syncedPair(peer, FILES)
   const { id } = await drive.stat('notes/one')
   a.move('notes/one', 'new/inner/one')
@@ -195,7 +198,7 @@ test('8. many renames that are undone before the pass ends lose nothing', async 
 })
 
 describe('9. a large change', () => {
-  test('that only renames is no mass deletion', async () => {
+  test('that only renames is not a mass deletion', async () => {
     const { drive, a, b } = await syncedPair(peer, manyFiles(25, 'old/'))
     a.move('old', 'new')
     expect([await a.sync(), await b.sync()]).toMatchObject([{ changes: 1 }, { changes: 1 }])
@@ -204,7 +207,7 @@ describe('9. a large change', () => {
     await drive.expectEverywhere([a, b], manyFiles(25, 'photo '))
   })
 
-  test('that deletes asks on each computer, and can be applied or taken back', async () => {
+  test('that deletes needs confirmation on each computer, and can be applied or reverted', async () => {
     const files = manyFiles(25, 'old/')
     const { drive, a, b } = await syncedPair(peer, files)
     a.remove('old')
@@ -218,7 +221,7 @@ describe('9. a large change', () => {
     await drive.expectEverywhere([b, a], files)
   })
 
-  test('that is still going on is asked about again with its whole size', async () => {
+  test('that is still in progress needs confirmation again for its full size', async () => {
     const { a } = await syncedPair(peer, { ...manyFiles(25, 'first/'), ...manyFiles(9, 'more/') })
     a.remove('first')
     await a.pass()
@@ -228,7 +231,7 @@ describe('9. a large change', () => {
     expect((await a.sync()).halt).toMatchObject({ removed: 34 })
   })
 
-  test('that was confirmed lets no second one through', async () => {
+  test('that was confirmed does not let a second one through', async () => {
     const more = manyFiles(25, 'more/')
     const { drive, a } = await syncedPair(peer, { ...manyFiles(25, 'old/'), ...more })
     a.remove('old')
@@ -239,7 +242,7 @@ describe('9. a large change', () => {
     expect(await drive.tree()).toMatchObject(more)
   })
 
-  test('that overwrites asks too, also if it comes in small steps', async () => {
+  test('that overwrites also needs confirmation, even if it comes in small steps', async () => {
     const { drive, a } = await syncedPair(peer, manyFiles(25))
     a.write(manyFiles(15, '', 'encrypted'))
     expect((await a.sync()).halt).toBeUndefined()
@@ -251,7 +254,7 @@ describe('9. a large change', () => {
 })
 
 describe('10. two folders', () => {
-  test('swap their places as parent and child', async () => {
+  test('swap places as parent and child', async () => {
     const { drive, a, b } = await syncedPair(peer, { 'x/one': 'one', 'x/y/two': 'two' })
     const { id } = await drive.stat('x/y')
     a.move('x/y', 'aside')
@@ -283,7 +286,7 @@ test.each(['removal', 'addition'])(
   },
 )
 
-test('12. a file here and a folder there both stay', async () => {
+test('12. a file on one side and a folder on the other are both kept', async () => {
   const { drive, a, b } = await syncedPair(peer, { z: 'old' })
   a.remove('z')
   a.write({ x: 'file x', 'y/in': 'in y', 'z/in': 'in z' })
@@ -301,10 +304,10 @@ test('12. a file here and a folder there both stay', async () => {
 describe.each([
   ['case', 'Readme', 'README', (name: string) => name.toLowerCase()],
   ['Unicode form', 'caf\u00e9', 'cafe\u0301', (name: string) => name.normalize()],
-])('13. of names that differ only in their %s', (_, older, newer, fold) => {
+])('13. with names that differ only in their %s', (_, older, newer, fold) => {
   const disk = (root: string) => foldingDisk(root, fold)
 
-  test('the older is synced, the other is named, and neither overwrites the other', async () => {
+  test('the older is synced, the other is reported, and neither overwrites the other', async () => {
     const drive = new Drive(peer)
     await drive.put({ [older]: 'older', [newer]: 'newer' })
     const mac = await drive.computer('mac', { disk })
@@ -339,7 +342,7 @@ describe.each([
 describe('14. a name that Windows forbids', () => {
   const disk = (root: string) => new FolderDisk(root, { platform: 'win32' })
 
-  test('is named there, and stays in the drive', async () => {
+  test('is reported on Windows, and stays in the drive', async () => {
     const drive = new Drive(peer)
     const files = { 'aux.c': '1', 'end.': '2', 'what?': '3', 'nul/in': '4', end: 'fine' }
     await drive.put(files)
@@ -351,7 +354,7 @@ describe('14. a name that Windows forbids', () => {
     expect([windows.tree(), await drive.tree()]).toEqual([{ end: 'fine' }, files])
   })
 
-  test('is not taken back if another computer gives it to a synced file', async () => {
+  test('is not reverted if another computer gives it to a synced file', async () => {
     const { drive, a } = await syncedPair(peer, { plan: 'plan' })
     const windows = await drive.computer('windows', { disk })
     await windows.sync()
@@ -364,7 +367,7 @@ describe('14. a name that Windows forbids', () => {
   })
 })
 
-test('15. a name of 255 bytes can be downloaded, replaced and copied in a conflict', async () => {
+test('15. a file with a 255-byte name can be downloaded, replaced and copied in a conflict', async () => {
   const name = `${'語'.repeat(83)}xx.txt`
   const { drive, a, b } = await syncedPair(peer, { [name]: 'first' })
   a.write({ [name]: 'second' })
@@ -432,7 +435,7 @@ describe('16. an edit after the scan', () => {
 test.each([
   ['hashed', 1],
   ['uploaded', 2],
-])('17. a file that changes while it is %s never arrives as a mixture', async (_, reading) => {
+])('17. a file that changes while it is %s never arrives torn', async (_, reading) => {
   const { drive, a } = await syncedPair(peer, { film: 'small' })
   const [before, after] = [randomBytes(2 * MIB, 2), randomBytes(2 * MIB, 3)]
   a.write({ film: before })
@@ -450,8 +453,8 @@ test.each([
   expect(await drive.pastVersions('film')).toMatchObject([{ sizeBytes: 5 }])
 })
 
-describe('18. new bytes with the same size and time', () => {
-  test('are synced if a program has set the time back', async () => {
+describe('18. changed bytes with the same size and timestamp', () => {
+  test('are synced if a program has reset the timestamp', async () => {
     const { drive, a, b } = await syncedPair(peer, { vault: 'before' })
     fs.utimesSync(a.at('vault'), 1e9, 1e9)
     await a.sync()
@@ -460,7 +463,7 @@ describe('18. new bytes with the same size and time', () => {
     await drive.expectEverywhere([a, b], { vault: 'after!' })
   })
 
-  test('are synced if the file system counts only seconds', async () => {
+  test('are synced if the file system has one-second resolution', async () => {
     const drive = new Drive(peer)
     const a = await drive.computer('a')
     const timeMs = Math.floor(a.nowMs / 1000) * 1000
@@ -480,7 +483,7 @@ describe('18. new bytes with the same size and time', () => {
 })
 
 describe('19. a folder that was removed elsewhere', () => {
-  test('goes with the litter of file managers', async () => {
+  test('is removed along with file manager metadata', async () => {
     const { drive, a, b } = await syncedPair(peer, FILES)
     b.write({ 'notes/.DS_Store': 'litter', 'notes/deep/~$two.docx': 'litter' })
     await b.sync()
@@ -488,7 +491,7 @@ describe('19. a folder that was removed elsewhere', () => {
     await drive.expectEverywhere([a, b], { 'plan.txt': 'plan' })
   })
 
-  test('keeps only its ignored files, says so, and does not come back to the drive', async () => {
+  test('keeps only its ignored files, reports this, and does not reappear in the drive', async () => {
     const rest = { '.dpsignore': '*.key\n', 'plan.txt': 'plan' }
     const { drive, a, b } = await syncedPair(peer, { ...FILES, ...rest })
     b.write({ 'notes/deep/my.key': 'secret' })
@@ -506,7 +509,7 @@ describe('19. a folder that was removed elsewhere', () => {
 })
 
 describe('20. conflict copies', () => {
-  test('of conflict copies get no longer names', async () => {
+  test('of conflict copies do not get longer names', async () => {
     const { drive, a, b } = await syncedPair(peer, { 'plan.txt': 'plan' })
     a.write({ 'plan.txt': 'of a' })
     b.write({ 'plan.txt': 'of b' })
@@ -523,7 +526,7 @@ describe('20. conflict copies', () => {
     expect((await a.sync()).conflicts).toEqual([copy, second])
   })
 
-  test('are not made of equal edits, nor twice of the same bytes', async () => {
+  test('are not created for identical edits, or twice for the same content', async () => {
     const { drive, a, b } = await syncedPair(peer, { equal: 'old', plan: 'old' })
     await drive.put({ plan: 'first' })
     for (const each of [a, b]) each.write({ equal: 'same', plan: 'second' })
@@ -548,7 +551,7 @@ test('a file that was moved aside is not overwritten by its successor after a cr
   expect(await drive.tree()).toMatchObject({ 'old/plan': 'first', new: 'second' })
 })
 
-test('a folder is not ignored because of its interim name', async () => {
+test('a folder is not ignored because of its temporary name', async () => {
   const patterns = { '.dpsignore': 'a/*\n!a/b' }
   const { drive, a, b } = await syncedPair(peer, { ...patterns, 'a/b/file': 'file' })
   a.move('a/b', 'wrapped')

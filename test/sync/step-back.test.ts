@@ -1,5 +1,8 @@
 // @module-tag full
-/** A folder, the database of a pair, or the node comes back from a backup. Nothing newer may be overwritten. */
+/**
+ * A folder, the database of a pair, or the node comes back from a backup. Nothing newer may be
+ * overwritten.
+ */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -22,7 +25,10 @@ const NEW = { one: 'new 1', two: 'new 2', added: 'added' }
 const REVISION = '.dps-sync/revision'
 const RESTORED = { cause: 'restored', part: 'folder' }
 
-/** @returns a function that restores these entries. Like tar, it keeps the times of files to the second */
+/**
+ * @returns a function that restores these entries. Like tar, it keeps the times of files to the
+ *   second
+ */
 function backUp(folder: string): (...names: string[]) => void {
   const copy = tempDir()
   fs.cpSync(folder, copy, { recursive: true })
@@ -65,7 +71,7 @@ describe('a folder that is restored from a backup', () => {
     await drive.expectEverywhere([a, b], { ...NEW, ...copies })
   })
 
-  test('sets all computers back if the user says so', async () => {
+  test('rolls back all computers if the user confirms', async () => {
     const { drive, a, b, restore } = await changedSinceBackup()
     restore(REVISION, 'one', 'two', 'added')
     await a.sync()
@@ -80,7 +86,7 @@ describe('a folder that is restored from a backup', () => {
     await drive.expectEverywhere([a], { ...NEW, [a.copyOf('one')]: OLD.one })
   })
 
-  test('file by file asks at the second one, also after many edits', async () => {
+  test('file by file needs confirmation at the second file, even after many edits', async () => {
     const { drive, a, restore } = await changedSinceBackup()
     for (let edit = 0; edit < 18; edit++) {
       a.write({ two: `edit ${edit}` })
@@ -94,14 +100,14 @@ describe('a folder that is restored from a backup', () => {
     expect(await drive.tree()).toMatchObject({ one: OLD.one, two: 'edit 17' })
   })
 
-  test('is not assumed if a program writes the earlier texts again', async () => {
+  test('is not assumed if a program rewrites the earlier content', async () => {
     const { drive, a } = await changedSinceBackup()
     a.write(OLD)
     await drive.expectEverywhere([a], { ...NEW, ...OLD })
   })
 })
 
-test('a restored database asks, and after a merge the newer texts have their names', async () => {
+test('a restored database needs confirmation, and after a merge the newer versions keep their names', async () => {
   const { drive, a } = await syncedPair(peer, OLD)
   const restore = backUp(a.files.stateFolder(a.pair.id))
   a.write({ one: 'later' })
@@ -115,7 +121,7 @@ test('a restored database asks, and after a merge the newer texts have their nam
   await drive.expectEverywhere([a], { one: 'latest', two: NEW.two, ...copies })
 })
 
-test('after the node is restored, the recorded versions decide which text keeps its name', async () => {
+test('after the node is restored, the recorded versions decide which content keeps its name', async () => {
   const first = await startPeer('set-back')
   const { drive, a, b } = await syncedPair(first, { plan: 'first', edited: 'first' })
   const stale = await drive.computer('stale')
@@ -162,7 +168,7 @@ test('after the node is restored, the recorded versions decide which text keeps 
   })
 })
 
-test('a pair whose position is forgotten asks, and that is no set-back; a quiet pair renews its position', async () => {
+test('a pair whose position has expired asks without assuming a rollback; an idle pair renews its position', async () => {
   const own = await startPeer('forgetting')
   const { drive, a: quiet, b: away } = await syncedPair(own, { plan: 'plan' })
   const positionOf = async ({ database }: Computer) => {
@@ -187,7 +193,7 @@ test('a pair whose position is forgotten asks, and that is no set-back; a quiet 
   expect(generationOf(after.position!)).toBe(generationOf(position!))
 })
 
-test('a file that the drive moves out of reach stays in the local trash, for the case of a restore', async () => {
+test('a file that the drive moves out of reach stays in the local trash, in case of a restore', async () => {
   const { drive, a } = await syncedPair(peer, { '.dpsignore': 'ignored', plan: 'plan' })
   await peer.client.namespace.move({ from: `${drive.path}/plan`, to: `${drive.path}/ignored` })
   await a.sync()

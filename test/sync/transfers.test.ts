@@ -22,17 +22,20 @@ afterEach(() => void vi.restoreAllMocks())
 const partsOf = (computer: Computer) =>
   fs.readdirSync(computer.at('.dps-sync/incoming')).map((name) => `.dps-sync/incoming/${name}`)
 
-/** Begins a pass that looks at both sides again and again, each time a second later. It is stopped after the test. */
+/**
+ * Begins a pass that looks at both sides again and again, each time a second later. It is stopped
+ * after the test.
+ */
 function livePass(computer: Computer) {
   const stopping = new AbortController()
   let count = 0
-  const nextLook = async ({ signal }: { signal: AbortSignal }) => {
+  const nextRescan = async ({ signal }: { signal: AbortSignal }) => {
     await delay(20, { signal })
     computer.nowMs += 1_000
     count++
     return { isFull: true }
   }
-  const pass = computer.pass({ nextLook, signal: stopping.signal })
+  const pass = computer.pass({ nextRescan, signal: stopping.signal })
   const ended = pass.catch(() => {})
   onTestFinished(async () => {
     stopping.abort()
@@ -45,7 +48,7 @@ function livePass(computer: Computer) {
   return { pass, looks }
 }
 
-describe('a download that is cut', () => {
+describe('a download that is interrupted', () => {
   const film = randomBytes(20 * MIB, 1)
 
   async function halfDownloaded() {
@@ -58,7 +61,7 @@ describe('a download that is cut', () => {
     return { drive, a, part: a.at(partsOf(a)[0]!) }
   }
 
-  test('ten times, with restarts, arrives with at most a fifth more bytes', async () => {
+  test('ten times, with restarts, completes with at most 20 percent overhead', async () => {
     const drive = new Drive(peer)
     await drive.put({ film })
     const a = await drive.computer('a')
@@ -72,7 +75,7 @@ describe('a download that is cut', () => {
     expect(a.traffic.received).toBeLessThan(1.2 * film.length)
   })
 
-  test('uses its part only up to the first damage', async () => {
+  test('reuses its partial file only up to the first corruption', async () => {
     const { a, part } = await halfDownloaded()
     fs.writeFileSync(part, fs.readFileSync(part).fill(0, MIB, MIB + 1))
     expect(await a.sync()).toMatchObject({ problems: [], changes: 1 })
@@ -81,7 +84,7 @@ describe('a download that is cut', () => {
   })
 
   test.each(['overwritten', 'replaced'])(
-    'is not installed after its part was %s in mid-transfer',
+    'is not installed if its partial file was %s mid-transfer',
     async (how) => {
       const { a, part } = await halfDownloaded()
       const { download } = ApiRemote.prototype
@@ -103,7 +106,7 @@ describe('a download that is cut', () => {
     },
   )
 
-  test('never mixes its part with a later version', async () => {
+  test('never mixes its partial file with a later version', async () => {
     const { drive, a } = await halfDownloaded()
     const later = film.subarray(5 * MIB, 6 * MIB)
     await drive.put({ film: later })
@@ -111,7 +114,7 @@ describe('a download that is cut', () => {
     expect([a.tree(), partsOf(a)]).toEqual([{ film: contentOf(later) }, []])
   })
 
-  test('loses its part when the file is no longer wanted', async () => {
+  test('discards its partial file when the file is no longer needed', async () => {
     const { a } = await halfDownloaded()
     await a.set({ ignore: ['film'] })
     await a.sync()
@@ -143,7 +146,7 @@ describe.each(['upload', 'download'] as const)('while a large %s runs', (directi
     return { drive, a, pass, release, calls }
   }
 
-  test('edits, renames and removals of both sides pass it, and it goes on undisturbed', async () => {
+  test('edits, renames and removals on both sides overtake it, and it continues undisturbed', async () => {
     const names = ['edited', 'renamed', 'removed'].flatMap((name) => [name, `${name} there`])
     const files = Object.fromEntries(names.map((name) => [`in/${name}`, name]))
     const { drive, a, pass, release, calls } = await travelling(files)
@@ -180,7 +183,7 @@ describe.each(['upload', 'download'] as const)('while a large %s runs', (directi
 })
 
 test.each(['removed', 'moved'])(
-  'a new file that is %s in the drive before the answer to its upload arrives is not taken for synced',
+  'a new file that is %s in the drive before its upload response arrives is not treated as synced',
   async (how) => {
     const { drive, a } = await syncedPair(peer, { 'in/note': 'note' })
     const film = randomBytes(600 * KIB, 4)
@@ -233,7 +236,7 @@ describe('while a very large file is hashed', () => {
     onRead((bytes) => delay(100).then(() => bytes))
   }
 
-  test('the edit of another large file passes it', async () => {
+  test('an edit to another large file overtakes it', async () => {
     const { drive, a } = await syncedPair(peer, { film: 'film', photo: 'photo' })
     enlarge(a)
     a.write({ photo })
@@ -266,7 +269,7 @@ describe('while a very large file is hashed', () => {
 })
 
 test.each(['download', 'repair'])(
-  'a large %s that finds other local bytes changes the tree only in its turn',
+  'a large %s that finds different local content waits its turn to change the tree',
   async (kind) => {
     const { drive, a } = await syncedPair(peer, { film: randomBytes(600 * KIB, 6) })
     if (kind === 'download') await drive.put({ film: randomBytes(600 * KIB, 7) })
@@ -301,7 +304,7 @@ test.each(['download', 'repair'])(
   },
 )
 
-describe('on a disk with little room, beside a download of 4 MiB that has 3', () => {
+describe('on a nearly full disk, during a 4 MiB download that has received 3 MiB', () => {
   async function downloading() {
     const { drive, a } = await syncedPair(peer, { note: 'note' })
     const film = randomBytes(4 * MIB, 8)
@@ -327,7 +330,7 @@ describe('on a disk with little room, beside a download of 4 MiB that has 3', ()
     await expect.poll(() => a.disk.names('')).toContain('photo')
   })
 
-  test("small files don't take the room that it needs", async () => {
+  test("small files don't use the space that it needs", async () => {
     const { drive, a, looks } = await downloading()
     await drive.put({ first: randomBytes(400 * KIB, 10) })
     await expect.poll(() => a.disk.names('')).toContain('first')
@@ -337,17 +340,17 @@ describe('on a disk with little room, beside a download of 4 MiB that has 3', ()
   })
 })
 
-test('a download that is too large for the disk keeps no small file away', async () => {
+test('a download that is too large for the disk does not block small files', async () => {
   const { drive, a } = await syncedPair(peer, { note: 'note' })
   await drive.put({ film: randomBytes(MIB, 12), small: 'small' })
   vi.spyOn(a.disk, 'freeBytes').mockReturnValue(16.5 * MIB)
   // It may have to ask the drive.
-  vi.spyOn(LocalTrash.prototype, 'makeRoom').mockImplementation(() => delay(20))
+  vi.spyOn(LocalTrash.prototype, 'freeUpSpace').mockImplementation(() => delay(20))
   expect(await a.sync()).toMatchObject({ problems: [{ path: 'film' }] })
   expect(a.tree()).toEqual({ note: 'note', small: 'small' })
 })
 
-test('batches follow the speed of the line, also if they are cut, and ignore a slow answer to a tiny one', async () => {
+test('batches adapt to the link speed, even if interrupted, and ignore a slow response to a tiny batch', async () => {
   let nowMs = 0
   const size = new BatchSize(2 * MIB, { monotonicMs: () => nowMs })
   const send = (sizeBytes: number, ms: number, isCut = false) =>

@@ -20,7 +20,7 @@ export const RULES: PlanRules = {
   label: () => ({ device: 'laptop', day: '2026-12-26' }),
   interimPrefix: '.dps-moving-',
   isExcluded: () => false,
-  isLitter: (name) => name === '.DS_Store',
+  isJunkFile: (name) => name === '.DS_Store',
   nameProblem: () => undefined,
   isHeld: () => false,
   isSurelyGone: () => true,

@@ -11,12 +11,12 @@ import { ApiClient, keptChunks } from '../../src/client/index.js'
 import { sha256 } from '../../src/content/index.js'
 import {
   UPLOAD_HEARTBEAT_MS,
-  UPLOAD_SILENCE_MS,
+  UPLOAD_IDLE_TIMEOUT_MS,
   type UploadPart,
 } from '../../src/contract/index.js'
 import { Namespace } from '../../src/drive/index.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
-import { readSteadily } from '../../src/localfs/index.js'
+import { readConsistently } from '../../src/localfs/index.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
 import { Write } from '../../src/write/write.js'
@@ -30,7 +30,10 @@ import { contentOf } from '../support/trees.js'
 import { Drive } from './computer.js'
 
 const film = randomBytes(40 * MIB, 1)
-/** A cut loses the chunk that was arriving, and what the node had not taken from its socket's buffer. */
+/**
+ * A cut loses the chunk that was arriving, and what the node had not taken from its socket's
+ * buffer.
+ */
 const LOST_BYTES_MAX = 2.5 * MIB
 let peer: LocalPeer
 
@@ -44,7 +47,7 @@ async function tokenFor(path: string): Promise<{ token: string }> {
 }
 
 describe('sync', () => {
-  test('continues a file after cuts and restarts, also if it has changed with the same size and time', async () => {
+  test('resumes a file after disconnects and restarts, even if it changed with the same size and timestamp', async () => {
     const drive = new Drive(peer)
     const a = await drive.computer('a')
     const line = await CountingProxy.to(peer.node.api.url)
@@ -86,7 +89,7 @@ describe('sync', () => {
   }
 
   test.each([0.1, 6])(
-    'a file of %d MiB that grows all the time arrives as it was, and then only its end is sent',
+    'a constantly growing %d MiB file arrives as a snapshot, and then only appended data is sent',
     async (mib) => {
       const { drive, a, state, stored } = await changing((path) => fs.appendFileSync(path, 'line'))
       a.write({ log: film.subarray(0, Math.floor(mib * MIB)) })
@@ -105,7 +108,7 @@ describe('sync', () => {
   )
 
   test.each([0.1, 6])(
-    'a file of %d MiB that grows and is then rewritten with its first size arrives with its last time',
+    'a %d MiB file that grows and is then rewritten at its original size arrives with its latest timestamp',
     async (mib) => {
       const [first, last] = [0, 1].map((at) => film.subarray(at, at + Math.floor(mib * MIB)))
       const lastTime = new Date('2020-01-01')
@@ -123,7 +126,7 @@ describe('sync', () => {
     },
   )
 
-  test('a file that is never quiet arrives after ten seconds if it grows, and sync then settles', async () => {
+  test('a file that never stops growing arrives after ten seconds, and sync then settles', async () => {
     const { a, stored } = await changing(() => {})
     a.write({ log: 'first' })
     const reports = []
@@ -138,7 +141,7 @@ describe('sync', () => {
     expect(`${await stored()}`).toBe('first.....')
   })
 
-  test('on a disk with coarse times, a write just after a growing file was read is not missed', async () => {
+  test('on a disk with coarse timestamps, a write just after a growing file was read is not missed', async () => {
     const coarse = (stat: DiskStat) => ({ ...stat, ctimeMs: stat.mtimeMs })
     class Disk extends FolderDisk {
       override stat(path: string) {
@@ -169,7 +172,7 @@ describe('sync', () => {
   })
 
   test.each(['new', 'synced'])(
-    'a %s file that was sent before it was quiet is read again, because an edit may have kept its times',
+    'a %s file sent before it settled is reread, because an edit may have kept its timestamps',
     async (was) => {
       const drive = new Drive(peer)
       let tickMs = 1000
@@ -201,7 +204,7 @@ describe('sync', () => {
     },
   )
 
-  test('waits for the chunks of the replaced version for as long as they arrive', async () => {
+  test('waits for the chunks of the replaced version as long as they keep arriving', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
     onTestFinished(() => void vi.useRealTimers())
     const bytes = film.subarray(0, 1000)
@@ -232,7 +235,7 @@ describe('sync', () => {
     expect(await sentAfter(40_000)).toEqual([bytes])
   })
 
-  test('what is appended to a file after a pattern has begun to ignore it is not uploaded', async () => {
+  test('data appended to a file after it becomes ignored is not uploaded', async () => {
     const { drive, a } = await changing((path, reads) => {
       if (reads !== 1) return
       fs.writeFileSync(join(path, '../.dpsignore'), 'log')
@@ -281,11 +284,11 @@ describe('put', () => {
     return { line, cwd, put }
   }
 
-  test('tries again after each cut and says so. Run again, it sends nothing', async () => {
+  test('retries and reports each disconnect, and sends nothing when run again', async () => {
     const { line, cwd, put } = await remote('/cut')
     line.cutSentEvery(10 * MIB, 3)
     const { code, stdout, stderr } = await put()
-    expect(stderr).toContain('trying again for 10 minutes')
+    expect(stderr).toContain('retrying for up to 10 minutes')
     expect(code).toBe(0)
     expect(line.traffic.sent).toBeLessThan(film.length + 3 * LOST_BYTES_MAX)
     const plain = await cli(['put', '-q', 'film', '/plain', '--data-dir', peer.dataDir], { cwd })
@@ -295,7 +298,7 @@ describe('put', () => {
     expect(line.traffic.sent).toBeLessThan(50_000)
   })
 
-  test('continues after Ctrl-C, but not for another caller', async () => {
+  test('resumes after Ctrl-C, but not for another caller', async () => {
     const [first, second] = [await remote('/shared'), await remote('/shared')]
     const listing = vi.spyOn(Uploads.prototype, 'listDraft')
     await first.put(30 * MIB)
@@ -310,7 +313,7 @@ describe('put', () => {
     expect(first.line.traffic.sent).toBeLessThan(30 * MIB)
   })
 
-  describe.each(['local', 'remote'])('by a %s command, whose answer is lost', (where) => {
+  describe.each(['local', 'remote'])('by a %s command whose response is lost', (where) => {
     /** Puts a folder, and cuts the line when the node reports the entry `at`. */
     async function putCut(name: string, at: string, meanwhile: (top: string) => Promise<unknown>) {
       const [top, cwd] = [`/${where}-${name}`, tempDir()]
@@ -347,7 +350,7 @@ describe('put', () => {
       const ran = await (where === 'local'
         ? cli([...words, '--data-dir', peer.dataDir])
         : cli(words, { env }))
-      expect(ran.stderr).toContain('trying again')
+      expect(ran.stderr).toContain('retrying')
       const text = async (name: string) =>
         `${Buffer.concat(await collect((await peer.client.downloadPath(`${top}/${name}`)).body))}`
       return { ...ran, top, text, reads: reads.mock.calls.length }
@@ -361,7 +364,7 @@ describe('put', () => {
       expect(await text('old')).toBe('mine')
     })
 
-    test('leaves newer files, also in a folder that was moved there', async () => {
+    test('keeps newer files, even in a folder that was moved there', async () => {
       await peer.client.namespace.mkdir({ path: `/${where}-other` })
       await write(`/${where}-other/z`, 'moved')
       const { code, stderr, text } = await putCut('newer', 'a', async (top) => {
@@ -369,19 +372,19 @@ describe('put', () => {
         await peer.client.namespace.move({ from: `${top}/sub`, to: `${top}/aside` })
         await peer.client.namespace.move({ from: `/${where}-other`, to: `${top}/sub` })
       })
-      expect(stderr).toContain('/a has changed since this put began')
+      expect(stderr).toContain('/a has changed since this upload started')
       expect(code).not.toBe(0)
       const texts = await Promise.all(['a', 'b', 'old', 'sub/z'].map(text))
       expect(texts).toEqual(['ours', 'mine', 'mine', 'moved'])
     })
 
-    test('leaves a file that has replaced its symlink', async () => {
+    test('keeps a file that has replaced its symlink', async () => {
       const { text } = await putCut('link', 'link', (top) => write(`${top}/link`, 'ours'))
       expect(await text('link')).toBe('ours')
     })
   })
 
-  test('tries again if its draft has changed since it was listed, but not for ever', async () => {
+  test('retries a limited number of times if its draft has changed since it was listed', async () => {
     const { cwd, put } = await remote('/gone')
     fs.writeFileSync(join(cwd, 'film'), 'short')
     const gone = new DpsError('UNAVAILABLE', 'it has changed', { reason: 'CONTENT_GONE' })
@@ -393,23 +396,23 @@ describe('put', () => {
     expect(receiving).toHaveBeenCalledTimes(3)
   })
 
-  test('reads a file that grows, and refuses one that is rewritten', async () => {
+  test('reads a growing file, and rejects one that is rewritten', async () => {
     const path = join(tempDir(), 'file')
     const read = async (change: () => void) => {
       fs.writeFileSync(path, film.subarray(0, 2 * MIB))
       const pieces: Uint8Array[] = []
-      for await (const piece of readSteadily(path)) if (pieces.push(piece) === 1) change()
+      for await (const piece of readConsistently(path)) if (pieces.push(piece) === 1) change()
       return contentOf(Buffer.concat(pieces))
     }
     const grown = await read(() => fs.appendFileSync(path, 'more'))
     expect(grown).toBe(contentOf(fs.readFileSync(path)))
     await expect(read(() => fs.writeFileSync(path, film.subarray(1, 3 * MIB)))).rejects.toThrow(
-      'changed while it was read',
+      'changed while it was being read',
     )
   })
 })
 
-test('an upload lasts for as long as both sides are there, and ends a minute after the node was heard', async () => {
+test('an upload continues while both sides are alive, and times out a minute after the node last responded', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
   onTestFinished(() => void vi.useRealTimers())
   const line = await CountingProxy.to(peer.node.api.url)
@@ -425,7 +428,7 @@ test('an upload lasts for as long as both sides are there, and ends a minute aft
     (error) => (failure = error),
   )
   await eventually('both sides have begun', () => receiving.mock.calls.length > 0)
-  const beats = UPLOAD_SILENCE_MS / UPLOAD_HEARTBEAT_MS + 1
+  const beats = UPLOAD_IDLE_TIMEOUT_MS / UPLOAD_HEARTBEAT_MS + 1
   for (let beat = 0; beat < 2 * beats; beat++) {
     const { sent, received } = line.traffic
     vi.advanceTimersByTime(UPLOAD_HEARTBEAT_MS)
@@ -440,7 +443,7 @@ test('an upload lasts for as long as both sides are there, and ends a minute aft
   expect(await putting).toMatchObject({ reason: 'NODE_UNREACHABLE' })
 })
 
-test('the list of a draft may take long, and ends a minute after the node was heard', async () => {
+test('listing a draft may be slow, and times out a minute after the node last responded', async () => {
   const line = await CountingProxy.to(peer.node.api.url)
   const client = new ApiClient({ ...peer.node.api, url: line.url })
   cleanUp(() => client.close())
@@ -466,11 +469,11 @@ test('the list of a draft may take long, and ends a minute after the node was he
     {},
   ).catch((error) => (failure = error))
   while (listing.mock.calls.length === 0) await nextTurn()
-  for (let beat = 1; beat <= UPLOAD_SILENCE_MS / UPLOAD_HEARTBEAT_MS + 1; beat++) {
+  for (let beat = 1; beat <= UPLOAD_IDLE_TIMEOUT_MS / UPLOAD_HEARTBEAT_MS + 1; beat++) {
     vi.advanceTimersByTime(UPLOAD_HEARTBEAT_MS)
     while (pages < beat && failure === undefined) await nextTurn()
   }
   expect(failure).toBeUndefined()
-  vi.advanceTimersByTime(UPLOAD_SILENCE_MS)
+  vi.advanceTimersByTime(UPLOAD_IDLE_TIMEOUT_MS)
   expect(await asking).toMatchObject({ reason: 'NODE_UNREACHABLE' })
 })

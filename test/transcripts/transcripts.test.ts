@@ -18,7 +18,7 @@ test.each(names)('transcript: %s', (name) => {
   else expect(actual).toBe(expected)
 })
 
-test('transcript: a changed line is noticed', () => {
+test('transcript: a changed line is detected', () => {
   const [name] = names
   const text = readFileSync(new URL(name!, folder), 'utf8')
   const broken = text.replace(/^a: .*$/m, 'a: something else')

@@ -1,7 +1,7 @@
 // @module-tag full
 /** Writes that are larger than the disks, and what they meet when no room can be made. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { UndoneContents } from '../../src/vault/tasks/tiering.js'
+import { FailedContents } from '../../src/vault/tasks/tiering.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { put } from '../support/space.js'
@@ -12,7 +12,7 @@ import { Provider, s3Error } from './provider.js'
 
 const SMALL = { 'store.capacity': 20 * MIB }
 
-test('the node frees its garbage before it says that it is full', async () => {
+test('the node collects garbage before reporting that it is full', async () => {
   const home = new Home(await startPeer('home', SMALL))
   const { client } = home.peer
   await put(client, '/first', 14, 1)
@@ -26,7 +26,7 @@ test('the node frees its garbage before it says that it is full', async () => {
   await put(client, '/second', 14, 2)
 })
 
-test('one file passes two disks that are smaller, and gets both copies', async () => {
+test('a file streams through two smaller disks, and gets both copies', async () => {
   const [first, other] = await startPeers(2, SMALL)
   const home = new Home(first!)
   await home.add('--overflow')
@@ -39,7 +39,7 @@ test('one file passes two disks that are smaller, and gets both copies', async (
   })
 })
 
-test('a file that must stay on a disk that is too small fails finally', async () => {
+test('a file that must stay on a disk that is too small fails permanently', async () => {
   const home = new Home(await startPeer('home', { 'store.capacity': 8 * MIB }))
   await home.add('--overflow')
   await home.ok('policy set here --replicas 1 --keep-local')
@@ -50,28 +50,28 @@ test('a file that must stay on a disk that is too small fails finally', async ()
   await expect(failing).rejects.toMatchObject({ reason: 'DISK_FULL', message })
 })
 
-test('the cluster learns that the store went away in the middle of a task, and that it is back', async () => {
+test('the cluster detects that the store went offline in the middle of a task, and that it is back', async () => {
   const provider = await Provider.start()
   const home = new Home(await startPeer('home', SMALL), provider)
   await home.add('--overflow')
   provider.answer = ({ method }) => method === 'PUT' && s3Error(503, 'SlowDown', 'overloaded')
   await put(home.peer.client, '/large', 14, 1)
   const status = async () => (await home.run('status')).stdout
-  await eventually('it is known', async () => /no files can move.*overloaded/s.test(await status()))
+  await eventually('it is known', async () => /files can't move.*overloaded/s.test(await status()))
   provider.behave()
   await eventually('it is over', async () => (await status()).includes('files move to v when'))
 })
 
-test('a failure ends with the first files that move, and not only with their task', async () => {
+test('a failure clears as soon as the first files move, before their task finishes', async () => {
   const provider = await Provider.start()
   const home = new Home(await startPeer('home', SMALL), provider)
   await home.add('--overflow')
   provider.answer = ({ method }) => method === 'PUT' && s3Error(403, 'AccessDenied', 'no right')
   await put(home.peer.client, '/large', 14, 1)
   const status = async () => (await home.run('status')).stdout
-  await eventually('it is known', async () => (await status()).includes('no files can move'))
+  await eventually('it is known', async () => (await status()).includes("files can't move"))
   // The task never comes to its end.
-  const last = vi.spyOn(UndoneContents.prototype, 'report')
+  const last = vi.spyOn(FailedContents.prototype, 'report')
   onTestFinished(() => last.mockRestore())
   let end = () => {}
   last.mockReturnValue(

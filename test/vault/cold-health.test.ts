@@ -33,7 +33,7 @@ async function listed(home: Home): Promise<string[]> {
   return stdout === '' ? [] : jsonLines(stdout).map(({ state, path }) => `${state} ${path}`)
 }
 
-test('lost cold files are counted and named everywhere, until their packs are back', async () => {
+test('lost cold files are counted and listed everywhere until their packs are back', async () => {
   const home = await cooled(await Home.with(FILES))
   expect((await home.run('verify --quick')).stderr).toContain('vault check v')
   const putBack = losePacks(home)
@@ -65,7 +65,7 @@ test('lost cold files are counted and named everywhere, until their packs are ba
   await home.ok('status')
 })
 
-test('a lost cold file no longer counts once it is put again, given up, or removed with its folder', async () => {
+test('a lost cold file no longer counts once it is put again, abandoned, or removed with its folder', async () => {
   const home = await cooled(await Home.with(FILES))
   const lost = async () => (await home.json('vault status')).lostColdFiles
   losePacks(home)
@@ -76,12 +76,12 @@ test('a lost cold file no longer counts once it is put again, given up, or remov
   expect(await lost()).toBe(1)
   await home.ok('rm -r /files/dir')
   await home.run('vault run')
-  expect(await home.ok('status')).toContain("Some removed or replaced files can't be read")
+  expect(await home.ok('status')).toContain("Some deleted files or earlier versions can't be read")
   await home.ok('restore /files/c')
   expect(await lost()).toBe(1)
 })
 
-test('cold files are unavailable, and never given up, while a vault that may have them is away', async () => {
+test('cold files are unavailable, but never abandoned, while a vault that may have them is offline', async () => {
   const home = await Home.with(FILES)
   const [own, second] = [home.place.location, folderPlace().location]
   await home.ok(`vault add w ${second}`)
@@ -93,7 +93,8 @@ test('cold files are unavailable, and never given up, while a vault that may hav
     expect(await listed(home)).toEqual(all('unavailable'))
     expect((await home.run('status')).code).toBe(3)
   }
-  // A task that loses its vault in the middle waits five minutes for it, and `vault run` waits for that task.
+  // A task that loses its vault in the middle waits five minutes for it, and `vault run` waits for
+  // that task.
   await eventually('the vaults rest', async () => {
     const { vaults } = await home.peer.client.vaults.listVaults({})
     return vaults.every(({ activity, summary }) => !activity && summary!.isCurrent)
@@ -110,7 +111,7 @@ test('cold files are unavailable, and never given up, while a vault that may hav
   expect((await home.restore()).tree['files/a']).toBe(sha256(FILES.a))
 })
 
-test('chunks that a node still has of a lost cold file are not collected, and mend the vault', async () => {
+test("a node's remaining chunks of a lost cold file are not collected, and repair the vault", async () => {
   const home = await Home.with(FILES)
   await home.cool(3)
   await home.ok('vault run')

@@ -41,7 +41,7 @@ async function dropCaches(home: Home): Promise<void> {
   for (const command of ['gc --all', 'vault run', 'vault run']) await home.ok(command)
 }
 
-test('looking at cold files fetches nothing, and is no use of them', async () => {
+test('browsing cold files fetches nothing, and does not count as using them', async () => {
   ensureBuilt()
   const peer = await startPeer('home', {}, tempDir(), { webDir: join(ROOT, 'dist/web') })
   const home = new Home(peer)
@@ -88,7 +88,7 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
   ]
   const looks: Record<string, () => Promise<unknown>> = {
     ...Object.fromEntries(commands.map((command) => [command, () => home.ok(command)])),
-    stat: async () => expect(await home.ok('stat /files/changed')).toMatch(/SHA-256 +not known/),
+    stat: async () => expect(await home.ok('stat /files/changed')).toMatch(/SHA-256 +unknown/),
     HEAD: http(200, '/v1/files/files/video', 'HEAD'),
     'conditional GET': http(304, '/v1/files/files/video', 'GET', unchanged),
     'WebDAV HEAD': http(200, '/dav/files/video', 'HEAD'),
@@ -157,7 +157,7 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
   expect(traffic.reads).toEqual([])
 })
 
-test('reads of a cold file fetch ahead in parallel, and little that they don’t need', async () => {
+test('reads of a cold file prefetch in parallel, and fetch little unneeded data', async () => {
   const [writer, other] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const video = randomBytes(24 * MIB, 1)
   const home = new Home(writer)

@@ -32,10 +32,10 @@ async function partlyCold(): Promise<{ home: Home; traffic: Traffic }> {
   return { home, traffic }
 }
 
-test('a change of a cold file moves only the new bytes, until it is backed up and cold again', async () => {
+test('changing a cold file transfers only the new bytes, until it is backed up and cold again', async () => {
   const { home, traffic } = await partlyCold()
   const storedBytes = home.storedBytes()
-  expect(await home.ok('stat /files/video')).toContain('a part is only in the vault v')
+  expect(await home.ok('stat /files/video')).toContain('partly stored only in the vault v')
   expect(await home.ok('repair ls')).not.toContain('/files')
   await home.ok('vault run')
   await home.ok('history verify')
@@ -54,7 +54,7 @@ test.each([
   ['before', false, ['addSegments']],
   ['after', true, []],
 ])(
-  'a change is committed at the first attempt if its source becomes cold as a whole %s its segments are held',
+  'a change commits on the first attempt if its source becomes fully cold %s its segments are held',
   async (_, isIndex, expected) => {
     const { home } = await partlyCold()
     const { execute } = MetadataClient.prototype
@@ -107,7 +107,7 @@ test('a rebuild leaves a partly cold file in the vault, and another policy bring
   expect(traffic.readBytes).toBe(0)
 })
 
-test('a file whose cold segment is lost is named, and putting it again mends it', async () => {
+test('a file with a lost cold segment is reported, and putting it again repairs it', async () => {
   const { home } = await partlyCold()
   rmSync(home.objects('packs')[0]!)
   await home.run('vault run')
@@ -118,7 +118,7 @@ test('a file whose cold segment is lost is named, and putting it again mends it'
   expect(await hashOf(home, '/files/video')).toBe(sha256(CHANGED))
 })
 
-test('the overwritten bytes of a purged version leave the vault, although the next version shared it', async () => {
+test('the overwritten bytes of a purged version are removed from the vault, even if the next version shared it', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   await coldAfter(home, '1d')

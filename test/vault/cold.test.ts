@@ -17,12 +17,14 @@ async function localBytes(home: Home): Promise<number> {
   return (await home.peer.client.node.status({})).content!.bytes
 }
 
-test('cold files leave the disk, are read in ranges by each protocol, and come back with another policy', async () => {
+test('cold files are offloaded, support range reads over each protocol, and are recalled by a policy change', async () => {
   const home = await Home.with({ video: VIDEO, note: 'text' })
   await home.cool(2)
   expect(await localBytes(home)).toBe(0)
   expect(await home.json('stat /files/video')).toMatchObject({ vault: 'v', holders: [] })
-  expect(await home.ok('status')).toContain('Cold files depend on their vault')
+  expect(await home.ok('status')).toContain(
+    'Files in cold storage depend on the backup that holds them',
+  )
   await home.ok('history verify')
   expect(await home.ok('repair ls')).not.toContain('/files')
   const { url, token } = home.peer.node.api
@@ -49,7 +51,7 @@ test('cold files leave the disk, are read in ranges by each protocol, and come b
   })
 })
 
-test('a cold file can be changed in place, and a prune keeps its cold version although no snapshot has it', async () => {
+test('a cold file can be changed in place, and a prune keeps its cold version even if no snapshot has it', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   await localBytes(home)
@@ -69,7 +71,7 @@ test('a cold file can be changed in place, and a prune keeps its cold version al
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
 })
 
-test('a file stays on the disk until the vault has returned all of it', async () => {
+test('a file stays on disk until all of it has been read back from the vault', async () => {
   const home = await Home.with({ video: VIDEO })
   flipByte(home.objects()[0]!, MIB)
   await home.cool(1)
@@ -77,7 +79,7 @@ test('a file stays on the disk until the vault has returned all of it', async ()
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
 })
 
-test('without its vault, a cold file fails with a clear error, and the health is bad until it is back', async () => {
+test('without its vault, a cold file fails with a clear error, and the cluster is unhealthy until it is back', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   await localBytes(home)
@@ -93,7 +95,7 @@ test('without its vault, a cold file fails with a clear error, and the health is
   expect(sha256((await again.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
 })
 
-test('a prune keeps a pack with the only copy of a cold file, although the store sends wrong bytes for it', async () => {
+test('a prune keeps a pack with the only copy of a cold file, even if the store returns corrupt data for it', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   await localBytes(home)
@@ -110,7 +112,7 @@ test('a prune keeps a pack with the only copy of a cold file, although the store
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
 })
 
-test('members read cold files through the writer and without it, and a rebuild leaves them in the vault', async () => {
+test('members read cold files with and without the writer, and a rebuild leaves them in the vault', async () => {
   const peers = await startPeers(3)
   const home = new Home(peers[2]!, { place: await bucketAt(await startPeer('friend')) })
   await home.put({ video: VIDEO })
@@ -135,16 +137,20 @@ test('members read cold files through the writer and without it, and a rebuild l
 test('a vault with cold files can neither become partial nor move to an unfinished copy', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
-  expect((await home.run('vault set v --path /files')).stderr).toContain('one for all folders')
+  expect((await home.run('vault set v --path /files')).stderr).toContain(
+    'for cold files must cover all folders',
+  )
   const copy = `${home.place.location}.copy`
   cpSync(home.place.location, copy, {
     recursive: true,
     filter: (path) => path !== home.objects()[0],
   })
-  expect((await home.run(`vault set v --location ${copy}`)).stderr).toContain('lacks packs')
+  expect((await home.run(`vault set v --location ${copy}`)).stderr).toContain(
+    'is an incomplete or older copy',
+  )
 })
 
-test('a cluster that takes over keeps the cold files of the former one, which no snapshot has, until a person gives them up', async () => {
+test("after a takeover, the former cluster's cold files that are in no snapshot are kept until a user abandons them", async () => {
   const home = await Home.with({ note: 'text' })
   await home.cool(1)
   await home.ok('vault run')
@@ -159,14 +165,14 @@ test('a cluster that takes over keeps the cold files of the former one, which no
   expect(await next.ok('vault prune --all --force --yes')).toContain('kept 1 cold file')
   expect(await next.run('vault prune --abandoned')).toMatchObject({
     stdout: expect.stringMatching(
-      /1 cold file of a former cluster.*\n.*1 cold .* no snapshot names/,
+      /1 cold file of a former cluster.*\n.*1 cold .* not listed in any snapshot/,
     ),
     stderr: expect.stringContaining('--yes'),
   })
   for (const path of catalogs) rmSync(path, { force: true })
   const checked = await next.run('vault check')
   expect(checked.stdout + checked.stderr).toContain('the list of cold files from before a rebuild')
-  expect((await next.run('vault prune --force --yes')).stderr).toContain('may hold cold files')
+  expect((await next.run('vault prune --force --yes')).stderr).toContain('may protect cold files')
   expect((await home.run('vault run')).stderr).toContain('another cluster has taken over')
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
   await next.ok('vault prune --abandoned --yes')
@@ -174,7 +180,7 @@ test('a cluster that takes over keeps the cold files of the former one, which no
   expect(await next.ok('cat /files/note')).toBe('text')
 })
 
-test('a prune names the cold file of a former cluster with the last snapshot that has its name', async () => {
+test("a prune reports a former cluster's cold file with the last snapshot that lists it", async () => {
   const home = await Home.with({ note: 'text' })
   await home.keepOnlyNewest()
   await home.cool(1)
@@ -182,11 +188,13 @@ test('a prune names the cold file of a former cluster with the last snapshot tha
   const next = new Home(await startPeer('next'), home)
   await next.ok(`vault rebuild ${home.place.location}`)
   await next.ok('vault take-over v')
-  expect((await next.run('vault run')).stderr).not.toContain('the drive lacks')
+  expect((await next.run('vault run')).stderr).not.toContain('files that are not on the drive')
   await next.ok('rm /files/note')
   await next.ok('trash empty --all --force')
   await next.ok('vault run')
-  expect((await next.run('vault prune --abandoned')).stdout).toContain('/files/note: neither')
+  expect((await next.run('vault prune --abandoned')).stdout).toContain(
+    '/files/note: this version is neither',
+  )
 })
 
 /** Copies the data directory, lets `work` go on with the original, and then starts the copy. */
@@ -201,7 +209,7 @@ async function setBack(first: Home, work: (later: Home) => Promise<void>): Promi
   return new Home(await startPeer('home', {}, saved), first)
 }
 
-test('after a set-back, a warning names the files that only the vault has, until they are back or given up', async () => {
+test('after a rollback, a warning lists files that only the vault has, until they are restored or abandoned', async () => {
   const first = await Home.with({ note: 'text' }, { flags: '--overflow' })
   await first.cool(1)
   const names = Array.from({ length: 102 }, (_, at) => `new/${100 + at}`)
@@ -220,7 +228,7 @@ test('after a set-back, a warning names the files that only the vault has, until
   onTestFinished(() => surveys.mockRestore())
   expect((await home.run('vault prune --all')).stderr).toContain(warning)
   expect(surveys).toHaveBeenCalledOnce()
-  expect(await home.ok('status')).toContain('the drive lacks')
+  expect(await home.ok('status')).toContain('files that are not on the drive')
   const { stdout } = await home.run('vault status')
   expect(stdout).toContain(warning)
   expect(stdout).toContain('files move to v')
@@ -235,8 +243,8 @@ test('after a set-back, a warning names the files that only the vault has, until
   surveys.mockClear()
   const asked = (await home.run('vault prune --abandoned')).stdout
   expect(surveys).toHaveBeenCalledOnce()
-  expect(asked).toMatch(/\/files\/new\/199: neither.*\nv: and 3 more files\n$/)
-  expect(asked).not.toMatch(/\/files\/note|no snapshot names/)
+  expect(asked).toMatch(/\/files\/new\/199: this version is neither.*\nv: and 3 more files\n$/)
+  expect(asked).not.toMatch(/\/files\/note|not listed in any snapshot/)
   const confirmation = async () => {
     const request = { name: 'v', task: 'prune', abandoned: true } as const
     for await (const { report } of home.peer.client.vaults.runVaultTask(request))
@@ -263,7 +271,7 @@ test('after a set-back, a warning names the files that only the vault has, until
   })
 })
 
-test('a lost branch stays while it has the last complete snapshot, and the prune says so', async () => {
+test('a diverged branch is kept while it has the last complete snapshot, and the prune reports this', async () => {
   const first = await Home.with({ note: 'text' }, { flags: '--path /files' })
   await first.ok('mv /files /moved')
   const home = await setBack(first, async (later) => {
@@ -272,23 +280,23 @@ test('a lost branch stays while it has the last complete snapshot, and the prune
   })
   expect((await home.run('vault run')).stdout).toContain('is incomplete')
   const { stderr } = await home.run('vault prune --abandoned --yes')
-  const [, id] = /the snapshot (\w+) .* stays until a later one is complete/.exec(stderr) ?? []
+  const [, id] = /the snapshot (\w+) .* is kept until a later one is complete/.exec(stderr) ?? []
   expect((await home.restore(`--snapshot ${id}`)).tree).toEqual({ 'files/late': 'only here' })
 })
 
-test('after a set-back, cold files that no snapshot has stay, with a warning', async () => {
+test('after a rollback, cold files that are in no snapshot are kept, with a warning', async () => {
   const first = await Home.with({ note: 'text' })
   await first.cool(1)
   const home = await setBack(first, async (later) => {
     await later.put({ video: VIDEO })
     await later.coldFiles(2)
   })
-  expect((await home.run('vault run')).stderr).toContain('no snapshot names')
+  expect((await home.run('vault run')).stderr).toContain('not listed in any snapshot')
   await home.ok('vault check --all')
   await home.ok('vault prune --all')
   expect(home.storedBytes()).toBeGreaterThan(VIDEO.length)
   const { stdout } = await home.run('vault status')
-  expect(stdout).toMatch(/1 cold file .* no snapshot names/)
+  expect(stdout).toMatch(/1 cold file .* not listed in any snapshot/)
   const cwd = tempDir()
   const [, restore, to] = /(vault restore .* --to ([\w-]+))/.exec(stdout)!
   expect((await home.run(restore!, { cwd })).code).toBe(0)
@@ -298,7 +306,7 @@ test('after a set-back, cold files that no snapshot has stay, with a warning', a
   expect(home.storedBytes()).toBeLessThan(VIDEO.length)
 })
 
-test('the former cluster reads its cold file after the next one has pruned the rest of its pack', async () => {
+test('the former cluster can read its cold file after its successor has pruned the rest of the pack', async () => {
   const home = await Home.with({ video: VIDEO, note: 'text' })
   await home.keepOnlyNewest()
   await home.ok('rm /files/note')
@@ -313,7 +321,7 @@ test('the former cluster reads its cold file after the next one has pruned the r
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
 })
 
-test('cold files come back from a second vault when theirs is dead', async () => {
+test('cold files are recovered from a second vault when their own is lost', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   await home.ok(`vault add second ${folderPlace().location}`)
@@ -327,16 +335,16 @@ test('cold files come back from a second vault when theirs is dead', async () =>
   expect(await driveTree(home.peer.client, '/files')).toEqual({ video: sha256(VIDEO) })
 })
 
-test('a vault that lacks the lists of a cold file takes no further one, and a forced prune names the intact packs', async () => {
+test("a vault missing a cold file's lists accepts no more cold files, and a forced prune lists the intact packs", async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   await localBytes(home)
   for (const path of home.objects('packs').slice(1)) rmSync(path)
   await home.run('vault run')
-  expect((await home.run('vault prune --force')).stdout).toMatch(/intact bytes .* 1 whole pack/)
+  expect((await home.run('vault prune --force')).stdout).toMatch(/intact data .* 1 whole pack/)
   await home.put({ note: 'text' })
   await eventually('an attempt', async () =>
-    (await home.run('vault status')).stdout.includes('takes no more'),
+    (await home.run('vault status')).stdout.includes('no more files are moved'),
   )
   expect((await home.json('stat /files/note')).holders).toHaveLength(1)
 })

@@ -17,7 +17,7 @@ import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 import { Home } from './home.js'
 
-test('each kind of record is backed up or listed as lacking, and the docs have that list', () => {
+test('each record type is backed up or listed as not covered, and the docs include that list', () => {
   const sources = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
     .map((name) => readFileSync(`src/${name}`, 'utf8'))
@@ -50,7 +50,7 @@ async function s3Of({ peer }: Home) {
   return { send: client.send.bind(client), put, versions }
 }
 
-test('versions, delete markers, locks and legal holds outlast a prune and a rebuild, which says what is lacking', async () => {
+test('versions, delete markers, locks and legal holds survive a prune and a rebuild, which reports what is missing', async () => {
   const home = new Home(await startPeer('home'))
   const s3 = await s3Of(home)
   await s3.put('/ledger', '', { 'x-amz-bucket-object-lock-enabled': 'true' })
@@ -89,7 +89,7 @@ test('versions, delete markers, locks and legal holds outlast a prune and a rebu
   expect((await Promise.all(deletions)).map(({ status }) => status)).toEqual([204, 403, 403])
 })
 
-test('a version that is deleted after a seal keeps its bytes for the backup of that seal', async () => {
+test("a version deleted after a seal keeps its data for that seal's backup", async () => {
   const home = new Home(await startPeer('home'))
   const s3 = await s3Of(home)
   await s3.put('/bucket', '')

@@ -40,7 +40,9 @@ async function plantPacks({ place: { location }, words }: Home, count: number): 
   }
 }
 
-/** Lets the schedule begin a backup, and waits for its end. @returns whether it has made a snapshot */
+/**
+ * Lets the schedule begin a backup, and waits for its end. @returns whether it has made a snapshot
+ */
 async function scheduledBackup(home: Home): Promise<boolean> {
   const { newestSnapshot } = await home.json('vault status')
   const isNew = async () => (await home.json('vault status')).newestSnapshot !== newestSnapshot
@@ -53,7 +55,7 @@ async function scheduledBackup(home: Home): Promise<boolean> {
   return isNew()
 }
 
-test('a scheduled backup and a cold read list few packs of a large vault, also after a restart, and rely on no lost one', async () => {
+test('a scheduled backup and a cold read list few packs of a large vault, even after a restart, and rely on no lost pack', async () => {
   const large = randomBytes(MIB, 1)
   const first = await Home.with({ large })
   const [pack] = first.objects('packs')
@@ -86,7 +88,7 @@ test('a scheduled backup and a cold read list few packs of a large vault, also a
   expect(await restoreAgain()).toEqual(whole)
 })
 
-test('a backup makes no snapshot if the pack of an unchanged file turns out to be lost meanwhile', async () => {
+test("a backup creates no snapshot if an unchanged file's pack turns out to have been lost", async () => {
   const home = await Home.with({ old: randomBytes(MIB, 1) })
   const [pack] = home.objects('packs')
   await home.put({ new: 'today' })
@@ -101,7 +103,7 @@ test('a backup makes no snapshot if the pack of an unchanged file turns out to b
   expect((await home.restore()).code).toBe(0)
 })
 
-test('a backup compares only what has changed, also if the member no longer has the state of the last snapshot', async () => {
+test("a backup compares only what has changed, even if the member no longer has the last snapshot's state", async () => {
   const home = await Home.with(manyFiles(300, 'many/'))
   const { openStates } = History.prototype
   restored(vi.spyOn(History.prototype, 'openStates')).mockImplementation(async function (
@@ -123,7 +125,7 @@ test('a backup compares only what has changed, also if the member no longer has 
   expect(Object.keys((await home.restore()).tree)).toHaveLength(301)
 })
 
-test('after an incomplete snapshot, a scheduled backup tries only the missing file again', async () => {
+test('after an incomplete snapshot, a scheduled backup retries only the missing file', async () => {
   const first = new Home(await startPeer('home'))
   await first.put({ lost: 'gone' })
   await first.peer.node.stop()
@@ -136,13 +138,13 @@ test('after an incomplete snapshot, a scheduled backup tries only the missing fi
   await home.put({ new: 'today' })
   expect(await scheduledBackup(home)).toBe(true)
   expect(compared.mock.calls.length).toBeLessThan(10)
-  expect((await home.run('vault status')).stdout).toContain('lacks files')
+  expect((await home.run('vault status')).stdout).toContain('is missing files')
   await home.ok('rm /files/lost')
   expect(await scheduledBackup(home)).toBe(true)
   expect((await home.restore()).code).toBe(0)
 })
 
-test('the daily prune surveys the vault only if expired snapshots free enough, after a month, or if backups fail', async () => {
+test('the daily prune surveys the vault only if expired snapshots free enough space, after a month, or if backups fail', async () => {
   const home = await Home.with({ stays: randomBytes(8 * MIB, 1) })
   await home.put({ goes: randomBytes(3 * MIB, 2) })
   await home.ok('vault run')
@@ -150,7 +152,7 @@ test('the daily prune surveys the vault only if expired snapshots free enough, a
   const surveys = restored(vi.spyOn(Survey, 'of'))
   const { dueAtMs } = schedule
   const isDue = restored(vi.spyOn(schedule, 'dueAtMs'))
-  const notes = restored(vi.spyOn(VaultTurn.prototype, 'note'))
+  const notes = restored(vi.spyOn(VaultTurn.prototype, 'commit'))
   const prunes = () => notes.mock.calls.filter(([{ prunedAtMs }]) => prunedAtMs).length
   const surveysOfADay = async (backUp: () => Promise<unknown> = () => home.ok('vault run')) => {
     await backUp()

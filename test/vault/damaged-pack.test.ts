@@ -12,7 +12,10 @@ const blobOf = (bytes: Uint8Array) => ({ digest: sha256(bytes), bytes })
 const offsetInObject = (plain: number) =>
   plain + Math.floor(plain / PART_BYTES) * (SEALED_PART_BYTES - PART_BYTES)
 
-/** Makes a pack whose frames are compressed in turn. `spans` are the bytes of the object that each blob needs. */
+/**
+ * Makes a pack whose frames are compressed in turn. `spans` are the bytes of the object that each
+ * blob needs.
+ */
 async function packOf(frameCount: number, blobBytes: number, hasHead = true) {
   const frames = []
   for (let at = 0; at < frameCount; at++) {
@@ -76,7 +79,7 @@ const SHAPES = [
 ] as const
 
 test.each(SHAPES)(
-  'a pack of %s that is truncated yields every blob before the cut',
+  'a truncated pack of %s yields every blob before the truncation point',
   async (_, ...shape) => {
     const { name, bytes, spans } = await packOf(...shape)
     const atParts = [1, 2].flatMap((parts) =>
@@ -96,10 +99,11 @@ test.each(SHAPES)(
 )
 
 test.each(SHAPES)(
-  'corruption at either end of a pack of %s loses only the blobs that it hits',
+  'corruption at either end of a pack of %s loses only the affected blobs',
   async (_, ...shape) => {
     const { name, bytes, spans } = await packOf(...shape)
-    // The mark, key id, salt, number of parts, table length, tags and table, and their like at the end.
+    // The mark, key id, salt, number of parts, table length, tags and table, and their like at the
+    // end.
     const front = [0, 5, 20, 43, 44, 47, 60, 100]
     const back = [-1, -35, -40, -41, -57, -60, -100, -410]
     const readable = spans.map(() => true)
@@ -128,13 +132,13 @@ test('an intact pack needs one request for its table, with or without a head, an
   }
 })
 
-test('a pack without a head survives corruption of its beginning, but its unverified table is not used', async () => {
+test('a pack without a head survives corruption at its start, but its unverified table is not used', async () => {
   const { name, bytes, spans } = await packOf(4, 24_000, false)
   expect((await readAll(name, flipped(bytes, 0)))?.readable).toEqual(spans.map((_, at) => at > 0))
   expect(await readAll(name, flipped(bytes, -100))).toBeUndefined()
 })
 
-test('a table is salvaged only if the key of the vault has authenticated it', async () => {
+test('a table is salvaged only if the vault key authenticates it', async () => {
   const { frames } = await packOf(4, 24_000)
   const { plain } = encodePack('data', frames, { headKey: new HistoryKey(Buffer.alloc(32, 8)) })
   const { object } = await sealObject('packs', KEY, plain, { hasHeader: true })

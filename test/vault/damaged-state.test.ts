@@ -33,7 +33,7 @@ test('a backup, a prune and a scrub fail if they read a corrupt part of the stat
   expect(home.objects()).toEqual(expect.arrayContaining(objects))
 })
 
-test('a prune and a first catalog verify all tables of the state again, and other backups do not', async () => {
+test('a prune and a first catalog reverify all state tables, but other backups do not', async () => {
   const checks = vi.spyOn(MetadataMachine.prototype, 'checkFiles')
   onTestFinished(() => void vi.restoreAllMocks())
   const wholeChecks = () => checks.mock.calls.splice(0).filter(([keys]) => !keys).length

@@ -19,12 +19,14 @@ async function expectRestored(home: Home, tree: Record<string, string>): Promise
   expect(restored.tree).toEqual(tree)
 }
 
-/** Returns the command that the alert about a nested vault offers, or undefined without that alert. */
+/**
+ * Returns the command that the alert about a nested vault offers, or undefined without that alert.
+ */
 async function offeredCommand(home: Home): Promise<string | undefined> {
   return /vault set v( --except [\w:/]+)+/.exec((await home.run('status')).stdout)?.[0]
 }
 
-test('an excluded folder is not uploaded, counts as no damage, and is listed wherever the backup is described', async () => {
+test('an excluded folder is not uploaded, is not reported as damage, and is listed wherever the backup is described', async () => {
   const home = await Home.with(
     { a: 'one', 'skip/large': LARGE },
     { flags: '--except /files/skip/' },
@@ -51,7 +53,7 @@ test('an excluded folder is not uploaded, counts as no damage, and is listed whe
   await home.peer.node.stop()
   const next = new Home(await startPeer('next'), home)
   const { stdout, stderr } = await next.run(`vault rebuild ${home.place.location}`)
-  expect(stdout).not.toContain('all files are back')
+  expect(stdout).not.toContain('restored all files')
   await next.ok(`${/repair give-up \S+/.exec(stderr)![0]} --force`)
   await next.ok('vault take-over v')
   expect(await next.json('vault status')).toMatchObject(listed)
@@ -87,7 +89,7 @@ test('incremental backups follow changed exclusions, and folders that move acros
   await home.ok('vault check')
 })
 
-test('exclusions that are mistyped, contradict --path, or would hide cold files are refused', async () => {
+test('exclusions that are mistyped, contradict --path, or would hide cold files are rejected', async () => {
   const home = await Home.with({ a: 'one', 'sub/b': 'two' })
   await home.ok('mkdir /other')
   const expectRefused = async (command: string, message: string) => {
@@ -99,7 +101,7 @@ test('exclusions that are mistyped, contradict --path, or would hide cold files 
   await expectRefused('vault set v --except /files/a', 'is not a folder')
   await expectRefused('vault set v --except /', "can't both back up")
   await expectRefused('vault set v --path /files/sub --except /files', "can't both back up")
-  await expectRefused('vault set v --path /files --except /other', 'needs no exclusion')
+  await expectRefused('vault set v --path /files --except /other', "doesn't need to be excluded")
 
   const cold = "can't both take cold files and exclude folders"
   await home.ok('vault set v --except /other')
@@ -117,7 +119,7 @@ test('exclusions that are mistyped, contradict --path, or would hide cold files 
   expect(await home.json('vault status v')).toMatchObject({ coldBackup: null })
 })
 
-test('while a member is not updated, backups work and exclusions are refused before the store is touched', async () => {
+test('until every member is updated, backups work and exclusions are rejected before the store is touched', async () => {
   let isMixed = true
   const { execute } = MetadataClient.prototype
   const spy = vi.spyOn(MetadataClient.prototype, 'execute')
@@ -131,7 +133,7 @@ test('while a member is not updated, backups work and exclusions are refused bef
   const pointer = 'f'.repeat(64)
   await home.put({ a: 'one', 'vault/latest/keys': pointer })
   const refused = await home.run(`vault add v ${home.place.location} --except /files/vault`)
-  expect(refused.stderr).toContain("older dps-node, which can't exclude folders")
+  expect(refused.stderr).toContain("older version of dps-node, which can't exclude folders")
   await home.add()
   await home.ok('vault status')
   const headers = () =>
@@ -148,7 +150,7 @@ test('while a member is not updated, backups work and exclusions are refused bef
   expect(headers()).not.toEqual([])
 })
 
-test("two friends who host each other's vault get an alert, and its command ends the growth", async () => {
+test("two friends who host each other's vault get an alert, and its command stops the growth", async () => {
   const peers = { anna: await startPeer('anna'), bob: await startPeer('bob') }
   const friends: Home[] = []
   for (const [guest, host] of [
@@ -181,7 +183,7 @@ test("two friends who host each other's vault get an alert, and its command ends
   expect(ofBob).toBeLessThan(2 * MIB)
 })
 
-test('the alert about a nested vault outlasts other backups, follows a move, covers buckets, and ends with the folder', async () => {
+test('the nested vault alert persists across other backups, follows a move, covers buckets, and clears with the folder', async () => {
   const pointer = 'f'.repeat(64)
   const lookalikes = { 'app/latest/keys': 'other', 'db/latest/catalogs': pointer, 'skip/a': 'a' }
   const home = await Home.with(lookalikes, { flags: '--except /files/skip' })

@@ -39,7 +39,7 @@ test('a dry run changes nothing, and lists what the prune then deletes and recor
       await home.ok('audit'),
     ),
   )
-  expect(await home.ok('audit')).toMatch(/prune vault +v: begins to drop \d .*, repack 1 /)
+  expect(await home.ok('audit')).toMatch(/prune vault +v: starting to drop \d .*, repack 1 /)
 })
 
 type Plan = planner.PrunePlan
@@ -53,7 +53,7 @@ test.each<[string, (plan: Plan, facts: Parameters<typeof planner.planPrune>[0]) 
     }),
   ],
   ['V3', ({ drops }) => ({ drops: drops.map((step) => ({ ...step, reason: 'unreplaced' })) })],
-])('a plan that breaks %s deletes no pack, and raises an alert', async (invariant, spoil) => {
+])('a plan that violates %s deletes no packs, and raises an alert', async (invariant, spoil) => {
   const home = await homeWithGarbage()
   const { planPrune } = planner
   vi.spyOn(planner, 'planPrune').mockImplementation((facts, rules) => {

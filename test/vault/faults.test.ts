@@ -21,7 +21,7 @@ test.each([
   ['changed', (path: string) => flipByte(path, MIB)],
   ['truncated', (path: string) => truncateSync(path, MIB)],
 ])(
-  'a pack that is %s: its file is named, the others are restored, and a backup repairs it',
+  'a pack that is %s: its file is reported, the others are restored, and a backup repairs it',
   async (_, damage) => {
     const home = await Home.with({ small: 'fine' })
     await home.put({ large: LARGE })
@@ -33,7 +33,7 @@ test.each([
     expect(restored.tree['files/large']).toBeUndefined()
     expect(await home.run('vault check')).toMatchObject(named)
     await eventually('the repair', async () =>
-      (await home.run('vault status')).stdout.includes('has got again'),
+      (await home.run('vault status')).stdout.includes('was repaired with'),
     )
     expect((await home.restore()).tree['files/large']).toBe(sha256(LARGE))
     await home.ok('vault prune')
@@ -43,7 +43,7 @@ test.each([
   },
 )
 
-test('the loss of one pack with names costs no file, and the next backup replaces it', async () => {
+test('losing one pack of names loses no files, and the next backup replaces it', async () => {
   const home = await Home.with({ large: LARGE })
   const [, first, second] = home.objects('packs')
   rmSync(first!)
@@ -54,7 +54,7 @@ test('the loss of one pack with names costs no file, and the next backup replace
   expect((await home.restore()).tree).toEqual({ 'files/large': sha256(LARGE) })
 })
 
-test('a member notices an old state, prunes nothing because of it, and copies again', async () => {
+test('a member detects a stale state, prunes nothing based on it, and backs up again', async () => {
   const home = await Home.with({ a: 'one' })
   const { location } = home.place
   const old = join(tempDir(), 'old')
@@ -63,34 +63,34 @@ test('a member notices an old state, prunes nothing because of it, and copies ag
   await home.ok('vault run')
   rmSync(location, { recursive: true })
   renameSync(old, location)
-  expect((await home.run('vault prune')).stderr).toContain('serves an old state')
+  expect((await home.run('vault prune')).stderr).toContain('it has been rolled back')
   await home.run('vault run')
-  expect((await home.run('vault status')).stdout).toContain('serves an old state')
+  expect((await home.run('vault status')).stdout).toContain('it has been rolled back')
   expect((await home.restore()).tree).toEqual({ 'files/a': 'one', 'files/b': 'two' })
 })
 
-test('an empty mount point is not filled, and the alert ends when the disk is back', async () => {
+test('nothing is written to an empty mount point, and the alert clears when the disk is back', async () => {
   const home = await Home.with({ a: 'one' })
   const { location } = home.place
   renameSync(location, `${location}.away`)
   mkdirSync(location)
   await home.put({ b: 'two' })
   expect((await home.run('vault run')).stderr).toContain('the vault is not at')
-  expect(await home.ok('status')).toContain('The vault v has failed')
+  expect(await home.ok('status')).toContain('The vault v failed')
   expect(readdirSync(location)).toEqual([])
   await home.ok(`vault set v --location ${location}.away`)
   await home.ok('vault run')
   await home.ok('vault status')
 })
 
-test('a vault that has lost its folder of keys gets them again', async () => {
+test("a vault's lost key folder is recreated", async () => {
   const home = await Home.with({ a: 'one' })
   rmSync(join(home.place.location, 'keys'), { recursive: true })
   await home.ok('vault run')
   expect((await home.restore()).tree).toEqual({ 'files/a': 'one' })
 })
 
-test('a full vault says so, keeps its last snapshot, and makes no file cold', async () => {
+test('a full vault is reported, keeps its last snapshot, and offloads no files', async () => {
   const friend = new Home(await startPeer('friend'))
   await friend.ok('mkdir /friends')
   const home = await Home.with({ a: 'one' }, { place: await bucketAt(friend.peer) })
@@ -100,7 +100,7 @@ test('a full vault says so, keeps its last snapshot, and makes no file cold', as
   await home.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
   await home.ok('policy apply /cold cold')
   await eventually('an attempt', async () =>
-    (await home.run('vault status')).stdout.includes('take cold files'),
+    (await home.run('vault status')).stdout.includes('accept cold files'),
   )
   expect((await home.json('stat /cold/large')).holders).toHaveLength(1)
   expect((await home.restore()).tree).toEqual({ 'files/a': 'one' })
@@ -130,7 +130,7 @@ test('with Object Lock, a restore reads past overwrites and delete markers', asy
   expect(await home.ok('vault prune')).toContain('Object Lock keeps the rest')
 })
 
-test('a prune keeps what kept snapshots need, and rewrites a pack that is mostly unused', async () => {
+test('a prune keeps what retained snapshots need, and rewrites a mostly unused pack', async () => {
   const home = await Home.with({ large: LARGE, small: 'stays' })
   const { newestSnapshot } = await home.json('vault status')
   await home.ok('rm /files/large')
@@ -150,13 +150,13 @@ test('a prune keeps what kept snapshots need, and rewrites a pack that is mostly
   })
 })
 
-test('a snapshot that is unreadable keeps its packs until a person gives it up', async () => {
+test('an unreadable snapshot keeps its packs until a user abandons it', async () => {
   const home = await Home.with({ large: LARGE })
   const earlier = home.objects('snapshots')
   await home.ok('rm /files/large')
   await home.ok('vault run')
   for (const path of earlier) flipByte(path, 10)
-  expect((await home.run('vault prune')).stderr).toContain('it is not known what')
+  expect((await home.run('vault prune')).stderr).toContain("can't determine which data")
   expect(home.storedBytes()).toBeGreaterThan(LARGE.length)
   expect(await home.restore()).toMatchObject({
     code: 3,
@@ -173,12 +173,12 @@ test('a snapshot that is unreadable keeps its packs until a person gives it up',
   expect(home.storedBytes()).toBeLessThan(MIB)
 })
 
-test('a purged file leaves the vault by itself, also from older snapshots and a pack that is mostly needed', async () => {
+test('a purged file is removed from the vault automatically, even from older snapshots and a mostly live pack', async () => {
   const home = await Home.with({ large: LARGE, secret: 'forget me' })
   const { newestSnapshot } = await home.json('vault status')
   const [pack] = home.objects()
   expect((await home.run('purge /files/secret --force')).stderr).toContain(
-    'the vault v keeps them until',
+    'the vault v keeps the data until',
   )
   await eventually('the prune', () => !home.objects().includes(pack!))
   await home.ok('vault check')
@@ -187,7 +187,7 @@ test('a purged file leaves the vault by itself, also from older snapshots and a 
   })
 })
 
-test('a file whose node is away makes a snapshot incomplete; one that the vault has is read and healed from it', async () => {
+test('a file on an offline node makes a snapshot incomplete; one already in the vault is read and healed from it', async () => {
   const peers = await startPeers(3)
   const [home, reader, lost] = peers.map((peer) => new Home(peer)) as [Home, Home, Home]
   await lost.put({ large: LARGE }, '/files --policy 1-copies')
@@ -198,7 +198,7 @@ test('a file whose node is away makes a snapshot incomplete; one that the vault 
   await lost.peer.node.stop()
   const run = await home.run('vault run')
   expect(run.stdout).toMatch(/^\/files\/late: .*\nv: snapshot \w+ is incomplete/)
-  expect((await home.restore()).stdout).toContain('could not read it when the snapshot was made')
+  expect((await home.restore()).stdout).toContain('could not read it when the snapshot was taken')
   expect((await reader.run('cat /files/large --length 100')).bytes).toEqual(LARGE.subarray(0, 100))
   await home.ok('cluster remove n2 --force')
   await eventually('a new holder', async () => {
@@ -207,7 +207,7 @@ test('a file whose node is away makes a snapshot incomplete; one that the vault 
   })
 })
 
-test('a node that has lost its disk gets its files back from the vault, also segmented ones', async () => {
+test('a node that has lost its disk recovers its files from the vault, including segmented ones', async () => {
   const home = await Home.with({ small: 'one', huge: randomBytes(66 * MIB, 2) })
   const tree = await driveTree(home.peer.client, '')
   const { dataDir } = home.peer
@@ -223,7 +223,7 @@ test('a node that has lost its disk gets its files back from the vault, also seg
   expect(await driveTree(again.peer.client, '')).toEqual(tree)
 })
 
-test('a cluster that was set back makes the newest snapshot again, and keeps the last one of each lost time', async () => {
+test('a rolled-back cluster writes the newest snapshot again, and keeps the last one of each diverged branch', async () => {
   const first = await Home.with({ a: 'one' })
   await first.keepOnlyNewest()
   const { dataDir, node } = first.peer
@@ -246,7 +246,7 @@ test('a cluster that was set back makes the newest snapshot again, and keeps the
 
   const home = new Home(await startPeer('home', {}, saved), first)
   await home.put({ b: 'three' })
-  expect((await home.run('vault run')).stderr).toContain('may have been set back')
+  expect((await home.run('vault run')).stderr).toContain('may have been rolled back')
   await home.ok('vault prune --all')
   expect((await home.restore()).tree).toEqual({ 'files/a': 'one', 'files/b': 'three' })
   expect((await home.restore(`--snapshot ${snapshot}`)).tree['files/forgotten']).toBe('two')
@@ -273,7 +273,7 @@ test('a file that is put again after its purge stays in later snapshots', async 
   expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual({ 'files/a': 'one' })
 })
 
-test('a restore follows blobs that a prune moves meanwhile', async () => {
+test('a restore follows blobs moved by a concurrent prune', async () => {
   const home = await Home.with({ large: LARGE, small: 'stays' })
   await home.ok('rm /files/large')
   await home.ok('vault run')

@@ -23,7 +23,7 @@ async function moveVault(from: Home, to: Home): Promise<void> {
   await to.ok(`vault set v --location ${location}`)
 }
 
-test('a node whose folder has cold files stays, until the vault has moved', async () => {
+test('a node whose folder has cold files cannot be removed until the vault has moved', async () => {
   const { owner, other } = await start()
   await owner.cool(1)
   await owner.ok('vault run')
@@ -34,7 +34,7 @@ test('a node whose folder has cold files stays, until the vault has moved', asyn
   expect(await owner.json('node what-if n1')).toMatchObject({ unreadableBytes: 0 })
   const machines = async () =>
     (await owner.peer.client.monitor.listSafeguards({})).safeguards[0]!.message
-  await expect.poll(machines).toContain('only in the vault v')
+  await expect.poll(machines).toContain('exist only in v,')
   await expect(other.peer.client.cluster.remove({ peer: 'n0' })).rejects.toThrow('/files/a')
   for (const [home, command] of [
     [other, 'node remove n0'],
@@ -65,7 +65,7 @@ test('a node whose folder has cold files stays, until the vault has moved', asyn
   expect(await other.ok('cat /files/a')).toBe('only in the vault')
 })
 
-test('cold files count as unavailable also if the quorum has gone with their folder', async () => {
+test('cold files count as unavailable even if the quorum was lost along with their folder', async () => {
   const { owner, other } = await start()
   await owner.cool(1)
   await other.coldFiles(1)
@@ -76,7 +76,7 @@ test('cold files count as unavailable also if the quorum has gone with their fol
     await expect.poll(() => said(command)).toMatch(/only copy of 1 cold file/)
 })
 
-test('a node whose folder has only backups is removed with a warning, and errors lead to the new place', async () => {
+test('a node whose folder has only backups is removed with a warning, and errors point to the new location', async () => {
   const { owner, other } = await start()
   expect(await other.run('node remove n0')).toMatchObject({
     code: 0,
@@ -84,7 +84,7 @@ test('a node whose folder has only backups is removed with a warning, and errors
   })
   for (const command of ['vault run', 'vault status']) {
     const { stdout, stderr } = await other.run(command)
-    expect(stdout + stderr, command).toContain('a folder of n0, which is no longer a member')
+    expect(stdout + stderr, command).toContain('a folder on n0, which is no longer a member')
   }
   await owner.peer.node.stop()
   await moveVault(owner, other)
@@ -99,7 +99,7 @@ function copyOf(home: Home): Home {
   return copy
 }
 
-test("a vault doesn't move to a copy with a cut pack, also at the same path of another node", async () => {
+test("a vault doesn't move to a copy with a truncated pack, even at the same path on another node", async () => {
   const { owner, other } = await start()
   await owner.cool(1)
   await owner.ok('vault run')
@@ -110,10 +110,10 @@ test("a vault doesn't move to a copy with a cut pack, also at the same path of a
     [owner, `vault take-over v ${copy.place.location}`],
     [other, `vault set v --location ${owner.place.location}`],
   ] as const)
-    expect((await home.run(command)).stderr, command).toContain('lacks packs')
+    expect((await home.run(command)).stderr, command).toContain('is an incomplete or older copy')
 })
 
-test("packs that a copy has too many don't make up for one that it lacks", async () => {
+test("extra packs in a copy don't make up for a missing one", async () => {
   const home = await Home.with({ a: VIDEO })
   await home.cool(1)
   await home.ok('vault run')
@@ -121,10 +121,10 @@ test("packs that a copy has too many don't make up for one that it lacks", async
   const [pack] = copy.objects('packs')
   renameSync(pack!, `${pack!.slice(0, -8)}00000000`)
   const { stderr } = await home.run(`vault set v --location ${copy.place.location}`)
-  expect(stderr).toContain('lacks packs')
+  expect(stderr).toContain('is an incomplete or older copy')
 })
 
-test("a rebuilt cluster doesn't take over a copy that lacks a pack", async () => {
+test("a rebuilt cluster doesn't take over a copy that is missing a pack", async () => {
   const home = await Home.with({ a: VIDEO })
   await home.cool(1)
   await home.ok('vault run')
@@ -134,12 +134,12 @@ test("a rebuilt cluster doesn't take over a copy that lacks a pack", async () =>
   const next = new Home(await startPeer('next'), home)
   await next.ok(`vault rebuild ${home.place.location}`)
   expect((await next.run(`vault take-over v ${partial.place.location}`)).stderr).toContain(
-    'lacks packs',
+    'is an incomplete or older copy',
   )
   await next.ok(`vault take-over v ${whole.place.location}`)
 })
 
-test('a take-over names all that --force would give up', async () => {
+test('a takeover lists everything that --force would abandon', async () => {
   const home = await Home.with({ a: VIDEO })
   await home.cool(1)
   await home.ok('vault run')
@@ -150,11 +150,13 @@ test('a take-over names all that --force would give up', async () => {
   const partial = copyOf(home)
   truncateSync(partial.objects('packs')[0]!, 4096)
   const { stderr } = await next.run(`vault take-over v ${partial.place.location}`)
-  expect(stderr).toMatch(/lacks packs.*whose changes this cluster lacks/)
+  expect(stderr).toMatch(
+    /is an incomplete or older copy.*with changes that this cluster doesn't have/,
+  )
   expect(stderr).toContain('give up those changes and any cold files')
 })
 
-test('the check after a move finds wrong bytes, and a take-over leads back to the original', async () => {
+test('the check after a move detects corruption, and a takeover switches back to the original', async () => {
   const home = await Home.with({ a: VIDEO })
   await home.cool(1)
   for (const command of ['vault run', 'gc']) await home.ok(command)
@@ -177,7 +179,7 @@ test('the check after a move finds wrong bytes, and a take-over leads back to th
   })
 })
 
-test('disk retire and reset name the vault, also without a running node', async () => {
+test('disk retire and reset report the vault, even without a running node', async () => {
   const home = await Home.with({ a: VIDEO })
   await home.cool(1)
   const disks = [tempDir(), tempDir()]
@@ -189,11 +191,11 @@ test('disk retire and reset name the vault, also without a running node', async 
   }
 })
 
-test('a put to a full disk says that the node of the overflow is away', async () => {
+test('a put to a full disk reports that the overflow node is offline', async () => {
   const { other } = await start({ 'store.capacity': 20 * MIB })
   for (const command of ['node remove n0', 'vault set v --overflow']) await other.ok(command)
   const fill = async () => {
     for (let at = 0; at < 4; at++) await other.peer.client.put(randomBytes(8 * MIB, at), `/${at}`)
   }
-  await expect(fill()).rejects.toThrow('the node with its folder is away')
+  await expect(fill()).rejects.toThrow("the machine with the vault's folder is offline")
 })

@@ -7,7 +7,10 @@ import { MINUTE_MS } from '../../src/base/index.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { Home } from './home.js'
 
-/** Returns a node whose backup is due, and has been waiting for memory for several checks of the schedule. */
+/**
+ * Returns a node whose backup is due, and has been waiting for memory for several checks of the
+ * schedule.
+ */
 async function waitingHome() {
   const home = await Home.with({ first: 'text' })
   const newest = async () => (await home.json('vault status')).newestSnapshot
@@ -30,7 +33,7 @@ test('a scheduled backup starts once memory is free again', async () => {
   await untilBackedUp()
 })
 
-test('a scheduled backup starts after 15 minutes, even if memory stays short', async () => {
+test('a scheduled backup starts after 15 minutes, even if memory stays low', async () => {
   const { untilBackedUp } = await waitingHome()
   const now = performance.now.bind(performance)
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 15 * MINUTE_MS)
@@ -38,7 +41,7 @@ test('a scheduled backup starts after 15 minutes, even if memory stays short', a
   await untilBackedUp()
 })
 
-test('a backup that a person asks for does not wait for memory', async () => {
+test('a manual backup does not wait for memory', async () => {
   const { home, untilBackedUp } = await waitingHome()
   await home.ok('vault run')
   await untilBackedUp()

@@ -20,7 +20,7 @@ async function addKey({ words, place }: Home, stamp: string): Promise<void> {
   writeFileSync(join(place.location, keyObject({ wrapped }).name), wrapped)
 }
 
-test('a newer snapshot that this program cannot decode is not taken for a damaged one', async () => {
+test('a newer snapshot that this version cannot decode is not mistaken for a corrupt one', async () => {
   const home = await Home.with({ a: 'one' })
   const { location } = home.place
   const address = { location, endpoint: '', region: '', ca: '' }
@@ -45,7 +45,7 @@ test('a newer snapshot that this program cannot decode is not taken for a damage
   expect((await home.restore()).tree).toMatchObject({ 'files/a': 'one' })
 })
 
-test('a vault of another format is refused untouched, but one added key prevents no restore', async () => {
+test('a vault in another format is rejected and left unchanged, but one added key does not prevent a restore', async () => {
   const home = await Home.with({ a: 'one' })
   const { location } = home.place
   const newer = JSON.stringify({ format: FORMAT + 1, commit: 'abcdef12' })
@@ -71,7 +71,7 @@ test('a vault of another format is refused untouched, but one added key prevents
   }
 })
 
-test('a node that was set back to an older program leaves a vault with a newer snapshot alone', async () => {
+test('a downgraded node leaves a vault with a newer snapshot alone', async () => {
   const home = await Home.with({ a: 'one' })
   const { location } = home.place
   const address = { location, endpoint: '', region: '', ca: '' }
@@ -92,12 +92,12 @@ test('a node that was set back to an older program leaves a vault with a newer s
   await home.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
   await home.ok('policy apply /files cold')
   await eventually('the cooling is refused', async () =>
-    (await home.run('vault status')).stdout.includes('take cold files'),
+    (await home.run('vault status')).stdout.includes('accept cold files'),
   )
   expect(exactTree(location)).toEqual(before)
 })
 
-test('a prune gives up an intact object that it cannot read only if it lacks its key', async () => {
+test('a prune abandons an intact but unreadable object only if its key is missing', async () => {
   const home = await Home.with({ a: 'one' })
   const own = (await unwrapKey(readFileSync(home.objects('keys')[0]!), home.words)) as HistoryKey
   const add = async (folder: 'snapshots' | 'catalogs', key: HistoryKey) => {
@@ -109,12 +109,12 @@ test('a prune gives up an intact object that it cannot read only if it lacks its
   for (const folder of ['snapshots', 'catalogs'] as const) {
     const path = await add(folder, own)
     const { stderr } = await home.run('vault prune --force --abandoned --yes')
-    expect(stderr).toMatch(/is intact, but.*newest version/s)
+    expect(stderr).toMatch(/is intact, but.*latest version/s)
     expect(home.objects(folder)).toContain(path)
     rmSync(path)
   }
   const foreign = await add('catalogs', new HistoryKey(Buffer.alloc(32)))
-  expect((await home.run('vault prune')).stderr).toMatch(/only a former cluster.*--abandoned/s)
+  expect((await home.run('vault prune')).stderr).toMatch(/only a previous cluster.*--abandoned/s)
   await home.ok('vault prune --abandoned --yes')
   expect(home.objects('catalogs')).not.toContain(foreign)
 })

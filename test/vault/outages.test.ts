@@ -1,5 +1,8 @@
 // @module-tag full
-/** Stores that are busy, silent, slow or away for a while, and lines that are cut. Long jobs go on where they were. */
+/**
+ * Stores that are busy, silent, slow or away for a while, and lines that are cut. Long jobs go on
+ * where they were.
+ */
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, renameSync, rmdirSync } from 'node:fs'
 import fs from 'node:fs/promises'
@@ -23,12 +26,12 @@ import { Traffic } from './traffic.js'
 
 const LARGE = randomBytes(2 * MIB, 1)
 const BUSY = s3Error(503, 'SlowDown', 'slow down')
-const NOTICE = /warning: .*slow down; trying again for up to 5 minutes/
+const NOTICE = /warning: .*slow down; retrying for up to 5 minutes/
 
 const readsPack = ({ method, name }: StoreRequest) => method === 'GET' && name.startsWith('packs/')
 
 const isWaiting = async (home: Home) =>
-  (await home.run('vault status')).stdout.includes('waiting for the store')
+  (await home.run('vault status')).stdout.includes('waiting for the storage service')
 
 /** Divides the pauses of this process by a factor. @returns their sum before that */
 function shortenPauses(factor: number): { totalMs: number } {
@@ -66,7 +69,7 @@ function sendRange(...[from, to, bytesMax]: [...Parameters<RequestListener>, num
   return Math.min(range.length, bytesMax)
 }
 
-test('a download that is cut again and again asks only for the rest, also after an outage', async () => {
+test('a repeatedly interrupted download requests only the remainder, even after an outage', async () => {
   shortenPauses(1000)
   let [requests, sentBytes] = [0, 0]
   const { store, notices } = await storeWith((from, to) => {
@@ -77,10 +80,10 @@ test('a download that is cut again and again asks only for the rest, also after 
   })
   expect(sha256(await store.read({ name: 'a' }, 0, LARGE.length, {}))).toBe(sha256(LARGE))
   expect(sentBytes).toBeLessThan(1.2 * LARGE.length)
-  expect(notices).toEqual([expect.stringContaining('trying again'), ''])
+  expect(notices).toEqual([expect.stringContaining('retrying'), ''])
 })
 
-test('the beginning of a longer answer is not taken for the range, also if it is cut just there', async () => {
+test('the start of a longer response is not mistaken for the range, even if it is truncated exactly there', async () => {
   shortenPauses(1000)
   let requests = 0
   const { store } = await storeWith((from, to) => {
@@ -90,7 +93,7 @@ test('the beginning of a longer answer is not taken for the range, also if it is
   expect(sha256(await store.read({ name: 'a' }, 0, 6, {}))).toBe(sha256(LARGE.subarray(0, 6)))
 })
 
-test('a job waits five minutes for a store that it has reached, and not for a wrong address or login', async () => {
+test('a job waits five minutes for a store it has reached before, but not for a wrong address or credentials', async () => {
   const skipped = shortenPauses(1000)
   const clock = vi.spyOn(systemClock, 'monotonicMs').mockImplementation(() => skipped.totalMs)
   cleanUp(() => clock.mockRestore())
@@ -99,11 +102,11 @@ test('a job waits five minutes for a store that it has reached, and not for a wr
     status === 206 ? sendRange(from, to, MIB) : to.writeHead(status).end(),
   )
   const read = () => store.read({ name: 'a' }, 0, 10, {})
-  await expect(store.list('', {})).rejects.toThrow('refuses')
+  await expect(store.list('', {})).rejects.toThrow('denied access')
   const { port } = server.address() as AddressInfo
   const goAway = async () => {
     await new Promise((closed) => server.close(closed).closeAllConnections())
-    await expect(read()).rejects.toThrow("can't be reached")
+    await expect(read()).rejects.toThrow('is unreachable')
   }
   await goAway()
   expect(notices).toEqual([])
@@ -116,9 +119,10 @@ test('a job waits five minutes for a store that it has reached, and not for a wr
   expect(Math.round(skipped.totalMs / MINUTE_MS)).toBe(5)
 })
 
-test('a slow listing may take minutes, and one that is cut or silent is asked for again', async () => {
+test('a slow listing may take minutes, and an interrupted or stalled one is retried', async () => {
   const { setTimeout: realTimeout } = globalThis
-  // The deadline of silence passes when the test says so, unless it was refreshed since the last time.
+  // The deadline of silence passes when the test says so, unless it was refreshed since the last
+  // time.
   const deadlines = new Map<() => void, { isFresh: boolean }>()
   const timers = vi.spyOn(globalThis, 'setTimeout').mockImplementation((run, ms, ...rest) => {
     if (ms !== 30_000) return realTimeout(run, ms, ...rest)
@@ -145,10 +149,10 @@ test('a slow listing may take minutes, and one that is cut or silent is asked fo
   })
   store.patience.noteRead()
   expect(await store.list('', {})).toMatchObject([{ name: 'a' }])
-  expect(notices[0]).toContain('does not answer')
+  expect(notices[0]).toContain('is not responding')
 })
 
-test('all long commands outlast a busy store, and say so', async () => {
+test('all long-running commands wait out a busy store, and report it', async () => {
   const provider = await Provider.start()
   const home = await Home.with({ small: 'fine' }, provider)
   await home.put({ large: LARGE })
@@ -182,7 +186,7 @@ test('all long commands outlast a busy store, and say so', async () => {
   expect((await next.run('cat /files/large')).bytes.equals(LARGE)).toBe(true)
 })
 
-test('a restore waits for a disk that is away for a moment, and takes nothing for lost', async () => {
+test('a restore waits for a briefly offline disk, and treats nothing as lost', async () => {
   const home = await Home.with({ large: LARGE })
   await home.peer.node.stop()
   const { location } = home.place
@@ -194,13 +198,13 @@ test('a restore waits for a disk that is away for a moment, and takes nothing fo
     mkdirSync(location)
   }
   const onStderr = (text: string) => {
-    if (!text.includes('trying again')) return
+    if (!text.includes('retrying')) return
     rmdirSync(location)
     renameSync(`${location}.away`, location)
   }
   expect(await home.restore('', undefined, { onStderr })).toMatchObject({
     code: 0,
-    stderr: expect.stringContaining('is not there; trying again'),
+    stderr: expect.stringContaining('was not found; retrying'),
     tree: { 'files/large': sha256(LARGE) },
   })
 })
@@ -232,11 +236,11 @@ function hangingFolder() {
   return { root, store: new FolderStore(root), stats, silence, answer: () => answer() }
 }
 
-test('a call to a folder that hangs fails, and no other call takes a thread until it answers', async () => {
+test('a call to a hung folder fails, and no other call occupies a thread until it responds', async () => {
   const { store, stats, silence, answer } = hangingFolder()
   const finding = store.find('a', {})
   silence()
-  const hangs = { code: 'UNAVAILABLE', message: expect.stringContaining('does not answer') }
+  const hangs = { code: 'UNAVAILABLE', message: expect.stringContaining('is not responding') }
   await expect(finding).rejects.toMatchObject(hangs)
   await expect(store.find('b', {})).rejects.toMatchObject(hangs)
   expect(stats).toHaveBeenCalledTimes(1)
@@ -245,7 +249,7 @@ test('a call to a folder that hangs fails, and no other call takes a thread unti
 })
 
 test.each([true, false])(
-  'a job waits for a folder that hangs, says so, and then writes only if it may: %s',
+  'a job waits for a hung folder, reports it, and then writes only if still permitted: %s',
   async (mayWrite) => {
     shortenPauses(10)
     const { root, store, silence, answer } = hangingFolder()
@@ -261,7 +265,7 @@ test.each([true, false])(
     await eventually('it waits', () => notices.length > 0)
     answer()
     expect(await putting).toBe(mayWrite)
-    expect(notices).toEqual([expect.stringContaining('does not answer; trying again'), ''])
+    expect(notices).toEqual([expect.stringContaining('is not responding; retrying'), ''])
     // It waits until the call that has hung writes, or has ended.
     await store.list('', {})
     await eventually('it has ended', () => readdirSync(join(root, '.dps-unfinished')).length === 0)
@@ -270,7 +274,7 @@ test.each([true, false])(
 )
 
 test.each(['empty', 'unreachable'])(
-  'a store that is %s for some requests has lost nothing, wherever the outage begins and ends',
+  'a store that is %s for some requests is not reported as losing data, wherever the outage begins and ends',
   async (how) => {
     const home = await Home.with({ a: 'one' })
     await home.peer.node.stop()
@@ -296,7 +300,7 @@ test.each(['empty', 'unreachable'])(
       for (from = 0; from < 3; from++) {
         for (to = from + 1; to < 10; to++) {
           requests = 0
-          repository.reader.forget()
+          repository.reader.clearCache()
           await work().catch(({ code }) => expect(code).toBe('UNAVAILABLE'))
           expect(repository.losses, `requests ${from} to ${to}`).toBe(0)
         }
@@ -305,7 +309,7 @@ test.each(['empty', 'unreachable'])(
   },
 )
 
-test("a person's read of a cold file fails while a task goes on waiting", async () => {
+test("a user's read of a cold file fails while a task keeps waiting", async () => {
   const provider = await Provider.start()
   const home = await Home.with({ large: LARGE }, provider)
   await home.cool(1)
@@ -314,12 +318,12 @@ test("a person's read of a cold file fails while a task goes on waiting", async 
   provider.answer = (request) => readsPack(request) && BUSY
   const checking = home.run('vault check')
   await eventually('the check waits', () => isWaiting(home))
-  expect((await home.run('cat /files/large')).stderr).toContain("can't be reached now")
+  expect((await home.run('cat /files/large')).stderr).toContain('is currently unreachable')
   provider.behave()
   expect((await checking).code).toBe(0)
 })
 
-test('a write is not repeated if another cluster has taken the vault over during the outage', async () => {
+test('a write is not retried if another cluster has taken over the vault during the outage', async () => {
   const provider = await Provider.start()
   const home = await Home.with({ small: 'fine' }, provider)
   const next = new Home(await startPeer('next'), home)
@@ -333,7 +337,7 @@ test('a write is not repeated if another cluster has taken the vault over during
   expect((await running).stderr).toContain('another cluster has taken over')
 })
 
-test('a job whose read has waited checks its right before the next write, and only once', async () => {
+test('a job whose read was delayed rechecks its write permission once before the next write', async () => {
   shortenPauses(1000)
   let [reads, deletions, isWriter] = [0, 0, false]
   const { store } = await storeWith((from, to) => {
@@ -356,7 +360,7 @@ test('a job whose read has waited checks its right before the next write, and on
   expect(checkMayWrite).toHaveBeenCalledTimes(2)
 })
 
-test('a pack is sent only when the store has acknowledged the one before, so a cut costs only one', async () => {
+test('a pack is sent only after the previous one is acknowledged, so a disconnect loses only one', async () => {
   const home = await Home.with({})
   await home.put({ large: LARGE })
   const { put } = FolderStore.prototype

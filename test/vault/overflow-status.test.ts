@@ -34,35 +34,37 @@ async function davFreeBytes({ peer }: Home, path: string): Promise<number> {
   return Number(/quota-available-bytes>(\d+)/.exec(await answer.text())![1])
 }
 
-test('one vault for all folders can be the overflow, and the free space is open-ended only while files can move', async () => {
+test('one vault for all folders can be the overflow, and free space is unlimited only while files can be offloaded', async () => {
   const home = new Home(await startPeer('home', { 'store.capacity': 64 * MIB }))
   await keepLocal(home, '/kept')
   await home.ok('mkdir /anna')
   await home.ok('quota set /anna 1GiB')
   const add = async (words: string) => (await home.run(`vault add ${words} --overflow`)).stderr
-  expect(await add(`v ${home.place.location} --path /kept`)).toContain('for all folders')
-  expect(await add(`v ${home.place.location}`)).toMatch(/only copy, and is no backup.*downloads/s)
-  expect(await add(`w ${folderPlace().location}`)).toContain("'v' is the overflow already")
-  expect((await home.run('vault set v --path /kept')).stderr).toContain('for all folders')
+  expect(await add(`v ${home.place.location} --path /kept`)).toContain('must cover all folders')
+  expect(await add(`v ${home.place.location}`)).toMatch(
+    /only copy, so it is not a backup.*downloads/s,
+  )
+  expect(await add(`w ${folderPlace().location}`)).toContain("'v' is already the overflow vault")
+  expect((await home.run('vault set v --path /kept')).stderr).toContain('must cover all folders')
 
   expect(await davFreeBytes(home, '/')).toBe(UNKNOWN_FREE_BYTES)
   expect(await davFreeBytes(home, '/anna')).toBe(1024 * MIB)
   expect(await davFreeBytes(home, '/kept')).toBeLessThanOrEqual(64 * MIB)
-  expect(await home.ok('status')).toContain('its room is not known')
-  expect(await home.ok('policy show 1-copies')).toContain('and more in the overflow')
+  expect(await home.ok('status')).toContain('its capacity is unknown')
+  expect(await home.ok('policy show 1-copies')).toContain('plus the overflow vault')
 
   await home.ok('vault run')
   renameSync(home.place.location, `${home.place.location}-away`)
   await home.run('vault run')
   expect(await davFreeBytes(home, '/')).toBeLessThanOrEqual(64 * MIB)
-  expect((await home.run('status')).stdout).toContain('no files can move to v now')
+  expect((await home.run('status')).stdout).toContain("files can't move to v right now")
   renameSync(`${home.place.location}-away`, home.place.location)
   await home.ok('vault run')
   await home.ok('vault set v --no-overflow')
   expect(await davFreeBytes(home, '/')).toBeLessThanOrEqual(64 * MIB)
 })
 
-test('a rebuilt drive has its overflow again, downloads only what is kept local, and says why writes stop', async () => {
+test('a rebuilt drive regains its overflow, downloads only files kept local, and reports why writes stop', async () => {
   const [large, kept] = [randomBytes(12 * MIB, 1), randomBytes(MIB, 2)]
   const first = await Home.with({ large })
   await keepLocal(first, '/kept')
@@ -84,9 +86,11 @@ test('a rebuilt drive has its overflow again, downloads only what is kept local,
   expect(traffic.readBytes).toBeLessThan(4 * MIB)
   expect(await home.json('stat /kept/kept')).not.toHaveProperty('vault', 'v')
   expect((await home.run('vault status')).stdout).toMatch(
-    /only there, with no backup.*writes stop/s,
+    /stored only in this vault, with no backup.*writes will fail/s,
   )
-  expect((await home.run('vault set v --overflow')).stderr).toContain('only reads')
+  expect((await home.run('vault set v --overflow')).stderr).toContain(
+    'is read-only for this cluster',
+  )
   const more = { stdin: [randomBytes(10 * MIB, 3)] }
   expect((await home.run('put - /more', more)).stderr).toContain('vault take-over v')
 
@@ -97,10 +101,10 @@ test('a rebuilt drive has its overflow again, downloads only what is kept local,
   expect(tables, 'each table is read once').toEqual([...new Set(tables)])
   await home.ok(`vault add w ${folderPlace().location}`)
   await home.ok('vault run w')
-  expect(await home.ok('vault status v')).toContain('except for what w has copied')
+  expect(await home.ok('vault status v')).toContain('apart from any backup in w')
 })
 
-test('the traffic of the month has all requests to the store, and outlasts a restart with one command', async () => {
+test('monthly traffic includes all requests to the store, and is persisted across a restart in one batch', async () => {
   const provider = await Provider.start()
   const first = new Home(await startPeer('home'), provider)
   await first.add()
@@ -127,7 +131,7 @@ test('the traffic of the month has all requests to the store, and outlasts a res
   expect(await home.ok('vault status')).toMatch(/This month .* up in \d+ requests, .* down in/)
 })
 
-test('a month begins with no traffic, and a wrong clock takes none from the true one', () => {
+test("a month starts with no traffic, and a wrong clock does not erase the current month's total", () => {
   const [june, july] = [Date.UTC(2027, 5, 30, 23, 59), Date.UTC(2027, 6)]
   let vault = {} as VaultRecord
   for (const timeMs of [june, Date.UTC(2099, 5), 0, june])

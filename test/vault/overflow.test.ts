@@ -34,7 +34,7 @@ async function coldOnes(home: Home, numbers: number[], folder = '/files'): Promi
   return cold
 }
 
-test('when the disk fills, the trash moves first, then what was used least recently, and never what is kept local', async () => {
+test('when the disk fills, trash is offloaded first, then least recently used files, but never files kept local', async () => {
   const home = await smallHome()
   await home.ok('policy set here --replicas 1 --keep-local')
   expect(await home.ok('policy ls')).toContain('kept local')
@@ -64,7 +64,7 @@ test('when the disk fills, the trash moves first, then what was used least recen
   })
 })
 
-test('files that are older than the overflow move in the order in which they came', async () => {
+test('files that predate the overflow are offloaded in the order they were added', async () => {
   const home = new Home(await startPeer('home', SMALL))
   // Each policy has an extent of its own.
   for (const [folder, numbers] of [
@@ -81,7 +81,7 @@ test('files that are older than the overflow move in the order in which they cam
   expect(await coldOnes(home, [5, 6, 7, 8], '/b')).toEqual([])
 })
 
-test('files that would not fit are neither kept local, nor brought back by ending the overflow', async () => {
+test('files that would not fit are neither kept local nor recalled by disabling the overflow', async () => {
   const home = await smallHome()
   for (let number = 0; number < 19; number++) {
     await putEach(home, [number])
@@ -98,23 +98,25 @@ test('files that would not fit are neither kept local, nor brought back by endin
     'policy set default --replicas 1 --keep-local',
     'vault set v --no-overflow',
   ])
-    expect((await home.run(command)).stderr, command).toContain('have room for')
+    expect((await home.run(command)).stderr, command).toMatch(
+      /the nodes(, which can hold at most| have only) /,
+    )
   expect((await home.run('vault rm v')).stderr).toContain('only copies')
 })
 
-test('garbage does not keep the overflow from ending', async () => {
+test('garbage does not prevent disabling the overflow', async () => {
   const home = new Home(await startPeer('home', { ...SMALL, 'gc.interval': 'never' }))
   await home.add('--overflow')
   await putEach(home, [0, 1, 2, 3, 4, 5, 6, 7, 8])
   await home.coldFiles(5)
   await putEach(home, [9, 10, 11])
   await eventually('only garbage is in the way', async () =>
-    /room for [34]\.\d MiB/.test(await home.ok('policy show 1-copies')),
+    /\b[34]\.\d MiB available/.test(await home.ok('policy show 1-copies')),
   )
   await home.ok('vault set v --no-overflow')
 })
 
-test('the steps leave neither their catalogs, nor a hold list and tree packs each', async () => {
+test('offload steps do not each leave behind a catalog, a hold list and tree packs', async () => {
   const home = await smallHome()
   const names = Array.from({ length: 70 }, (_, at) => `${at}`)
   const files = Object.fromEntries(names.map((name) => [name, `text ${name}`]))
@@ -126,7 +128,7 @@ test('the steps leave neither their catalogs, nor a hold list and tree packs eac
   }
   const steps = vi.spyOn(OverflowSteps.prototype, 'next')
   const catalogs = vi.spyOn(Packer.prototype, 'seal')
-  const notes = vi.spyOn(VaultTurn.prototype, 'note')
+  const notes = vi.spyOn(VaultTurn.prototype, 'commit')
   onTestFinished(() => void vi.restoreAllMocks())
   steps.mockImplementation(async (_, { isSmallest }) => {
     const next = isSmallest ? waiting.slice(0, 1) : waiting.splice(0, 1)

@@ -1,4 +1,6 @@
-/** The pure planners. Each `describe` is a row of the vault's part of docs/internals/deletion.md. */
+/**
+ * The pure planners. Each `describe` is a row of the vault's part of docs/internals/deletion.md.
+ */
 import { describe, expect, test } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
 import type {
@@ -53,7 +55,10 @@ const unreadable = (kind: UnreadableObject['kind'], condition: UnreadableObject[
 
 type Given = Partial<Inventory & PackUsage & PruneRules & Pick<PruneFacts, 'orphans'>>
 
-/** Plans for a vault whose snapshots are kept for ten days, and returns one line for each step and loss. */
+/**
+ * Plans for a vault whose snapshots are kept for ten days, and returns one line for each step and
+ * loss.
+ */
 function planned({ snapshots = [NEWEST], catalogs = [], ...given }: Given): string[] {
   const roots = new Set([...snapshots, ...catalogs].map(({ name }) => name))
   const usage = {
@@ -179,11 +184,11 @@ describe('prune: snapshots and packs', () => {
     ],
   ])('plan of a prune: %s', check)
 
-  test('plan of a prune: a root that stays must have been surveyed', () => {
+  test('plan of a prune: a retained root must have been surveyed', () => {
     expect(() => planned({ roots: new Set() })).toThrow('V2: newest stays, but was not surveyed')
   })
 
-  test('plan of a merge: it waits for 192 tree packs of a similar size', () => {
+  test('plan of a merge: waits for 192 tree packs of similar size', () => {
     const packs = (length: number, payloadBytes: number) =>
       Array.from({ length }, () => ({
         name: 'p',
@@ -194,7 +199,7 @@ describe('prune: snapshots and packs', () => {
   })
 })
 
-describe('retired objects that have waited', () => {
+describe('retired objects past their grace period', () => {
   const waited = (name: string, kind: QueuedObject['kind']) => ({
     name,
     kind,

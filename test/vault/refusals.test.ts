@@ -1,5 +1,8 @@
 // @module-tag full
-/** Stores that refuse, drop or hide objects. None of that is damage, and nothing is deleted or sent again for it. */
+/**
+ * Stores that refuse, drop or hide objects. None of that is damage, and nothing is deleted or sent
+ * again for it.
+ */
 import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -33,7 +36,7 @@ async function expectAway(home: Home, provider: Provider, words: string): Promis
   for (const task of ['check', 'run', 'prune --all --force --abandoned --yes']) {
     const { stderr } = await home.run(`vault ${task}`)
     expect(stderr, task).toContain(words)
-    expect(stderr, task).not.toMatch(/damaged|wrong bytes|--force/)
+    expect(stderr, task).not.toMatch(/damaged|--force/)
   }
   expect((await home.run('vault status')).stdout).toContain(words)
   const harms = (each: StoreRequest) =>
@@ -44,7 +47,7 @@ async function expectAway(home: Home, provider: Provider, words: string): Promis
   await home.ok('vault status')
 }
 
-test('a vault that refuses reads is away in the words of its provider, and a forced prune deletes nothing', async () => {
+test("a vault that denies reads is reported as offline with its provider's message, and a forced prune deletes nothing", async () => {
   const { provider, home } = await backedUp()
   const cases: [string, Provider['answer']][] = [
     ['the cap is exceeded', ({ method }) => method === 'GET' && CAP],
@@ -52,7 +55,7 @@ test('a vault that refuses reads is away in the words of its provider, and a for
     ['it is archived', (request) => readsLarge(request) && ARCHIVED],
     ['it is archived', ({ method, name }) => method === 'GET' && /^snap/.test(name) && ARCHIVED],
     ['no key', (request) => readsLarge(request) && s3Error(400, 'KMS.DisabledException', 'no key')],
-    ['the wanted range', (request) => readsLarge(request) && [200, '<html>log in</html>']],
+    ['the requested range', (request) => readsLarge(request) && [200, '<html>log in</html>']],
   ]
   for (const [words, answer] of cases) {
     provider.answer = answer
@@ -64,7 +67,7 @@ test('a vault that refuses reads is away in the words of its provider, and a for
   expect((await home.restore()).tree).toEqual(BOTH)
 })
 
-test('listings that leave objects out cost nothing, also on a member without an index, and a restore finds them', async () => {
+test('listings that omit objects lose nothing, even on a member without an index, and a restore finds them', async () => {
   let { provider, home } = await backedUp()
   const { dataDir } = home.peer
   for (const folder of ['packs', 'snapshots', 'catalogs', 'keys']) {
@@ -73,11 +76,11 @@ test('listings that leave objects out cost nothing, also on a member without an 
     provider.omits = (name) => name.startsWith(folder)
     home = new Home(await startPeer('home', {}, dataDir), home)
     expect((await home.restore()).tree, folder).toEqual(BOTH)
-    await expectAway(home, provider, 'lists only some objects')
+    await expectAway(home, provider, 'returned an incomplete listing')
   }
 })
 
-test('a restore goes past a refused pack and says why, and ends at a refusal of everything', async () => {
+test('a restore skips a denied pack and reports why, and aborts if everything is denied', async () => {
   const { provider, home } = await backedUp()
   provider.answer = (request) => readsLarge(request) && ARCHIVED
   expect(await home.restore()).toMatchObject({
@@ -99,11 +102,11 @@ test('a store that drops a write gets no complete snapshot', async () => {
   const { newestSnapshot } = await home.json('vault status')
   provider.answer = (request) => request.method === 'PUT' && isLarge(request) && [200, '']
   await home.put({ large: LARGE })
-  expect((await home.run('vault run')).stderr).toContain("doesn't send it back")
+  expect((await home.run('vault run')).stderr).toContain("but it can't be read back")
   expect(await home.json('vault status')).toMatchObject({ newestSnapshot })
 })
 
-test('a new vault and its first backup are read back, also where the listed version "null" is refused', async () => {
+test('a new vault and its first backup are read back, even if the listed version "null" is rejected', async () => {
   const provider = await Provider.start()
   const home = new Home(await startPeer('home'), provider)
   await home.put({ small: 'fine', large: LARGE })
@@ -123,7 +126,7 @@ test('a new vault and its first backup are read back, also where the listed vers
   expect((await home.restore()).tree).toEqual(BOTH)
 })
 
-test('the disk of another vault in the same place damages no pack', async () => {
+test("another vault's disk in the same location causes no pack damage", async () => {
   const [home, other] = [await Home.with({ large: LARGE }), await Home.with({})]
   await home.cool(1)
   await home.ok('gc')
@@ -133,13 +136,13 @@ test('the disk of another vault in the same place damages no pack', async () => 
   renameSync(location, `${location}.away`)
   renameSync(other.place.location, location)
   expect((await home.run('vault prune --force --yes')).stderr).toContain('the vault is not at')
-  expect((await home.run('cat /files/large')).stderr).toContain("can't be reached now")
+  expect((await home.run('cat /files/large')).stderr).toContain('is currently unreachable')
   rmSync(location, { recursive: true })
   renameSync(`${location}.away`, location)
   await home.ok('vault run')
 })
 
-test('objects that somebody else has put there, and that the store refuses, stop no backup and no restore', async () => {
+test('foreign objects that the store denies access to block neither backup nor restore', async () => {
   const { provider, home } = await backedUp()
   const {
     AWS_ACCESS_KEY_ID: id = '',
@@ -161,7 +164,7 @@ test('objects that somebody else has put there, and that the store refuses, stop
   expect(await home.restore()).toMatchObject({ code: 3, tree: { ...BOTH, 'files/late': 'new' } })
 })
 
-test('one refused pack keeps no other cold file from coming back', async () => {
+test('one denied pack does not block the recall of other cold files', async () => {
   const provider = await Provider.start()
   const home = await Home.with({ first: randomBytes(5 * MIB, 2) }, provider)
   await home.put({ second: 'fine' })
@@ -182,7 +185,7 @@ test('a store that denies uploads because it is full can be pruned', async () =>
   expect((await home.json('vault prune')).freedBytes).toBeGreaterThan(LARGE.length)
 })
 
-test('a prune of a full vault goes pack by pack, or says how much room it needs', async () => {
+test('a prune of a full vault proceeds pack by pack, or reports how much free space it needs', async () => {
   const provider = await Provider.start()
   const home = await Home.with({ small: 'fine' }, provider)
   const kept = { a: randomBytes(0.75 * MIB, 2), b: randomBytes(0.5 * MIB, 3) }
@@ -199,7 +202,7 @@ test('a prune of a full vault goes pack by pack, or says how much room it needs'
   }
   takeUpTo(0.25 * MIB)
   const { stderr } = await home.run('vault prune')
-  expect(stderr).toMatch(/is full.* needs about 1\.[56] MiB free/)
+  expect(stderr).toMatch(/is full.* needs about 1\.[56] MiB of free space/)
   expect(stderr).not.toContain('vault prune')
   takeUpTo(MIB)
   expect((await home.json('vault prune')).freedBytes).toBeGreaterThan(1.5 * MIB)
@@ -210,7 +213,7 @@ test('a prune of a full vault goes pack by pack, or says how much room it needs'
   })
 })
 
-test('a catalog that arrives after the next one does not pass for that of a former cluster', async () => {
+test("a catalog that arrives out of order is not mistaken for a former cluster's", async () => {
   const provider = await Provider.start()
   const home = await Home.with({ small: 'fine' }, provider)
   await home.cool(1)

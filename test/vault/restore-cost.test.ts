@@ -36,14 +36,17 @@ function withoutCache(): void {
   for (const [name, read] of Object.entries({ frame, blob })) {
     const spy = vi.spyOn(PackReader.prototype, name as 'blob')
     spy.mockImplementation(function (this: PackReader, ...call) {
-      if (call[0].name.startsWith('packs/')) this.forget()
+      if (call[0].name.startsWith('packs/')) this.clearCache()
       return Reflect.apply(read, this, call)
     })
     cleanUp(() => spy.mockRestore())
   }
 }
 
-/** Each snapshot adds small files between the earlier ones, copies of them, and some chunks all over a large file. */
+/**
+ * Each snapshot adds small files between the earlier ones, copies of them, and some chunks all over
+ * a large file.
+ */
 async function scattered() {
   const large = randomBytes(80 * CHUNK_BYTES, 1)
   const home = await Home.with({ large })
@@ -87,7 +90,7 @@ test('a restore, a recall and a rebuild read scattered and repeated chunks about
   expect(traffic.reads).toEqual([])
 })
 
-test('a few files of a large pack cost only their parts, in a restore and when they are cold', async () => {
+test('a few files in a large pack download only their own ranges, in a restore and in cold reads', async () => {
   const files = Array.from(
     { length: 40 },
     (_, at) => [`${at}`, randomBytes(200 * KIB, at)] as const,
@@ -114,7 +117,7 @@ test('a few files of a large pack cost only their parts, in a restore and when t
   expect(traffic.reads.length).toBeLessThan(12)
 })
 
-test('an interrupted restore gives only complete files their names, and goes on with the rest', async () => {
+test('an interrupted restore gives only complete files their final names, and resumes with the rest', async () => {
   const large = randomBytes(14 * MIB, 1)
   const home = await Home.with({ a: 'early', large, z: 'late' })
   const traffic = new Traffic()
@@ -139,7 +142,7 @@ test('an interrupted restore gives only complete files their names, and goes on 
   expect(traffic.readBytes).toBeLessThan(8 * MIB)
 })
 
-test('a repeated restore reads only the tables of new packs, and what it keeps for that has no names', async () => {
+test('a repeated restore reads only the tables of new packs, and its cache contains no names', async () => {
   const home = await Home.with({ 'secret-name': randomBytes(2 * MIB, 1) })
   const [temporary, to] = [tempDir(), tempDir()]
   for (const name of ['TMPDIR', 'TEMP']) vi.stubEnv(name, temporary)
@@ -168,7 +171,7 @@ test('a repeated restore reads only the tables of new packs, and what it keeps f
   expect(left()).toEqual([])
 })
 
-test('a restore that is ended at any moment has downloaded less than 18 MiB that it has not written', async () => {
+test('a restore stopped at any moment has less than 18 MiB downloaded but not written', async () => {
   const large = randomBytes(30 * MIB, 1)
   const home = await Home.with({ large })
   const traffic = new Traffic()
@@ -198,7 +201,7 @@ test('a plan keeps only the attributes that are restored, because extended ones 
   })
 })
 
-test('a plan that is too large for the memory restores the same', async () => {
+test('a plan that is too large for memory restores the same files', async () => {
   const files = { ...manyFiles(40, 'a/'), x: 'one', 'x.dps-incomplete': 'two' }
   const home = await Home.with({ ...files, large: randomBytes(8 * CHUNK_BYTES, 1) })
   const { open } = BlobIndex
@@ -230,7 +233,7 @@ test.each([
   ],
   ['touched', 0, (path: string) => utimesSync(path, 1, 1)],
 ])(
-  'a file gets its name only with the right bytes if its unfinished file is %s meanwhile',
+  'a file gets its final name only with the correct content if its partial file is %s in the meantime',
   async (_, code, disturb) => {
     const large = randomBytes(2 * CHUNK_BYTES, 1)
     const home = await Home.with({ a: large, b: large })
@@ -269,7 +272,7 @@ test('a file whose chunks do not add up to its size is not complete', async () =
   }
 })
 
-test('a restore removes the temporary folders that dead processes have left, and its own', async () => {
+test('a restore removes its own temporary folders and those left by dead processes', async () => {
   const home = await Home.with({ a: 'text' })
   const [temporary, to] = [tempDir(), tempDir()]
   const [prefix, deadPid] = [await scratchPrefix(), spawnSync(process.execPath, ['-v']).pid]
@@ -283,7 +286,7 @@ test('a restore removes the temporary folders that dead processes have left, and
   expect(left.sort()).toEqual(kept.sort())
 })
 
-test('files whose names could meet on the disk are written one after the other', async () => {
+test('files whose names could collide on disk are written sequentially', async () => {
   const home = await Home.with({
     x: 'one',
     'x.dps-incomplete': 'two',
@@ -296,7 +299,7 @@ test('files whose names could meet on the disk are written one after the other',
   })
 })
 
-test("a restore doesn't take another program's unfinished file for its own", async () => {
+test("a restore doesn't mistake another program's partial file for its own", async () => {
   const home = await Home.with({ x: 'one' })
   const to = tempDir()
   writeTree(to, { 'files/x.incomplete': 'mine' })

@@ -106,27 +106,27 @@ test.each(FIRST_TASKS)('a retired pack stands in for its lost replacement: %s', 
   await expectMended(home)
 })
 
-test('a check that finds the replacement damaged calls no file lost', async () => {
+test('a check that finds the replacement corrupt reports no files as lost', async () => {
   const home = await coldHome()
   const { replacement, unlock } = await rewriteUnderLock(home)
   flipByte(replacement, MIB / 2)
   unlock()
   const { stdout, stderr } = await home.run('vault check --all')
-  expect(stderr).toContain('waited for their deletion')
+  expect(stderr).toContain('were queued for deletion')
   expect(stdout + stderr).not.toContain('/files/kept')
   await expectMended(home)
 })
 
-test('a pack that has waited stays if nothing has noticed the wrong bytes in its replacement', async () => {
+test('a pack past its grace period is kept if its replacement has undetected corruption', async () => {
   const home = await coldHome()
   const { replacement, unlock } = await rewriteUnderLock(home)
   flipByte(replacement, MIB / 2)
   unlock()
-  expect((await home.run('vault prune')).stderr).toContain('damage was found during the prune')
+  expect((await home.run('vault prune')).stderr).toContain('damaged data was found while pruning')
   await expectMended(home)
 })
 
-test('a retired pack that the store refuses holds nothing up', async () => {
+test('a retired pack that the store denies access to blocks nothing', async () => {
   const home = await coldHome()
   const [pack] = home.objects('packs')
   const { unlock } = await rewriteUnderLock(home)
@@ -154,7 +154,7 @@ test('a vault can move after a reinstated pack was pruned', async () => {
   await moveToCopy(home)
 })
 
-test('a full vault can move, although its catalog names packs that it has pruned', async () => {
+test('a full vault can move, even if its catalog lists pruned packs', async () => {
   const home = await coldHome()
   await home.keepOnlyNewest()
   await home.put({ a: 'one' }, '/warm')
@@ -180,7 +180,7 @@ test('the newer disk may come back after the older one was pruned', async () => 
   await expectMended(home)
 })
 
-test('a member does not trust a queue that another one has filled', async () => {
+test('a member does not trust a queue filled by another member', async () => {
   const [first, second] = await startPeers(2)
   const home = new Home(first!)
   await home.put(FILES)
@@ -197,7 +197,7 @@ test('a member does not trust a queue that another one has filled', async () => 
 })
 
 test.each(['read back', 'retired'])(
-  'a prune stops if the store is set back when the pack has been %s',
+  'a prune stops if the store is rolled back after the pack has been %s',
   async (moment) => {
     const home = await coldHome()
     const [pack] = home.objects('packs')
@@ -245,7 +245,7 @@ test.each([
   expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual({ 'files/a': 'one' })
 })
 
-test('a prune retires nothing after a reader has found its new pack damaged', async () => {
+test('a prune retires nothing after a reader has found its new pack corrupt', async () => {
   const home = await coldHome()
   const { readWhole } = Repository.prototype
   let isDamaged = false
@@ -265,7 +265,7 @@ test('a prune retires nothing after a reader has found its new pack damaged', as
   await expectMended(home)
 })
 
-test('bytes that were purged leave an older copy by themselves', async () => {
+test('purged data is removed from an older copy automatically', async () => {
   const home = await Home.with({ kept: FILES.purged, purged: FILES.kept })
   const [pack] = home.objects('packs')
   const exchange = copyVault(home)
@@ -276,7 +276,7 @@ test('bytes that were purged leave an older copy by themselves', async () => {
   await eventually('the purge', () => !existsSync(pack!))
 })
 
-test('without a loss, the queue costs no survey, and the next prune deletes it', async () => {
+test('without a loss, the queue needs no survey, and the next prune deletes it', async () => {
   const home = await coldHome()
   const [pack] = home.objects('packs')
   const { unlock } = await rewriteUnderLock(home)

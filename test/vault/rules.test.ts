@@ -25,7 +25,7 @@ import { VaultReads } from '../../src/vault/member/reads.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
 import { expiredSnapshots } from '../../src/vault/plan/prune.js'
-import { type CoolingStep, OverflowSteps } from '../../src/vault/tasks/overflow.js'
+import { type OffloadStep, OverflowSteps } from '../../src/vault/tasks/overflow.js'
 import { dateUnlisted, findTieringWork } from '../../src/vault/tasks/tiering.js'
 import {
   ATTRIBUTES,
@@ -76,20 +76,27 @@ function withVault(given: Partial<VaultState> = {}, { isOverflow = false } = {})
   return { state, vault: vaultNamed(state, 'v') }
 }
 
-test('a writer that was replaced can retire nothing and make nothing cold', () => {
+test('a replaced writer cannot retire or offload anything', () => {
   const { state, vault } = withVault()
   const { id, turn } = vault
   state.run({ type: 'noteVault', id, turn, retired: ['early'], isDeleted: false })
   state.run({ type: 'claimVault', id, turn, writer: 'b' })
   expect(() =>
     state.run({ type: 'noteVault', id, turn, retired: ['late'], isDeleted: false }),
-  ).toThrow('another writer')
-  expect(() => state.run({ type: 'coolContents', id, turn, fileIds: [] })).toThrow('another writer')
-  expect(() => state.run({ type: 'claimVault', id, turn, writer: 'a' })).toThrow('another writer')
+  ).toThrow('its writer changed')
+  expect(() => state.run({ type: 'coolContents', id, turn, fileIds: [] })).toThrow(
+    'its writer changed',
+  )
+  expect(() => state.run({ type: 'claimVault', id, turn, writer: 'a' })).toThrow(
+    'its writer changed',
+  )
   expect(retiredObjects(state, id)).toEqual([['early']])
 })
 
-/** A write of two extents under a cold policy, which has committed its segments but not yet its file. */
+/**
+ * A write of two extents under a cold policy, which has committed its segments but not yet its
+ * file.
+ */
 function runningWrite() {
   const { state, vault } = withVault()
   const policy = { needed: 1, shards: 1, announce: false, cold: { vault: 'v', afterMs: DAY_MS } }
@@ -148,7 +155,7 @@ test('the segments of a running write become cold without its index, count as no
   expect(coldTotalsOf(state, 'v').segments ?? 0).toBe(0)
 })
 
-test('no put is acknowledged while its file would refer to bytes that a vault has lost', () => {
+test('a put is not acknowledged while its file would refer to data that a vault has lost', () => {
   const { segments, write, cool, lose, put } = runningWrite()
   expect(put('old', segments)).toBe('OK')
   cool([fileId('old')])
@@ -160,7 +167,7 @@ test('no put is acknowledged while its file would refer to bytes that a vault ha
   expect(put('new', write('new again'))).toBe('OK')
 })
 
-test('each block is read from where it is, also when its segment becomes cold during the read', async () => {
+test('each block is read from its current location, even if its segment is offloaded during the read', async () => {
   const { state, segments, cool, put } = runningWrite()
   put('large', segments)
   const [, first, second] = segments.map((each) => each.fileId) as [FileId, FileId, FileId]
@@ -193,7 +200,7 @@ test('each block is read from where it is, also when its segment becomes cold du
   expect(asked).toEqual(['vault'])
 })
 
-test('a content that was read meanwhile keeps its holders, and a cold one that is put again gets some', () => {
+test('an object read in the meantime keeps its holders, and a cold one that is put again gets holders', () => {
   const { state, vault } = withVault()
   const policy = { needed: 1, shards: 1, announce: false, cold: { vault: 'v', afterMs: DAY_MS } }
   state.run({ type: 'setPolicy', name: 'default', policy })
@@ -217,7 +224,7 @@ test('a content that was read meanwhile keeps its holders, and a cold one that i
   state.run({ type: 'removeVault', name: 'v' })
 })
 
-test('the writer reads only the contents that are due, and a policy that changes needs no scan', async () => {
+test('the writer reads only objects that are due, and a policy change needs no scan', async () => {
   const { state, vault } = withVault({ datedPolicies: ['default'] })
   const plain = { needed: 1, shards: 1, announce: false }
   const setPolicy = (cold?: { vault: string; afterMs: number }) =>
@@ -253,11 +260,11 @@ function pressureOn(peerId: string, bytes: number, { isFull = false } = {}) {
   return () => new Map([[peerId, { excessBytes: bytes, stepBytes: bytes, isHigh: true, isFull }]])
 }
 
-function idsIn(step: CoolingStep | undefined): FileId[] | undefined {
+function idsIn(step: OffloadStep | undefined): FileId[] | undefined {
   return step?.files.map((file) => file.fileId)
 }
 
-test('the overflow takes all but public and local files, also those that wait for another vault', () => {
+test('the overflow takes all but public and local files, including those waiting for another vault', () => {
   const { state } = withVault({}, { isOverflow: true })
   const plain = { needed: 1, shards: 1, announce: false }
   state.run({ type: 'setPolicy', name: 'here', policy: { ...plain, keepLocal: true } })
@@ -276,7 +283,7 @@ test('the overflow takes all but public and local files, also those that wait fo
   expect(() => state.run({ type: 'setPolicy', name: 'both', policy })).toThrow('kept local')
 })
 
-test('without pressure nothing is read, and with it only what a step needs', async () => {
+test('nothing is read without disk pressure, and under pressure only what a step needs', async () => {
   const { state } = withVault({}, { isOverflow: true })
   for (let at = 100; at < 400; at++) putText(state, `/${at}`, `${at}`)
   const reads = vi.spyOn(state, 'get')
@@ -291,7 +298,7 @@ test('without pressure nothing is read, and with it only what a step needs', asy
   expect(await new OverflowSteps('v', pressureOn('other', 6)).next(state, {})).toBeUndefined()
 })
 
-test('a few bytes wait for more, unless the node is full', async () => {
+test('small amounts of data are batched, unless the node is full', async () => {
   const { state } = withVault({}, { isOverflow: true })
   putText(state, '/a', 'a')
   const next = (isFull: boolean) =>
@@ -311,7 +318,7 @@ test('the small files of an erasure coded extent move together', async () => {
   expect(step?.files).toHaveLength(3)
 })
 
-test('the segments of a file move one by one, and the file only when they are cold', async () => {
+test("a file's segments are offloaded one by one, and the file only once they are all cold", async () => {
   const { state, vault } = withVault({}, { isOverflow: true })
   const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
   const file = { name: 'large', sizeBytes: 2 * EXTENT_BYTES, policy: 'default' }
@@ -333,7 +340,7 @@ test('the segments of a file move one by one, and the file only when they are co
   expect(idsIn(await new OverflowSteps('v', pressure).next(state, {}))).toEqual([fileId('large')])
 })
 
-test('the search for contents that are older than the overflow goes on where it was', async () => {
+test('the search for objects that predate the overflow resumes where it left off', async () => {
   const { state, vault } = withVault()
   const texts = ['a', 'b', 'c', 'd'].sort((a, b) => Buffer.compare(fileId(a), fileId(b)))
   for (const text of texts) putText(state, `/${text}`, text)
@@ -355,7 +362,7 @@ test('the search for contents that are older than the overflow goes on where it 
   expect(turn.note.mock.calls).toMatchObject([[{ datedPolicies: ['*'], datedUntil: undefined }]])
 })
 
-test('a restore is tried after a day, then every 30 days, and at once after a wrong date', () => {
+test('a restore is tested after a day, then every 30 days, and immediately after a wrong date', () => {
   const facts = {
     nowMs: NOW_MS,
     height: 1,
@@ -373,7 +380,7 @@ test('a restore is tried after a day, then every 30 days, and at once after a wr
   ])
 })
 
-test('a snapshot ages from the next one, so the last one before a quiet time stays', () => {
+test("a snapshot's age counts from its successor, so the last one before an idle period is kept", () => {
   const expired = (...agesMs: number[]) =>
     expiredSnapshots(
       agesMs.map((ms) => NOW_MS - ms),
@@ -385,7 +392,7 @@ test('a snapshot ages from the next one, so the last one before a quiet time sta
   expect(expired(400 * DAY_MS)).toEqual([])
 })
 
-test('an old copy of an idle cluster is no alert, but a missing one and an old check are', () => {
+test('an old backup of an idle cluster raises no alert, but a missing backup or an overdue check does', () => {
   const idsOf = (given: Partial<VaultState>) => {
     const { state, vault } = withVault({ addedAtMs: MARK.timeMs, checkedAtMs: NOW_MS, ...given })
     return vaultAlerts(state, vault, NOW_MS).map(({ id }) => id)

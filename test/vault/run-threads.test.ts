@@ -6,7 +6,7 @@ import { cleanUp } from '../support/temp.js'
 import { Home } from './home.js'
 
 test.skipIf(availableParallelism() < 2)(
-  'a restore uses a thread, and goes on without it if it ends',
+  'a restore uses a thread, and continues without it if it exits',
   { tags: 'slow' },
   async () => {
     const large = randomBytes(2 * MIB, 1)
@@ -23,7 +23,7 @@ test.skipIf(availableParallelism() < 2)(
     })
     expect(await home.restore()).toMatchObject({
       ...restored,
-      stderr: expect.stringContaining('going on without threads'),
+      stderr: expect.stringContaining('continuing without worker threads'),
     })
   },
 )

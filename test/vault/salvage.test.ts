@@ -29,14 +29,14 @@ test.each([
     const home = await Home.with(FILES)
     const packs = home.objects('packs')
     for (const path of packs) damage(path)
-    const warning = expect.stringContaining('found damage in')
+    const warning = expect.stringMatching(/found \d+ damaged packs? in/)
     expect(await home.restore()).toMatchObject({ code: 0, tree: TREE, stderr: warning })
     expect(await home.run('vault check')).toMatchObject({
       code: 3,
-      stderr: expect.stringContaining('wrong bytes in'),
+      stderr: expect.stringContaining('damaged data in'),
     })
     await eventually('the repair', async () =>
-      (await home.run('vault status')).stdout.includes('has got again'),
+      (await home.run('vault status')).stdout.includes('was repaired with'),
     )
     for (const command of ['vault prune', 'vault check --all', 'vault status'])
       await home.ok(command)
@@ -45,7 +45,7 @@ test.each([
   },
 )
 
-test('half of a pack yields the files in that half, and a rebuild reports the cold files that were cut off', async () => {
+test('half of a pack yields the files in that half, and a rebuild reports the truncated cold files', async () => {
   const home = await Home.with(FILES)
   await home.cool(20)
   await home.ok('vault run')
@@ -56,7 +56,7 @@ test('half of a pack yields the files in that half, and a rebuild reports the co
   expect(Object.keys(TREE).filter((name) => tree[name] === TREE[name])).toHaveLength(10)
   const next = new Home(await startPeer('next'), home)
   expect((await next.run(`vault rebuild ${home.place.location}`)).stdout).toContain(
-    '10 files not restored',
+    '10 files could not be restored',
   )
 })
 
@@ -70,10 +70,10 @@ test('a rebuild also reports the cold files in the zeroed end of a pack', async 
   for (const sizeBytes of [10.5 * FILE_BYTES, size]) truncateSync(pack, sizeBytes)
   const next = new Home(await startPeer('next'), home)
   const { stdout } = await next.run(`vault rebuild ${home.place.location}`)
-  expect(stdout).toContain('10 files not restored')
+  expect(stdout).toContain('10 files could not be restored')
 })
 
-test('cold files in a truncated pack are read without an index, and a prune moves them to a sound pack', async () => {
+test('cold files in a truncated pack are read without an index, and a prune moves them to an intact pack', async () => {
   const first = await Home.with(FILES)
   await first.cool(20)
   for (const command of ['vault run', 'gc']) await first.ok(command)

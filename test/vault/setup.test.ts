@@ -20,7 +20,7 @@ async function backupOf({ monitor }: ApiClient) {
   return (await monitor.listSafeguards({})).safeguards.find(({ id }) => id === 'backup')!
 }
 
-test('vault: wrong input changes nothing, and a caller that goes away loses nothing', {
+test('vault: invalid input changes nothing, and a caller that disconnects loses nothing', {
   tags: 'slow',
 }, async () => {
   const provider = await Provider.start()
@@ -38,12 +38,12 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
   const link = join(used, 'link')
   symlinkSync(mkdtempSync(join(tempDir(), 'empty')), link)
   for (const [wrong, why] of [
-    [{ login: { ...login, secretAccessKey: 'planted' } }, 'refuses'],
+    [{ login: { ...login, secretAccessKey: 'planted' } }, 'denied access'],
     [{}, "there is no bucket 'friends'"],
-    [{ location: used }, 'has other files'],
-    [{ location: `${link}/../sub` }, 'has other files'],
+    [{ location: used }, 'already contains other files'],
+    [{ location: `${link}/../sub` }, 'already contains other files'],
     [{ location: join(used, 'notes.txt', 'vault') }, "can't be used"],
-    [{ location: join(used, 'usb', 'vault') }, 'is not there'],
+    [{ location: join(used, 'usb', 'vault') }, 'was not found'],
     [{ isOverflow: true }, 'only the owner'],
     [{ lockMs: 1000 }, 'only the owner'],
   ] as const) {
@@ -71,7 +71,9 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
   expect(await backupOf(admin)).toMatchObject({ state: 'weak' })
   const other = { ...request, name: 'w', recipient: await recipientOfNew(newWords()) }
   await expect(vaults.addVault({ ...other, dryRun: true })).rejects.toThrow('a vault at s3://')
-  await expect(vaults.addVault({ ...other, name: 'v' })).rejects.toThrow("a vault 'v' already")
+  await expect(vaults.addVault({ ...other, name: 'v' })).rejects.toThrow(
+    "the vault 'v' already exists",
+  )
 
   provider.behave()
   await home.ok('vault run')
@@ -93,10 +95,10 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
   await home.ok('vault set v --overflow')
   expect(await backupOf(admin)).toMatchObject({ state: 'missing' })
   await home.ok('vault set v --no-overflow --path /files')
-  expect((await backupOf(admin)).message).toContain('only some of the folders')
+  expect((await backupOf(admin)).message).toContain('only some folders')
 })
 
-test('vault: each member lists the snapshots, and knows that the folder is on the disk of the writer', {
+test("vault: each member lists the snapshots, and knows that the folder is on the writer's disk", {
   tags: 'slow',
 }, async () => {
   const [writer, other] = (await startPeers(2)) as [LocalPeer, LocalPeer]
@@ -110,5 +112,5 @@ test('vault: each member lists the snapshots, and knows that the folder is on th
   expect(snapshots[0]).toMatchObject({ id: vault!.newestId, missing: 0, paths: ['/'] })
   expect(snapshots.length).toBeGreaterThan(1)
   const { state, message } = await backupOf(other.client)
-  expect([state, message]).toEqual(['weak', expect.stringContaining('a disk of the node itself')])
+  expect([state, message]).toEqual(['weak', expect.stringContaining('the same disk as your files')])
 })

@@ -16,7 +16,7 @@ import { eventually, tempDir } from '../support/temp.js'
 import { driveTree, manyFiles } from '../support/trees.js'
 import { bucketAt, folderPlace, Home } from './home.js'
 
-test("a friend's dps-node restores files as of a date, and a cluster with its people, rules and history", async () => {
+test("a friend's dps-node restores files as of a date, and a cluster with its users, rules and history", async () => {
   const place = await bucketAt(await startPeer('friend'))
   const odd = { empty: '', 'void/': '', link: '-> /etc/hosts', ['n'.repeat(255)]: 'long' }
   const home = await Home.with(
@@ -62,7 +62,7 @@ test("a friend's dps-node restores files as of a date, and a cluster with its pe
   expect((await next.peer.client.history.showRetention({})).monthlyMs).toBe(52 * 7 * 86_400_000)
 })
 
-test('a rehearsal changes nothing in the vault, and a take-over stops the former cluster', async () => {
+test('a rehearsal changes nothing in the vault, and a takeover stops the former cluster', async () => {
   const home = await Home.with({ a: 'one' })
   // More blocks than a snapshot has in itself.
   for (let seals = 0; seals < 66; seals++) await home.peer.client.history.seal({})
@@ -70,12 +70,14 @@ test('a rehearsal changes nothing in the vault, and a take-over stops the former
   const objects = home.objects()
   const next = new Home(await startPeer('next'), home)
   await next.ok(`vault rebuild ${home.place.location}`)
-  expect((await next.run('vault prune')).stderr).toContain('only reads')
+  expect((await next.run('vault prune')).stderr).toContain('is read-only for this cluster')
   await next.ok('vault check')
   expect(home.objects()).toEqual(objects)
 
   await home.ok('vault run')
-  expect((await next.run('vault take-over v')).stderr).toContain('whose changes this cluster lacks')
+  expect((await next.run('vault take-over v')).stderr).toContain(
+    "with changes that this cluster doesn't have",
+  )
   await next.ok('vault take-over v --force')
   await next.put({ b: 'two' })
   await next.ok('vault run')
@@ -90,7 +92,7 @@ test('a rehearsal changes nothing in the vault, and a take-over stops the former
   expect((await stranger.run(`vault add v ${home.place.location}`)).stderr).toContain('already')
 })
 
-test('the vault has no planted name, text, CID or length, and the node keeps no words', async () => {
+test('the vault leaks no planted name, text, CID or length, and the node does not store the recovery words', async () => {
   const noise = randomBytes(300 * KIB, 2)
   const home = await Home.with({ 'planted-name': 'planted text', noise })
   const cid = String((await home.json('stat /files/noise')).cid)
@@ -114,7 +116,7 @@ test('the vault has no planted name, text, CID or length, and the node keeps no 
   expect(readFileSync(join(home.peer.dataDir, 'history.keys'), 'utf8')).not.toContain(entropy)
 })
 
-test('each seal is copied by itself and compressed, and status, dashboard and metrics tell its time', async () => {
+test('each seal is compressed and backed up automatically, and status, dashboard and metrics show its time', async () => {
   const home = await Home.with({ a: 'one' })
   const text = Buffer.from(
     Array.from({ length: 200_000 }, (_, at) => `line number ${at}\n`).join(''),
@@ -128,7 +130,9 @@ test('each seal is copied by itself and compressed, and status, dashboard and me
   expect(home.storedBytes()).toBeLessThan(text.length / 2)
   expect((await home.restore()).tree['files/text']).toBe(sha256(text))
   await home.ok('vault check')
-  expect(await home.ok('status')).toMatch(/Vault +v: complete copy .* ago, restore tried .* ago/)
+  expect(await home.ok('status')).toMatch(
+    /Vault +v: last complete backup .* ago, restore tested .* ago/,
+  )
   const { url, token } = home.peer.node.api
   const metrics = await (
     await fetch(`${url}/metrics`, { headers: { authorization: `Bearer ${token}` } })
@@ -142,7 +146,7 @@ test('each seal is copied by itself and compressed, and status, dashboard and me
   }
 })
 
-test('a vault for some folders gets what is moved there, and says when one of them is gone', async () => {
+test('a vault for selected folders gets files moved into them, and reports when one of them is gone', async () => {
   const home = await Home.with(
     { 'in/a': 'one', 'out/deep/b': 'two', 'other/large': randomBytes(4 * MIB, 4) },
     { flags: '--path /files/in' },
@@ -151,13 +155,13 @@ test('a vault for some folders gets what is moved there, and says when one of th
   const { snapshot } = await home.json('vault run')
   const tree = { 'files/in/a': 'one', 'files/in/moved/deep/b': 'two' }
   expect((await home.restore()).tree).toEqual(tree)
-  expect((await home.restore('/files/other')).stderr).toContain('only /files/in')
+  expect((await home.restore('/files/other')).stderr).toContain('only covers /files/in')
   expect(home.storedBytes()).toBeLessThan(2 * MIB)
 
   await home.ok('mv /files/in /files/renamed')
   expect(await home.run('vault run')).toMatchObject({
     code: 3,
-    stdout: expect.stringContaining('/files/in: there is no such folder'),
+    stdout: expect.stringContaining('/files/in: this folder no longer exists'),
   })
   expect((await home.run('vault check')).code).toBe(3)
   expect((await home.restore()).stderr).toContain(`--snapshot ${snapshot}`)
@@ -169,7 +173,7 @@ test('a vault for some folders gets what is moved there, and says when one of th
   expect(Object.keys((await home.restore()).tree)).toHaveLength(3)
 })
 
-test('objects of S3 buckets are restored, also with keys that are no paths', async () => {
+test('objects in S3 buckets are restored, even if their keys are not valid paths', async () => {
   const home = new Home(await startPeer('home'))
   const s3 = new S3Client(await home.peer.client.s3.createKey({}))
   await home.ok('mkdir s3://photos')
@@ -197,15 +201,15 @@ test('a restore neither replaces nor accepts a file with the same size and time'
   expect(jsonLines(stdout).at(-1)).toMatchObject({ resumedFiles: 1, leftOut: 1 })
 })
 
-test('wrong words get an error that says what is wrong, and numbered lines are accepted', async () => {
+test('invalid recovery words get a specific error, and numbered lines are accepted', async () => {
   const home = await Home.with({ a: 'one' })
   const words = home.words.split(' ')
   const cases = [
     [words.with(6, 'xyzzy').join(' '), 'word 7 is misspelt'],
-    [words.slice(1).join(' '), 'their number is 23'],
-    ['abandon '.repeat(24), 'one of them is wrong'],
-    [newWords(), "don't open the vault"],
-    ['', 'are needed'],
+    [words.slice(1).join(' '), 'found 23 instead'],
+    ['abandon '.repeat(24), 'a word is wrong'],
+    [newWords(), "don't unlock the vault"],
+    ['', 'are required'],
   ] as const
   for (const [given, error] of cases) {
     home.words = given
@@ -215,23 +219,23 @@ test('wrong words get an error that says what is wrong, and numbered lines are a
   expect((await home.restore()).code).toBe(0)
 })
 
-test('a place that would be no backup is refused', async () => {
+test('a location that would not be a real backup is rejected', async () => {
   const peer = await startPeer('home')
   const home = new Home(peer, { place: await bucketAt(peer) })
   const cases = [
     ['s3://own/vault', 'in this cluster itself'],
     [join(peer.dataDir, 'copy'), 'inside the data directory'],
-    [join(tempDir(), 'unmounted/vault'), 'is not there'],
-    [`${folderPlace().location} --lock 1d`, 'no Object Lock'],
+    [join(tempDir(), 'unmounted/vault'), 'was not found'],
+    [`${folderPlace().location} --lock 1d`, 'Object Lock is not available'],
     [`${folderPlace().location} --path /typo`, '/typo'],
-    ['https://example.invalid/bucket', 'not the location'],
+    ['https://example.invalid/bucket', 'not a valid vault location'],
   ]
   for (const [place, error] of cases)
     expect((await home.run(`vault add v ${place}`)).stderr).toContain(error)
   expect(await home.ok('vault ls')).toBe('')
 })
 
-test('any member can ask the writer, and a node that leaves gets no key for new data', async () => {
+test('any member can query the writer, and a node that leaves gets no key for new data', async () => {
   const peers = await startPeers(3)
   const home = new Home(peers[1]!)
   await home.put({ a: 'one' })

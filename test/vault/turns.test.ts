@@ -17,7 +17,7 @@ import { eventually } from '../support/temp.js'
 import { bucketAt, Home } from './home.js'
 import { Traffic } from './traffic.js'
 
-describe('the order of turns', () => {
+describe('task scheduling', () => {
   function queue() {
     const clock = { ms: 0, monotonicMs: () => clock.ms }
     const turns = new Turns<Contender>(clock)
@@ -33,7 +33,7 @@ describe('the order of turns', () => {
     return { clock, turns, add, pause }
   }
 
-  test('long tasks alternate, and a cooling that makes room is next after a few seconds', () => {
+  test('long tasks alternate, and offloading to free space runs next after a few seconds', () => {
     const { clock, turns, add, pause } = queue()
     add('backup')
     clock.ms += 60_000
@@ -49,7 +49,7 @@ describe('the order of turns', () => {
     expect([turns.holder?.task, pause(), pause()]).toEqual(['recall', 'backup', 'check'])
   })
 
-  test('a prune waits for tasks that need objects, and a task for the end of its like', () => {
+  test('a prune waits for tasks that need objects, and tasks of the same kind run one at a time', () => {
     const { clock, turns, add, pause } = queue()
     const backup = add('backup')
     add('prune')
@@ -66,12 +66,13 @@ describe('the order of turns', () => {
 })
 
 /**
- * At the first point of a task at which it may pause and `when` is true, it does so until `meanwhile` has ended.
+ * At the first point of a task at which it may pause and `when` is true, it does so until
+ * `meanwhile` has ended.
  *
  * @returns whether that has happened
  */
 function interrupt(task: VaultTask, when: () => boolean, meanwhile: () => Promise<unknown>) {
-  const { pass } = VaultTurn.prototype
+  const { yield: original } = VaultTurn.prototype
   const { take } = Turns.prototype
   let turns: Turns<Contender>
   let state: 'before' | 'pausing' | 'after' = 'before'
@@ -83,18 +84,18 @@ function interrupt(task: VaultTask, when: () => boolean, meanwhile: () => Promis
     vi
       .spyOn(Turns.prototype, 'isUp')
       .mockImplementation(() => state === 'pausing' && turns.holder?.task === task),
-    vi.spyOn(VaultTurn.prototype, 'pass').mockImplementation(async function (
+    vi.spyOn(VaultTurn.prototype, 'yield').mockImplementation(async function (
       this: VaultTurn,
       options,
     ) {
       if (state !== 'before' || turns.holder?.task !== task || !when())
-        return pass.call(this, options)
+        return original.call(this, options)
       state = 'pausing'
       const others = meanwhile().finally(() => {
         state = 'after'
       })
       others.catch(() => {})
-      for (; state === 'pausing'; await delay(20)) await pass.call(this, options)
+      for (; state === 'pausing'; await delay(20)) await original.call(this, options)
       await others
     }),
   ]
@@ -112,7 +113,7 @@ function counted<T extends object>(prototype: T, method: string) {
 
 const [STAYS, BACK] = [randomBytes(MIB, 1), randomBytes(3 * MIB, 2)]
 
-test('a backup lets a cooling pass, and goes on where it was', async () => {
+test('a backup yields to offloading, and resumes where it left off', async () => {
   const home = await Home.with({ note: 'text' })
   await home.put({ a: STAYS, b: BACK }, '/more')
   const added = counted(Packer.prototype, 'add')
@@ -127,14 +128,17 @@ test('a backup lets a cooling pass, and goes on where it was', async () => {
   expect((await home.restore()).tree['more/b']).toBe(sha256(BACK))
 })
 
-/** Returns a function that counts the chunks which were requested one by one, as opposed to in sorted runs. */
+/**
+ * Returns a function that counts the chunks which were requested one by one, as opposed to in
+ * sorted runs.
+ */
 function countChunkReads(): () => number {
   const blobs = vi.spyOn(PackReader.prototype, 'blob')
   onTestFinished(() => blobs.mockRestore())
   return () => blobs.mock.calls.filter(([, { sizeBytes }]) => sizeBytes >= MIB / 32).length
 }
 
-test('a rebuilt cluster makes a snapshot while the download of a large file is stuck, and then resumes it', async () => {
+test('a rebuilt cluster takes a snapshot while a large download is stuck, and then resumes the download', async () => {
   const home = await Home.with({ large: BACK })
   await home.peer.node.stop()
   const { read } = FolderStore.prototype
@@ -181,7 +185,10 @@ test('the first backup downloads only the beginning of a large file as its sampl
 describe('a task yields inside a large file', () => {
   const LARGE = randomBytes(12 * MIB, 3)
 
-  /** Pauses the task for a recall once it has begun to read chunks. Returns a check that it read more afterwards. */
+  /**
+   * Pauses the task for a recall once it has begun to read chunks. Returns a check that it read
+   * more afterwards.
+   */
   function interruptReads(home: Home, task: VaultTask): () => void {
     const chunkReads = countChunkReads()
     let readsAtPause = 0
@@ -267,7 +274,7 @@ describe.each([
   })
 })
 
-test('a check takes packs that a prune has deleted in between for no damage', async () => {
+test('a check does not report packs deleted by a concurrent prune as damage', async () => {
   const home = await Home.with({ stays: STAYS, goes: BACK })
   await home.ok('rm /files/goes')
   await home.keepOnlyNewest()
@@ -283,17 +290,19 @@ test('a check takes packs that a prune has deleted in between for no damage', as
   expect(home.storedBytes()).toBeLessThan(BACK.length)
 })
 
-test('a paused task ends if the vault gets other settings', async () => {
+test("a paused task aborts if the vault's settings change", async () => {
   const home = await Home.with({ stays: STAYS })
   interrupt(
     'check',
     () => true,
     () => home.ok('vault set v --limit 1GB'),
   )
-  expect((await home.run('vault check')).stderr).toMatch(/other settings|have changed/)
+  expect((await home.run('vault check')).stderr).toMatch(
+    /settings or its writer changed|have changed/,
+  )
 })
 
-test('a paused prune ends if others have worked with an index that was opened anew', async () => {
+test('a paused prune aborts if other tasks have used a reopened index', async () => {
   const home = await Home.with({ stays: STAYS })
   const failure = vi.spyOn(BlobIndex.prototype, 'failure', 'get')
   onTestFinished(() => failure.mockRestore())
@@ -302,10 +311,10 @@ test('a paused prune ends if others have worked with an index that was opened an
     return home.ok('vault run')
   }
   interrupt('prune', () => true, backUp)
-  expect((await home.run('vault prune')).stderr).toContain('opened anew')
+  expect((await home.run('vault prune')).stderr).toContain('had to be reopened')
 })
 
-test('while the disks fill, the leader replaces a silent writer before that counts as offline', async () => {
+test('while the disks fill, the leader replaces an unresponsive writer before it counts as offline', async () => {
   const peers = await startPeers(3, {
     'store.capacity': 16 * MIB,
     'cluster.offline_after': 3_600_000,
@@ -316,7 +325,7 @@ test('while the disks fill, the leader replaces a silent writer before that coun
   await writer.peer.node.stop()
   await home.put({ a: randomBytes(5 * MIB, 3), b: randomBytes(5 * MIB, 4) })
   await eventually('bytes have moved', async () =>
-    (await home.ok('vault status')).includes('only there'),
+    (await home.ok('vault status')).includes('stored only in this vault'),
   )
   expect((await home.run('node ls')).stdout).toContain('suspect')
 })

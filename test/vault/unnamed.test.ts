@@ -9,7 +9,10 @@ import { flipByte, Home } from './home.js'
 
 const [NAMED, VIDEO] = [randomBytes(MIB, 1), randomBytes(3 * MIB, 2)]
 
-/** Returns a stopped cluster whose last snapshot has /files/named, and the CIDs of two cold files that came later. */
+/**
+ * Returns a stopped cluster whose last snapshot has /files/named, and the CIDs of two cold files
+ * that came later.
+ */
 async function lostCluster() {
   const home = await Home.with({ named: NAMED })
   await home.cool(1)
@@ -22,7 +25,7 @@ async function lostCluster() {
   return { home, ...cids }
 }
 
-test('it saves only the files that no snapshot lists, under their CIDs, and can be repeated', async () => {
+test('saves only files that no snapshot lists, under their CIDs, and is idempotent', async () => {
   const { home, video, note } = await lostCluster()
   const to = tempDir()
   const tree = { [video]: sha256(VIDEO), [note]: 'text' }
@@ -31,12 +34,14 @@ test('it saves only the files that no snapshot lists, under their CIDs, and can 
   rmSync(`${to}/${note}`)
   const second = await home.restore('--unnamed', to)
   expect([second.code, second.tree]).toEqual([0, tree])
-  expect(second.stdout).toContain('1 of them before')
+  expect(second.stdout).toContain('1 of them already there')
   for (const flags of ['/files', '--at 1d'])
-    expect((await home.restore(`--unnamed ${flags}`)).stderr).toMatch(/no paths|--at/)
+    expect((await home.restore(`--unnamed ${flags}`)).stderr).toMatch(
+      /can't be combined with paths|--at/,
+    )
 })
 
-test('it saves what is intact, and reports corrupt files and catalogs', async () => {
+test('saves what is intact, and reports corrupt files and catalogs', async () => {
   const { home, video, note } = await lostCluster()
   const pack = home.objects('packs')[0]!
   flipByte(pack, Math.floor(statSync(pack).size / 2))
@@ -58,7 +63,7 @@ test('it saves what is intact, and reports corrupt files and catalogs', async ()
   }
 })
 
-test('it marks possible pieces of files, and leaves out those whose bytes a snapshot has', async () => {
+test('marks possible file fragments, and skips those whose data is in a snapshot', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)
   const s3 = new S3Client(await home.peer.client.s3.createKey({}))

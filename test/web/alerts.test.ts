@@ -24,7 +24,7 @@ test.skipIf(!hasBrowser)(
     await putFiles(node, { '/house.txt': 'a house' })
     const save = async (path: string) => {
       await page.getByText('To a webhook').click()
-      await page.getByLabel('Address of the webhook').fill(`http://127.0.0.1:${port}${path}`)
+      await page.getByLabel('Webhook URL').fill(`http://127.0.0.1:${port}${path}`)
       await page.getByRole('button', { name: 'Test and save' }).click()
     }
     await page.getByRole('link', { name: 'Settings' }).click()
@@ -36,7 +36,7 @@ test.skipIf(!hasBrowser)(
     await page.reload()
     await save('/right')
     await page.getByRole('button', { name: 'Send a test message' }).click()
-    await page.getByText('The test message is sent').waitFor()
+    await page.getByText('Test message sent').waitFor()
     expect(paths).toEqual(['/wrong', '/right', '/right'])
   },
 )

@@ -8,7 +8,7 @@ import { barriers, closeBrowser, hasBrowser, openPage } from './browser.js'
 afterAll(closeBrowser)
 
 test.skipIf(!hasBrowser)(
-  'a person logs in, sees who asks, and grants access; other pages can’t',
+  'a user logs in, sees who is asking, and grants access; other pages can’t',
   async () => {
     const node = await spawnNode()
     const added = await node.ok(['user', 'add', 'mira', '--role', 'reader', '--json'])
@@ -20,7 +20,7 @@ test.skipIf(!hasBrowser)(
     await page.getByLabel('Name').fill('mira')
     await page.getByLabel('Password').fill(JSON.parse(added.stdout).password)
     await page.getByRole('button', { name: 'Log in' }).click()
-    await page.getByText('Google Pixel 8 (Android), and asks from 127.0.0.1').waitFor()
+    await page.getByText('Google Pixel 8 (Android) and is connecting from 127.0.0.1').waitFor()
     expect(await barriers(page)).toEqual([])
 
     const cookies = await page.context().cookies()
@@ -45,14 +45,14 @@ test.skipIf(!hasBrowser)(
     expect(await (await ask()).json()).toMatchObject({ loginName: 'mira' })
     await page.goto(login)
     await page.reload()
-    await page.getByText('This login has ended').waitFor()
+    await page.getByText('This login request is no longer valid').waitFor()
     await page.getByRole('link', { name: 'Open the drive' }).click()
     await page.goto(`${node.api}/#devices`)
     await page.getByRole('button', { name: 'Remove Google-Pixel-8' }).waitFor()
   },
 )
 
-test.skipIf(!hasBrowser)('a phone logs in by the QR code, and gets previews', async () => {
+test.skipIf(!hasBrowser)('a phone logs in with the QR code, and gets previews', async () => {
   const node = await spawnNode({ env: { DPS_API_PUBLIC_URL: 'https://drive.example.org' } })
   await node.ok(['mkdir', '/photos'])
   const login = new URL((await node.ok(['web', '--print'])).stdout.trim())

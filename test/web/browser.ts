@@ -73,7 +73,8 @@ export async function openPage(
   })
   await page.goto(url).catch(async (error) => {
     if (!/ERR_CERT_AUTHORITY_INVALID/.test(error)) throw error
-    // As `start --lan` says. Chromium shows another error if the certificate is for another address.
+    // As `start --lan` says. Chromium shows another error if the certificate is for another
+    // address.
     await page.getByRole('button', { name: 'Advanced' }).click()
     await page.getByRole('link', { name: /^(Proceed|Continue) to/ }).click()
   })

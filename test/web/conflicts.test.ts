@@ -17,7 +17,7 @@ afterAll(closeBrowser)
 const PLAN = '/docs/plan.txt'
 const COPY = '/docs/plan (conflict, laptop, 2026-12-26).txt'
 
-test.skipIf(!hasBrowser)('a person compares versions, and keeps one or both', async () => {
+test.skipIf(!hasBrowser)('a user compares versions, and keeps one or both', async () => {
   const { node, page, errors } = await openDrive()
   await node.ok(['mkdir', '/docs'])
   await putFiles(node, {
@@ -38,11 +38,11 @@ test.skipIf(!hasBrowser)('a person compares versions, and keeps one or both', as
   expect(await barriers(page)).toEqual([])
   await putFiles(node, { [PLAN]: 'Sunday\n' })
   await keepLast()
-  await page.getByText('A version has changed meanwhile').waitFor()
+  await page.getByText('One of the versions has just changed').waitFor()
   await page.getByText('Sunday').waitFor()
   expect(await textOf(PLAN)).toBe('Sunday\n')
   await keepLast()
-  await page.getByText('The other is among its versions').waitFor()
+  await page.getByText('The other is in its version history').waitFor()
   expect(await textOf(PLAN)).toBe('Saturday\nbuy bread\n')
   await page.getByRole('button', { name: 'Compare plan.txt' }).waitFor({ state: 'detached' })
   await click('Undo')
@@ -66,7 +66,7 @@ test.skipIf(!hasBrowser)('a person compares versions, and keeps one or both', as
   await phone.getByLabel('Password').fill(JSON.parse(added.stdout).password)
   await phone.getByRole('button', { name: 'Log in' }).click()
   await phone.getByRole('button', { name: 'Compare cat.jpg' }).click()
-  await phone.getByText('You may only read here').waitFor()
+  await phone.getByText('You have read-only access here').waitFor()
   const [left, right] = await phone.getByRole('dialog').getByRole('img').all()
   await phone.waitForFunction('[...document.images].every((image) => image.naturalWidth > 0)')
   const { x, width } = (await left!.boundingBox())!

@@ -17,7 +17,7 @@ import {
 afterAll(closeBrowser)
 
 test.skipIf(!hasBrowser)(
-  'a limited user finds a file by a pattern, reads its old version, and has her stars in every browser',
+  'a limited user finds a file by pattern, reads its old version, and sees her stars in every browser',
   async () => {
     const node = await spawnNode()
     await node.ok(['mkdir', '/home'])
@@ -66,8 +66,8 @@ test.skipIf(!hasBrowser)(
     const other = await logIn([])
     await other.getByRole('link', { name: 'Starred' }).click()
     await row(other, 'paid.pdf').click({ button: 'right' })
-    await other.getByRole('menuitem', { name: 'Remove the star' }).click()
-    await other.getByText('Nothing has a star yet').waitFor()
+    await other.getByRole('menuitem', { name: 'Remove from Starred' }).click()
+    await other.getByText('No starred items yet').waitFor()
   },
 )
 
@@ -92,13 +92,15 @@ test.skipIf(!hasBrowser)('cold files are marked, and the dashboard shows the vau
     .toBe(1)
   const { page, errors } = await openDrive({ node })
   await row(page, 'old.zip').getByText('Cold').click()
-  await page.getByText(`Only in the vault “${VAULT}”`).waitFor()
+  await page.getByText(`Moved to cold storage (“${VAULT}”)`).waitFor()
   expect(await row(page, 'warm.txt').getByText('Cold').count()).toBe(0)
   await page.goto(`${node.api}/#system`)
   await page.getByRole('heading', { name: 'Vaults' }).waitFor()
-  await page.getByText('only the copy in the vault is left').waitFor()
+  await page.getByText('only the backup remains').waitFor()
   await page.getByText('1 cold file (').scrollIntoViewIfNeeded()
-  expect(await page.locator('body').innerText()).not.toMatch(/zone|\b1 (files|nodes|copies)/i)
+  expect(await page.locator('body').innerText()).not.toMatch(
+    /zone|\b1 (files|nodes|machines|copies)/i,
+  )
   expect(await barriers(page)).toEqual([])
   expect(errors).toEqual([])
 })

@@ -7,7 +7,7 @@ import { barriers, closeBrowser, hasBrowser, openDrive, openPage, putFiles } fro
 
 afterAll(closeBrowser)
 
-test.skipIf(!hasBrowser)('a person adds a device, sees its conflicts, and removes it', async () => {
+test.skipIf(!hasBrowser)('a user adds a device, sees its conflicts, and removes it', async () => {
   const { node, page: owners } = await openDrive()
   await node.ok(['mkdir', '-p', '/docs/old (conflict, nas, 2026-12-26)'])
   const added = await node.ok(['user', 'add', 'mira', '--path', '/docs', '--json'])
@@ -25,7 +25,7 @@ test.skipIf(!hasBrowser)('a person adds a device, sees its conflicts, and remove
   await page.getByLabel('Password').fill(JSON.parse(added.stdout).password)
   await page.getByRole('button', { name: 'Log in' }).click()
   await page.getByRole('link', { name: 'Devices' }).click()
-  await page.getByText('No device uses the drive yet').waitFor()
+  await page.getByText('No devices yet').waitFor()
   await page.getByRole('button', { name: 'Add a device' }).click()
   await page.getByLabel('Name').fill('laptop')
   await page.getByRole('button', { name: 'Show the command' }).click()
@@ -40,7 +40,7 @@ test.skipIf(!hasBrowser)('a person adds a device, sees its conflicts, and remove
   cleanUp(() => link.close())
   const { devices, access } = link.client()
   await devices.reportDevice({ pairs: [{ path: '/docs', state: 'asking', conflicts: 3 }] })
-  await page.getByText('Needs your answer', { exact: true }).waitFor()
+  await page.getByText('Needs your decision', { exact: true }).waitFor()
   expect(await barriers(page)).toEqual([])
   await owners.getByRole('link', { name: 'Devices' }).click()
   await owners.getByText('Belongs to mira').waitFor()
@@ -55,7 +55,7 @@ test.skipIf(!hasBrowser)('a person adds a device, sees its conflicts, and remove
   await page.getByRole('link', { name: 'Devices' }).click()
   await page.getByRole('button', { name: 'Remove laptop' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Remove laptop' }).click()
-  await page.getByText('No device uses the drive yet').waitFor()
+  await page.getByText('No devices yet').waitFor()
   await expect(access.whoAmI({})).rejects.toThrow('this device was removed')
   expect(errors.filter((error) => !/401/.test(error))).toEqual([])
 })

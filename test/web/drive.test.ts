@@ -8,7 +8,7 @@ import { barriers, closeBrowser, dropFiles, hasBrowser, openDrive, row } from '.
 
 afterAll(closeBrowser)
 
-test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
+test.skipIf(!hasBrowser)('a user logs in and works with files', async () => {
   const { node, page, errors } = await openDrive()
   const area = page.getByText('Drop files or folders here')
   await area.waitFor()
@@ -30,7 +30,7 @@ test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
   expect(await barriers(page)).toEqual([])
 
   await page.keyboard.press('?')
-  await page.getByRole('dialog', { name: 'Keys' }).waitFor()
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor()
   expect(await barriers(page)).toEqual([])
   await page.keyboard.press('Escape')
   await row(page, 'Note.txt').dblclick()
@@ -44,7 +44,7 @@ test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
   await page.keyboard.press('Escape')
 
   await row(page, 'Note.txt').click()
-  await page.getByText('Where the copies are').waitFor()
+  await page.getByRole('heading', { name: 'Stored on' }).waitFor()
   expect(await barriers(page)).toEqual([])
   await page.keyboard.press('F2')
   await page.keyboard.type('My idel')
@@ -55,7 +55,7 @@ test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
 
   await page.getByRole('button', { name: 'Add', exact: true }).click()
   await page.getByRole('menuitem', { name: 'New folder' }).click()
-  await page.getByRole('textbox', { name: 'New name of New folder' }).fill('Quotes')
+  await page.getByRole('textbox', { name: 'New name for New folder' }).fill('Quotes')
   await page.keyboard.press('Enter')
   await row(page, 'Quotes').dblclick()
   await page.getByText('Nothing in “Quotes” yet').waitFor()
@@ -81,8 +81,8 @@ test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
   await row(page, 'My ideal.txt').click()
   await page.keyboard.press('Delete')
   await page.getByRole('link', { name: 'Trash' }).click()
-  await page.getByRole('button', { name: 'Bring back My ideal.txt' }).click()
-  await page.getByText('is back').waitFor()
+  await page.getByRole('button', { name: 'Restore My ideal.txt' }).click()
+  await page.getByText('Restored “My ideal.txt”').waitFor()
   expect(await barriers(page)).toEqual([])
   await page.getByRole('link', { name: 'Drive' }).first().click()
   await row(page, 'My ideal.txt').click()
@@ -91,7 +91,7 @@ test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
 
   writeFileSync(join(folder, '..', 'My ideal.txt'), 'changed')
   await node.ok(['put', join(folder, '..', 'My ideal.txt'), '/'])
-  await page.getByRole('button', { name: 'Bring back' }).click()
+  await page.getByRole('button', { name: 'Restore' }).click()
   await eventually('the earlier version is back', async () => {
     return (await node.ok(['cat', '/My ideal.txt'])).stdout === text
   })
@@ -104,7 +104,7 @@ test.skipIf(!hasBrowser)('a person logs in and works with files', async () => {
   expect(errors).toEqual([])
 })
 
-test.skipIf(!hasBrowser)('copies get free names, and the trash shows icons', async () => {
+test.skipIf(!hasBrowser)('copies get unused names, and the trash shows icons', async () => {
   const { node, page, errors } = await openDrive()
   const folder = tempDir()
   const names = ['Plan.png', 'Plan 2.png']
@@ -132,12 +132,12 @@ test.skipIf(!hasBrowser)('copies get free names, and the trash shows icons', asy
   await node.ok(['history', 'seal'])
   await node.ok(['rm', '/sealed.txt'])
   await page.getByRole('button', { name: 'Empty the trash' }).click()
-  await page.getByText('The history loses 1 file').waitFor()
-  await page.getByRole('button', { name: 'Delete only the rest' }).click()
+  await page.getByText('This also removes 1 file from the history').waitFor()
+  await page.getByRole('button', { name: 'Delete, but keep history' }).click()
   await deleted.waitFor({ state: 'detached' })
   await page.getByRole('listitem').filter({ hasText: 'sealed.txt' }).waitFor()
   await page.getByRole('button', { name: 'Empty the trash' }).click()
-  await page.getByRole('button', { name: 'Delete for good' }).click()
+  await page.getByRole('button', { name: 'Delete permanently' }).click()
   await page.getByText('Nothing in the trash').waitFor()
 
   await page.getByRole('button', { name: 'Add a second machine' }).click()
@@ -146,7 +146,7 @@ test.skipIf(!hasBrowser)('copies get free names, and the trash shows icons', asy
   expect(await barriers(page)).toEqual([])
   await page
     .getByText('Don’t need this invitation?')
-    .getByRole('button', { name: 'End it' })
+    .getByRole('button', { name: 'Revoke it' })
     .click()
   await page.getByRole('figure').waitFor({ state: 'detached' })
   const open = await node.ok(['cluster', 'invitation', 'ls', '--json'])

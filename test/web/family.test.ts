@@ -54,7 +54,10 @@ async function openSettings(page: Page, isPhone: boolean): Promise<void> {
   await page.getByRole(isPhone ? 'menuitem' : 'link', { name: 'Settings' }).click()
 }
 
-/** Adds the child on the page People, with its own folder and read access to the photos. @returns its password */
+/**
+ * Adds the child on the page People, with its own folder and read access to the photos. @returns
+ * its password
+ */
 async function addChild(page: Page): Promise<string> {
   await page.getByLabel('Name').fill('kim')
   const folders = page.getByRole('group', { name: 'Folders', exact: true })
@@ -83,7 +86,7 @@ describe.skipIf(!hasBrowser)('a family', () => {
   afterAll(closeBrowser)
 
   test.for(['desktop', 'phone'])(
-    'a child uploads 500 files through a reload, a restart and a new login (%s)',
+    'a child uploads 500 files across a reload, a restart and a new login (%s)',
     async (size) => {
       const isPhone = size === 'phone'
       const flags = ['--api', `127.0.0.1:${await freePort()}`]
@@ -96,7 +99,7 @@ describe.skipIf(!hasBrowser)('a family', () => {
       await button(owner, 'Create your account').click()
       await owner.getByLabel('Name').fill('Sam')
       await owner.getByLabel('Password, at least').fill('a long password')
-      await owner.getByLabel('Repeat it').fill('a long password')
+      await owner.getByLabel('Confirm password').fill('a long password')
       await expectNoBarriers(owner)
       await button(owner, 'Create account').click()
       await button(owner, 'Create your account').waitFor({ state: 'detached' })
@@ -146,7 +149,7 @@ describe.skipIf(!hasBrowser)('a family', () => {
 
       // The login ends.
       const changed = await node.ok(['user', 'set', 'kim', '--new-password', '--json'])
-      await page.getByText('Your uploads continue when you log in again').waitFor()
+      await page.getByText('Your uploads will resume when you log in again').waitFor()
       expect(await page.locator('body').innerText()).not.toMatch(/dps-node|token/)
       await expectNoBarriers(page)
       await limitUploads(page, -1)

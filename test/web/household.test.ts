@@ -1,5 +1,8 @@
 // @module-tag full
-/** The first hour of a household: a server without a screen, and browsers on another machine of its network. */
+/**
+ * The first hour of a household: a server without a screen, and browsers on another machine of its
+ * network.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Locator, Page } from 'playwright-core'
@@ -46,7 +49,8 @@ const button = (page: Page, name: string | RegExp) =>
 
 async function closeDialog(page: Page): Promise<void> {
   await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click()
-  // The dialog leaves the history of the browser a moment later, which would undo a click on a link.
+  // The dialog leaves the history of the browser a moment later, which would undo a click on a
+  // link.
   await page.waitForFunction('!history.state?.overlays')
 }
 
@@ -83,30 +87,30 @@ async function setUpBackup(page: Page, minio: S3Server): Promise<void> {
   await s3.send('PUT', '/family')
   const stored = async () => (await s3.send('GET', '/family?list-type=2')).text.includes('<Key>')
   const expectRefusal = async (sentence: RegExp) => {
-    await button(page, 'Test the store').click()
+    await button(page, 'Test storage').click()
     await page.getByRole('alert').filter({ hasText: sentence }).waitFor()
   }
   await page.getByRole('link', { name: 'Set up a backup' }).click()
-  await page.getByLabel('In a folder of the server').check()
+  await page.getByLabel('In a folder on the server').check()
   // Not even root may write there.
   await page.getByLabel(/^Folder on/).fill('/sys/backup')
-  await expectRefusal(/\/sys\/backup can't be used.*right to read and write/)
-  await page.getByLabel('In an S3 store').check()
-  await page.getByLabel('Address of the store').fill(minio.endpoint)
+  await expectRefusal(/\/sys\/backup can't be used.*read and write access/)
+  await page.getByLabel('In S3 storage').check()
+  await page.getByLabel('Endpoint URL').fill(minio.endpoint)
   await page.getByLabel('Bucket, or').fill('family')
   await page.getByLabel('Access key').fill(minio.id)
   await page.getByLabel('Secret key').fill('not the secret')
-  await expectRefusal(/refuses: .*Check the access key/)
+  await expectRefusal(/denied access: .*Check the access key/)
   await expectNoBarriers(page)
   expect(await stored()).toBe(false)
 
   await page.getByLabel('Secret key').fill(minio.secret)
-  await button(page, 'Test the store').click()
+  await button(page, 'Test storage').click()
   const list = page.getByRole('list', { name: 'The 24 words' })
   await list.waitFor()
   const words = await list.getByRole('listitem').allInnerTexts()
   await expectNoBarriers(page)
-  await button(page, 'They are on paper').click()
+  await button(page, 'I’ve written them down').click()
   await button(page, 'Start the backup').waitFor()
   for (const label of await page.getByText(/^Word \d+$/).all()) {
     await label.fill(words[Number((await label.innerText()).slice('Word '.length)) - 1]!)
@@ -136,7 +140,7 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
       return opened
     }
     const origin = `https://${hosts.address(0)}:4180`
-    const [, printed] = /^In your network (\S+)$/m.exec(screen) ?? []
+    const [, printed] = /^On your network (\S+)$/m.exec(screen) ?? []
     expect(printed, screen).toContain(`${origin}/#login=`)
     expect(readFileSync(join(dataDir, 'config.toml'), 'utf8')).toContain('\nlan = true')
 
@@ -209,7 +213,7 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
     // The laptop loses a folder, and asks before the drive does.
     await go(page, 'Devices')
     rmSync(letters, { recursive: true })
-    await button(page, 'Answer laptop').click()
+    await button(page, 'Review changes for laptop').click()
     await page.getByRole('heading', { name: 'Remove 30 files?' }).waitFor()
     await expectNoBarriers(page)
     await button(page, 'Keep the files').click()
@@ -218,7 +222,8 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
       () => existsSync(letters) && readdirSync(letters).length === 30,
     )
 
-    // The browser logs the refusals of the backup. It runs no service worker until it trusts the certificate.
+    // The browser logs the refusals of the backup. It runs no service worker until it trusts the
+    // certificate.
     const expected = /status of [45]\d\d|SSL certificate error occurred when fetching the script/
     expect(errors.filter((error) => !expected.test(error))).toEqual([])
   },
@@ -231,21 +236,21 @@ test.skipIf(!canRun)('the owner opens the drive from a dialog, and closes it aga
   const { page } = await openPage((await node.ok(['web', '--print'])).stdout.trim(), { browser })
   const origin = `https://${hosts.address(0)}:${new URL(node.api).port}`
   const openIt = async () => {
-    await button(page, 'Open it to my network').click()
+    await button(page, 'Allow network access').click()
     await page.getByRole('img', { name: 'QR code' }).waitFor()
     await page.getByText(origin).first().waitFor()
     await closeDialog(page)
   }
   const closeIt = async () => {
-    await button(page, 'Close it').click()
-    await button(page, 'Close the drive').click()
-    await button(page, 'Close it').waitFor({ state: 'detached' })
+    await button(page, 'Turn off').click()
+    await button(page, 'Turn off network access').click()
+    await button(page, 'Turn off').waitFor({ state: 'detached' })
   }
   await upload('house.txt', 'a house', button(page, 'choose them'))
   await share(page, 'house.txt')
   await openIt()
   await go(page, 'Devices')
-  await button(page, 'Close it').waitFor()
+  await button(page, 'Turn off').waitFor()
   await expectNoBarriers(page)
   await closeIt()
 

@@ -33,7 +33,9 @@ async function missing(page: Page): Promise<string[]> {
   return lists.flatMap((list) => list.split('\n')).sort()
 }
 
-/** Writes a folder "Letters". Each file contains its path. Paths that end with a slash are folders. */
+/**
+ * Writes a folder "Letters". Each file contains its path. Paths that end with a slash are folders.
+ */
 function writeLetters(...paths: string[]): string {
   const folder = join(tempDir(), 'Letters')
   for (const path of paths) {
@@ -73,10 +75,10 @@ async function openFolder() {
   return { node, page }
 }
 
-const untilWaiting = (page: Page) => dock(page).getByText('· waiting for the connection').waitFor()
+const untilWaiting = (page: Page) => dock(page).getByText('· waiting for connection').waitFor()
 
 describe.skipIf(!hasBrowser)('incomplete uploads', () => {
-  test('after a reload, a drop lists the files that its handles don’t reach', async () => {
+  test('after a reload, a drop lists the files that its handles can’t reach', async () => {
     const { node, page } = await openFolder()
     const odd = ['Bank.url', 'Trip: Rome/1.jpg', 'Who pays?.txt']
     const folder = writeLetters('a.pdf', 'b.pdf', 'gone.pdf', 'Empty/', ...odd)
@@ -92,7 +94,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     expect(await barriers(page)).toEqual([])
 
     await chooseFiles(writeLetters('other.txt'), button(page, 'Continue Letters'))
-    await page.getByText('None of the missing files was among those').waitFor()
+    await page.getByText('Your selection contains none of the missing files').waitFor()
     await chooseFiles(folder, button(page, 'Continue Letters'))
     await headline(page, 'Only 5 of 6 files uploaded')
     expect(await reloadAsks(page)).toBe(false)
@@ -120,7 +122,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
       .waitFor()
   }
 
-  test('dropping a folder again also sends what was deleted from the drive meanwhile', async () => {
+  test('dropping a folder again also sends files that have since been deleted from the drive', async () => {
     const { node, page } = await openFolder()
     const folder = writeLetters('a.txt', 'Sub/b.txt', 'Who pays?.txt')
     await interrupt(page, folder, 'Only 2 of 3')
@@ -159,7 +161,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await button(page, 'Replace').waitFor()
   })
 
-  test('the consent to replace a file doesn’t extend to a newer one', async () => {
+  test('consent to replace a file doesn’t extend to a newer version', async () => {
     const { node, page } = await openFolder()
     const textOf = async () => (await requestFile(node, '/in/plan.txt')).text()
     await putFiles(node, { '/in/plan.txt': 'old' })
@@ -199,7 +201,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     expect((await filesIn(node, '/in/Letters')).length).toBeLessThanOrEqual(3)
   })
 
-  test('chosen files arrive although their button has disappeared meanwhile', async () => {
+  test('selected files are uploaded even if their button has since disappeared', async () => {
     const { node, page } = await openFolder()
     const chooser = page.waitForEvent('filechooser')
     await button(page, 'Choose files').click()
@@ -215,7 +217,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await headline(page, '1 file uploaded')
   })
 
-  test('files that change or vanish are listed, and the others arrive', async () => {
+  test('files that change or vanish are listed, and the rest are uploaded', async () => {
     const { node, page } = await openFolder()
     const folder = writeLetters('changed.txt', 'gone.txt', 'same.txt')
     const unblock = await block(page, /./)
@@ -225,7 +227,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     writeFileSync(join(folder, 'changed.txt'), 'the new, longer text')
     rmSync(join(folder, 'gone.txt'))
     await unblock()
-    await button(page, 'Go on').click()
+    await button(page, 'Resume all').click()
     await headline(page, 'Only 1 of 3 files uploaded')
     expect(await missing(page)).toEqual(['Letters/changed.txt', 'Letters/gone.txt'])
     await button(page, 'Continue Letters').click()
@@ -234,7 +236,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     expect(await response.text()).toBe('the new, longer text')
   })
 
-  test('a subfolder that can’t be read is listed, and sent when it can', async () => {
+  test('an unreadable subfolder is listed, and uploaded once it is readable', async () => {
     const { node, page } = await openFolder()
     const folder = writeLetters('a.txt', 'Locked/b.txt', 'z.txt')
     // Tests may run as root, who can read everything.
@@ -260,13 +262,13 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     expect(await filesIn(node, '/in/Letters')).toContain('Locked/b.txt')
   })
 
-  test('with a full quota, the page lists the rest, and continues when there is space', async () => {
+  test('with a full quota, the page lists the remaining files, and resumes when there is free space', async () => {
     const { node, page } = await openFolder()
     await node.ok(['quota', 'set', '/in', '1KB'])
     const folder = writeLetters('a.txt')
     writeFileSync(join(folder, 'large.txt'), Buffer.alloc(5_000))
     await drop(page, folder)
-    await page.getByText('No room in /in').waitFor()
+    await page.getByText('/in is full').waitFor()
     expect(await missing(page)).toContain('Letters/large.txt')
     await node.ok(['quota', 'set', '/in', '1MB'])
     await button(page, 'Continue Letters').click()
@@ -299,7 +301,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     expect(await filesIn(node, '/in')).toEqual(['Letters/', 'c.txt'])
   })
 
-  test('cancelling a large upload deletes the part that has arrived', async () => {
+  test('cancelling a large upload deletes the partial data', async () => {
     const { node, page } = await openFolder()
     const file = join(tempDir(), 'Film.mp4')
     writeFileSync(file, randomBytes(5_000_000))
@@ -315,7 +317,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     expect(await filesIn(node, '/in')).toEqual([])
   })
 
-  test('another person who logs in neither sees nor sends the files of the first', async () => {
+  test("another user who logs in neither sees nor uploads the first user's files", async () => {
     const node = await spawnNode()
     const add = async (name: string): Promise<string> =>
       JSON.parse((await node.ok(['user', 'add', name, '--path', '/in', '--json'])).stdout).password
@@ -326,7 +328,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await drop(page, join(writeLetters('diary.txt'), 'diary.txt'))
     await untilWaiting(page)
     await page.request.delete(`${node.api}/v1/session`, { headers: { origin: node.api } })
-    await page.getByText('Your login has ended').waitFor()
+    await page.getByText('Your session has ended').waitFor()
     await unblock()
     await logIn(page, 'noor', noor)
     await page.getByTitle('Log out noor').waitFor()

@@ -1,6 +1,7 @@
 // @module-tag full
 /**
- * A folder with 100,000 entries. The browser gets the listing from the test, because making them takes long.
+ * A folder with 100,000 entries. The browser gets the listing from the test, because making them
+ * takes long.
  */
 import { create, toJson } from '@bufbuild/protobuf'
 import type { Page } from 'playwright-core'

@@ -84,7 +84,7 @@ test.skipIf(!hasBrowser)('entries are selected with the mouse and the keyboard',
 test.skipIf(!hasBrowser)('entries are dragged, cut, copied and pasted into folders', async () => {
   const { page, errors } = await openFolder('Moving', { 'a.txt': 'a', 'b.txt': 'b', 'c.txt': 'c' })
   const places = page.getByRole('navigation', { name: 'Places' })
-  const above = page.getByRole('navigation', { name: 'Folders above' })
+  const above = page.getByRole('navigation', { name: 'Parent folders' })
 
   await row(page, 'a.txt').click()
   await row(page, 'b.txt').click({ modifiers: ['Control'] })
@@ -158,7 +158,7 @@ async function film(page: Page): Promise<Buffer> {
   return Buffer.from(text, 'base64')
 }
 
-test.skipIf(!hasBrowser)('films, sounds and PDF files are shown in the app', async () => {
+test.skipIf(!hasBrowser)('videos, audio and PDF files are shown in the app', async () => {
   const { page, errors } = await openFolder('Previews', { 'Song.wav': silence() })
   const paper = await page.context().newPage()
   await paper.setContent('<h1>Ground floor</h1>')
@@ -198,7 +198,7 @@ async function picture(page: Page, type: string): Promise<Buffer> {
   return Buffer.from(url.split(',')[1]!, 'base64')
 }
 
-test.skipIf(!hasBrowser)('the node makes thumbnails, and survives damaged pictures', async () => {
+test.skipIf(!hasBrowser)('the node generates thumbnails, and survives corrupt images', async () => {
   const { page, errors } = await openFolder('Photos', { 'Note.txt': 'n' })
   const photo = await picture(page, 'image/jpeg')
   const huge = Buffer.from(photo)
@@ -229,12 +229,12 @@ test.skipIf(!hasBrowser)('the node makes thumbnails, and survives damaged pictur
 })
 
 test.skipIf(!hasBrowser)(
-  'recent files, stars and earlier states have pages of their own',
+  'recent files, stars and earlier states have their own pages',
   async () => {
     const { page, errors } = await openFolder('Past', { 'a.txt': 'first', 'b.txt': 'b' })
     const places = page.getByRole('navigation', { name: 'Places' })
     await row(page, 'Box').click({ button: 'right' })
-    await page.getByRole('menuitem', { name: 'Add a star' }).click()
+    await page.getByRole('menuitem', { name: 'Add to Starred' }).click()
     await node!.ok(['history', 'seal'])
     await putFiles(node!, { '/Past/a.txt': 'second', '/Past/new.txt': 'n' })
     await requestFile(node!, '/Past/b.txt', { method: 'DELETE' })
@@ -254,13 +254,13 @@ test.skipIf(!hasBrowser)(
     await page.keyboard.press('Backspace')
     await row(page, 'new.txt').waitFor()
     await page.getByRole('link', { name: 'Now' }).click()
-    await page.getByText('Since then 1 changed, 1 deleted, 1 added').waitFor()
+    await page.getByText('Since then: 1 changed, 1 deleted, 1 added').waitFor()
     expect(await barriers(page)).toEqual([])
     await page.getByRole('button', { name: 'a.txt', exact: true }).click()
     await page.getByRole('dialog').getByText('first').waitFor()
     await page.keyboard.press('Escape')
-    await page.getByRole('button', { name: 'Bring back b.txt' }).click()
-    await page.getByText('“b.txt” is as it was').waitFor()
+    await page.getByRole('button', { name: 'Restore b.txt' }).click()
+    await page.getByText('Restored “b.txt” to the version from').waitFor()
     expect(await has('/Past/b.txt')).toBe(true)
     expect(errors).toEqual([])
   },

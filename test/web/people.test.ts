@@ -17,7 +17,7 @@ afterAll(closeBrowser)
 
 const ONLY_HERE = 'Only browsers on this machine can open the drive.'
 
-test.skipIf(!hasBrowser)('a person with a password sees only the own folder', async () => {
+test.skipIf(!hasBrowser)('a user with a password sees only their own folder', async () => {
   const node = await spawnNode()
   await node.ok(['mkdir', '/photos'])
   await putFiles(node, { '/photos/a.txt': 'a', '/secret.txt': 'b' })
@@ -30,7 +30,7 @@ test.skipIf(!hasBrowser)('a person with a password sees only the own folder', as
   await page.getByLabel('Name').fill('Mira')
   await page.getByLabel('Password').fill('wrong')
   await page.getByRole('button', { name: 'Log in' }).click()
-  await page.getByText('The name or the password is wrong.').waitFor()
+  await page.getByText('Incorrect name or password.').waitFor()
   expect(await barriers(page)).toEqual([])
   await page.getByLabel('Password').fill(password)
   await page.getByRole('button', { name: 'Log in' }).click()
@@ -44,7 +44,7 @@ test.skipIf(!hasBrowser)('a person with a password sees only the own folder', as
   const large = { name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(5000, 'x') }
   await page.locator('input[type=file]').first().setInputFiles(large)
   await page
-    .getByText(/No room in .photos/)
+    .getByText(/\/photos is full/)
     .first()
     .waitFor()
   await page.getByText(/990 B of .* free in “photos”/).waitFor()
@@ -69,7 +69,7 @@ test.skipIf(!hasBrowser)('nobody sees an empty drive without an explanation', as
   const node = await spawnNode()
   await node.ok(['mkdir', 's3://backups'])
   const { page: owners } = await openDrive({ node })
-  await owners.getByText('No files outside of buckets yet').waitFor()
+  await owners.getByText('No files outside S3 buckets yet').waitFor()
   await node.ok(['put', 'LICENSE-MIT', 's3://backups/a/b'])
   await owners.getByText(/s3:..backups 1 KB in 1 object/).waitFor()
 
@@ -81,7 +81,7 @@ test.skipIf(!hasBrowser)('nobody sees an empty drive without an explanation', as
   await page.getByText('To add files, open /home/mira').waitFor()
   expect(await page.getByText('backups').count()).toBe(0)
   await node.ok(['mv', '/home', '/house'])
-  await page.getByText('Your folder “mira” is not here any more').waitFor()
+  await page.getByText('Your folder “mira” no longer exists').waitFor()
   expect([await barriers(page), await barriers(owners)]).toEqual([[], []])
   await owners.goto(`${node.api}/#system/people`)
   await owners.getByText('/home/mira was moved or deleted').waitFor()
@@ -91,7 +91,7 @@ test.skipIf(!hasBrowser)('nobody sees an empty drive without an explanation', as
 })
 
 test.skipIf(!hasBrowser)(
-  'guests with a link read one folder, or add files and see none',
+  'guests with a link can read one folder, or add files without seeing any',
   async () => {
     const node = await spawnNode()
     await node.ok(['mkdir', '-p', '/plans/old'])
@@ -114,8 +114,8 @@ test.skipIf(!hasBrowser)(
     const { page } = await openPage(await linkOf('--upload'))
     const file = { name: 'house.txt', mimeType: 'text/plain', buffer: Buffer.from('another') }
     await page.locator('input[type=file]').setInputFiles(file)
-    await page.getByText('house.txt has arrived.').waitFor()
-    await page.getByText(/This link has room for .* in up to 999 files/).waitFor()
+    await page.getByText('house.txt was uploaded.').waitFor()
+    await page.getByText(/You can upload .* in up to 999 files/).waitFor()
     expect(await barriers(page)).toEqual([])
     expect((await node.ok(['cat', '/plans/house (2).txt'])).stdout).toBe('another')
     expect((await node.ok(['cat', '/plans/house.txt'])).stdout).toBe('a house')
@@ -124,7 +124,7 @@ test.skipIf(!hasBrowser)(
   },
 )
 
-test.skipIf(!hasBrowser)('an admin invites a person, who sees no buttons for admins', async () => {
+test.skipIf(!hasBrowser)('an admin invites a user, who sees no admin buttons', async () => {
   const node = await spawnNode()
   await putFiles(node, { '/house.txt': 'a house' })
   const { page, errors } = await openDrive({ node })
@@ -171,75 +171,78 @@ test.skipIf(!hasBrowser)('an admin invites a person, who sees no buttons for adm
   await phone.getByRole('heading', { name: 'Log in to the drive' }).waitFor()
 })
 
-test.skipIf(!hasBrowser)('an upload that is too large for its folder says so', async () => {
+test.skipIf(!hasBrowser)('an upload that is too large for its folder shows an error', async () => {
   const node = await spawnNode()
   await node.ok(['mkdir', '/small'])
   await node.ok(['quota', 'set', '/small', '1KB'])
   const { page } = await openDrive({ node })
   await row(page, 'small').click()
-  await page.getByLabel('How large this folder may become').waitFor()
+  await page.getByLabel('Size limit for this folder').waitFor()
   await page.getByRole('button', { name: 'Delete trash and versions' }).click()
-  await page.getByRole('button', { name: 'Delete for good' }).click()
+  await page.getByRole('button', { name: 'Delete permanently' }).click()
   expect(await barriers(page)).toEqual([])
   await row(page, 'small').dblclick()
   await page.getByText('Nothing in “small” yet').waitFor()
   const large = { name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(5000, 'x') }
   await page.getByTestId('files').setInputFiles(large)
   await page
-    .getByText(/No room in .small/)
+    .getByText(/\/small is full/)
     .first()
     .waitFor()
 
   await node.ok(['user', 'add', 'mira', '--path', '/small'])
   await page.getByRole('link', { name: 'Settings' }).click()
   await page.getByRole('link', { name: 'People' }).click()
-  await page.getByLabel('Limit of mira').selectOption('10 GB')
+  await page.getByLabel('Storage limit for mira').selectOption('10 GB')
   await page.getByText('0 B used').waitFor()
   expect(await barriers(page)).toEqual([])
   expect((await node.ok(['user', 'ls'])).stdout).toContain('0 B of 9.3 GiB')
 })
 
-test.skipIf(!hasBrowser)('a link is made with one click, and can get a password', async () => {
-  const node = await spawnNode()
-  await putFiles(node, { '/house.txt': 'a house' })
-  const { page } = await openDrive({ node })
-  await row(page, 'house.txt').click({ button: 'right' })
-  await page.getByRole('menuitem', { name: 'Share' }).click()
-  await page.getByText(ONLY_HERE).waitFor()
-  expect(await page.locator('.qr').count()).toBe(0)
-  const address = await page.getByText(/#share=/).textContent()
-  await page.getByLabel('Password, if you want one').fill('correct horse')
-  await page.getByRole('button', { name: 'Set' }).click()
-  await page.getByText(/guests with the password can read/).waitFor()
-  expect(await barriers(page)).toEqual([])
-  const secret = address!.replace(/.*=/, '')
-  const file = `${node.api}/v1/shared/${secret}`
-  expect((await fetch(file)).status).toBe(403)
+test.skipIf(!hasBrowser)(
+  'a link is created with one click, and can be given a password',
+  async () => {
+    const node = await spawnNode()
+    await putFiles(node, { '/house.txt': 'a house' })
+    const { page } = await openDrive({ node })
+    await row(page, 'house.txt').click({ button: 'right' })
+    await page.getByRole('menuitem', { name: 'Share' }).click()
+    await page.getByText(ONLY_HERE).waitFor()
+    expect(await page.locator('.qr').count()).toBe(0)
+    const address = await page.getByText(/#share=/).textContent()
+    await page.getByLabel('Password (optional)').fill('correct horse')
+    await page.getByRole('button', { name: 'Set' }).click()
+    await page.getByText(/guests with the password can view and download/).waitFor()
+    expect(await barriers(page)).toEqual([])
+    const secret = address!.replace(/.*=/, '')
+    const file = `${node.api}/v1/shared/${secret}`
+    expect((await fetch(file)).status).toBe(403)
 
-  const guest = (await openPage(address!)).page
-  await guest.getByLabel('Password').fill('battery staple')
-  await guest.getByRole('button', { name: 'Open' }).click()
-  await guest.getByText('The password is wrong.').waitFor()
-  expect(await barriers(guest)).toEqual([])
-  await guest.getByLabel('Password').fill('correct horse')
-  await guest.getByRole('button', { name: 'Open' }).click()
-  // The beginning of the text is the preview.
-  await guest.getByText('a house').waitFor()
-  const read = () => guest.evaluate(async (url) => (await fetch(url)).status, file)
-  expect(await read()).toBe(200)
+    const guest = (await openPage(address!)).page
+    await guest.getByLabel('Password').fill('battery staple')
+    await guest.getByRole('button', { name: 'Open' }).click()
+    await guest.getByText('Incorrect password.').waitFor()
+    expect(await barriers(guest)).toEqual([])
+    await guest.getByLabel('Password').fill('correct horse')
+    await guest.getByRole('button', { name: 'Open' }).click()
+    // The beginning of the text is the preview.
+    await guest.getByText('a house').waitFor()
+    const read = () => guest.evaluate(async (url) => (await fetch(url)).status, file)
+    expect(await read()).toBe(200)
 
-  await page.getByRole('button', { name: 'Close' }).click()
-  // A token for a program is no link.
-  await node.ok(['token', 'create', 'backup'])
-  await page.getByRole('link', { name: 'Links' }).click()
-  await page.getByRole('button', { name: 'Remove the link to house.txt' }).click()
-  await page.getByText('Nothing is shared with guests').waitFor()
-  expect(await barriers(page)).toEqual([])
-  expect(await read()).toBe(401)
-})
+    await page.getByRole('button', { name: 'Close' }).click()
+    // A token for a program is no link.
+    await node.ok(['token', 'create', 'backup'])
+    await page.getByRole('link', { name: 'Links' }).click()
+    await page.getByRole('button', { name: 'Remove the link to house.txt' }).click()
+    await page.getByText('Nothing is shared with guests').waitFor()
+    expect(await barriers(page)).toEqual([])
+    expect(await read()).toBe(401)
+  },
+)
 
 test.skipIf(!hasBrowser)(
-  'links and invitations have the address for other machines, if there is one',
+  'links and invitations use the external address, if there is one',
   async () => {
     const node = await spawnNode({ flags: ['--api', '0.0.0.0:0'] })
     await putFiles(node, { '/house.txt': 'a house' })
@@ -265,7 +268,7 @@ test.skipIf(!hasBrowser)(
 )
 
 test.skipIf(!hasBrowser)(
-  'a person logs in with a passkey, until there is a new password',
+  'a user can log in with a passkey until the password changes',
   async () => {
     const node = await spawnNode()
     await putFiles(node, { '/house.txt': 'a house' })
@@ -288,7 +291,7 @@ test.skipIf(!hasBrowser)(
     await page.getByRole('button', { name: 'Log in' }).click()
     await page.getByRole('link', { name: 'Account' }).click()
     await page.getByRole('button', { name: 'Add a passkey' }).click()
-    await page.getByText('You can log in with this passkey now').waitFor()
+    await page.getByText('Passkey added. You can now use it to log in').waitFor()
     expect(await barriers(page)).toEqual([])
     await page.getByRole('button', { name: 'Log out Chrome' }).click()
     await page.getByRole('button', { name: 'Use a passkey' }).click()
@@ -297,13 +300,13 @@ test.skipIf(!hasBrowser)(
     await node.ok(['user', 'set', 'mira', '--new-password'])
     await page.reload()
     await page.getByRole('button', { name: 'Use a passkey' }).click()
-    await page.getByText('This passkey does not work here.').waitFor()
+    await page.getByText('This passkey wasn’t recognized.').waitFor()
     expect(await barriers(page)).toEqual([])
   },
 )
 
 test.skipIf(!hasBrowser)(
-  'people change their password, and end logins and tokens, also on a phone',
+  'users change their password and revoke logins and tokens, even on a phone',
   async () => {
     const node = await spawnNode()
     const { password } = JSON.parse(
@@ -326,27 +329,27 @@ test.skipIf(!hasBrowser)(
     }
     const { page, errors } = await openAccount({ width: 390, height: 844 })
     expect(await barriers(page)).toEqual([])
-    await page.getByRole('button', { name: 'End Chrome on Linux' }).click()
-    await page.getByText('The login has ended').waitFor()
+    await page.getByRole('button', { name: 'Revoke Chrome on Linux' }).click()
+    await page.getByText('Session revoked').waitFor()
     await laptop.reload()
     await laptop.getByRole('heading', { name: 'Log in to the drive' }).waitFor()
-    await page.getByRole('button', { name: 'End backup' }).click()
+    await page.getByRole('button', { name: 'Revoke backup' }).click()
     await page.getByText('backup').waitFor({ state: 'detached' })
 
     await page.getByLabel('Old password', { exact: true }).fill('a wrong one')
     await page.getByLabel('New password, at least').fill('a new password')
-    await page.getByLabel('New password again').fill('a new password')
-    await page.getByLabel('Also end my tokens').check()
+    await page.getByLabel('Confirm new password').fill('a new password')
+    await page.getByLabel('Also revoke my tokens').check()
     await page.getByRole('button', { name: 'Change password' }).click()
-    await page.getByText('The old password is wrong.').waitFor()
+    await page.getByText('The old password is incorrect.').waitFor()
     await page.getByLabel('Old password', { exact: true }).fill(password)
     await page.getByRole('button', { name: 'Change password' }).click()
-    await page.getByText('You have no tokens for programs').waitFor()
+    await page.getByText('You have no API tokens').waitFor()
     expect(errors.filter((error) => !/401|403/.test(error))).toEqual([])
   },
 )
 
-test.skipIf(!hasBrowser)('a person who is no admin is shown no commands for the node', async () => {
+test.skipIf(!hasBrowser)('a user who is not an admin is shown no node commands', async () => {
   const node = await spawnNode()
   await node.ok(['mkdir', 's3://backups'])
   await putFiles(node, { '/house.txt': 'a house' })
@@ -357,7 +360,7 @@ test.skipIf(!hasBrowser)('a person who is no admin is shown no commands for the 
   const expectNoCommands = async () =>
     expect(await page.locator('body').innerText()).not.toMatch(/dps-node|your account/)
   await logIn(page, 'kim', password)
-  await page.getByText('opens in an S3 client').waitFor()
+  await page.getByText('Open this bucket in an S3 client').waitFor()
   await expectNoCommands()
   await row(page, 'house.txt').click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
@@ -367,14 +370,14 @@ test.skipIf(!hasBrowser)('a person who is no admin is shown no commands for the 
   // A page that can't be loaded offers a reload.
   await page.route(/system.*\.js$/, (route) => route.abort())
   await page.goto(`${node.api}/#system/backup`)
-  await page.getByText('This page can’t be shown').waitFor()
+  await page.getByText('This page couldn’t be loaded').waitFor()
   await page.unrouteAll()
   await page.getByRole('button', { name: 'Reload' }).click()
   await page.getByRole('heading', { name: 'Nodes' }).first().waitFor()
   await expectNoCommands()
 })
 
-test.skipIf(!hasBrowser)('a search matches the folders that the person can see', async () => {
+test.skipIf(!hasBrowser)('a search matches the folders that the user can see', async () => {
   const node = await spawnNode()
   await node.ok(['mkdir', '-p', '/home/kim/Tax/2025', '/home/kim/Rent/2025', '/Tax/2025 secret'])
   const added = await node.ok(['user', 'add', 'kim', '--path', '/home/kim', '--json'])

@@ -95,7 +95,7 @@ test.skipIf(!hasBrowser || !hasFfmpeg())('tiles by day, swipe, pinch and Back', 
   await page.goBack()
   await page.getByRole('dialog').waitFor({ state: 'detached' })
   await page.keyboard.press('?')
-  await viewer(page, 'Keys').waitFor()
+  await viewer(page, 'Keyboard shortcuts').waitFor()
   await page.goBack()
   await button(page, 'Details').first().tap()
   await page.locator('.pane').waitFor()
@@ -106,7 +106,7 @@ test.skipIf(!hasBrowser || !hasFfmpeg())('tiles by day, swipe, pinch and Back', 
   // Neither the button nor a reload leaves a step behind at which Back would do nothing.
   for (const close of [() => button(page, 'Close').tap(), () => page.reload()]) {
     await row(page, 'cut.heic').tap()
-    await page.getByText("This picture can't be shown.").waitFor()
+    await page.getByText('This image can’t be displayed.').waitFor()
     await close()
     await expect.poll(() => page.evaluate('history.state')).toBeNull()
   }
@@ -116,7 +116,7 @@ test.skipIf(!hasBrowser || !hasFfmpeg())('tiles by day, swipe, pinch and Back', 
 })
 
 test.skipIf(!hasBrowser)(
-  'a guest has the viewer too, and without ffmpeg the browser takes the frame',
+  'guests also get the viewer, and without ffmpeg the browser extracts the frame',
   async () => {
     const node = await spawnNode({ env: { PATH: '' } })
     await node.ok(['mkdir', '-p', '/Trip/Day 1'])
@@ -155,7 +155,7 @@ test.skipIf(!hasBrowser)(
 )
 
 test.skipIf(!hasBrowser)(
-  'a video that the browser cannot play offers its download, also to a guest',
+  'a video that the browser cannot play is offered for download, even to a guest',
   async () => {
     const node = await spawnNode()
     await node.ok(['mkdir', '/Trip'])
@@ -179,7 +179,7 @@ test.skipIf(!hasBrowser)(
 )
 
 test.skipIf(!hasBrowser)(
-  'a folder of photos and videos is in order from the first moment, after one request',
+  'a folder of photos and videos is sorted from the first render, after one request',
   async () => {
     const folder = tempDir()
     for (let index = 0; index < 500; index++)
@@ -204,7 +204,7 @@ test.skipIf(!hasBrowser)(
 )
 
 test.skipIf(!hasBrowser)(
-  '5,000 photos scroll, and only those in sight get a thumbnail',
+  '5,000 photos can be scrolled, and only visible ones get a thumbnail',
   async () => {
     const folder = tempDir()
     for (let index = 0; index < 5000; index++) {

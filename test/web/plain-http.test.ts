@@ -6,7 +6,7 @@ import { spawnNode } from '../support/processes.js'
 import { cleanUp } from '../support/temp.js'
 import { CHROMIUM, hasBrowser, row } from './browser.js'
 
-test.skipIf(!hasBrowser)('without TLS, a person uploads a file and copies its link', async () => {
+test.skipIf(!hasBrowser)('without TLS, a user uploads a file and copies its link', async () => {
   const node = await spawnNode({ env: { DPS_API_ALLOWED_HOSTS: 'drive.test' } })
   const args = [
     '--no-sandbox',
@@ -24,8 +24,8 @@ test.skipIf(!hasBrowser)('without TLS, a person uploads a file and copies its li
   await row(page, 'a.txt').click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
   await page.getByRole('button', { name: 'Copy the link' }).click()
-  await page.getByText('The link is copied').waitFor()
-  const field = page.getByLabel('Password, if you want one')
+  await page.getByText('Copied the link').waitFor()
+  const field = page.getByLabel('Password (optional)')
   await field.press('ControlOrMeta+v')
   expect(await field.inputValue()).toMatch(/^http:\/\/drive\.test:\d+\/#share=/)
 })

@@ -1,5 +1,7 @@
 // @module-tag full
-/** A mass change on a real device reaches its desktop and the node, and is answered in the web app. */
+/**
+ * A mass change on a real device reaches its desktop and the node, and is answered in the web app.
+ */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
@@ -10,7 +12,7 @@ import { barriers, closeBrowser, hasBrowser, openDrive, putFiles } from './brows
 
 afterAll(closeBrowser)
 
-test.skipIf(!hasBrowser)('a person answers once, also for a computer that is off', async () => {
+test.skipIf(!hasBrowser)('a user answers once, even for a computer that is off', async () => {
   const { node, page, errors } = await openDrive()
   const names = Array.from({ length: 30 }, (_, at) => `chapter ${at}.md`)
   const paths = ['a', 'b'].flatMap((folder) => names.map((name) => `/thesis/${folder}/${name}`))
@@ -34,13 +36,13 @@ test.skipIf(!hasBrowser)('a person answers once, also for a computer that is off
   await page.getByText('Sync would remove 30 files in the drive.').waitFor()
   await eventually(
     'the notification',
-    () => existsSync(told) && /waits for your answer/.test(readFileSync(told, 'utf8')),
+    () => existsSync(told) && /is waiting for your answer/.test(readFileSync(told, 'utf8')),
   )
   expect((await laptop.run(['sync', 'status'])).code).toBe(1)
   expect((await node.ok(['status'])).stdout).toMatch(
-    /Health +sync needs attention\n +sync +Sync on laptop waits/,
+    /Health +sync needs attention\n +sync +Sync on laptop is waiting/,
   )
-  await page.getByRole('button', { name: 'Answer laptop' }).click()
+  await page.getByRole('button', { name: 'Review changes for laptop' }).click()
   await page.getByRole('list', { name: 'Changes' }).getByText('/thesis/a/chapter 7.md').waitFor()
   expect(await page.getByText('encrypted.').count()).toBe(0)
   await page.getByRole('button', { name: 'Remove 30 files' }).click()
@@ -54,11 +56,11 @@ test.skipIf(!hasBrowser)('a person answers once, also for a computer that is off
     writeFileSync(join(there, 'b', `${name}.locked`), randomBytes(4000, at + 1))
   }
   expect((await desktop.run(['sync', 'run'])).code).toBe(1)
-  await page.getByRole('button', { name: 'Answer desktop' }).click()
+  await page.getByRole('button', { name: 'Review changes for desktop' }).click()
   await page.getByText('At least 30 files look encrypted. If this is ransomware').waitFor()
   expect(await barriers(page)).toEqual([])
   await page.getByRole('button', { name: 'Keep the files' }).click()
-  await page.getByText('Your computers keep these files').waitFor()
+  await page.getByText('Your computers will keep these files').waitFor()
   await desktop.ok(['sync', 'run'])
   expect(readdirSync(join(there, 'b'))).toEqual(expect.arrayContaining(names))
   await expect.poll(async () => (await node.ok(['status'])).stdout).toMatch(/Health +ok\n/)

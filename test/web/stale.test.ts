@@ -32,7 +32,7 @@ test.skipIf(!hasBrowser)(
 
     await page.route('**/ListPath', (route) => route.fulfill({ status: 503, body: '{}' }))
     await page.reload()
-    await page.getByText('This can’t be shown now').waitFor()
+    await page.getByText('This can’t be loaded right now').waitFor()
     const details = page.getByRole('complementary', { name: 'Details' })
     if (!(await details.isVisible()))
       await page.getByRole('button', { name: 'Details', exact: true }).click()
@@ -42,6 +42,6 @@ test.skipIf(!hasBrowser)(
     await guest.getByText('a.txt').first().waitFor()
     await guest.getByText('This may be out of date').waitFor()
     const stranger = (await openPage(link.replace(/dps_\w{10}/, 'dps_0123456789'))).page
-    await stranger.getByRole('heading', { name: 'This drive can’t open the link now.' }).waitFor()
+    await stranger.getByRole('heading', { name: 'This link can’t be opened right now.' }).waitFor()
   },
 )

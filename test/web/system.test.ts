@@ -1,5 +1,7 @@
 // @module-tag full
-/** The pages about the system, with real nodes: one fails, and the others make the missing copies. */
+/**
+ * The pages about the system, with real nodes: one fails, and the others make the missing copies.
+ */
 import { afterAll, expect, test } from 'vitest'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
@@ -30,8 +32,10 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   const [attic] = nodes
   await putFiles(attic!, { '/a.txt': 'a', '/b.txt': 'b' })
   const { page, errors } = await openDrive({ node: attic! })
-  await page.getByRole('link', { name: /may fail/ }).click()
-  await page.getByRole('heading', { name: /^Any 1 node may fail/ }).waitFor()
+  await page.getByRole('link', { name: /can tolerate the loss of/ }).click()
+  await page
+    .getByRole('heading', { name: /^The drive can tolerate the loss of 1 machine/ })
+    .waitFor()
   const card = page.getByRole('link', { name: 'studio' })
   await card.getByText('disk 1').waitFor()
   await attic!.ok(['status'])
@@ -39,10 +43,10 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   expect(await barriers(page)).toEqual([])
 
   await card.click()
-  await page.getByText('Nothing is lost, and work goes on.').waitFor()
-  await page.getByLabel('the whole Workshop').click()
+  await page.getByText('No files would be lost, and the drive would keep working.').waitFor()
+  await page.getByLabel('all nodes in Workshop').click()
   // The rest depends on which nodes have the copies and the votes.
-  await page.getByText(/^Nothing is lost/).waitFor()
+  await page.getByText(/^No files would be lost/).waitFor()
   expect(await barriers(page)).toEqual([])
   await page.getByRole('textbox', { name: 'Name' }).fill('loft')
   await page.getByRole('button', { name: 'Save' }).click()
@@ -56,16 +60,16 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
     route.continue({ postData: { ...route.request().postDataJSON(), durationMs: 15_000 } }),
   )
   await page.getByLabel('studio alone').click()
-  await page.getByRole('button', { name: 'Try it with studio' }).click()
-  await page.getByText('The other nodes have noticed it').waitFor()
+  await page.getByRole('button', { name: 'Take studio offline' }).click()
+  await page.getByText('The other nodes have detected the failure').waitFor()
   expect(await barriers(page)).toEqual([])
   // Work goes on meanwhile.
   await putFiles(attic!, { '/c.txt': 'c' })
   await page.getByRole('link', { name: 'History' }).click()
-  await page.getByRole('button', { name: 'Seal now' }).click()
+  await page.getByRole('button', { name: 'Save current state' }).click()
   await page.getByRole('rowheader', { name: '1', exact: true }).waitFor()
   await page.getByRole('button', { name: 'Verify' }).click()
-  await page.getByText(/as (it was|they were) signed/).waitFor()
+  await page.getByText(/(block is|blocks are) intact/).waitFor()
   expect(await barriers(page)).toEqual([])
   await page.getByRole('link', { name: 'Policies' }).click()
   await page.getByRole('textbox', { name: 'Name' }).fill('photos')
@@ -76,53 +80,62 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   await page.getByRole('link', { name: 'Overview' }).click()
   await card.click()
   await page.getByText('studio is back. The drill is over.').waitFor()
-  await page.getByRole('button', { name: 'Try it with studio' }).waitFor()
+  await page.getByRole('button', { name: 'Take studio offline' }).waitFor()
   await page.getByRole('link', { name: 'Healing' }).click()
   await page.getByRole('button', { name: 'Check everything now' }).click()
-  await page.getByText('as it was stored').waitFor()
+  await page.getByText('No damage was found on this node').waitFor()
   expect(await barriers(page)).toEqual([])
   await page.getByRole('link', { name: 'Overview' }).click()
 
   await nodes[3]!.kill()
-  await card.getByText('away since').waitFor()
-  await page.getByText('studio does not answer').waitFor()
-  await page.getByText('1 of 4 nodes away').waitFor()
+  await card.getByText('offline since').waitFor()
+  await page.getByText('studio is offline or unreachable').waitFor()
+  await page.getByText('1 of 4 nodes offline').waitFor()
   await page.getByRole('link', { name: 'Healing' }).click()
-  await page.getByText('All files have all their copies').waitFor()
+  await page.getByText('All files are fully replicated').waitFor()
   await page.getByRole('link', { name: 'Nodes' }).click()
-  await page.getByRole('row', { name: 'studio' }).getByText('away since').waitFor()
+  await page.getByRole('row', { name: 'studio' }).getByText('offline since').waitFor()
   expect(await barriers(page)).toEqual([])
   expect(errors).toEqual([])
 })
 
-test.skipIf(!hasBrowser)('most nodes are gone for good, and the last one goes on', async () => {
-  const nodes = await startCluster({ attic: '', cellar: '', bench: '' })
-  await putFiles(nodes[0]!, { '/a.txt': 'a' })
-  // A node becomes a voter only some time after it has joined.
-  await eventually('all three nodes vote', async () => {
-    const { stdout } = await nodes[0]!.ok(['node', 'ls', '--json'])
-    return jsonLines<{ role: string }>(stdout).every(({ role }) => role === 'voter')
-  })
-  const before = (await openDrive({ node: nodes[0]! })).page
-  await before.getByRole('link', { name: 'Settings' }).click()
-  await before.getByText('No single node decides.').waitFor()
-  await before.close()
-  await nodes[1]!.kill()
-  await nodes[2]!.kill()
-  const { page } = await openDrive({ node: nodes[0]! })
-  await page.evaluate(() => {
-    location.hash = '#system'
-  })
-  await page.getByRole('link', { name: 'What to do' }).click()
-  await page.getByText('1 vote of 3 left, 2 are needed').waitFor()
-  await page.getByRole('listitem').filter({ hasText: 'cellar' }).getByText('away since').waitFor()
-  await page.getByRole('button', { name: 'Check what would happen' }).click()
-  await page.getByText('Left out: ').waitFor()
-  expect(await barriers(page)).toEqual([])
-  const go = page.getByRole('button', { name: 'Go on without them' })
-  expect(await go.isDisabled()).toBe(true)
-  await page.getByRole('checkbox').check()
-  await go.click()
-  await page.getByRole('heading', { name: 'Only this node has its files' }).waitFor()
-  await putFiles(nodes[0]!, { '/b.txt': 'b' })
-})
+test.skipIf(!hasBrowser)(
+  'most nodes are permanently lost, and the last one continues',
+  async () => {
+    const nodes = await startCluster({ attic: '', cellar: '', bench: '' })
+    await putFiles(nodes[0]!, { '/a.txt': 'a' })
+    // A node becomes a voter only some time after it has joined.
+    await eventually('all three nodes vote', async () => {
+      const { stdout } = await nodes[0]!.ok(['node', 'ls', '--json'])
+      return jsonLines<{ role: string }>(stdout).every(({ role }) => role === 'voter')
+    })
+    const before = (await openDrive({ node: nodes[0]! })).page
+    await before.getByRole('link', { name: 'Settings' }).click()
+    await before.getByText('The drive doesn’t depend on any single node.').waitFor()
+    await before.close()
+    await nodes[1]!.kill()
+    await nodes[2]!.kill()
+    const { page } = await openDrive({ node: nodes[0]! })
+    await page.evaluate(() => {
+      location.hash = '#system'
+    })
+    await page.getByRole('link', { name: 'What to do' }).click()
+    await page.getByText('It needs 2 of its 3 voting nodes online, but has only 1').waitFor()
+    await page
+      .getByRole('listitem')
+      .filter({ hasText: 'cellar' })
+      .getByText('offline since')
+      .waitFor()
+    await page.getByRole('button', { name: 'Check what would happen' }).click()
+    await page.getByText('Nodes to be removed: ').waitFor()
+    expect(await barriers(page)).toEqual([])
+    const go = page.getByRole('button', { name: 'Continue without them' })
+    expect(await go.isDisabled()).toBe(true)
+    await page.getByRole('checkbox').check()
+    await go.click()
+    await page
+      .getByRole('heading', { name: 'Your files are stored on this machine only' })
+      .waitFor()
+    await putFiles(nodes[0]!, { '/b.txt': 'b' })
+  },
+)

@@ -21,7 +21,9 @@ import {
 
 afterAll(closeBrowser)
 
-/** A way to the node that can be cut. It also leads to the node after a restart, on another port. */
+/**
+ * A way to the node that can be cut. It also leads to the node after a restart, on another port.
+ */
 async function cable(node: TestNode) {
   const sockets = new Set<Socket>()
   let isCut = false
@@ -55,7 +57,7 @@ async function cable(node: TestNode) {
 }
 
 test.skipIf(!hasBrowser)(
-  'uploads go on after a cut, a reload, and the death of the node',
+  'uploads resume after a disconnect, a reload and a node crash',
   async () => {
     const node = await spawnNode()
     const login = new URL((await node.ok(['web', '--print'])).stdout)
@@ -78,7 +80,7 @@ test.skipIf(!hasBrowser)(
     })
     const area = page.getByText('Drop files or folders here')
     const isWaiting = () =>
-      page.getByText('Waiting for the connection', { exact: true }).first().waitFor()
+      page.getByText('Waiting for connection', { exact: true }).first().waitFor()
 
     await area.waitFor()
     await limitUploads(page, 30_000_000)
@@ -86,7 +88,7 @@ test.skipIf(!hasBrowser)(
     await page.getByRole('img', { name: /^[1-9]\d %$/ }).waitFor()
     setCut(true)
     await isWaiting()
-    await page.getByText('This node does not answer').waitFor()
+    await page.getByText('The drive is not responding. Nothing is lost').waitFor()
     setCut(false)
     await expect.poll(() => offsets.length).toBe(2)
     expect(offsets[1]).toBeGreaterThan(0)
@@ -106,12 +108,14 @@ test.skipIf(!hasBrowser)(
     expect(await row(page, 'Film.mp4').isVisible(), 'what was listed stays').toBe(true)
     await node.start()
     await page.getByText('501 files uploaded').waitFor()
-    await page.getByText('This node does not answer').waitFor({ state: 'detached' })
+    await page
+      .getByText('The drive is not responding. Nothing is lost')
+      .waitFor({ state: 'detached' })
     expect((await node.ok(['ls', '/Scans'])).stdout.trim().split('\n')).toHaveLength(500)
   },
 )
 
-test.skipIf(!hasBrowser)('a slow upload of a known file ends early', async () => {
+test.skipIf(!hasBrowser)('a slow upload of a known file finishes early', async () => {
   const { node, page } = await openDrive()
   const bytes = randomBytes(6_000_000)
   await putFiles(node, { '/Film.mp4': bytes })
@@ -126,7 +130,7 @@ test.skipIf(!hasBrowser)('a slow upload of a known file ends early', async () =>
   expect((await node.ok(['cat', '/Same film.mp4'])).bytes.equals(bytes)).toBe(true)
 })
 
-test.skipIf(!hasBrowser)('a folder that is dropped again only sends what is new', async () => {
+test.skipIf(!hasBrowser)('dropping a folder again uploads only new files', async () => {
   const { node, page } = await openDrive()
   const folder = join(tempDir(), 'Scans')
   mkdirSync(folder)
@@ -140,7 +144,7 @@ test.skipIf(!hasBrowser)('a folder that is dropped again only sends what is new'
   writeFileSync(join(folder, '7.txt'), 'changed')
   writeFileSync(join(folder, 'new.txt'), 'new')
   await dropFiles(page.getByRole('grid'), [folder])
-  await page.getByText('Its name is taken').waitFor()
+  await page.getByText('File already exists').waitFor()
   await page.getByRole('button', { name: 'Keep both' }).click()
   await page.getByText('81 files uploaded').waitFor()
   expect((await node.ok(['cat', '/Scans/7.txt'])).stdout).toBe('7')
@@ -148,7 +152,10 @@ test.skipIf(!hasBrowser)('a folder that is dropped again only sends what is new'
   expect((await node.ok(['ls', '/Scans'])).stdout.trim().split('\n')).toHaveLength(42)
 })
 
-/** Sends a file like the system does when another app shares it. Any web page can send such a form, too. */
+/**
+ * Sends a file like the system does when another app shares it. Any web page can send such a form,
+ * too.
+ */
 async function share(page: Page, name: string): Promise<void> {
   const opened = page.waitForNavigation()
   await page.evaluate(async (name) => {
@@ -169,7 +176,7 @@ async function share(page: Page, name: string): Promise<void> {
   await opened
 }
 
-test.skipIf(!hasBrowser)('files that another app shares are uploaded', async () => {
+test.skipIf(!hasBrowser)('files shared by another app are uploaded', async () => {
   const { node, page, errors } = await openDrive()
   await page.getByText('Drop files or folders here').waitFor()
   await share(page, 'from another page.txt')

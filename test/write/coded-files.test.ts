@@ -110,7 +110,7 @@ class Coded {
   }
 }
 
-test('changed files: small changes are small on every node, and the file outlives any one of them', async () => {
+test('changed files: small changes stay small on every node, and the file survives losing any one node', async () => {
   const it = await Coded.start()
   const [first, , , last] = it.peers
   const { holders } = await it.stat()
@@ -137,7 +137,8 @@ test('changed files: small changes are small on every node, and the file outlive
   const [image, copy] = [await it.stat(), await it.stat('/copy')]
   expect(copy.entry!.cid).toBe(image.entry!.cid)
 
-  // An open file goes on although the version that it has opened is freed. Some of its chunks must be calculated.
+  // An open file goes on although the version that it has opened is freed. Some of its chunks must
+  // be calculated.
   await first.client.versions.setUndoWindow({ windowMs: 0 })
   await first.client.namespace.removePath({ path: '/copy' })
   const file = await it.open(first)
@@ -168,7 +169,7 @@ test('changed files: a public one is joined, so that strangers can read it', asy
   await it.expectWhole(third)
 })
 
-test('changed files: a large change is coded too, and the earlier version can be purged', async () => {
+test('changed files: a large change is erasure coded too, and the earlier version can be purged', async () => {
   const it = await Coded.start()
   const [first, second, , last] = it.peers
   const { cid } = (await it.stat()).entry!
@@ -196,7 +197,7 @@ test('changed files: a large change is coded too, and the earlier version can be
   })
 })
 
-test('coded files: the bytes of purged and removed files leave the slices that they share with others', async () => {
+test('coded files: data of purged and removed files is erased from slices shared with other files', async () => {
   const it = await Coded.start({ '/secret': MIB, '/large': 4 * MIB, '/small': 1.5 * MIB })
   const { client } = it.peers[0]
   await client.versions.setUndoWindow({ windowMs: 0 })

@@ -71,7 +71,7 @@ describe('put: copies on other nodes', () => {
     expect([...leases]).toEqual([`mine/1`])
   })
 
-  test('a holder that fails is a pending one, and the put succeeds', async () => {
+  test('a failed holder is marked pending, and the put succeeds', async () => {
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId) => {
       if (peerId === 'n1') throw new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
     })
@@ -96,7 +96,7 @@ describe('put: copies on other nodes', () => {
     expect(await missingOf(cid, stores.get('n1')!, {})).toBeUndefined()
   })
 
-  test('a node that was avoided gets a small file if the other holder falls silent', {
+  test('an avoided node gets a small file if the other holder stops responding', {
     tags: 'slow',
   }, async () => {
     let isFirst = true
@@ -137,7 +137,7 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', n1: 'confirmed', n2: 'pending' })
   })
 
-  test('the policy says how many nodes get a file', async () => {
+  test('the policy determines how many nodes get a file', async () => {
     const { it, node } = await worldOf(['n1', 'n2', 'n3'])
     for (const copies of [1, 2, 4]) {
       const policy = `${copies}-copies`
@@ -147,7 +147,7 @@ describe('put: copies on other nodes', () => {
     }
   })
 
-  test('a holder that stops answering is left behind, while the file is sent and at its end', {
+  test('an unresponsive holder is dropped, both during and at the end of the transfer', {
     tags: 'slow',
   }, async () => {
     for (const sizeMib of [1, 60]) {
@@ -160,7 +160,7 @@ describe('put: copies on other nodes', () => {
     }
   })
 
-  test('the next files go to another node instead of one that failed', async () => {
+  test('subsequent files go to another node instead of the failed one', async () => {
     let gone: string | undefined
     const { it, node } = await worldOf(['n1', 'n2', 'n3'], async (peerId) => {
       gone ??= peerId
@@ -186,7 +186,7 @@ describe('put: copies on other nodes', () => {
     expect([copies, holdersOf(it, cid)[SELF]]).toEqual([1, 'confirmed'])
   })
 
-  test('a put fails if it cannot make the copies that its policy demands, and says why', async () => {
+  test('a put fails with an explanation if it cannot make the copies that its policy requires', async () => {
     let isFull = true
     const { it, node } = await worldOf(['n1'], async () => {
       if (isFull) throw new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
@@ -197,14 +197,15 @@ describe('put: copies on other nodes', () => {
     const tryPut = () => put(node, '/a', randomBytes(10, 1), { policy: 'safe' })
     await expect(tryPut()).rejects.toMatchObject({
       code: 'UNAVAILABLE',
-      message: "the policy 'safe' needs 2 copies, and only 1 could be made (nas: the disk is full)",
+      message:
+        "the policy 'safe' requires 2 copies, but only 1 could be made (nas: the disk is full)",
     })
     await expect(node.namespace.stat('/a')).rejects.toMatchObject({ code: 'NOT_FOUND' })
     isFull = false
     expect((await tryPut()).copies).toBe(2)
   })
 
-  test('a file that is not read again, because it was published, goes to the holders too', async () => {
+  test('an already published file is not reread, but is still sent to the holders', async () => {
     const { it, node } = await worldOf(['n1', 'n2'])
     // Files that have just changed are always read again, so this is an old one.
     const source = { path: fileURLToPath(import.meta.resolve('typescript')), dev: '', ino: '' }
@@ -247,7 +248,7 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, next)).toEqual({ [SELF]: 'confirmed', m1: 'confirmed', m2: 'confirmed' })
   })
 
-  test('a large upload that took long ends soon after its last byte, also after an interruption', {
+  test('a long-running large upload finishes soon after its last byte, even after an interruption', {
     tags: 'slow',
   }, async () => {
     let isSlow = false
@@ -260,7 +261,8 @@ describe('put: copies on other nodes', () => {
     const { signal } = new AbortController()
     const { id } = await node.uploads.create({ path: '/a', sizeBytes: bytes.length })
     await node.uploads.append(id, 0, pieces(bytes.subarray(0, 65 * MIB), MIB), { signal })
-    // A slow holder may delay a put by a tenth of its time. The hour between two requests doesn't count.
+    // A slow holder may delay a put by a tenth of its time. The hour between two requests doesn't
+    // count.
     const now = performance.now.bind(performance)
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000)
     onTestFinished(() => clock.mockRestore())
@@ -274,7 +276,7 @@ describe('put: copies on other nodes', () => {
     expect(sent.size).toBeGreaterThan(66 * 4)
   })
 
-  test('a file that follows the policy of its folder still does so after a change', async () => {
+  test("a file that inherits its folder's policy still does so after a change", async () => {
     const { it, node } = await worldOf(['n1', 'n2'])
     await node.namespace.mkdir('/few')
     const apply = (policy: string) =>
@@ -300,7 +302,7 @@ describe('put: copies on other nodes', () => {
     expect(find(await collect(events), 'summary')).toMatchObject({ symlinks: 1, copies: 3 })
   })
 
-  test('a published file or folder gets a path, and copies, without new bytes here', async () => {
+  test('a published file or folder gets a path and copies without storing new data locally', async () => {
     const { it, node } = await worldOf(['n1', 'n2'])
     const folder = await tempFolder()
     await mkdir(join(folder, 'below'))
@@ -321,7 +323,7 @@ describe('put: copies on other nodes', () => {
     expect((await node.namespace.stat('/named/link')).target).toBe('below/file')
   })
 
-  test('a put that is cancelled does not wait for a holder that is needed', async () => {
+  test('a cancelled put does not wait for a required holder', async () => {
     const controller = new AbortController()
     let messages = 0
     const { node } = await worldOf(['n1'], async (_peerId, _lease, _chunks, options) => {
@@ -334,7 +336,7 @@ describe('put: copies on other nodes', () => {
     await expect(putting).rejects.toMatchObject({ code: 'CANCELLED' })
   })
 
-  test('only a part of a large file is in memory while a holder that is needed is slow', async () => {
+  test('only part of a large file is held in memory while a required holder is slow', async () => {
     const sizeBytes = 60 * MIB
     let [waitingBytes, mostBytes, sentBytes] = [0, 0, 0]
     let answer: (() => void)[] = []

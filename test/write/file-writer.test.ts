@@ -42,28 +42,25 @@ describe('write: large streams', () => {
   test.each([
     { policy: '2-copies', space: 2 },
     { policy: '2+1', space: 1.5 },
-  ])(
-    '$policy: each full extent is a segment with holders of its own',
-    async ({ policy, space }) => {
-      const { it, state, node, segments } = await cluster(2)
-      const bytes = randomBytes(70 * MIB, 1)
-      const cid = await putBytes(node, '/a', bytes, { policy })
-      expect(segments(cid)).toMatchObject(
-        [64, 6].map((mib) => ({ sizeBytes: mib * MIB, usedPercent: 100 })),
-      )
-      const isCoded = segmentsOf(state, cid.bytes)!.map(
-        ({ fileId }) => 'coding' in extentWith(state, fileId)!,
-      )
-      expect(isCoded).toEqual([false, space < 2, space < 2])
-      const placed = await placedBlocks(it)
-      expect(placed.sizeBytes / bytes.length).toBeCloseTo(space, 1)
-      await placed.expectFile(cid, bytes, [SELF])
-      if (space < 2) expect((await it.store.stats()).bytes).toBeLessThan(0.51 * bytes.length)
-      expect((await bytesAt(node, '/a')).equals(bytes)).toBe(true)
-    },
-  )
+  ])('$policy: each full extent is a segment with its own holders', async ({ policy, space }) => {
+    const { it, state, node, segments } = await cluster(2)
+    const bytes = randomBytes(70 * MIB, 1)
+    const cid = await putBytes(node, '/a', bytes, { policy })
+    expect(segments(cid)).toMatchObject(
+      [64, 6].map((mib) => ({ sizeBytes: mib * MIB, usedPercent: 100 })),
+    )
+    const isCoded = segmentsOf(state, cid.bytes)!.map(
+      ({ fileId }) => 'coding' in extentWith(state, fileId)!,
+    )
+    expect(isCoded).toEqual([false, space < 2, space < 2])
+    const placed = await placedBlocks(it)
+    expect(placed.sizeBytes / bytes.length).toBeCloseTo(space, 1)
+    await placed.expectFile(cid, bytes, [SELF])
+    if (space < 2) expect((await it.store.stats()).bytes).toBeLessThan(0.51 * bytes.length)
+    expect((await bytesAt(node, '/a')).equals(bytes)).toBe(true)
+  })
 
-  test('a segment is committed while the stream goes on, and released if the stream fails', async () => {
+  test('a segment is committed while the stream continues, and released if the stream fails', async () => {
     const { state, node } = await cluster(0)
     async function* failing() {
       yield* pieces(randomBytes(80 * MIB, 1), MIB)
@@ -78,10 +75,10 @@ describe('write: large streams', () => {
   })
 })
 
-describe('write: erasure coding while the bytes arrive', () => {
+describe('write: streaming erasure coding', () => {
   const bytes = randomBytes(6 * MIB + 5, 1)
 
-  test('a small file gets whole copies, and so does a large one while there are too few nodes', async () => {
+  test('a small file gets full copies, and so does a large one while there are too few nodes', async () => {
     const { it, state, node } = await cluster(2)
     for (const [policy, file] of [
       ['2+1', bytes.subarray(0, 4 * MIB)],
@@ -94,7 +91,7 @@ describe('write: erasure coding while the bytes arrive', () => {
   })
 
   test.each(['fails', 'is silent', 'loses what it has not synced'])(
-    'a holder that %s is a pending one',
+    'a holder that %s is marked pending',
     async (what) => {
       const { it, state, node } = await cluster(5)
       const { onStore } = it
@@ -115,7 +112,7 @@ describe('write: erasure coding while the bytes arrive', () => {
     },
   )
 
-  test('the put waits for a holder whose disk is busy for a moment', async () => {
+  test('the put waits for a holder whose disk is briefly busy', async () => {
     const { it, state, node } = await cluster(5)
     it.onSync = async (peerId, _, options) => {
       if (peerId === 'm1') await setTimeout(1500, undefined, options)
@@ -143,9 +140,9 @@ describe('write: erasure coding while the bytes arrive', () => {
   })
 })
 
-describe('write: files that are made of others', () => {
+describe('write: files composed from other files', () => {
   test.each(['3-copies', '2+1'])(
-    '%s: a change in place sends only its chunk, and a copy nothing',
+    '%s: an in-place change sends only its chunk, and a copy sends nothing',
     async (policy) => {
       const { it, node, sent, segments } = await cluster(2)
       const bytes = randomBytes(8 * MIB, 1)
@@ -177,7 +174,7 @@ describe('write: files that are made of others', () => {
     },
   )
 
-  test('the new chunks of a change are coded at once if they fill a stripe', async () => {
+  test('the new chunks of a change are erasure coded immediately if they fill a stripe', async () => {
     const { it, state, node, sent, segments } = await cluster(5)
     const bytes = randomBytes(6 * MIB, 1)
     await putBytes(node, '/a', bytes, { policy: '4+2' })
@@ -190,7 +187,7 @@ describe('write: files that are made of others', () => {
     await (await placedBlocks(it)).expectFile(cid, bytes, [SELF, 'm0'])
   })
 
-  test('the tiny segments of many changes are taken along by a later one', async () => {
+  test('tiny segments from many changes are merged by a later change', async () => {
     const { it, node, segments } = await cluster(2)
     const bytes = randomBytes(12 * MIB, 1)
     let cid = await putBytes(node, '/a', bytes)
@@ -205,7 +202,7 @@ describe('write: files that are made of others', () => {
     await (await placedBlocks(it)).expectFile(cid, bytes, [SELF])
   })
 
-  test('a sparse file of terabytes takes a few chunks', async () => {
+  test('a multi-terabyte sparse file takes only a few chunks', async () => {
     const { it, node } = await cluster(2)
     const chunk = randomBytes(CHUNK_BYTES, 1)
     await putBytes(node, '/a', Uint8Array.of(1))
@@ -234,7 +231,7 @@ describe('write: files that are made of others', () => {
     }
   })
 
-  test('an object of S3 shares its parts, which get its policy', async () => {
+  test('an S3 object shares its parts, which inherit its policy', async () => {
     const { it, state, node, sent, segments } = await cluster(2)
     const buckets = new Buckets({ ...node, metadata: it.metadata as never, peerId: SELF })
     await buckets.create('backups')

@@ -51,7 +51,7 @@ test('holder choice: offline and slow nodes are chosen only if there are no othe
   expect(choiceOf([node('self')]).next()).toEqual([])
 })
 
-test('holder choice: a node that was slow once is avoided for a second, and longer each further time', () => {
+test('holder choice: a slow node is avoided for a second, and longer on each recurrence', () => {
   const { choice, next, time } = choiceOf([node('self'), node('a'), node('b'), node('c')])
   const avoidedSeconds = () => {
     const fromMs = time.nowMs
@@ -64,7 +64,7 @@ test('holder choice: a node that was slow once is avoided for a second, and long
   expect(avoidedSeconds()).toBe(1)
 })
 
-test('holder choice: nodes that failed are tried again only if two copies need it', () => {
+test('holder choice: failed nodes are retried only if needed to reach two copies', () => {
   const { choice } = choiceOf([node('self'), node('a'), node('b')])
   choice.avoid('a')
   expect(choice.next({ policy: 'p', copies: 3, copiesMin: 2 }).holders).toEqual([
@@ -167,7 +167,7 @@ test('holder choice: nodes that are leaving, drained, part-time or witnesses get
   ])
 })
 
-test('holder choice: a write does not count on a copy whose holder has lost other contents', () => {
+test('holder choice: a write does not rely on a copy whose holder has lost other objects', () => {
   const state = new NamespaceState()
   const { transactionId } = state.run({ type: 'openTransaction', holder: 'a', ttlMs: 1000 })
   const content = { kind: 'file' as const, fileId: fileId('one'), sizeBytes: 3, policy: 'default' }

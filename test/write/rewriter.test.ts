@@ -97,7 +97,7 @@ async function cluster(others = 2) {
 }
 
 describe('rewriter: extents', () => {
-  test('small files are coded together, once no further one has joined them for five seconds', async () => {
+  test('small files are coded together once no new file has arrived for five seconds', async () => {
     const { it, node, look, settle, codeOf, rewrites } = await cluster()
     const files = [1, 2, 3].map((seed) => randomBytes(MIB + seed, seed))
     const cids: CID[] = []
@@ -123,7 +123,7 @@ describe('rewriter: extents', () => {
     expect(rewrites()).toBe(0)
   })
 
-  test('a changed policy is followed in each direction', async () => {
+  test('a policy change is applied in both directions', async () => {
     const { it, node, settle, codeOf, apply } = await cluster(4)
     const bytes = randomBytes(6 * MIB, 1)
     const cid = await putBytes(node, '/a', bytes)
@@ -142,7 +142,7 @@ describe('rewriter: extents', () => {
   })
 
   test.each(['is away', 'fails'])(
-    'slices are not released for one copy because each other node %s',
+    'slices are not released in favour of a single copy because every other node %s',
     async (what) => {
       const { it, node, settle, look, codeOf, apply } = await cluster()
       const cid = await putBytes(node, '/a', randomBytes(6 * MIB, 1), { policy: '2+1' })
@@ -158,7 +158,7 @@ describe('rewriter: extents', () => {
     },
   )
 
-  test('an extent that can not be read does not hold up the others, and is tried again', async () => {
+  test('an unreadable extent does not block the others, and is retried', async () => {
     const { it, node, look, codeOf } = await cluster(3)
     const bytes = randomBytes(3 * MIB, 1)
     const cids = [
@@ -177,7 +177,7 @@ describe('rewriter: extents', () => {
     expect(codeOf(cids[0]!)).toBe('2+1')
   })
 
-  test('the bytes of a purged file leave the slices at once, those of removed files when they are the most', async () => {
+  test('purged data is erased from slices immediately, and removed data once it makes up the majority', async () => {
     const { it, node, state, settle } = await cluster()
     const files = [1, 2, 3, 4].map((seed) => randomBytes(MIB, seed))
     const cids: CID[] = []
@@ -211,7 +211,7 @@ describe('rewriter: extents', () => {
 })
 
 describe('rewriter: files', () => {
-  test('of many untidy files, a scan reads only the changed ones, until a purge or a long rest', async () => {
+  test('with many untidy files, a scan reads only the changed ones, until a purge or a long idle period', async () => {
     const time = new ManualTime()
     const metadata = new SoloMetadata()
     const keys = Array.from({ length: 5_000 }, (_, i) => untidyFileKey(fileId(`${i}`))).sort()
@@ -264,7 +264,7 @@ describe('rewriter: files', () => {
     expect(await readsAfter(10 * MINUTE_MS)).toBe(0)
   })
 
-  test('a mostly unused segment is given up after ten minutes, unless a past version needs it', async () => {
+  test('a mostly unused segment is dropped after ten minutes, unless an earlier version needs it', async () => {
     const { it, node, state, look } = await cluster()
     const bytes = randomBytes(12 * MIB, 1)
     const base = await putBytes(node, '/a', bytes)
@@ -282,7 +282,7 @@ describe('rewriter: files', () => {
   })
 
   test.each(['default', '2+1'])(
-    '%s: purged bytes leave a segment that another file shares',
+    '%s: purged data is erased from a segment shared with another file',
     async (policy) => {
       const { it, node, state, settle } = await cluster()
       const bytes = randomBytes(8 * MIB, 1)
@@ -311,7 +311,7 @@ describe('rewriter: files', () => {
     },
   )
 
-  test('a purged chunk leaves its segment also if it was overwritten with the bytes of another one', async () => {
+  test("a purged chunk is erased from its segment even if it was overwritten with another chunk's data", async () => {
     const { it, node, settle } = await cluster()
     const bytes = randomBytes(8 * MIB, 1).fill(0, 4 * MIB, 5 * MIB)
     const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
@@ -334,7 +334,7 @@ describe('rewriter: files', () => {
     expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
   })
 
-  test('the small segment of a purged file leaves the slices that it shares with other files', async () => {
+  test("a purged file's small segment is erased from slices shared with other files", async () => {
     const { it, node, state, settle } = await cluster()
     await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
     const secret = randomBytes(CHUNK_BYTES, 2)
@@ -354,7 +354,7 @@ describe('rewriter: files', () => {
     expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
   })
 
-  test('other segments mean another index, by which open files notice them', async () => {
+  test('changed segments produce a new index, which lets open files detect them', async () => {
     const { node, state, look } = await cluster()
     const base = await putBytes(node, '/a', randomBytes(8 * MIB, 1))
     const cid = await writeAt(node, '/a', randomBytes(6 * MIB, 2), 0)
@@ -386,7 +386,7 @@ describe('rewriter: files', () => {
     expect(segmentsOf(state, cid.bytes)).toBeUndefined()
   })
 
-  test('a file that becomes public is joined, and a large one that is no longer public is divided', async () => {
+  test('a file that becomes public is joined, and a large one that is no longer public is split', async () => {
     const { it, node, state, settle, apply, rewrites } = await cluster()
     const bytes = randomBytes(65 * MIB, 1)
     const cid = await putBytes(node, '/a', bytes, { policy: 'public' })
@@ -409,7 +409,7 @@ describe('rewriter: files', () => {
   })
 })
 
-test('the lease of a rewrite is not named after a put, because `gc` prints it', async () => {
+test("a rewrite's lease is not named after a put, because `gc` prints it", async () => {
   const { it, node, settle } = await cluster()
   await putBytes(node, '/f', randomBytes(MIB, 1), { policy: '2+1' })
   const openLease = vi.spyOn(node.references, 'openLease')

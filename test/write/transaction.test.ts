@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
-import { isEnded, leaseNameOf } from '../../src/write/index.js'
+import { isTransactionClosed, leaseNameOf } from '../../src/write/index.js'
 import { SoloMetadata } from '../support/namespace.js'
 
-test('transactions: the name of a lease tells whether its transaction has ended', async () => {
+test("transactions: a lease's name indicates whether its transaction has ended", async () => {
   const metadata = new SoloMetadata()
   const open = { type: 'openTransaction' as const, holder: 'me', ttlMs: 60_000 }
   const { transactionId } = await metadata.execute(open)
   const lease = leaseNameOf({ transactionId, clusterId: 'mine' })
-  const has = async (name: string) => isEnded(await metadata.read(), 'mine', name)
+  const has = async (name: string) => isTransactionClosed(await metadata.read(), 'mine', name)
   expect(await has(lease)).toBe(false)
   await metadata.execute({
     type: 'closeTransactions',

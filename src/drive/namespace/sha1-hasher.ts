@@ -1,7 +1,7 @@
 /**
  * Computes missing SHA-1 hashes of files on demand, when a client needs them. Each file is read
  * once, and files in cold storage are read only if that is explicitly requested. See
- * docs/decisions/0155.
+ * docs/decisions/0155-sha-1-for-rclone.md.
  */
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'

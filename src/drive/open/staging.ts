@@ -4,7 +4,7 @@
  * When the limit is exceeded, the current state of a file is stored in the cluster as a hidden file
  * in a part folder. Its segments are distributed, and moved to cold storage, like any others. The
  * open file then continues as a modification of that hidden file, and its commit shares the
- * segments. See docs/decisions/0146-open-files-are-staged-in-the-cluster.md.
+ * segments. See docs/internals/namespace.md#staging-open-files.
  */
 
 import { randomUUID } from 'node:crypto'

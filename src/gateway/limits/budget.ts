@@ -1,4 +1,4 @@
-/** The memory budget for API calls, and each call's share of it. See docs/decisions/0099. */
+/** The memory budget for API calls, and each call's share of it. See docs/decisions/0099-fair-shares.md. */
 import {
   type AbortOptions,
   DpsError,

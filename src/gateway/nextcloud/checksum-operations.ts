@@ -1,6 +1,6 @@
 /**
  * Provides rclone with SHA-1 checksums for files that were not uploaded through the Nextcloud
- * endpoints. See docs/decisions/0155.
+ * endpoints. See docs/decisions/0155-sha-1-for-rclone.md.
  */
 import { Deadline, DpsError } from '../../base/index.js'
 import { hashContent, UPLOAD_HASH_TYPES } from '../../drive/index.js'

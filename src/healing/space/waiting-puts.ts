@@ -1,7 +1,7 @@
 /**
  * Backpressure for full disks. A put waits while garbage is collected and files move to the
  * overflow vault, and fails only when no more space can be expected. See
- * docs/decisions/0145-back-pressure.md.
+ * docs/internals/healing.md#backpressure.
  */
 import { DiskFullError, DpsError, PacedWorker, type Part } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'

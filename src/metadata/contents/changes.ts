@@ -6,7 +6,7 @@
  *
  * A position includes a hash of all changes before it, so it won't be found in a state whose
  * history has diverged, or in one that was restored from an older backup. See
- * docs/decisions/0129-a-start-reads-what-has-changed.md.
+ * docs/internals/store.md#startup.
  */
 
 import { sha256 } from '../../content/index.js'

@@ -1,5 +1,5 @@
 /**
- * Decides which clock changes to trust (docs/decisions/0081). A clock that was set forward is
+ * Decides which clock changes to trust (docs/decisions/0081-a-wrong-clock-makes-nothing-permanent.md). A clock that was set forward is
  * indistinguishable from a machine that was off for a long time. The time therefore follows a
  * forward jump immediately, but the jump stays unconfirmed for a while, and nothing is deleted
  * because of it. The time follows a backward jump immediately only if that undoes an unconfirmed

@@ -5,7 +5,7 @@
  * Without this, each stream would put a megabyte into the socket and router buffers, and all other
  * traffic would wait behind it. The bytes in flight are therefore limited by a window that adapts
  * to the queueing delay, as in LEDBAT (RFC 6817). A yamux ping follows the data, and its response
- * acknowledges everything sent before it. See docs/decisions/0136.
+ * acknowledges everything sent before it. See docs/internals/network.md#slow-links.
  */
 import type { Stream, StreamMuxer } from '@libp2p/interface'
 import { type MonotonicClock, systemClock } from '../../base/index.js'

@@ -1,7 +1,7 @@
 /**
  * The client and server of libp2p's AutoNAT protocol, in which a node asks a peer to dial it back
  * to learn whether it is reachable through its router. See
- * docs/decisions/0059-cloud-nodes-find-their-public-address.md.
+ * docs/internals/network.md#finding-the-public-address.
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'

@@ -5,7 +5,7 @@
  *
  * Node.js 20 can't dial from a port that it is listening on. Each attempt therefore uses a new
  * port, and succeeds only if both routers preserve the port number. See
- * docs/decisions/0058-direct-connections-between-homes.md.
+ * docs/internals/network.md#hole-punching.
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, isIPv4 } from 'node:net'

@@ -1,6 +1,6 @@
 /**
  * Handles logs that have diverged. Raft rules out divergence only as long as no member loses
- * entries that it has acknowledged. See docs/decisions/0080-members-that-were-set-back.md.
+ * entries that it has acknowledged. See docs/internals/cluster.md#rollback-and-divergence.
  */
 import type { NodeId } from './configuration.js'
 import type { RaftState } from './node-state.js'

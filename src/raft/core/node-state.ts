@@ -203,7 +203,7 @@ export class RaftState {
   /**
    * Handles evidence from a peer that this node has lost entries, for example because its disk was
    * restored from a backup. From then on, its log is treated as damaged. See
-   * docs/decisions/0080-members-that-were-set-back.md.
+   * docs/internals/cluster.md#rollback-and-divergence.
    */
   noticeRollback(): void {
     this.setBacks++

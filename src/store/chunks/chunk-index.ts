@@ -13,7 +13,7 @@
  *
  * LevelDB doesn't verify checksums, so a corrupt table can silently hide an entry, and a reclaim
  * would then delete a live record. To detect this, each region also has a checksum over its live
- * records, which must agree before the region is cleared. See docs/decisions/0131-damaged-rows.md.
+ * records, which must agree before the region is cleared. See docs/internals/store.md#corrupt-rows.
  *
  * All modifications run through one serial queue, because each one is a read-modify-write.
  */
@@ -66,7 +66,7 @@ const ROW_OVERHEAD_BYTES = 64
  * Flush threshold, in unflushed bytes per indexed chunk. A checkpoint flushes the write buffer once
  * it reaches this threshold or is full. Flushing sooner is expensive, because after each flush,
  * lookups cause LevelDB to rewrite the whole index. See
- * docs/decisions/0134-few-flushes-of-hashed-keys.md.
+ * docs/internals/store.md#flushing-databases-with-hashed-keys.
  */
 const UNFLUSHED_BYTES_PER_CHUNK = 8
 const REBUILD_HINT = 'try again; the node rebuilds the index automatically from the stored chunks'

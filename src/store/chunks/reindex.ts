@@ -1,6 +1,6 @@
 /**
  * Repairs the index for a region whose counters disagree with its entries. See
- * docs/decisions/0131-damaged-rows.md.
+ * docs/internals/store.md#corrupt-rows.
  *
  * An entry hidden by corruption is indistinguishable from that of a freed chunk. So every record in
  * the region is treated as live again, and garbage collection frees the unneeded ones a second

@@ -2,7 +2,7 @@
  * Manages the folder `chunks/`, which splits the chunk log into volumes: LevelDB databases of
  * bounded size, each holding one range of sequence numbers. A single database doesn't scale to
  * terabytes, because LevelDB lists its folder after every flush while holding its lock. See
- * docs/decisions/0125-volumes.md.
+ * docs/internals/store.md#volumes.
  *
  * Only the last volume accepts appends and stays open. Opening a database writes to the disk, so
  * the other volumes stay closed and are read directly from their tables. To list or delete records,

@@ -17,7 +17,7 @@
  *
  * All of this only nominates candidates, which are checked again before deletion. A mistake here
  * can keep garbage around for longer, but can't delete a needed chunk. See
- * docs/decisions/0126-garbage-is-queued.md.
+ * docs/internals/store.md#finding-garbage.
  */
 import { type AbortOptions, batches } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'

@@ -1,6 +1,6 @@
 /**
  * A write-ahead journal for writes that are too large for one LevelDB batch, because LevelDB holds
- * several copies of a batch in memory. See docs/decisions/0137-the-memory-of-a-device.md.
+ * several copies of a batch in memory. See docs/internals/sync.md#memory.
  */
 import { createHash } from 'node:crypto'
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs'

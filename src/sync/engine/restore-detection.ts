@@ -1,6 +1,6 @@
 /**
  * Handles a pair whose local folder, database or cluster was restored from a backup. See
- * docs/decisions/0123-a-step-back-is-not-a-change.md.
+ * docs/internals/sync.md#rollbacks.
  */
 import { MINUTE_MS } from '../../base/index.js'
 import {

@@ -1,6 +1,6 @@
 /**
  * Transfers and hashes large files in the background while a pass continues with other work. See
- * docs/decisions/0136.
+ * docs/internals/network.md#slow-links.
  *
  * Two rules keep the tree consistent. First, a transfer changes the tree only when it is given its
  * turn, which never happens during a scan, a plan or a save. Second, the engine ends a transfer

@@ -2,7 +2,7 @@
  * Salvages data from a corrupt or truncated pack. Each authentication tag covers a 64 KiB part, so
  * it can't show which bytes of a corrupt part are still intact. This module therefore decrypts
  * without authentication and verifies the results instead: a table has its own tag, and the caller
- * must check each blob against its digest. See decision 167.
+ * must check each blob against its digest. See docs/decisions/0167-packs-have-a-head.md.
  */
 import { timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, toDpsError } from '../../base/index.js'

@@ -1,5 +1,7 @@
 // @module-tag full
-/** What tokens may do with other tokens, and what people do with their own account, on whole nodes. */
+/**
+ * What tokens may do with other tokens, and what people do with their own account, on whole nodes.
+ */
 import { generateKeyPairSync } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
@@ -51,7 +53,7 @@ async function addMira({ client }: LocalPeer): Promise<void> {
   await client.access.setUser({ name: 'mira', isNew: true, password: PASSWORD, paths: ['/a'] })
 }
 
-test('a read-only token changes nothing, and a weak token reaches only what it has created', async () => {
+test('a read-only token changes nothing, and a limited token can access only what it created', async () => {
   const peer = await startPeer('a')
   await addMira(peer)
   const mira = await browserAt(peer)
@@ -104,7 +106,7 @@ test('a read-only token changes nothing, and a weak token reaches only what it h
   }
 })
 
-test('logins and passwords end on every node, with their running calls', async () => {
+test('logins and passwords are revoked on every node, and their running calls are aborted', async () => {
   const [first, second] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   await addMira(first)
   const [here, stolen, other] = [
@@ -159,16 +161,16 @@ test('guesses of the old password count as failed logins', async () => {
   expect(new Set(codes)).toEqual(new Set(['permission_denied', 'resource_exhausted']))
 })
 
-test('a new password offers to end the tokens, and a new user inherits nothing from a namesake', async () => {
+test('a password change offers to revoke tokens, and a new user inherits nothing from a former user of the same name', async () => {
   const peer = await startPeer('a')
   await addMira(peer)
   const { secret } = await (await browserAt(peer)).call('CreateToken')
   const { access } = clientOf(peer, secret)
   const run = (argv: string) => cli(['--data-dir', peer.dataDir, ...argv.split(' ')])
   const changed = await run('user set mira --new-password')
-  expect(changed.stderr).toContain('end them with: dps-node user set mira --end-tokens')
+  expect(changed.stderr).toContain('revoke them with: dps-node user set mira --end-tokens')
   expect(await access.whoAmI({})).toMatchObject({ user: 'mira' })
-  expect((await run('user set mira --end-tokens')).stdout).toContain('ended 1 token or link')
+  expect((await run('user set mira --end-tokens')).stdout).toContain('revoked 1 token or link')
   await expect(access.whoAmI({})).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 
   const old = await browserAt(peer, /password: (.*)/.exec(changed.stdout)![1])

@@ -47,7 +47,7 @@ test('of 513 connections, one is closed', () => {
   expect(closed()).toEqual([1, 2])
 })
 
-test('the person with the most connections loses one, an idle one first', () => {
+test('the user with the most connections loses one, idle connections first', () => {
   const { connect, closed } = world(4)
   const mira = person('mira')
   connect(person('noor')).request().emit('close')
@@ -58,7 +58,7 @@ test('the person with the most connections loses one, an idle one first', () => 
   expect(closed()).toEqual([3])
 })
 
-test('among strangers, the address with the most connections loses one', () => {
+test('among unauthenticated clients, the address with the most connections loses one', () => {
   const { connect, closed } = world(2)
   for (const address of ['192.0.2.1', '192.0.2.2', '192.0.2.2']) connect(undefined, address)
   expect(closed()).toEqual([1])
@@ -75,7 +75,7 @@ test('the owner loses only idle connections', () => {
   expect(closed()).toEqual([0, 2])
 })
 
-test('of 4,097 open responses, those of the person with the most are ended', async () => {
+test('at 4,097 open responses, those of the user with the most are aborted', async () => {
   const { connect, closed } = world()
   const [gone, noor] = [connect(), connect(person('noor'))]
   const waiting = gone.request()
@@ -99,7 +99,7 @@ test('of 4,097 open responses, those of the person with the most are ended', asy
   expect(closed()).toEqual([1, 3])
 })
 
-test('connections are closed two seconds after their rights, unless others use them', () => {
+test('connections are closed two seconds after access is revoked, unless others use them', () => {
   vi.useFakeTimers({ toFake: ['setTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
   const { connections, connect, closed } = world()
@@ -107,14 +107,14 @@ test('connections are closed two seconds after their rights, unless others use t
   connect(mira)
   connect(person('noor'))
   connect(mira).request()
-  connections.closeThoseOf(new Set([mira]))
+  connections.closeForPrincipals(new Set([mira]))
   vi.advanceTimersByTime(1999)
   expect(closed()).toEqual([])
   vi.advanceTimersByTime(1)
   expect(closed()).toEqual([0])
 })
 
-test('a call that has ended its own rights keeps its connection until it has answered', () => {
+test('a call that revokes its own access keeps its connection until it has responded', () => {
   vi.useFakeTimers({ toFake: ['setTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
   const { connections, connect, closed } = world()
@@ -122,7 +122,7 @@ test('a call that has ended its own rights keeps its connection until it has ans
   connect(mira)
   connect(noor)
   const running = new Set([mira])
-  connections.closeThoseOf(new Set([mira, noor]), (principal) => running.has(principal))
+  connections.closeForPrincipals(new Set([mira, noor]), (principal) => running.has(principal))
   vi.advanceTimersByTime(59_999)
   running.clear()
   vi.advanceTimersByTime(1999)

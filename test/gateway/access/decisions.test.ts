@@ -42,7 +42,7 @@ test.each<[what: string, principal: Principal, verbs: string, refusal: string]>(
   )
 })
 
-test('a public bucket gives paths, but no verbs', () => {
+test('a public bucket grants paths, but no verbs', () => {
   const outcomes = (['read', 'write'] as const).map((verb) =>
     decide(ANONYMOUS_READER, { verb, paths: ['/a'], isPublic: true }),
   )
@@ -50,7 +50,7 @@ test('a public bucket gives paths, but no verbs', () => {
   expect([ANONYMOUS_READER, ANONYMOUS_WRITER, KEY].map(isAnonymous)).toEqual([true, true, false])
 })
 
-test('a commit checks the right that its call has needed', () => {
+test('a commit checks the permission that its call required', () => {
   const verbs = ['read', 'self', 'view', 'write', 'drop', 'manage'] as const
   expect(verbs.map((verb) => callerOf(KEY, { verb, paths: [] }))).toEqual(
     ['read', 'read', 'read', 'write', 'write', 'manage'].map((needs) => ({
@@ -62,7 +62,7 @@ test('a commit checks the right that its call has needed', () => {
   expect(callerOf(OWNER, { verb: 'write', paths: [] })).toBeUndefined()
 })
 
-test('the verbs of a role give this role', () => {
+test('the verbs of a role map back to that role', () => {
   for (const [role, verbs] of Object.entries(ROLE_VERBS)) expect(roleOf({ verbs })).toBe(role)
 })
 
@@ -90,7 +90,7 @@ test('a read-only key cannot write', () => {
   expect(KEY.verbs).toContain('write')
 })
 
-test('who may not name files of this machine is told to upload them', () => {
+test('a caller who may not reference local files is told to upload them', () => {
   const reasonFor = (verb: Verb) => {
     try {
       return authorise(KEY, { verb, paths: [] })

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { deviceOf, rememberDevice } from '../../../src/gateway/access/device-cookie.js'
 import { LinkPasswords } from '../../../src/gateway/access/link-passwords.js'
 import { LoginLimits } from '../../../src/gateway/access/login-limits.js'
-import { hashPassword, isPassword } from '../../../src/gateway/access/passwords.js'
+import { hashPassword, verifyPassword } from '../../../src/gateway/access/passwords.js'
 import type { AccessToken, PasswordHash } from '../../../src/metadata/index.js'
 import { callWith, outcomeOf, requestAfter } from './http-calls.js'
 
@@ -26,7 +26,7 @@ function world() {
   return { time, limits, guesses }
 }
 
-test('a network has 100 guesses and one more every second, so guesses at a few names lock out no others', () => {
+test('a network gets 100 guesses plus one per second, so guessing at a few names does not lock out others', () => {
   const { time, limits, guesses } = world()
   for (const name of ['admin', 'root', 'mira']) expect(guesses(() => [name, '192.0.2.1'])).toBe(10)
   limits.attempt('noor', '192.0.2.1').succeeded()
@@ -36,7 +36,7 @@ test('a network has 100 guesses and one more every second, so guesses at a few n
   expect(atManyNames()).toBe(3)
 })
 
-test('a user has ten guesses, and one more every 30 seconds', () => {
+test('a user gets ten guesses, plus one every 30 seconds', () => {
   const { time, guesses } = world()
   const fromAnywhere = () => guesses((at) => ['mira', `192.0.2.${at}`])
   expect(fromAnywhere()).toBe(10)
@@ -51,7 +51,7 @@ test('a user has ten guesses, and one more every 30 seconds', () => {
   }
 })
 
-test('right passwords use up no guesses, and give none back', () => {
+test('correct passwords neither consume nor restore guesses', () => {
   const { limits, guesses } = world()
   for (let at = 0; at < 4; at++) limits.attempt('mira', '192.0.2.1')
   for (let at = 0; at < 20; at++) limits.attempt('mira', `198.51.100.${at}`).succeeded()
@@ -69,19 +69,21 @@ test('a known address or device has ten guesses of its own', () => {
   expect(guesses(() => ['mira', '192.0.2.2', 'phone'])).toBe(10)
 })
 
-test('a known client does not wait for the guesses of strangers', async () => {
+test('a known client is not delayed by guesses from unknown clients', async () => {
   const order: string[] = []
   const check = (name: string, isKnown: boolean) =>
-    isPassword('guess', hashOf('password'), { isKnown }).then(() => order.push(name))
+    verifyPassword('guess', hashOf('password'), { isKnown }).then(() => order.push(name))
   const slow = { ...hashOf('password'), log2N: 10 }
-  const strangers = Array.from({ length: 30 }, () => isPassword('guess', slow, { isKnown: false }))
+  const strangers = Array.from({ length: 30 }, () =>
+    verifyPassword('guess', slow, { isKnown: false }),
+  )
   await Promise.all([...strangers, check('stranger', false), check('known', true)])
   expect(order).toEqual(['known', 'stranger'])
 })
 
-test('a password is compared in one form of Unicode', async () => {
-  expect(await isPassword('Zoe\u0308', hashOf('Zoë'))).toBe(true)
-  expect(await isPassword('Zoe', hashOf('Zoë'))).toBe(false)
+test('passwords are Unicode-normalized before comparison', async () => {
+  expect(await verifyPassword('Zoe\u0308', hashOf('Zoë'))).toBe(true)
+  expect(await verifyPassword('Zoe', hashOf('Zoë'))).toBe(false)
 })
 
 test('a device cookie is valid until the password changes', () => {
@@ -103,27 +105,27 @@ test('a device cookie is valid until the password changes', () => {
   expect(again.sent).toEqual({})
 })
 
-test('the password of a link opens this link, until it changes', async () => {
+test("a link's password unlocks that link until the password changes", async () => {
   const links = new LinkPasswords(world().limits)
   const link = { id: 'a', password: hashOf('right') } as AccessToken
   const guest = callWith()
-  expect(links.isOpen(guest.http.request, { id: 'free' } as AccessToken)).toBe(true)
+  expect(links.isUnlocked(guest.http.request, { id: 'free' } as AccessToken)).toBe(true)
   const open = (password: string) => links.open(guest.http, { link, password })
   await expect(open('wrong')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
-  expect(links.isOpen(requestAfter(guest), link)).toBe(false)
+  expect(links.isUnlocked(requestAfter(guest), link)).toBe(false)
   for (let at = 0; at < 11; at++) await open('right')
   const request = requestAfter(guest)
-  expect(links.isOpen(request, link)).toBe(true)
+  expect(links.isUnlocked(request, link)).toBe(true)
   const restarted = new LinkPasswords(world().limits)
-  expect(restarted.isOpen(request, link)).toBe(true)
-  expect(links.isOpen(request, { ...link, password: hashOf('new') })).toBe(false)
+  expect(restarted.isUnlocked(request, link)).toBe(true)
+  expect(links.isUnlocked(request, { ...link, password: hashOf('new') })).toBe(false)
   const renamed = callWith({ cookie: request.headers.cookie!.replace('link-a', 'link-b') })
-  expect(links.isOpen(renamed.http.request, { ...link, id: 'b' })).toBe(false)
+  expect(links.isUnlocked(renamed.http.request, { ...link, id: 'b' })).toBe(false)
   for (let at = 0; at < 10; at++) await open('wrong').catch(() => {})
   await expect(open('right')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 })
 
-test('a password has 8 to 256 characters', async () => {
+test('a password must be 8 to 256 characters long', async () => {
   for (const length of [7, 257]) {
     expect(outcomeOf(() => hashPassword('x'.repeat(length)))).toBe('INVALID_ARGUMENT')
   }

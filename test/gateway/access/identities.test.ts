@@ -48,7 +48,7 @@ async function undo({ versions }: ApiClient): Promise<string[]> {
   return pages.flatMap(({ entries }) => entries.map(({ path }) => path))
 }
 
-test('undo takes back only the change of this device or person', async () => {
+test('undo reverts only the change made by this device or user', async () => {
   const { owner, addUser } = await drive()
   const [ann, bob] = [await addUser('ann'), await addUser('bob')]
   const laptops = [await ann.addLaptop(), await ann.addLaptop(), await bob.addLaptop()]
@@ -59,7 +59,7 @@ test('undo takes back only the change of this device or person', async () => {
   expect(await undo(ann.program)).toEqual(['/from-her-browser'])
 })
 
-test('a new user gets neither the changes, open files, locks nor uploads of a removed namesake', async () => {
+test('a new user inherits no changes, open files, locks or uploads from a removed user of the same name', async () => {
   const { owner, addUser } = await drive()
   const upload = '/remote.php/dav/uploads/mira/1'
   const first = await addUser('mira')
@@ -80,7 +80,8 @@ test('a new user gets neither the changes, open files, locks nor uploads of a re
   }
   expect(await lockBy(first)).toMatchObject({ state: 'LOCK_STATE_HELD' })
 
-  // Within seconds the node closes the files of a removed user. This test is about the time until then.
+  // Within seconds the node closes the files of a removed user. This test is about the time until
+  // then.
   const closing = vi.spyOn(OpenFiles.prototype, 'close').mockResolvedValue()
   cleanUp(() => closing.mockRestore())
   await owner.access.removeUser({ name: 'mira' })
@@ -90,6 +91,6 @@ test('a new user gets neither the changes, open files, locks nor uploads of a re
     state: 'LOCK_STATE_REFUSED',
     conflict: { owner: 'editor' },
   })
-  await expect(undo(second.program)).rejects.toThrow('no change of this user')
-  await expect(undo(await second.addLaptop())).rejects.toThrow('no change of this device')
+  await expect(undo(second.program)).rejects.toThrow('this user has no changes')
+  await expect(undo(await second.addLaptop())).rejects.toThrow('this device has no changes')
 })

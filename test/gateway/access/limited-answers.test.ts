@@ -14,7 +14,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return found
 }
 
-test('lost files of other people are not listed, and cause no page', async () => {
+test("other users' lost files are not listed, and do not produce a page", async () => {
   const view = new NamespaceState()
   for (const path of ['/a/1', '/team/al/2', '/team/ann/3', '/team/anna']) putText(view, path, path)
   const lostAt = async (path: string, scope: string[]) => {
@@ -27,7 +27,7 @@ test('lost files of other people are not listed, and cause no page', async () =>
   expect(await lostAt('/team/anna', ['/team/anna/own'])).toEqual([])
 })
 
-test('a listing with a scope is sorted and complete, however its paths overlap', async () => {
+test('a scoped listing is sorted and complete, even if its paths overlap', async () => {
   const view = new NamespaceState()
   for (const name of ['a', 'b', 'c', 'd']) putText(view, `/top/${name}/file`, name)
   putText(view, '/top/file', 'file')
@@ -42,7 +42,7 @@ test('a listing with a scope is sorted and complete, however its paths overlap',
   expect(await listed({ after: 'b', limit: 1 })).toEqual(['d'])
 })
 
-test('the pages of the trash do not tell what others have removed in between', async () => {
+test('trash pagination does not reveal what others have removed in between', async () => {
   const view = new NamespaceState()
   const names = ['/mine/a', ...Array.from({ length: 20 }, (_, at) => `/other/${at}`), '/mine/b']
   for (const path of names) for (const text of ['old', 'new']) putText(view, path, text)
@@ -55,7 +55,7 @@ test('the pages of the trash do not tell what others have removed in between', a
   expect(pages.map((page) => page.map(({ path }) => path))).toEqual([['/mine/b', '/mine/a']])
 })
 
-test('a limited user sees no holders, and no file in the place of a folder above theirs', async () => {
+test('a limited user sees no holders, and no file that replaces an ancestor of their folder', async () => {
   const { client, node } = await startPeer('node')
   await client.namespace.mkdir({ path: '/own' })
   for (const path of ['/own/a', '/file']) await client.put({ text: path }, path)
@@ -74,7 +74,7 @@ test('a limited user sees no holders, and no file in the place of a folder above
   await expect(all(limited.namespace.listPath({ path: '/file' }))).rejects.toMatchObject(missing)
 })
 
-test('refused writes share one measurement, and those of limited callers cause none', async () => {
+test('rejected writes share one measurement, and those of limited callers trigger none', async () => {
   let nowMs = 0
   const clock = { now: () => nowMs, monotonicMs: () => nowMs }
   const { meter, explain } = spaceParts(
@@ -92,7 +92,7 @@ test('refused writes share one measurement, and those of limited callers cause n
     explain(new DiskFullError('/secret/disk is full'), { isLimited })
   expect(await refuse(true)).toMatchObject({
     reason: 'DISK_FULL',
-    message: 'the disk of the node is full',
+    message: "the node's disk is full",
   })
   expect(measure).toHaveBeenCalledTimes(0)
   await Promise.all([refuse(false), refuse(false)])

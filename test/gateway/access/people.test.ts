@@ -23,7 +23,7 @@ async function node() {
   return { run, json, client, url: node.api.url }
 }
 
-test('user: people with a role, a folder and a quota', { tags: 'slow' }, async () => {
+test('user: users with a role, a folder and a quota', { tags: 'slow' }, async () => {
   const { run, json } = await node()
   expect((await run('user ls')).stderr).toContain('dps-node user add NAME')
   const added = await run('user add mira --role reader --path /photos/ --quota 50GB')
@@ -39,10 +39,13 @@ test('user: people with a role, a folder and a quota', { tags: 'slow' }, async (
   expect((await json('user set mira --new-password'))[0]).toHaveProperty('password')
   for (const [argv, reason] of [
     ['user set mira', 'nothing to change'],
-    ['user set mira --new-password --password-stdin', 'give either'],
-    ['user set mira --password-stdin', 'no password on stdin'],
-    ['user add anna --path / --quota 5GB', 'a quota needs a user with one writable folder'],
-    ['user add anna --path /a --read-path /a/', 'with both --path and --read-path'],
+    ['user set mira --new-password --password-stdin', 'use either'],
+    ['user set mira --password-stdin', 'no password was provided on stdin'],
+    [
+      'user add anna --path / --quota 5GB',
+      'a quota requires a user with exactly one writable folder',
+    ],
+    ['user add anna --path /a --read-path /a/', 'to both --path and --read-path'],
   ] as const) {
     expect(await run(argv), argv).toMatchObject({
       code: 2,
@@ -56,7 +59,7 @@ test('user: people with a role, a folder and a quota', { tags: 'slow' }, async (
   expect(created.stderr).toContain('created the folder /team/anna')
 })
 
-test('user: a new person gets a folder of their own, and each option replaces its own list', async () => {
+test('user: a new user gets their own folder, and each option replaces its own list', async () => {
   const { run } = await node()
   const rowAfter = async (argv: string) => (await run(argv)).stdout.split('\n')[0]
   for (const [argv, row] of [
@@ -74,14 +77,16 @@ test('user: a new person gets a folder of their own, and each option replaces it
     ['user set kid --role admin', 'kid | admin | everything'],
   ] as const)
     expect(await rowAfter(argv), argv).toBe(row)
-  expect((await run('user add photos')).stderr).toContain('/photos exists already')
-  expect((await run('user set gran --no-read-path')).stderr).toContain('no folder left')
+  expect((await run('user add photos')).stderr).toContain('/photos already exists')
+  expect((await run('user set gran --no-read-path')).stderr).toContain('no folders left')
   expect((await run('user set mum --read-path /photos')).stderr).toContain("can't have read-only")
-  expect((await run('mv /photos /pictures')).stderr).toContain("the rights of gran don't follow")
+  expect((await run('mv /photos /pictures')).stderr).toContain(
+    'the permissions of gran still refer to the old path',
+  )
   expect((await run('audit')).stdout).toContain('kid: /kid, /photos (read-only)')
 })
 
-test('the space of a folder shows no files of others under the same quota', async () => {
+test("a folder's usage does not reveal other users' files under the same quota", async () => {
   const { run, client, url } = await node()
   await client.put({ text: 'x'.repeat(77) }, '/photos/own')
   await client.namespace.setQuota({ path: '/', limitBytes: 50_000_000 })
@@ -103,7 +108,7 @@ test('the space of a folder shows no files of others under the same quota', asyn
   expect(await figures()).toEqual(expected)
 })
 
-test('the folder of a person, device or token is created, and its loss is explained', async () => {
+test('the folder of a user, device or token is created, and its loss is explained', async () => {
   const { run, client, url } = await node()
   await run('put - /file', { stdin: [Buffer.from('x')] })
   for (const command of ['user add mira', 'user set mira', 'device invite', 'token create']) {
@@ -127,11 +132,15 @@ test('the folder of a person, device or token is created, and its loss is explai
 
   const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /user/set')).stdout }
   await run('mv /user /moved')
-  expect((await run('user ls')).stderr).toContain('/user/set/mira of mira was moved or removed')
-  expect((await run('ls /', { env })).stderr).toContain('only /user/set, and no such folder')
+  expect((await run('user ls')).stderr).toContain(
+    "mira's folder /user/set/mira was moved or removed",
+  )
+  expect((await run('ls /', { env })).stderr).toContain(
+    'only have access to /user/set, and no such folder',
+  )
 })
 
-test('commands name the buckets of S3 clients, and take none of them for a folder', {
+test('commands list the buckets of S3 clients, and never mistake one for a folder', {
   tags: 'slow',
 }, async () => {
   const { run, client, url } = await node()
@@ -182,8 +191,8 @@ test('commands name the buckets of S3 clients, and take none of them for a folde
   await s3.send('PUT', '/tail')
   expect((await run('restore /tail')).code).toBe(0)
   expect((await run('stat /tail')).stdout).toContain('directory')
-  expect((await run('sync add app s3://app', { cwd })).stderr).toContain('sync needs a folder')
-  expect((await run('get / -o all', { cwd })).stderr).toContain('s3://app is not saved')
+  expect((await run('sync add app s3://app', { cwd })).stderr).toContain('sync requires a folder')
+  expect((await run('get / -o all', { cwd })).stderr).toContain('skipped the bucket s3://app')
   await s3.send('PUT', '/logs/a/b', { body: 'new' })
   expect((await run('ls s3://logs')).stdout).toBe('a/b')
   expect((await run('put - s3://logs/c', { stdin })).stderr).toContain('use an S3 client')
@@ -199,7 +208,7 @@ test('share, token: links for guests, and tokens for programs', async () => {
   expect((await run('share ls')).stderr).toContain('nothing is shared')
   const shared = await run('share /photos --upload --new-password --ttl 7d')
   expect(shared.stdout).toMatch(/#share=\S+\npassword: \S+$/)
-  expect(shared.stderr).toContain('only browsers on this machine')
+  expect(shared.stderr).toContain('the link works only on this machine')
   const [link] = await json('share ls')
   expect(link).toMatchObject({ path: '/photos', upload: true, hasPassword: true, user: null })
   expect((await run('share ls')).stdout).toContain(' | guests add files, with a password | owner')
@@ -227,7 +236,7 @@ test('share, token: links for guests, and tokens for programs', async () => {
   expect((await run(`token rm ${token!.id}`)).stdout).toBe(`removed the token ${token!.id}`)
 })
 
-test('token: its invitations for nodes end with it', async () => {
+test('token: its node invitations are revoked with it', async () => {
   const [{ client, url }, thief] = await Promise.all([node(), startPeer('thief')])
   const stolen = await client.access.createToken({})
   const admin = new ApiClient({ url, token: stolen.secret })
@@ -236,7 +245,9 @@ test('token: its invitations for nodes end with it', async () => {
   expect((await client.cluster.listInvitations({})).invitations).toHaveLength(1)
   await client.access.removeToken({ id: stolen.token!.id })
   expect((await client.cluster.listInvitations({})).invitations).toEqual([])
-  await expect(thief.client.cluster.join({ token })).rejects.toThrow('this invitation has ended')
+  await expect(thief.client.cluster.join({ token })).rejects.toThrow(
+    'this invitation is no longer valid',
+  )
 })
 
 test('connect: a limited key comes with a configuration that stays inside its limits', async () => {
@@ -250,7 +261,7 @@ test('connect: a limited key comes with a configuration that stays inside its li
   expect(await config('rclone --path /new')).not.toContain('no_check_bucket')
 })
 
-test('connect explorer: a node without TLS says how to get it, and keeps no token', async () => {
+test('connect explorer: a node without TLS explains how to enable it, and keeps no token', async () => {
   const { run, json } = await node()
   const { code, stdout, stderr } = await run('connect explorer')
   expect({ code, stdout }).toEqual({ code: 1, stdout: '' })
@@ -263,7 +274,7 @@ test('s3 key, quota, connect: access for other programs', async () => {
   expect((await run('s3 key ls')).stderr).toContain('there are no access keys')
   const created = await run('s3 key create --path /photos --read-only')
   const [, id = ''] = /^Access key \| (\S+)/.exec(created.stdout) ?? []
-  expect(created.stderr).toContain('not shown again')
+  expect(created.stderr).toContain('will not be shown again')
   expect((await run('s3 key ls')).stdout).toContain(`${id} | /photos | read only`)
   expect(await json('s3 key ls')).toMatchObject([{ accessKeyId: id, readOnly: true }])
   expect((await run(`s3 key rm ${id}`)).stdout).toBe(`removed ${id}`)
@@ -271,24 +282,24 @@ test('s3 key, quota, connect: access for other programs', async () => {
   expect((await run('connect something')).code).toBe(2)
 
   expect((await run('quota ls')).stderr).toContain('no folder has a quota')
-  expect((await run('quota set /photos 1GiB')).stdout).toBe('/photos may have 1.0 GiB')
+  expect((await run('quota set /photos 1GiB')).stdout).toBe('/photos is now limited to 1.0 GiB')
   expect((await run('quota ls')).stdout).toMatch(/^\/photos \| 0 B of 1.0 GiB/)
   expect(await json('quota ls')).toMatchObject([{ path: '/photos', limitBytes: 2 ** 30 }])
-  expect((await run('quota rm /photos')).stdout).toBe('/photos has no quota any more')
+  expect((await run('quota rm /photos')).stdout).toBe('/photos no longer has a quota')
 })
 
-test('token: is never ignored silently, and its refusals speak of tokens', async () => {
+test('token: is never silently ignored, and its errors mention tokens', async () => {
   const { run, url } = await node()
   const env = { DPS_TOKEN: (await run('token create --read-only')).stdout }
   expect((await run('ls')).stderr).toBe('')
   expect((await run('ls', { env })).stderr).toContain(`to use the token, add --node ${url}`)
   const { stderr } = await run(`mkdir /new --node ${url}`, { env })
-  expect(stderr).toMatch(/may only read.*dps-node token create/s)
+  expect(stderr).toMatch(/has read-only access.*dps-node token create/s)
   expect(stderr).not.toContain('is ignored')
   expect((await run(`s3 key create --node ${url}`, { env })).stderr).toContain('or S3 keys')
 })
 
-test('the everyday commands work for somebody with one folder, and none asks for more', {
+test('everyday commands work for a user with one folder, and none needs more access', {
   tags: 'slow',
 }, async () => {
   const { run, json, client, url } = await node()
@@ -341,12 +352,12 @@ test('the everyday commands work for somebody with one folder, and none asks for
   await expect(replaced).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
 })
 
-test('commands for the node of this machine refuse another one, and touch neither', async () => {
+test('commands for the local node reject a remote node, and change neither', async () => {
   const { run, url } = await node()
   const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create')).stdout }
   const mount = process.platform === 'linux' ? [`mount ${join(tempDir(), 'missing')}`] : []
   for (const argv of [...mount, 'reset --force', 'stop']) {
-    const stderr = expect.stringContaining('works only on the machine of the node')
+    const stderr = expect.stringContaining("must be run on the node's own machine")
     expect(await run(argv, { env }), argv).toMatchObject({ code: 2, stderr })
   }
   expect((await run('ls', { env })).stdout).toBe('photos/')

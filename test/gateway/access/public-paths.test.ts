@@ -40,7 +40,7 @@ async function drive() {
   return { owner, device: await deviceFor('/'), deviceFor, dataDir, url: node.api.url }
 }
 
-test('a device gives no path a public policy, and writes to those that have one', async () => {
+test('a device cannot apply a public policy to a path, but can write to paths that have one', async () => {
   const { owner, device } = await drive()
   await owner.client.durability.setPolicy({ name: 'open', needed: 1, shards: 1, announce: true })
   await owner.apply('/web/site/drafts', '1-copies')
@@ -63,16 +63,18 @@ test('a device gives no path a public policy, and writes to those that have one'
   expect((await owner.publicPaths()).paths).toEqual(['/flyer'])
 })
 
-test('a device gives neither a folder nor a file fewer copies', async () => {
+test('a device cannot reduce the number of copies of a folder or file', async () => {
   const { owner, device } = await drive()
   await owner.put('/docs/letter')
   for (const path of ['/docs', '/docs/letter'])
     await expect(device.apply(path, '1-copies'), path).rejects.toMatchObject(DENIED)
   const sameBytes = '/v1/files/docs/letter'
-  expect(await device.put('/docs/letter?policy=1-copies', sameBytes)).toContain('fewer copies')
+  expect(await device.put('/docs/letter?policy=1-copies', sameBytes)).toContain(
+    'reduce the number of copies',
+  )
 })
 
-test('a public policy follows the moves, copies and restores of an admin, but not of a device', async () => {
+test('a public policy follows moves, copies and restores by an admin, but not by a device', async () => {
   const { owner, device } = await drive()
   await owner.client.namespace.move({ from: '/web', to: '/www' })
   await owner.client.namespace.copy({ from: '/flyer', to: '/old' })
@@ -114,7 +116,7 @@ test('a folder that is removed from a public one is private until it is restored
   await eventually('it is public', async () => !(await isPrivate()))
 })
 
-test('neither a device nor its tokens leave a rule that endangers what is saved later', async () => {
+test('neither a device nor its tokens can leave a rule that endangers files saved later', async () => {
   const { owner, device, url } = await drive()
   const { secret } = await device.client.access.createToken({})
   for (const { client, apply, put } of [device, holderOf(url, secret)]) {
@@ -131,7 +133,7 @@ test('neither a device nor its tokens leave a rule that endangers what is saved 
   }
 })
 
-test('a device publishes no content, also not by fetching the chunks of a private file', async () => {
+test('a device cannot publish content, even by fetching the chunks of a private file', async () => {
   const { owner, device } = await drive()
   await owner.put('/docs/large', randomBytes(3_000_000, 1))
   const { content, namespace, node } = device.client
@@ -145,13 +147,13 @@ test('a device publishes no content, also not by fetching the chunks of a privat
   await expect(owner.client.content.offerToIpfs(chunk)).rejects.toThrow('is not public')
 })
 
-test('status names the public paths that concern the caller', async () => {
+test('status lists the public paths that are relevant to the caller', async () => {
   const { owner, deviceFor, dataDir } = await drive()
   const status = async () => (await cli(['--data-dir', dataDir, 'status'])).stdout
   expect((await status()).match(/(?<=^Public +)\S+(?=:)/gm)).toEqual(['/web/site', '/flyer'])
   const copy = (at: number) => owner.client.namespace.copy({ from: '/flyer', to: `/flyer${at}` })
   await Promise.all(Array.from({ length: 99 }, (_, at) => copy(at)))
-  expect(await status()).toContain('more paths than these 100')
+  expect(await status()).toContain('only the first 100 paths are listed')
   const limited = await deviceFor('/web/site/drafts')
   expect(await limited.publicPaths()).toMatchObject({ paths: ['/web/site'], hasMore: false })
 })

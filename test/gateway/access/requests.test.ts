@@ -20,7 +20,7 @@ function accessWith(init: Partial<AccessControlInit> = {}) {
   })
 }
 
-test('the token of the node must not be empty', () => {
+test("the node's token must not be empty", () => {
   expect(outcomeOf(() => accessWith({ token: '' }))).toBe('INVALID_ARGUMENT')
 })
 
@@ -29,20 +29,20 @@ test.each<[init: Partial<AccessControlInit>, own: string[], foreign: string[]]>(
   [{ host: '0.0.0.0' }, ['192.0.2.1:80', '[2001:db8::1]'], ['evil.example', 'x192.0.2.1x']],
   [{ allowedHosts: ['NAS', 'fd00::1', '[fd00::2]'] }, ['nas', '[fd00::1]', '[fd00::2]'], ['nas2']],
   [{ publicUrl: 'https://drive.example' }, ['drive.example'], ['example']],
-])('with %j, only the names of this machine are hosts', (init, own, foreign) => {
+])("with %j, only this machine's names are accepted as hosts", (init, own, foreign) => {
   const access = accessWith(init)
   const isAllowed = (host: string) =>
     outcomeOf(() => access.checkHostAndOrigin(callWith({ host }).http)) === 'allowed'
   expect([...own, ...foreign].filter(isAllowed)).toEqual(own)
 })
 
-test('with TLS, the browser has checked the host', () => {
+test('with TLS, the host check is left to the browser', () => {
   const { request } = callWith({ host: 'any.example' }).http
   Object.assign(request.socket, { encrypted: true })
   expect(outcomeOf(() => accessWith().checkHost(request))).toBe('allowed')
 })
 
-test('only own and listed pages may send requests', () => {
+test('only same-origin and allowlisted pages may send requests', () => {
   const access = accessWith({ allowedOrigins: ['http://listed'] })
   const outcomes = [ORIGIN, 'http://listed', 'http://localhost:1', 'null'].map((origin) =>
     outcomeOf(() => access.checkHostAndOrigin(callWith({ origin }).http)),
@@ -50,7 +50,7 @@ test('only own and listed pages may send requests', () => {
   expect(outcomes).toEqual(['allowed', 'allowed', 'PERMISSION_DENIED', 'PERMISSION_DENIED'])
 })
 
-test('a page may read its answers, and learns from a preflight what it may send', () => {
+test('a page may read its responses, and a preflight tells it what it may send', () => {
   const sentTo = (headers: Record<string, string>, method: string) => {
     const { http, sent } = callWith(headers, method)
     accessWith().allowOrigin(http.request, http.response)
@@ -85,7 +85,7 @@ test.each<[method: string, headers: Record<string, string>, sender: string]>([
   expect(accessWith().principalOf(callWith(headers, method).http).name).toBe(sender)
 })
 
-test('scripts and other sites do not get the cookie of a session', () => {
+test('scripts and other sites cannot get the session cookie', () => {
   const cookieFor = (secret: string | undefined, isSecure: boolean) => {
     const { http, sent } = callWith({}, 'POST', isSecure)
     setSessionCookie(http, secret)

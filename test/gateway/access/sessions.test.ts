@@ -83,7 +83,7 @@ test('a code works once, within an hour', async () => {
   expect([await works(second), uses]).toEqual([false, 1])
 })
 
-test('a session ends after 30 days without use, and after 90 days', async () => {
+test('a session expires after 30 idle days, or after 90 days in total', async () => {
   const { state, start, isOpen, openForOwner } = await world()
   const [used, idle] = [await openForOwner(), await openForOwner()]
   state.nowMs += 30 * DAY_MS
@@ -99,7 +99,7 @@ test('a session ends after 30 days without use, and after 90 days', async () => 
   expect(again.isOpen(used)).toBe(false)
 })
 
-test('a session from a clock that was ahead lasts no longer', async () => {
+test('a session created while the clock was ahead does not last longer', async () => {
   const { state, isOpen, openForOwner } = await world()
   state.nowMs += 1000 * DAY_MS
   const secret = await openForOwner()
@@ -111,7 +111,7 @@ test('a session from a clock that was ahead lasts no longer', async () => {
   expect(days).toEqual([true, true, true, true, false])
 })
 
-test('a listed session ends when it leaves the list, also across a restart', async () => {
+test('a listed session is revoked when it leaves the list, even across a restart', async () => {
   const { state, start, sessions } = await world()
   const [ended, kept] = [
     await sessions.openFor(MIRA, BROWSER),
@@ -125,7 +125,7 @@ test('a listed session ends when it leaves the list, also across a restart', asy
   expect([isOpen(ended), isOpen(kept), isOpen('guess')]).toEqual([false, true, false])
 })
 
-test('without a quorum, a session is listed later, and ends with its password or user', async () => {
+test('without a quorum, a session is listed later, and is revoked with its password or user', async () => {
   const { state, changed, sessions, isOpen } = await world()
   state.error = NO_QUORUM
   const secret = await sessions.openFor(MIRA, BROWSER)
@@ -142,13 +142,13 @@ test('without a quorum, a session is listed later, and ends with its password or
   }
 })
 
-test('a login fails if the password has changed meanwhile', async () => {
+test('a login fails if the password changes concurrently', async () => {
   const { state, sessions } = await world()
   state.error = new DpsError('UNAUTHENTICATED', 'a new password')
   await expect(sessions.openFor(MIRA, BROWSER)).rejects.toBe(state.error)
 })
 
-test('logging out ends this one session and its calls for good, also without a quorum', async () => {
+test('logging out permanently revokes only this session and its calls, even without a quorum', async () => {
   const { state, start, sessions, openForOwner } = await world()
   const secrets = [
     await sessions.openFor(MIRA, BROWSER),
@@ -172,7 +172,7 @@ test('logging out ends this one session and its calls for good, also without a q
   expect(secrets.map((await start()).isOpen)).toEqual([true, false, false])
 })
 
-test('people see their own open sessions on all nodes, and can end each', async () => {
+test('users see their own open sessions on all nodes, and can revoke each one', async () => {
   const { state, sessions, openForOwner } = await world()
   const elsewhere = (id: string, days: number) =>
     ({ id, createdAtMs: state.nowMs - days * DAY_MS }) as LoginRecord
@@ -186,7 +186,7 @@ test('people see their own open sessions on all nodes, and can end each', async 
   expect(idsOf('mira')).toEqual(['old'])
 })
 
-test('the 65th session of a person ends their least used one, and none of others', async () => {
+test("a user's 65th session evicts their least used one, and never another user's", async () => {
   const { state, sessions, isOpen, openForOwner } = await world()
   const other = await sessions.openFor(MIRA, BROWSER)
   const own: string[] = []
@@ -198,7 +198,7 @@ test('the 65th session of a person ends their least used one, and none of others
   expect([other, ...own].filter((secret) => !isOpen(secret))).toEqual([own[1]])
 })
 
-test('a lost member ends all sessions and codes, once', async () => {
+test('losing a member revokes all sessions and codes, once', async () => {
   const { state, changed, start, sessions, revoker, isOpen, openForOwner } = await world()
   const secrets = [await openForOwner(), await sessions.openFor(MIRA, BROWSER)]
   const { code } = sessions.createLogin()
@@ -218,7 +218,7 @@ test('a lost member ends all sessions and codes, once', async () => {
   expect((await start()).isOpen(later)).toBe(false)
 })
 
-test('a session that was ended elsewhere does not come back with a restart', async () => {
+test('a session that was revoked elsewhere stays revoked after a restart', async () => {
   const { state, start, sessions } = await world()
   const secret = await sessions.openFor(MIRA, BROWSER)
   state.logins = []

@@ -1,4 +1,6 @@
-/** Rights are checked at the commit, against where the entry is then. A whole node in this process. */
+/**
+ * Rights are checked at the commit, against where the entry is then. A whole node in this process.
+ */
 import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
@@ -76,7 +78,10 @@ async function writer() {
   return { name, own, theirs, secret, client, caller, moveOut }
 }
 
-/** Runs `meanwhile` after the node has checked the rights and planned a command, and before the command is proposed. */
+/**
+ * Runs `meanwhile` after the node has checked the rights and planned a command, and before the
+ * command is proposed.
+ */
 function beforeCommand(isIt: (command: Command) => boolean, meanwhile: () => Promise<unknown>) {
   const { execute } = MetadataClient.prototype
   let isDone = false
@@ -96,7 +101,7 @@ const isA = (type: string) => (command: Command) => command.type === type
 /** A put without items only closes a transaction, perhaps that of an earlier test. */
 const isCommit = (command: Command) => command.type === 'put' && command.items.length > 0
 
-test('the commit protects a read-only folder, even from a node that has checked nothing', async () => {
+test('the commit protects a read-only folder, even from a node that skipped its checks', async () => {
   const { name, own, caller } = await writer()
   const fixed = `${own}/in/fixed`
   await mkdir(fixed)
@@ -126,7 +131,7 @@ test('the commit protects a read-only folder, even from a node that has checked 
 })
 
 describe('a folder that is moved away', () => {
-  test('gets nothing of an upload that began before, and the upload keeps its bytes', async () => {
+  test('receives nothing from an upload that started earlier, and the upload keeps its bytes', async () => {
     const { own, theirs, secret, moveOut } = await writer()
     const created = await send(secret, 'POST', '/v1/uploads', {
       headers: { 'upload-length': '4', 'upload-metadata': `path ${btoa(`${own}/in/file`)}` },
@@ -179,7 +184,7 @@ describe('a folder that is moved away', () => {
     ['a synced file', 'put', (ann) => sync(ann, { kind: 'file' })],
     ['a synced removal', 'remove', (ann) => sync(ann, { kind: 'remove' })],
     ['a synced move', 'rename', (ann) => sync(ann, { kind: 'move', to: `${ann.own}/in/other` })],
-  ])('gets nothing of %s that was about to commit', async (_, type, change) => {
+  ])('receives nothing from %s that was about to commit', async (_, type, change) => {
     const ann = await writer()
     await put(ann.client, `${ann.own}/in/file`, 'second')
     beforeCommand(isA(type), ann.moveOut)
@@ -189,7 +194,7 @@ describe('a folder that is moved away', () => {
     expect(opened.file).toMatchObject({ isChanged: false, sizeBytes: 'second'.length })
   })
 
-  test('gives nothing to a copy that has begun', async () => {
+  test('exposes nothing to a copy in progress', async () => {
     const { own, client, moveOut } = await writer()
     beforeCommand(
       (command) => command.type === 'copy' && command.items[0]!.from.directoryId !== 0,
@@ -200,7 +205,7 @@ describe('a folder that is moved away', () => {
     expect(await names(`${own}/copy`)).toEqual([])
   })
 
-  test.each(['file', 'new'])('takes the open file %s along', async (name) => {
+  test.each(['file', 'new'])('takes the open file %s with it', async (name) => {
     const { own, theirs, client, moveOut } = await writer()
     const { handle } = await client.edit.openWrite({
       client: 'c',
@@ -248,7 +253,7 @@ describe('a link', () => {
       })
     ).status
 
-  test('is for the folder that was shared, and not for the next one with its name', async () => {
+  test('applies to the folder that was shared, not to a later one with the same name', async () => {
     const { own, theirs, moveOut } = await writer()
     const link = (share: ShareKind, path: string) =>
       owner.access.createToken({ share, paths: [path] })
@@ -280,7 +285,7 @@ describe('a link', () => {
     expect(await broken()).toEqual([])
   })
 
-  test('keeps a folder that only came about through a key of S3', async () => {
+  test('keeps a folder that was created implicitly by an S3 key', async () => {
     const { own } = await writer()
     const s3 = new S3Client(await owner.s3.createKey({ path: own }))
     const keys = [`${own}/a/b/c`, `${own}/unshared/c`]
@@ -304,7 +309,7 @@ describe('a link', () => {
   })
 })
 
-test('a removed S3 key ends its running calls, and their commits are refused', async () => {
+test('removing an S3 key aborts its running calls, and their commits are rejected', async () => {
   const { own } = await writer()
   const key = await owner.s3.createKey({ path: own })
   let release = () => {}
@@ -319,7 +324,7 @@ test('a removed S3 key ends its running calls, and their commits are refused', a
   await expect(commit).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 })
 
-describe('a small object, whose node has not asked the quorum', () => {
+describe('a small object whose node has not consulted the quorum', () => {
   async function putWhile(bucket: string, meanwhile: (s3: S3Client) => Promise<unknown>) {
     const s3 = new S3Client(await owner.s3.createKey({}))
     await s3.send('PUT', bucket)
@@ -327,7 +332,7 @@ describe('a small object, whose node has not asked the quorum', () => {
     return { s3, answer: await s3.send('PUT', `${bucket}/key`, { body: 'x' }) }
   }
 
-  test('is refused if its bucket is deleted before the commit', async () => {
+  test('is rejected if its bucket is deleted before the commit', async () => {
     const { answer } = await putWhile('/deleted', (s3) => s3.send('DELETE', '/deleted'))
     expect(valuesOf(answer, 'Code')).toEqual(['NoSuchBucket'])
   })
@@ -356,8 +361,8 @@ describe('a small object, whose node has not asked the quorum', () => {
   })
 })
 
-describe('the past from before a move', () => {
-  test('stays out of the trash, the versions and the undo of those who get the folder', async () => {
+describe('history from before a move', () => {
+  test('is hidden from the trash, versions and undo of users who gain the folder', async () => {
     const { own, theirs, client } = await writer()
     const sinceMs = Date.now()
     await mkdir(`${theirs}/job/sub`)
@@ -384,7 +389,7 @@ describe('the past from before a move', () => {
     expect(await read(offer.path)).toBe('public')
   })
 
-  test('stays out of the blocks, in which they can read their own folders', async () => {
+  test('is hidden in the blocks where they can read their own folders', async () => {
     const { own, theirs, client } = await writer()
     await mkdir(`${theirs}/job`)
     await put(owner, `${theirs}/job/secret`, 'removed')
@@ -405,7 +410,7 @@ describe('the past from before a move', () => {
     await expect(stat(`${theirs}/job`)).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
   })
 
-  test('stays hidden from the S3 key for the new name of a bucket', async () => {
+  test("is hidden from the S3 key for the bucket's new name", async () => {
     const root = new S3Client(await owner.s3.createKey({}))
     await root.send('PUT', '/private')
     await root.send('PUT', '/private?versioning', { body: VERSIONING })
@@ -433,7 +438,7 @@ describe('the state machine', () => {
     parents: true,
   })
 
-  test('refuses a caller that was limited, demoted or removed', async () => {
+  test('rejects a caller that was limited, demoted or removed', async () => {
     const { name, own, theirs, caller } = await writer()
     const attempt = (path: string) =>
       metadata.execute(making(path), { caller }).then(
@@ -454,7 +459,7 @@ describe('the state machine', () => {
     expect(await names(`${own}/in`)).toEqual(['b', 'file'])
   })
 
-  test('refuses a removed token, and the login from before a new password', async () => {
+  test('rejects a removed token, and a login from before a password change', async () => {
     const { name, own, caller } = await writer()
     await owner.access.removeToken({ id: caller.id })
     const ended = { code: 'UNAUTHENTICATED' }
@@ -471,7 +476,7 @@ describe('the state machine', () => {
     await expect(metadata.execute(making(`${own}/d`), login)).rejects.toMatchObject(ended)
   })
 
-  test('lets only admins give locked objects fewer copies', async () => {
+  test('lets only admins reduce the number of copies of locked objects', async () => {
     const root = new S3Client(await owner.s3.createKey({}))
     await root.send('PUT', '/vault', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
     await root.send('PUT', '/vault/key', { body: 'locked' })
@@ -494,7 +499,7 @@ describe('the state machine', () => {
     await metadata.execute(applying('s3://vault/key', '1-copies'), admin)
   })
 
-  test('keeps for the history what was sealed while a writer emptied the trash', async () => {
+  test('keeps in the history what was sealed while a writer emptied the trash', async () => {
     const { own } = await writer()
     const { token } = await owner.access.createToken({ role: 'writer' })
     const { height } = (await owner.history.seal({})).block!
@@ -510,7 +515,7 @@ describe('the state machine', () => {
   })
 })
 
-test('every protocol names its caller in the commands that change entries', async () => {
+test('every protocol identifies its caller in the commands that change entries', async () => {
   const { own, secret, client } = await writer()
   const s3 = new S3Client(await owner.s3.createKey({ path: own }))
   const { height } = (await owner.history.seal({})).block!

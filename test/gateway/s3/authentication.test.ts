@@ -1,4 +1,7 @@
-/** A node checks each kind of signature. `signature.test.ts` has the details. Each test can be repeated. */
+/**
+ * A node checks each kind of signature. `signature.test.ts` has the details. Each test can be
+ * repeated.
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { request } from 'node:http'
@@ -76,14 +79,14 @@ test.each<[what: string, put: (access: S3Access) => Promise<S3Answer>]>([
   ['an address of version 2', putV2],
   ['a form', (access) => post(access, fieldsOf(access, 4))],
   ['a form of version 2', (access) => post(access, fieldsOf(access, 2))],
-])('a signature in %s needs a key that may write, and its secret', async (_, put) => {
+])('a signature in %s needs a key with write access, and its secret', async (_, put) => {
   expect(outcomeOf(await put(key))).toBe('stored')
   expect(outcomeOf(await put({ ...key, secret: readOnly.secret }))).toBe('SignatureDoesNotMatch')
   expect(outcomeOf(await put({ ...key, id: 'UNKNOWN' }))).toBe('InvalidAccessKeyId')
   expect(outcomeOf(await put(readOnly))).toBe('AccessDenied')
 })
 
-test('a key signs for one region after the other', async () => {
+test('a key can sign for several regions in turn', async () => {
   for (const region of ['here', 'there']) {
     expect(outcomeOf(await new S3Client(key).send('PUT', '/bucket/k', { region }))).toBe('stored')
   }
@@ -94,7 +97,7 @@ test('nothing is stored without a signature', async () => {
   expect(outcomeOf(await post(key, {}))).toBe('AccessDenied')
 })
 
-test('an address that has expired is refused', async () => {
+test('an expired URL is rejected', async () => {
   const signedAgo = (ms: number) => {
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() - ms)
     const address = new S3Client(key).presigned('PUT', '/bucket/k', { 'X-Amz-Expires': '3600' })
@@ -106,13 +109,13 @@ test('an address that has expired is refused', async () => {
   expect(outcomeOf(await putV2(key, 1))).toBe('AccessDenied')
 })
 
-test('a node can refuse version 2, and then still accepts version 4', async () => {
+test('a node can reject version 2 and still accept version 4', async () => {
   expect(outcomeOf(await putV2(withoutV2))).toBe('InvalidRequest')
   expect(outcomeOf(await post(withoutV2, fieldsOf(withoutV2, 2)))).toBe('InvalidRequest')
   expect(outcomeOf(await post(withoutV2, fieldsOf(withoutV2, 4)))).toBe('NoSuchBucket')
 })
 
-test('a form must keep to its policy, and have all fields of its signature', async () => {
+test('a form must satisfy its policy and include all signature fields', async () => {
   const fields = fieldsOf(key, 4)
   const outcomes = {
     a: 'EntityTooSmall',
@@ -136,7 +139,7 @@ test('a form must keep to its policy, and have all fields of its signature', asy
   }
 })
 
-test('a body must have the MD5 that was signed', async () => {
+test('a body must match the signed MD5', async () => {
   const put = (body: string) => {
     const headers = { 'content-md5': createHash('md5').update('a').digest('base64') }
     return new S3Client(key).send('PUT', '/bucket/k', { body, headers })
@@ -144,7 +147,7 @@ test('a body must have the MD5 that was signed', async () => {
   expect([outcomeOf(await put('a')), outcomeOf(await put('b'))]).toEqual(['stored', 'BadDigest'])
 })
 
-test('a body must have the checksum that its address names', async () => {
+test('a body must match the checksum in its URL', async () => {
   const address = new S3Client(key).presigned('PUT', '/bucket/k', {
     'x-amz-checksum-sha256': createHash('sha256').update('a').digest('base64'),
   })
@@ -152,19 +155,19 @@ test('a body must have the checksum that its address names', async () => {
   expect(outcomeOf(await sendAsIs(address, 'PUT', {}, 'b'))).toBe('BadDigest')
 })
 
-test('the file of a form is stored', async () => {
+test('a file posted in a form is stored', async () => {
   const file = randomBytes(2).toString('hex')
   await post(key, fieldsOf(key, 4), file)
   expect((await new S3Client(key).send('GET', '/bucket/k')).text).toBe(file)
 })
 
-test('requests without a signature get what a bucket allows to everybody', async () => {
+test("unsigned requests get only the bucket's public access", async () => {
   const address = `${key.endpoint}/open/k`
   expect(outcomeOf(await sendAsIs(address, 'PUT', {}, 'a'))).toBe('stored')
   expect((await sendAsIs(address, 'GET')).text).toBe('a')
 })
 
-test('an upload is refused if its key is removed before its end', async () => {
+test('an upload is rejected if its key is removed before it completes', async () => {
   const own = await client.s3.createKey({})
   const address = new S3Client(own).presigned('PUT', '/bucket/k')
   const headers = { expect: '100-continue', 'content-length': 1 }

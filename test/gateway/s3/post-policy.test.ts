@@ -11,7 +11,7 @@ function check(conditions: unknown[], fields: Record<string, string> = {}, nowMs
   return checkPolicy(encoded({ expiration, conditions }), new Map(Object.entries(fields)), nowMs)
 }
 
-test('a policy ends at its time', () => {
+test('a policy expires at its expiration time', () => {
   expect(check([])).toEqual({ bytesMin: 0, bytesMax: Number.POSITIVE_INFINITY })
   expect(() => check([], {}, END)).toThrow(refusal('AccessDenied'))
 })
@@ -31,7 +31,7 @@ test.each<[condition: unknown, field: string, allowed: string, refused: string[]
     'image/png, image/gif',
     ['image/png,text/html'],
   ],
-])('the condition %j is kept', (condition, field, allowed, refused) => {
+])('the condition %j is enforced', (condition, field, allowed, refused) => {
   check([condition], { [field]: allowed })
   expect(() => check([condition])).toThrow(refusal('AccessDenied'))
   for (const value of refused) {
@@ -43,7 +43,7 @@ test('a condition without a dollar sign is never met', () => {
   expect(() => check([['eq', 'xkey', 'a']], { key: 'a' })).toThrow(refusal('AccessDenied'))
 })
 
-test('each field needs a condition, except for the signature and those to ignore', () => {
+test('each field needs a condition, except the signature and ignored fields', () => {
   check([], { policy: 'p', 'x-amz-signature': 's', 'x-ignore-me': '1' })
   for (const name of ['acl', 'x-amz-meta-file', 'filename']) {
     expect(() => check([], { [name]: 'x' }), name).toThrow(refusal('AccessDenied'))
@@ -64,7 +64,7 @@ test.each<[unknown]>([
   [['content-length-range', -1, 5]],
   [['content-length-range', 6, 5]],
   [['content-length-range', 0, 'many']],
-])('%j is no condition', (condition) => {
+])('%j is not a valid condition', (condition) => {
   expect(() => check([condition])).toThrow(refusal('InvalidPolicyDocument'))
 })
 
@@ -79,6 +79,6 @@ test.each([
   encoded({ expiration: [expiration], conditions: [] }),
   encoded({ expiration: '2026-01-02T00:00:00', conditions: [] }),
   encoded({ expiration: '2026-13-02T00:00:00Z', conditions: [] }),
-])('the malformed policy %# is refused', (policy) => {
+])('the malformed policy %# is rejected', (policy) => {
   expect(() => checkPolicy(policy, new Map(), 0)).toThrow(refusal('InvalidPolicyDocument'))
 })

@@ -37,7 +37,7 @@ async function start(settings: Parameters<typeof startPeer>[1] = {}) {
   return access
 }
 
-test('the policy of mc is read as it means it', () => {
+test('a policy from mc is interpreted as mc intends', () => {
   const Principal = { AWS: ['*'] }
   const Condition = { StringEquals: { 's3:prefix': ['pub'] } }
   const text = policy(
@@ -66,7 +66,7 @@ test.each([
   [{ Condition: { IpAddress: { 'aws:SourceIp': '10.0.0.0/8' } } }, 'has IpAddress'],
   [{ Condition: { StringLike: { 'aws:Referer': 'a*' } } }, 'has aws:Referer'],
   [{ Condition: { StringLike: { 's3:prefix': 'a*' } } }, 'allows nothing'],
-])('a policy with %j is refused whole', (change, message) => {
+])('a policy with %j is rejected entirely', (change, message) => {
   const good = allow('s3:GetObject', 'site/*')
   expect(() => grantsOfPolicy(policy(good, { ...good, ...change }), 'site')).toThrow(
     expect.objectContaining({
@@ -76,7 +76,7 @@ test.each([
   )
 })
 
-test('a policy opens what it names, and nothing else', async () => {
+test('a policy grants access only to what it lists', async () => {
   const { admin, anybody, statusOf, setPolicy, client } = await start({ 's3.domains': ['s3.lan'] })
   const versioning = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
   await admin.send('PUT', '/site?versioning', { body: versioning })
@@ -121,7 +121,7 @@ test('a policy opens what it names, and nothing else', async () => {
   expect(await statusOf('GET', '/site/pub/a')).toBe(403)
 })
 
-test('only keys for all buckets grant, and others may repeat what is granted', async () => {
+test('only keys for all buckets can grant access, and other keys may repeat an existing grant', async () => {
   const { admin, keyFor, statusOf, setPolicy } = await start()
   const app = await keyFor('/site')
   const read = allow('s3:GetObject', 'site/pub/*')
@@ -143,7 +143,7 @@ test('only keys for all buckets grant, and others may repeat what is granted', a
   expect(await statusOf('GET', '/site/pub/a')).toBe(403)
 })
 
-test('the ACL of an object is for these bytes at this key, until it is withdrawn', async () => {
+test('an object ACL applies to these bytes at this key until it is revoked', async () => {
   const { admin, client, statusOf } = await start()
   const publish = () => admin.send('PUT', '/drive/a', { body: 'x', headers: PUBLIC })
   const permissions = async (key: string) =>
@@ -177,7 +177,7 @@ test('the ACL of an object is for these bytes at this key, until it is withdrawn
   ])
 })
 
-test('the ACL of a bucket opens its listing, and an upload in parts keeps its ACL', async () => {
+test('a bucket ACL allows listing, and a multipart upload keeps its ACL', async () => {
   const { admin, anybody, statusOf } = await start()
   const create = async (acl: string) =>
     (await admin.send('PUT', '/open', { headers: { 'x-amz-acl': acl } })).code
@@ -198,7 +198,7 @@ test('the ACL of a bucket opens its listing, and an upload in parts keeps its AC
   ])
 })
 
-test('rights end with the name of their bucket', async () => {
+test('grants are revoked when their bucket is deleted or renamed', async () => {
   const { admin, client, statusOf, setPolicy } = await start()
   for (const bucket of ['site', 'drive']) await setPolicy(bucket, allow('s3:ListBucket', bucket))
   expect([await statusOf('GET', '/site'), await statusOf('GET', '/drive')]).toEqual([200, 200])
@@ -264,10 +264,10 @@ test('public uploads need a quota, which also counts the trash and unfinished up
   )
   expect(await statusOf('PUT', `/site/in/d?uploadId=${own}&partNumber=1`, 'x')).toBe(404)
   await client.namespace.setQuota({ path: 's3://site', limitBytes: 0 })
-  expect((await anybody('PUT', '/site/in/e', 'x')).text).toContain('need a quota')
+  expect((await anybody('PUT', '/site/in/e', 'x')).text).toContain('require a quota')
 })
 
-test('uploads at the same time, and forms, share the room', async () => {
+test('concurrent uploads and forms share the free space', async () => {
   const { node, client, statusOf, setPolicy } = await start()
   await client.namespace.setQuota({ path: '/drive', limitBytes: 1000 })
   await setPolicy('drive', allow(UPLOAD, 'drive/*'))
@@ -286,7 +286,7 @@ test('uploads at the same time, and forms, share the room', async () => {
   expect(await post(600)).toBe(429)
 })
 
-test('a withdrawal holds on other nodes, ends running calls, and a node without a quorum serves nobody', {
+test('a revocation applies on other nodes and aborts running calls, and a node without a quorum serves nobody', {
   tags: 'slow',
 }, async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
@@ -313,7 +313,7 @@ test('a withdrawal holds on other nodes, ends running calls, and a node without 
   )
 })
 
-test('a bucket never supplies the scripts of the web app', async () => {
+test("a bucket never serves the web app's scripts", async () => {
   const { admin, anybody, setPolicy } = await start()
   await admin.send('PUT', '/assets')
   await setPolicy('assets', allow('s3:GetObject', 'assets/*'))
@@ -335,7 +335,7 @@ test('a bucket that is named like a host can be listed', async () => {
   expect(valuesOf(await anybody('GET', '/cdn.example.org'), 'Name')).toEqual(['cdn.example.org'])
 })
 
-test('one address can make 1,200 changes in a minute, and others go on', async () => {
+test('one address can make 1,200 changes a minute, and others are unaffected', async () => {
   const rights = async () => ({ allows: () => true })
   const buckets = { public: { rights, onChange: () => () => {} } } as never
   const calls = new PublicCalls({ buckets, isPublicBucket: () => true })

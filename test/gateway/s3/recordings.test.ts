@@ -1,6 +1,7 @@
 /**
- * Replays requests of real S3 clients, with their own signatures. The answers must be those with which the clients were
- * satisfied. After a change on purpose, let the clients judge it: `UPDATE_GOLDEN=1 npm run test:clients`.
+ * Replays requests of real S3 clients, with their own signatures. The answers must be those with
+ * which the clients were satisfied. After a change on purpose, let the clients judge it:
+ * `UPDATE_GOLDEN=1 npm run test:clients`.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +27,10 @@ function setClock(time: string): void {
   vi.spyOn(Date, 'now').mockImplementation(() => trueNow() + aheadMs)
 }
 
-/** The id of an upload is random, and signed. The node finds an upload by each id that is added to the returned map. */
+/**
+ * The id of an upload is random, and signed. The node finds an upload by each id that is added to
+ * the returned map.
+ */
 function aliasesOfUploads(): Map<string, string> {
   const aliases = new Map<string, string>()
   const { find } = MultipartUploads.prototype
@@ -40,27 +44,30 @@ function aliasesOfUploads(): Map<string, string> {
   return aliases
 }
 
-test.for(readdirSync(RECORDINGS))('the requests in %s get their answers', async (file) => {
-  const lines = jsonLines<unknown>(readFileSync(join(RECORDINGS, file), 'utf8'))
-  const [{ client, recorded }, ...exchanges] = lines as [Heading, ...Exchange[]]
-  setClock(recorded)
-  const aliases = aliasesOfUploads()
-  const { client: api } = await startPeer('a', {
-    's3.listen': '127.0.0.1:0',
-    's3.access_key': STORY_KEY.id,
-    's3.secret_key': STORY_KEY.secret,
-  })
-  const { endpoint } = await api.s3.createKey({})
-  expect(exchanges.length).toBeGreaterThan(10)
-  for (const { method, target, headers, body, answer: expected } of exchanges) {
-    const answer = await sendAsIs(endpoint + target, method, headers, Buffer.from(body, 'latin1'))
-    const found = essenceOf(answer)
-    const [id] = valuesOf(answer, 'UploadId')
-    const [recordedId] = valuesOf({ text: expected.body }, 'UploadId')
-    if (id !== undefined && recordedId !== undefined) {
-      aliases.set(recordedId, id)
-      found.body = found.body.replace(id, recordedId)
+test.for(readdirSync(RECORDINGS))(
+  'the requests in %s get their recorded responses',
+  async (file) => {
+    const lines = jsonLines<unknown>(readFileSync(join(RECORDINGS, file), 'utf8'))
+    const [{ client, recorded }, ...exchanges] = lines as [Heading, ...Exchange[]]
+    setClock(recorded)
+    const aliases = aliasesOfUploads()
+    const { client: api } = await startPeer('a', {
+      's3.listen': '127.0.0.1:0',
+      's3.access_key': STORY_KEY.id,
+      's3.secret_key': STORY_KEY.secret,
+    })
+    const { endpoint } = await api.s3.createKey({})
+    expect(exchanges.length).toBeGreaterThan(10)
+    for (const { method, target, headers, body, answer: expected } of exchanges) {
+      const answer = await sendAsIs(endpoint + target, method, headers, Buffer.from(body, 'latin1'))
+      const found = essenceOf(answer)
+      const [id] = valuesOf(answer, 'UploadId')
+      const [recordedId] = valuesOf({ text: expected.body }, 'UploadId')
+      if (id !== undefined && recordedId !== undefined) {
+        aliases.set(recordedId, id)
+        found.body = found.body.replace(id, recordedId)
+      }
+      expect(found, `${client}: ${method} ${target}`).toEqual(expected)
     }
-    expect(found, `${client}: ${method} ${target}`).toEqual(expected)
-  }
-})
+  },
+)

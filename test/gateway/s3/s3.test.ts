@@ -35,7 +35,7 @@ async function bucketWith(name: string, keys: readonly string[]): Promise<void> 
   }
 }
 
-test('small objects that arrive together have their own outcomes', async () => {
+test('small objects that arrive together succeed or fail independently', async () => {
   await bucketWith('together', [])
   const put = (key: string, body: string, headers = {}) =>
     s3.send('PUT', `/together/${key}`, { body, headers })
@@ -57,7 +57,7 @@ test('small objects that arrive together have their own outcomes', async () => {
   expect([await get('empty'), (await get('large')).length]).toEqual(['', 70_000])
 })
 
-test('an entry of the root whose name no bucket may have is no bucket', async () => {
+test('a root entry with an invalid bucket name is not a bucket', async () => {
   await bucketWith('private', ['a'])
   // The path of this key is the beginning of the name under which the root has each bucket.
   const limited = await clientFor({ path: '/s3:' })
@@ -83,7 +83,7 @@ describe('a bucket', () => {
     '\u{1f600}',
   ]
 
-  test('has all keys, in the order of their bytes', async () => {
+  test('lists all keys in byte order', async () => {
     await bucketWith('keys', KEYS)
     const order = [...KEYS].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
     const list = async (query: string) => {
@@ -143,7 +143,7 @@ test('a folder of the drive is a bucket, and its files are objects', async () =>
   expect(await s3.send('PUT', '/drive/a.txt/b', { body: 'x' })).toMatchObject({ status: 412 })
 })
 
-test('a folder that only came about through keys vanishes with the last one', async () => {
+test('a folder created implicitly by keys disappears with the last key', async () => {
   const { namespace, versions } = peer.client
   await namespace.mkdir({ path: '/implicit/made', parents: true })
   const send = async (method: string, key: string, more = {}) =>
@@ -178,7 +178,7 @@ test('a folder that only came about through keys vanishes with the last one', as
   expect(valuesOf(await s3.send('GET', '/implicit'), 'Key')).toEqual(['a/b/1', 'a/b/2', 'copied/1'])
 })
 
-test('undoing a span of time brings back keys whose folder has vanished and come again', async () => {
+test('undoing a time range restores keys whose folder was removed and recreated', async () => {
   await peer.client.namespace.mkdir({ path: '/rewound' })
   await s3.send('PUT', '/rewound/a/b/old', { body: 'old' })
   const sinceMs = Date.now() + 1
@@ -189,7 +189,7 @@ test('undoing a span of time brings back keys whose folder has vanished and come
   expect(valuesOf(await s3.send('GET', '/rewound'), 'Key')).toEqual(['a/b/old'])
 })
 
-test('undo goes on after a folder has vanished, and a folder stays when a file was moved out', async () => {
+test('undo continues after a folder has disappeared, and a folder remains when a file is moved out', async () => {
   const { namespace, versions } = peer.client
   const undo = async (path: string) => {
     for await (const _ of versions.undo({ path }));
@@ -209,7 +209,7 @@ test('undo goes on after a folder has vanished, and a folder stays when a file w
   expect((await s3.send('GET', '/undone/e/moved')).text).toBe('moved')
 })
 
-test('parts become one object, with the entity tag that AWS would give it', async () => {
+test('parts are combined into one object, with the ETag that AWS would give it', async () => {
   await bucketWith('parts', [])
   const [id] = valuesOf(await s3.send('POST', '/parts/big?uploads'), 'UploadId')
   const parts = [randomBytes(5 * 1024 * 1024), randomBytes(100)]
@@ -242,7 +242,7 @@ test('parts become one object, with the entity tag that AWS would give it', asyn
   expect((await s3.send('GET', '/parts/big')).text).toBe('newer')
 })
 
-test('unfinished uploads are listed like keys, and end with their bucket', async () => {
+test('unfinished uploads are listed like keys, and are deleted with their bucket', async () => {
   await bucketWith('uploads', [])
   for (const key of ['b/2', 'a', 'b/1', 'c']) await s3.send('POST', `/uploads/${key}?uploads`)
   const list = async (query: string) => {
@@ -279,7 +279,7 @@ test('copies and parts have the checksum that the client asks for', async () => 
   expect(valuesOf(parts, 'ChecksumSHA256')).toEqual([sha256, sha256])
 })
 
-test('large objects are copied in parts, and their checksum is compared at the end', async () => {
+test('large objects are copied in parts, and their checksum is verified at the end', async () => {
   await bucketWith('copies', [])
   const bytes = randomBytes(5 * 1024 * 1024 + 1000)
   await s3.send('PUT', '/copies/from', { body: bytes })
@@ -370,7 +370,7 @@ test('a whole object and an earlier version become parts, with their checksums',
   expect(bytes.equals(Buffer.concat([current, earlier]))).toBe(true)
 })
 
-test('an upload that will be refused is refused before its body is sent', async () => {
+test('an upload that cannot succeed is rejected before its body is sent', async () => {
   await bucketWith('expecting', ['there'])
   const attempt = (url: string, more = {}) =>
     new Promise<[status: number | undefined, wasSent: boolean]>((resolve, reject) => {
@@ -389,7 +389,7 @@ test('an upload that will be refused is refused before its body is sent', async 
   expect(await attempt(to('/expecting/there'), { 'if-match': '"0"' })).toEqual([412, false])
 })
 
-test('a bucket has the tags that it was created with, until they are removed', async () => {
+test('a bucket keeps the tags that it was created with until they are removed', async () => {
   const tags = '<Tags><Tag><Key>team</Key><Value>blue</Value></Tag></Tags>'
   const body = `<CreateBucketConfiguration>${tags}</CreateBucketConfiguration>`
   await s3.send('PUT', '/tagged', { body })
@@ -398,7 +398,7 @@ test('a bucket has the tags that it was created with, until they are removed', a
   expect((await s3.send('GET', '/tagged?tagging')).code).toBe('NoSuchTagSet')
 })
 
-test('of many programs that create an object only if it is missing, one succeeds', async () => {
+test('exactly one of many concurrent create-if-absent requests succeeds', async () => {
   await bucketWith('locks', [])
   const headers = { 'if-none-match': '*' }
   const attempts = Array.from({ length: 20 }, (_, n) =>
@@ -408,7 +408,7 @@ test('of many programs that create an object only if it is missing, one succeeds
   expect(statuses.sort()).toEqual([200, ...Array(19).fill(412)])
 })
 
-test('a key gives no more access than it says', async () => {
+test('a key grants no more access than it declares', async () => {
   await bucketWith('shared', ['in/a', 'out'])
   const inside = await clientFor({ path: '/shared/in' })
   expect((await inside.send('GET', '/shared/in/a')).text).toBe('in/a')
@@ -425,7 +425,7 @@ test('a key gives no more access than it says', async () => {
   }
 })
 
-test('the secret of a key is in no file of the node, also after a block of the history', async () => {
+test("a key's secret is not in any file on the node, even after a history block is written", async () => {
   const { id, secret } = await peer.client.s3.createKey({})
   await peer.client.history.seal({})
   const entries = await readdir(peer.dataDir, { recursive: true, withFileTypes: true })
@@ -438,7 +438,7 @@ test('the secret of a key is in no file of the node, also after a block of the h
   expect([id, secret, Buffer.from(secret, 'base64url')].map(isStored)).toEqual([true, false, false])
 })
 
-test('a presigned address can contain headers, and gives no more access than its key', async () => {
+test('a presigned URL can contain headers, and grants no more access than its key', async () => {
   await bucketWith('signed', ['in/a', 'out'])
   const read = await fetch(s3.presigned('GET', '/signed/out', { 'X-Amz-Checksum-Mode': 'ENABLED' }))
   expect(await read.text()).toBe('out')
@@ -451,13 +451,13 @@ test('a presigned address can contain headers, and gives no more access than its
   expect((await copy('signed/out')).status).toBe(403)
 })
 
-test('an unsigned header does not choose the operation', async () => {
+test('an unsigned header cannot select the operation', async () => {
   await bucketWith('chosen', ['a'])
   const answer = await fetch(s3.presigned('GET', '/chosen/a'), { headers: { tagging: '1' } })
   expect(await answer.text()).toBe('a')
 })
 
-test('only the web pages that a bucket names may use it', async () => {
+test('only the origins that a bucket lists may use it', async () => {
   await bucketWith('pages', ['a'])
   const names = {
     AllowedOrigin: 'https://*.example.org',
@@ -488,7 +488,7 @@ test('only the web pages that a bucket names may use it', async () => {
   expect(await ask('OPTIONS', page)).toEqual([403, null])
 })
 
-test('headers that are sent several times are one value', async () => {
+test('repeated headers are combined into one value', async () => {
   const request = new IncomingMessage(new Socket())
   request.headers = { 'x-amz-object-attributes': 'ETag, ObjectSize', accept: 'a, b' }
   const name = 'X-Amz-Object-Attributes'
@@ -517,7 +517,7 @@ describe('two nodes of a cluster', () => {
     expect((await there.send('GET', '/everywhere/a')).text).toBe('text')
   })
 
-  test('agree which of them creates an object only if it is missing', async () => {
+  test('agree on which of them wins a create-if-absent', async () => {
     const headers = { 'if-none-match': '*' }
     const attempts = [here, there, here, there].map((s3, n) =>
       s3.send('PUT', '/everywhere/lock', { body: `${n}`, headers }),
@@ -526,7 +526,7 @@ describe('two nodes of a cluster', () => {
     expect(statuses.sort()).toEqual([200, 412, 412, 412])
   })
 
-  test('each take parts of the same upload', async () => {
+  test('each accept parts of the same upload', async () => {
     const [upload] = valuesOf(await here.send('POST', '/everywhere/big?uploads'), 'UploadId')
     const bodies = ['a'.repeat(5 * 1024 * 1024), 'b']
     const parts: string[] = []
@@ -541,7 +541,7 @@ describe('two nodes of a cluster', () => {
     expect((await here.send('GET', '/everywhere/big')).text === bodies.join('')).toBe(true)
   })
 
-  test('refuse a key after one of them has removed it', async () => {
+  test('reject a key after one of them has removed it', async () => {
     await second.client.s3.removeKey({ id })
     await eventually('the other node refuses the key', async () => {
       return (await here.send('GET', '/everywhere/a')).code === 'InvalidAccessKeyId'
@@ -549,7 +549,7 @@ describe('two nodes of a cluster', () => {
   })
 })
 
-test('programs learn that buckets have no versions and no settings', async () => {
+test('clients are told that buckets have no versions and no settings', async () => {
   await bucketWith('plain', ['a'])
   expect(valuesOf(await s3.send('GET', '/plain?versions'), 'VersionId')).toEqual(['null'])
   expect((await s3.send('GET', '/plain?versioning')).status).toBe(200)
@@ -568,7 +568,7 @@ test('headers and parameters that new SDKs add are ignored', async () => {
   expect(valuesOf(listing, 'Key')).toEqual(['a', 'b'])
 })
 
-test('a request is refused if ignoring a part of it would break a promise', async () => {
+test('a request is rejected if ignoring part of it would break a guarantee', async () => {
   await bucketWith('strict', ['a'])
   const before = (await s3.send('GET', '/strict/a')).text
   const put = (name: string, value: string) =>
@@ -591,7 +591,7 @@ test('a request is refused if ignoring a part of it would break a promise', asyn
   expect((await s3.send('GET', '/strict/a')).text).toBe(before)
 })
 
-test('objects are served sandboxed, whatever type their writer has given them', async () => {
+test('objects are served sandboxed, regardless of their content type', async () => {
   await bucketWith('types', [])
   const policyFor = async (type: string) => {
     await s3.send('PUT', '/types/a', { body: 'x', headers: { 'content-type': type } })
@@ -603,14 +603,14 @@ test('objects are served sandboxed, whatever type their writer has given them', 
   expect(await policyFor('video/mp4')).toMatch(/^sandbox allow-same-origin; default-src 'none'/)
 })
 
-describe('a virtual-hosted address', () => {
+describe('a virtual-hosted URL', () => {
   beforeAll(async () => {
     await bucketWith('in.host', [])
     await bucketWith('bystander', ['a'])
   })
   const put = (host: string) => s3.send('PUT', '/bystander/a', { body: 'new', host })
 
-  test('names the bucket before the longest domain that is set', async () => {
+  test('has the bucket name before the longest configured domain', async () => {
     const host = 'In.Host.s3.example.test:9000'
     expect((await put(host)).status).toBe(200)
     expect(valuesOf(await s3.send('GET', '/', { host }), 'Key')).toEqual(['bystander/a'])
@@ -621,7 +621,7 @@ describe('a virtual-hosted address', () => {
     expect((await limited.send('GET', '/bystander/a', { host })).code).toBe('AccessDenied')
   })
 
-  test('is refused with a hint if its domain is not set', async () => {
+  test('is rejected with a hint if its domain is not configured', async () => {
     for (const host of ['missing.localhost:1', 'missing.127.0.0.1', 'in.host.unknown.test']) {
       const answer = await put(host)
       expect(answer, host).toMatchObject({ status: 400, code: 'InvalidRequest' })
@@ -633,7 +633,7 @@ describe('a virtual-hosted address', () => {
   })
 })
 
-test('an answer without the bytes of the object has no checksum, and an error no encoding', async () => {
+test("a response without the object's bytes has no checksum, and an error has no encoding", async () => {
   await bucketWith('bodiless', [])
   const headers = { 'x-amz-checksum-crc32': 'NhCmhg==', 'content-encoding': 'identity, x' }
   const etag = (await s3.send('PUT', '/bodiless/a', { body: 'hello', headers })).headers.get('etag')
@@ -648,7 +648,7 @@ test('an answer without the bytes of the object has no checksum, and an error no
   expect(await get('?partNumber=2')).toEqual([416, null, null])
 })
 
-test('an upload that the SDK for JavaScript has presigned accepts any body', async () => {
+test('an upload presigned by the JavaScript SDK accepts any body', async () => {
   await bucketWith('presigned', [])
   const put = async (target: string, sum: string, more = {}) => {
     const parameters = {
@@ -671,7 +671,7 @@ test('an upload that the SDK for JavaScript has presigned accepts any body', asy
   expect(await put(`/presigned/b?uploadId=${id}&partNumber=1`, 'AAAAAA==')).toBe('')
 })
 
-test('a presigned upload may have the headers of its object as parameters', async () => {
+test("a presigned upload may pass its object's headers as query parameters", async () => {
   await bucketWith('hoisted', [])
   for (const name of ['response-content-type', 'Cache-Control', 'Content-Disposition']) {
     const address = s3.presigned('PUT', '/hoisted/a', { [name]: 'value' })
@@ -695,7 +695,7 @@ test('a storage class is stored and returned', async () => {
   expect(headers.get('x-amz-storage-class')).toBe('STANDARD_IA')
 })
 
-test('each request for server-side encryption is told what to switch off', async () => {
+test('every request for server-side encryption gets a hint on what to disable', async () => {
   await bucketWith('plaintext', [])
   const headers = { 'x-amz-server-side-encryption': 'AES256' }
   for (const { code, text } of [
@@ -734,7 +734,7 @@ describe('signature version 2', () => {
     key = await peer.client.s3.createKey({ path: '/old' })
   })
 
-  test('works in a header, also with a virtual-hosted address', async () => {
+  test('works in a header, even with a virtual-hosted URL', async () => {
     const put = async (date: string) => {
       const text = `PUT\n\ntext/plain\n${date}\nx-amz-meta-a:1\nx-amz-meta-b:2\n/old/a%20b`
       const headers = {
@@ -752,7 +752,7 @@ describe('signature version 2', () => {
     expect((await s3.send('GET', '/old/a%20b')).text).toBe('text')
   })
 
-  test('lets an address do what was signed, and nothing else', async () => {
+  test('lets a URL do only what was signed', async () => {
     const address = presigned(key, 'PUT', '/old/up')
     expect((await sendAsIs(address, 'PUT', {}, 'sent')).status).toBe(200)
     for (const answer of [
@@ -770,7 +770,7 @@ describe('signature version 2', () => {
     expect((await sendAsIs(presigned(key, 'GET', '/other/a'), 'GET')).code).toBe('AccessDenied')
   })
 
-  test('refuses a value that spells another signed parameter', async () => {
+  test('rejects a value that injects another signed parameter', async () => {
     const address = `${presigned(key, 'GET', '/old/up')}&response-content-type=a%26response-expires`
     expect((await sendAsIs(address, 'GET')).code).toBe('InvalidArgument')
   })
@@ -782,7 +782,7 @@ describe('signature version 2', () => {
     expect((await s3.send('GET', '/old/form')).text).toBe('posted')
   })
 
-  test('can be switched off', async () => {
+  test('can be disabled', async () => {
     const strict = await startPeer('strict', { 's3.signature_v2': false })
     const own = await strict.client.s3.createKey({})
     expect((await sendAsIs(presigned(own, 'GET', '/'), 'GET')).text).toContain('s3.signature_v2')

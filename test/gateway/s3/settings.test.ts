@@ -11,7 +11,7 @@ const SETTINGS = { 's3.access_key': 'admin', 's3.secret_key': SECRET, 's3.bucket
 const s3Of = ({ node }: LocalPeer, secret = SECRET) =>
   new S3Client({ endpoint: node.api.url, id: 'admin', secret })
 
-test('the key and the buckets work at once, and a restart follows changed settings', async () => {
+test('the key and buckets work immediately, and a restart applies changed settings', async () => {
   const first = await startPeer('a', SETTINGS)
   expect((await s3Of(first).send('PUT', '/uploads/a', { body: 'kept' })).status).toBe(200)
   const { keys } = await first.client.s3.listKeys({})
@@ -28,7 +28,7 @@ test('the key and the buckets work at once, and a restart follows changed settin
   expect((await s3Of(second, 'second secret').send('HEAD', '/logs')).status).toBe(200)
 })
 
-test('a node that is to join stores nothing before, and then creates its buckets in the cluster', {
+test('a node that is about to join stores nothing beforehand, and then creates its buckets in the cluster', {
   tags: 'slow',
 }, async () => {
   const first = await startPeer('a', SETTINGS)
@@ -54,6 +54,6 @@ test.each([
   })
 })
 
-test('the error for a short secret does not show it', () => {
+test('the error for a short secret does not reveal it', () => {
   expect(() => parseSetting('s3.secret_key', 'tiny')).toThrow(/^(?!.*tiny).*s3\.secret_key/)
 })

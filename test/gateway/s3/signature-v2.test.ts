@@ -76,11 +76,11 @@ test.each<Partial<SignedRequest>>([
   expect(outcomeOf({ ...GET, ...change })).toBe('SignatureDoesNotMatch')
 })
 
-test('the signature of a bucket is not that of a key with its name', () => {
+test("a bucket's signature differs from that of a key with the same name", () => {
   expect(outcomeOf(signed('/other/b', `${PLAIN}/b`))).toBe('SignatureDoesNotMatch')
 })
 
-test('a value must not spell a second signed parameter', () => {
+test('a value must not inject a second signed parameter', () => {
   const request = signed(
     '/b/k?uploadId=u%26x%26versionId=v',
     `${PLAIN}/b/k?uploadId=u&x&versionId=v`,
@@ -94,7 +94,7 @@ test('a signed request is valid for 15 minutes', () => {
   expect(outcomeOf(signed('/b/k', 'GET\n\n\n\n/b/k', { date: undefined }))).toBe('AccessDenied')
 })
 
-test('a presigned address ends at the time that it has signed', () => {
+test('a presigned URL expires at its signed time', () => {
   expect(outcomeOf(requestOf(PRESIGNED), NOW + 60_000)).toBe('valid')
   expect(outcomeOf(requestOf(PRESIGNED), NOW + 60_001)).toBe('AccessDenied')
   const later = PRESIGNED.replace(`${EXPIRES}`, `${EXPIRES + 1}`)
@@ -112,7 +112,7 @@ test.each([
   'AWSAccessKeyId=key&Signature=s',
   'AWSAccessKeyId=key&Expires=9never&Signature=s',
   'AWSAccessKeyId=key&Expires=never9&Signature=s',
-])('the query %s is refused', (search) => {
+])('the query %s is rejected', (search) => {
   expect(outcomeOf(requestOf(`/b/k?${search}`))).toBe('AccessDenied')
 })
 

@@ -1,4 +1,7 @@
-/** Signature version 4, with the examples that AWS publishes (docs.aws.amazon.com/AmazonS3/latest/API). */
+/**
+ * Signature version 4, with the examples that AWS publishes
+ * (docs.aws.amazon.com/AmazonS3/latest/API).
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -108,7 +111,7 @@ test.each<[what: string, code: string, attempt: () => void]>([
     'AccessDenied',
     () => check({ ...GET, headers: { ...GET.headers, 'x-amz-acl': 'public-read' } }),
   ],
-])('%s is refused', (_, s3Code, attempt) => {
+])('%s is rejected', (_, s3Code, attempt) => {
   expect(attempt).toThrow(expect.objectContaining({ s3Code }))
 })
 
@@ -129,14 +132,14 @@ const withHeaders = (headers: SignedRequest['headers'], request = GET) => ({
   headers: { ...request.headers, ...headers },
 })
 
-test('a request is valid for 15 minutes before and after its time', () => {
+test('a request is valid for 15 minutes before and after its timestamp', () => {
   for (const sign of [1, -1]) {
     expect(outcomeOf(GET, SIGNED_MS + sign * SKEW_MS)).toBe('valid')
     expect(outcomeOf(GET, SIGNED_MS + sign * (SKEW_MS + 1))).toBe('RequestTimeTooSkewed')
   }
 })
 
-test('a presigned address works from 15 minutes before its time until it expires', () => {
+test('a presigned URL works from 15 minutes before its timestamp until it expires', () => {
   const at = (ms: number) => outcomeOf(PRESIGNED, SIGNED_MS + ms)
   expect([at(-SKEW_MS - 1), at(-SKEW_MS)]).toEqual(['RequestTimeTooSkewed', 'valid'])
   expect([at(86_400_000), at(86_400_001)]).toEqual(['valid', 'AccessDenied'])
@@ -176,7 +179,7 @@ test.each([
   ['/s3/', '/sts/', 'AuthorizationHeaderMalformed'],
   ['aws4_request', 'aws5_request', 'AuthorizationHeaderMalformed'],
   ['aws4_request', 'aws4_request/more', 'AuthorizationHeaderMalformed'],
-])('the header authorization with %s as %j: %s', (old, changed, outcome) => {
+])('the Authorization header with %s as %j: %s', (old, changed, outcome) => {
   const authorization = `${GET.headers.authorization}`.replace(old, changed)
   expect(outcomeOf(withHeaders({ authorization }))).toBe(outcome)
 })
@@ -195,16 +198,16 @@ test.each([
   ['T000000Z', 'T000001Z', 'SignatureDoesNotMatch'],
   [/$/, '&X-Amz-Security-Token=a', 'InvalidToken'],
   [/$/, '&versionId=1', 'SignatureDoesNotMatch'],
-])('a presigned address with %s as %j: %s', (old, changed, outcome) => {
+])('a presigned URL with %s as %j: %s', (old, changed, outcome) => {
   expect(outcomeOf({ ...PRESIGNED, search: PRESIGNED.search.replace(old, changed) })).toBe(outcome)
 })
 
-test('the time of a request may be in the header date', () => {
+test("a request's timestamp may be in the Date header", () => {
   const request = withHeaders({ 'x-amz-date': undefined, date: 'Fri, 24 May 2013 00:00:00 GMT' })
   expect(claimOf(request).time).toBe(TIME)
 })
 
-test('what is signed does not depend on how a client spells its request', () => {
+test('the signed text does not depend on how a client encodes its request', () => {
   const request = {
     method: 'GET',
     path: "/a%2fb/(%7E'",
@@ -225,7 +228,7 @@ test('what is signed does not depend on how a client spells its request', () => 
   ])
 })
 
-test('only the signatures of AWS count as signed', () => {
+test('only AWS signatures count as signed', () => {
   const bearer = withHeaders({ authorization: 'Bearer AWS' }, PRESIGNED)
   const requests = [GET, PRESIGNED, bearer, { search: 'a=1', headers: {} }]
   expect(requests.map(isSigned)).toEqual([true, true, false, false])
@@ -263,7 +266,7 @@ describe('a body with signed chunks', () => {
     return size
   }
 
-  test("AWS's example is valid, however it arrives", async () => {
+  test("AWS's example is valid, however it is split", async () => {
     check(request)
     expect(body.length).toBe(66824)
     for (const pieceBytes of [7, 1000, 100_000]) expect(await read(body, pieceBytes)).toBe(66560)
@@ -287,11 +290,11 @@ describe('a body with signed chunks', () => {
       (text) => text.replace('\n0;', '\n1;'),
       'InvalidChunkSizeError',
     ],
-  ])('the body is refused %s', async (_, change, s3Code) => {
+  ])('the body is rejected %s', async (_, change, s3Code) => {
     await expect(read(Buffer.from(change(`${body}`)), 9999)).rejects.toMatchObject({ s3Code })
   })
 
-  test('a changed or missing byte is noticed', async () => {
+  test('a changed or missing byte is detected', async () => {
     const changed = Buffer.from(body)
     changed[70_000 - 4_000] = 98
     await expect(read(changed, 9999)).rejects.toMatchObject({ s3Code: 'SignatureDoesNotMatch' })
@@ -335,7 +338,7 @@ test("the checksum after signed chunks must have its own signature, as in AWS's 
   })
 })
 
-test('unsigned chunks may be small, and are passed on in larger pieces', async () => {
+test('unsigned chunks may be small, and are coalesced into larger pieces', async () => {
   const lines = Array.from({ length: 1000 }, (_, at) => `line ${at}`.padEnd(10))
   const source = async function* () {
     yield Buffer.from(`${lines.map((line) => `a\r\n${line}\r\n`).join('')}0\r\n\r\n`)
@@ -356,7 +359,7 @@ async function readUnsigned(...pieces: string[]) {
   return { text, trailer: body.trailer }
 }
 
-test('a header may follow unsigned chunks', async () => {
+test('a trailer may follow unsigned chunks', async () => {
   expect(await readUnsigned('1\r\n', '', 'a\r\n0\r\nX-Sum : 1 \r\n\r\n')).toEqual({
     text: 'a',
     trailer: { name: 'x-sum', value: '1' },
@@ -372,11 +375,11 @@ test.each([
   ['text after its header', ['0\r\na:1\r\nb\r\n'], 'IncompleteBody'],
   ['two headers', ['0\r\na:1\r\nb:2\r\n\r\n'], 'MalformedTrailerError'],
   ['a long line', [`0\r\na:${'1'.repeat(4100)}\r\n\r\n`], 'IncompleteBody'],
-])('an unsigned body with %s is refused', async (_, pieces, s3Code) => {
+])('an unsigned body with %s is rejected', async (_, pieces, s3Code) => {
   await expect(readUnsigned(...pieces)).rejects.toMatchObject({ s3Code })
 })
 
-test('a line without an end is not kept in memory', async () => {
+test('an unterminated line is not buffered in memory', async () => {
   let pieces = 0
   const source = async function* () {
     while (++pieces < 100) yield Buffer.alloc(1000, '1')
@@ -386,7 +389,7 @@ test('a line without an end is not kept in memory', async () => {
   expect(pieces).toBe(5)
 })
 
-test('chunks must add up to the length that was signed', async () => {
+test('chunks must add up to the signed length', async () => {
   const signing = { claim: { payload: 'STREAMING-UNSIGNED-PAYLOAD-TRAILER' } } as BodySigning
   const source = async function* () {
     yield Buffer.from('1\r\na\r\n0\r\n\r\n')
@@ -444,7 +447,7 @@ test.each([
   }
 })
 
-test('the checksum of an object follows from those of its parts', async () => {
+test("an object's checksum is derived from the checksums of its parts", async () => {
   const bytes = Buffer.from(Array.from({ length: 3000 }, (_, at) => (at * 7919) % 251))
   const pieces = [bytes.subarray(0, 1000), bytes.subarray(1000, 2000), bytes.subarray(2000)]
   const sumOf = async (algorithm: ChecksumName, piece: Uint8Array) => {

@@ -1,4 +1,6 @@
-/** Versions of objects in buckets of S3, their locks, and forms with which browsers store objects. */
+/**
+ * Versions of objects in buckets of S3, their locks, and forms with which browsers store objects.
+ */
 import { beforeAll, expect, test } from 'vitest'
 import { checkPolicy } from '../../../src/gateway/s3/post-policy.js'
 import { hmac, signingKeyOf } from '../../../src/gateway/s3/signature.js'
@@ -27,7 +29,7 @@ async function bucketWith(name: string, keys: readonly string[]): Promise<void> 
   }
 }
 
-test('a bucket that keeps versions loses none of them', async () => {
+test('a versioned bucket never loses a version', async () => {
   await bucketWith('versions', ['a'])
   const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
   expect((await s3.send('PUT', '/versions?versioning', { body })).status).toBe(200)
@@ -89,7 +91,7 @@ test('a bucket that keeps versions loses none of them', async () => {
   expect((await s3.send('DELETE', '/versions')).status).toBe(204)
 })
 
-test('versions that are stored and removed at the same time have ids of their own, and keep their order', async () => {
+test('concurrently stored and removed versions have unique ids and keep their order', async () => {
   await bucketWith('at-once', [])
   const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
   await s3.send('PUT', '/at-once?versioning', { body })
@@ -123,7 +125,7 @@ test('versions that are stored and removed at the same time have ids of their ow
   expect((await s3.send('DELETE', '/at-once')).status).toBe(204)
 })
 
-test('a bucket can stop keeping versions, and a single delete marker can be removed', async () => {
+test('versioning can be suspended, and a single delete marker can be removed', async () => {
   await bucketWith('markers', [])
   const keep = async (status: string) => {
     const body = `<VersioningConfiguration><Status>${status}</Status></VersioningConfiguration>`
@@ -160,7 +162,7 @@ test('a bucket can stop keeping versions, and a single delete marker can be remo
   expect((await ids())[1]).toBeUndefined()
 })
 
-test('each deletion adds a delete marker, and the object is back when the last one is removed', async () => {
+test('each deletion adds a delete marker, and the object reappears when the last one is removed', async () => {
   await s3.send('PUT', '/stacked', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
   const change = async (method: string, body = '') =>
     (await s3.send(method, '/stacked/a', { body })).headers.get('x-amz-version-id')!
@@ -261,7 +263,7 @@ test('a locked version can be deleted only as its lock allows', async () => {
   expect(await codeOf(held, s3, bypass)).toBe('')
 })
 
-test('a bucket has rules for old objects, and refuses those that it would ignore', async () => {
+test('a bucket supports lifecycle rules, and rejects those that it would ignore', async () => {
   await bucketWith('rules', [])
   const put = (rule: string) =>
     s3.send('PUT', '/rules?lifecycle', {
@@ -281,7 +283,7 @@ test('a bucket has rules for old objects, and refuses those that it would ignore
   expect((await s3.send('GET', '/rules?lifecycle')).code).toBe('NoSuchLifecycleConfiguration')
 })
 
-test('a browser can store what a signed form allows, and nothing else', async () => {
+test('a browser can store only what a signed form allows', async () => {
   await bucketWith('forms', [])
   const access = await peer.client.s3.createKey({ path: '/forms/in' })
   const day = new Date().toISOString().slice(0, 10).replaceAll('-', '')
@@ -333,7 +335,7 @@ test('a browser can store what a signed form allows, and nothing else', async ()
   expect(valuesOf(await s3.send('GET', '/forms'), 'Key')).toEqual(['in/cat.txt'])
 })
 
-test('a lifecycle rule and a default retention come back as they were sent', async () => {
+test('a lifecycle rule and a default retention are returned unchanged', async () => {
   await s3.send('PUT', '/echo', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
   const size = 'x-amz-transition-default-minimum-object-size'
   const rules = [
@@ -360,7 +362,7 @@ test('a lifecycle rule and a default retention come back as they were sent', asy
   expect((await s3.send('GET', '/echo?object-lock')).text).toContain(lock)
 })
 
-test('each operation on an object finds its version, and names it', async () => {
+test('each operation on an object finds its version and reports it', async () => {
   await s3.send('PUT', '/named', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
   const idOf = async (method: string, query = '', headers = {}, name = 'x-amz-version-id') =>
     (await s3.send(method, `/named/a${query}`, { headers })).headers.get(name)
@@ -383,7 +385,7 @@ test('each operation on an object finds its version, and names it', async () => 
   expect([await deleteIf(1), await deleteIf(0)]).toEqual([['PreconditionFailed'], []])
 })
 
-test('each object in a folder has the version null', async () => {
+test('each object in a folder has the null version', async () => {
   await peer.client.namespace.mkdir({ path: '/folder' })
   for (const key of ['a/b', 'c']) await s3.send('PUT', `/folder/${key}`, { body: key })
   expect(valuesOf(await s3.send('GET', '/folder?versions'), 'Key')).toEqual(['a/b', 'c'])
@@ -404,7 +406,7 @@ test.for([
   expect((await s3.send('PUT', `/abroad${named}`, { body, region })).status).toBe(200)
 })
 
-test('keys that would lead out of a folder are refused', async () => {
+test('keys that would escape a folder are rejected', async () => {
   await bucketWith('dots', ['a..b', '..a'])
   for (const key of ['../a', 'a/../../b', 'a/..']) {
     const { code } = await s3.send('PUT', '/dots/copy', {
@@ -414,7 +416,7 @@ test('keys that would lead out of a folder are refused', async () => {
   }
 })
 
-test('settings of a bucket that are changed at the same time all take effect', async () => {
+test("concurrent changes to a bucket's settings all take effect", async () => {
   await bucketWith('together', [])
   const settings = Object.entries({
     cors: '<CORSConfiguration><CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>',

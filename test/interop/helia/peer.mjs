@@ -1,6 +1,6 @@
 /**
- * A Helia node on loopback that knows nobody. `.ci/run` installs its packages outside of the project, and the test
- * runs a copy of this file there.
+ * A Helia node on loopback that knows nobody. `.ci/run` installs its packages outside of the
+ * project, and the test runs a copy of this file there.
  *
  *   peer.mjs add FOLDER                        prints `CID MULTIADDR`, and serves the folder until it is killed
  *   peer.mjs get FROM CID OUT                  saves a file or folder

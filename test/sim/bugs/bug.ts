@@ -5,9 +5,14 @@ import type { CheckName } from '../check-names.js'
 export interface Mutation {
   name: string
   patches: readonly Patch[]
-  /** The search begins here, because earlier seeds don't have the kind of fault that reveals the bug. @default 1 */
+  /**
+   * The search begins here, because earlier seeds don't have the kind of fault that reveals the
+   * bug. @default 1
+   */
   firstSeed?: number
-  /** The last seed of the search, for a bug that few seeds reveal. @default that of its simulator */
+  /**
+   * The last seed of the search, for a bug that few seeds reveal. @default that of its simulator
+   */
   seedsMax?: number
 }
 

@@ -13,7 +13,10 @@ describe.concurrent('raft', () => {
     const run = { worker, core, ...(scenario !== undefined && { scenario }) }
     const seedsMax = scenario === undefined ? 5_000 : 200
     const off = [by, ...also]
-    /** Whether no other check finds the bug in this seed. One that never ends is always reported, as `liveness`. */
+    /**
+     * Whether no other check finds the bug in this seed. One that never ends is always reported, as
+     * `liveness`.
+     */
     const needsCheck = async (seed: number) => {
       const check = (await firstFailure({ ...run, off }, seed))?.failure?.check
       return check === undefined || off.some((each) => each === check)

@@ -1,6 +1,7 @@
 /**
- * Tests the simulators themselves: each must find its deliberate bugs. No search names the seed that finds its bug, so a change of
- * the code, which changes all runs, only changes how long the search takes.
+ * Tests the simulators themselves: each must find its deliberate bugs. No search names the seed
+ * that finds its bug, so a change of the code, which changes all runs, only changes how long the
+ * search takes.
  */
 import { describe, test } from 'vitest'
 import type { Patch } from '../bundle.js'

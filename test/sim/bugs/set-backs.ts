@@ -1,6 +1,6 @@
 /**
  * Bugs in the handling of members that were set back, and of messages that no correct member sends.
- * See docs/decisions/0080-members-that-were-set-back.md.
+ * See docs/internals/cluster.md#rollback-and-divergence.
  */
 import { type Bug, patch } from './bug.js'
 import { DIVERGENCE } from './damage.js'

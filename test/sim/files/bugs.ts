@@ -1,4 +1,7 @@
-/** Deliberate bugs in the code that keeps the copies of files. `npm run test:bugs` shows that each one is found. */
+/**
+ * Deliberate bugs in the code that keeps the copies of files. `npm run test:bugs` shows that each
+ * one is found.
+ */
 import { type Mutation, patch } from '../bugs/bug.js'
 
 export const FILES_BUGS: readonly Mutation[] = [

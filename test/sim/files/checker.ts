@@ -1,6 +1,6 @@
 /**
- * Compares the disks of all nodes with what the cluster promises. It reads the agreed state and the simulated disks, and
- * trusts no calculation of the product.
+ * Compares the disks of all nodes with what the cluster promises. It reads the agreed state and the
+ * simulated disks, and trusts no calculation of the product.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -54,7 +54,10 @@ interface CodedExtent {
   stripes: Map<string, { chunks: string[]; needed: number }>
 }
 
-/** A block can be read from a node that has it, or be calculated from the head and enough chunks of its stripe. */
+/**
+ * A block can be read from a node that has it, or be calculated from the head and enough chunks of
+ * its stripe.
+ */
 interface Need {
   on: NodeMask
   stripe?: { head: NodeMask[]; chunks: NodeMask[]; needed: number }
@@ -94,8 +97,8 @@ export class Checker {
   }
 
   /**
-   * Call it when only this disk is left. The extents of the contents that it lacks are not expected to be complete. These
-   * include contents whose put or removal was never answered.
+   * Call it when only this disk is left. The extents of the contents that it lacks are not expected
+   * to be complete. These include contents whose put or removal was never answered.
    */
   async giveUpAllBut(left: SimNode): Promise<void> {
     const contents = this.extents().flatMap(([, , fileIds]) => {
@@ -109,8 +112,9 @@ export class Checker {
   }
 
   /**
-   * Nodes may be lost after they have stored the bytes of a put, and before its command. No health could count that file.
-   * Call this before the command, and the returned function after it, to give up the new extents that are lost.
+   * Nodes may be lost after they have stored the bytes of a put, and before its command. No health
+   * could count that file. Call this before the command, and the returned function after it, to
+   * give up the new extents that are lost.
    */
   giveUpNewOn({ type }: Command, lost: readonly string[]): () => void {
     if (lost.length === 0 || (type !== 'put' && type !== 'addSegments')) return () => {}
@@ -154,7 +158,10 @@ export class Checker {
     }
   }
 
-  /** The number of these nodes that may be lost before one of the files can't be read. At most `max`. */
+  /**
+   * The number of these nodes that may be lost before one of the files can't be read. At most
+   * `max`.
+   */
   margin(
     nodes: readonly SimNode[],
     files: readonly AcknowledgedFile[],
@@ -179,8 +186,8 @@ export class Checker {
   }
 
   /**
-   * Like {@link margin}, but only with what these nodes must keep. They may have more by chance, for example the whole
-   * copy that they gave up for a slice.
+   * Like {@link margin}, but only with what these nodes must keep. They may have more by chance,
+   * for example the whole copy that they gave up for a slice.
    */
   keptMargin(nodes: readonly SimNode[], file: AcknowledgedFile, max: number): number {
     const margins = storedAs(this.#state, file.cid.bytes).map((fileId) => {
@@ -244,7 +251,8 @@ export class Checker {
    *
    * @param nodes the number of nodes that can have copies
    * @param gone.removed nodes that are no longer members
-   * @param gone.lost these, and members that are offline or gone for good. A command may drop their copies
+   * @param gone.lost these, and members that are offline or gone for good. A command may drop their
+   *   copies
    * @returns what is wrong with the changes
    */
   beforeCommand(
@@ -281,7 +289,10 @@ export class Checker {
     }
   }
 
-  /** All extents with their contents, without slices and without those that can't be completed any more. */
+  /**
+   * All extents with their contents, without slices and without those that can't be completed any
+   * more.
+   */
   extents(): [ExtentNumber, ExtentRecord, Uint8Array[]][] {
     const index = this.#state.appliedIndex
     if (this.#extents?.index !== index) this.#extents = { index, found: this.#readExtents() }
@@ -309,7 +320,10 @@ export class Checker {
     return !this.#damaged.get(peerId)?.has(key) || Buffer.compare(bytes, archive.get(key)!) === 0
   }
 
-  /** Whether the node has all blocks of its slices. Chunks that other nodes have by chance can hide a lack. */
+  /**
+   * Whether the node has all blocks of its slices. Chunks that other nodes have by chance can hide
+   * a lack.
+   */
   #hasSlices(node: SimNode, { holders, coding }: ExtentRecord): boolean {
     return holders.every(({ peerId, state, slice }) => {
       if (peerId !== node.peerId || state === 'pending' || slice === undefined) return true
@@ -392,7 +406,9 @@ function stripesOf({ chunks, parity, code }: StripeMap): CodedExtent['stripes'] 
   return stripes
 }
 
-/** The number of nodes that must be lost before the extent can't be read, according to the state. */
+/**
+ * The number of nodes that must be lost before the extent can't be read, according to the state.
+ */
 function copiesIn(record: ExtentRecord | undefined, gone: readonly string[]): number {
   const complete = (record?.holders ?? []).filter(
     ({ state, peerId }) => state !== 'pending' && !gone.includes(peerId),

@@ -1,4 +1,7 @@
-/** The chunks of a node on a simulated disk. A power cut takes back the chunks after the last barrier. */
+/**
+ * The chunks of a node on a simulated disk. A power cut takes back the chunks after the last
+ * barrier.
+ */
 import { DiskFullError } from '../../../src/base/index.js'
 import { type Digest, digestKey } from '../../../src/content/index.js'
 import type { ChunkStore } from '../../../src/store/index.js'
@@ -18,7 +21,10 @@ export class ChunkDisk {
   /** Set while the disk hangs. Every call waits for it. */
   hang: Promise<void> | undefined
   #unsynced = new Map<string, Digest>()
-  /** Chunks that were damaged before they were stored again. Those that are not durable become damaged again. */
+  /**
+   * Chunks that were damaged before they were stored again. Those that are not durable become
+   * damaged again.
+   */
   readonly #repaired = new Set<string>()
   #syncedSequence = 1
 

@@ -1,4 +1,7 @@
-/** The clocks of simulated machines, which can be wrong, and the real code that makes the cluster's time of them. */
+/**
+ * The clocks of simulated machines, which can be wrong, and the real code that makes the cluster's
+ * time of them.
+ */
 import { confirmedNow } from '../../../src/base/index.js'
 import { ClusterClock, type SavedClock } from '../../../src/metadata/index.js'
 import type { DoubtedTime } from '../../../src/metadata/machine/codec.js'
@@ -21,7 +24,10 @@ export class Clocks {
     return Date.now() + (this.aheadMs.get(peerId) ?? this.allAheadMs)
   }
 
-  /** Creates the clock of a new process. Each start counts as one of the machine, so the time before it is not known. */
+  /**
+   * Creates the clock of a new process. Each start counts as one of the machine, so the time before
+   * it is not known.
+   */
   start(peerId: string, replica: Replica, saved: SavedClock | undefined): ClusterClock {
     const bootedMs = performance.now()
     const machine = {

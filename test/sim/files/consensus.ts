@@ -1,7 +1,7 @@
 /**
- * The agreement of a simulated cluster: one order of commands, and a replica of the state on each node. The simulator
- * of Raft tests the agreement itself. Here, a command is committed at once when the leader reaches a majority. Replicas
- * are behind by up to some seconds.
+ * The agreement of a simulated cluster: one order of commands, and a replica of the state on each
+ * node. The simulator of Raft tests the agreement itself. Here, a command is committed at once when
+ * the leader reaches a majority. Replicas are behind by up to some seconds.
  */
 
 import {
@@ -61,7 +61,10 @@ export class Consensus {
   readonly replicas = new Map<string, Replica>()
   /** Called with each command before it is applied. Returns a function that is called after it. */
   onCommit: (command: Command) => () => void = () => () => {}
-  /** Called when a node sends a command. Returns the time in ms by which the command is held up on its way. */
+  /**
+   * Called when a node sends a command. Returns the time in ms by which the command is held up on
+   * its way.
+   */
   onSend: (command: Command) => number = () => 0
 
   constructor(world: World, isConnected: Consensus['isConnected']) {

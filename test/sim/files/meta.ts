@@ -1,4 +1,7 @@
-/** The `meta` database of a node on a simulated disk. A power cut takes back the writes that were not synced. */
+/**
+ * The `meta` database of a node on a simulated disk. A power cut takes back the writes that were
+ * not synced.
+ */
 import { type AbstractBatchOperation, AbstractIterator, AbstractLevel } from 'abstract-level'
 import type { Life } from './life.js'
 

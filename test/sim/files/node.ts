@@ -1,6 +1,6 @@
 /**
- * A simulated node: its disks, and the process that runs on it, with the real parts of the data and the durability
- * plane. The network between nodes delivers calls after a random time.
+ * A simulated node: its disks, and the process that runs on it, with the real parts of the data and
+ * the durability plane. The network between nodes delivers calls after a random time.
  */
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
@@ -60,7 +60,10 @@ export interface Cluster {
   consensus: Consensus
   random: Rng
   nodes: ReadonlyMap<string, SimNode>
-  /** Milliseconds since some nodes are silent: their connections are open, but nothing arrives. Undefined if none is. */
+  /**
+   * Milliseconds since some nodes are silent: their connections are open, but nothing arrives.
+   * Undefined if none is.
+   */
   silentMs(): number | undefined
   /** Whether nodes may fall silent in this run. */
   stalls: boolean
@@ -324,7 +327,7 @@ export class SimNode {
           store,
           references,
           disks: { list: async () => [], unerased: () => [] },
-          makeRoom: async () => false,
+          freeUpSpace: async () => false,
         } as never,
         // Only used to tell who is there without a leader.
         host: !this.#cluster.stalls

@@ -1,4 +1,7 @@
-/** Checks that no past version is dropped before the date that was promised. Uses the true time, not a node's clock. */
+/**
+ * Checks that no past version is dropped before the date that was promised. Uses the true time, not
+ * a node's clock.
+ */
 import { PREFIX } from '../../../src/metadata/machine/keys.js'
 import type { NamespaceState } from '../../metadata/namespace-support.js'
 

@@ -1,6 +1,6 @@
 /**
- * One run: users put, change, join, read, remove and purge files, while nodes, disks, links and leaders fail. Then the faults stop, and every
- * file must get all its copies again.
+ * One run: users put, change, join, read, remove and purge files, while nodes, disks, links and
+ * leaders fail. Then the faults stop, and every file must get all its copies again.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -77,10 +77,15 @@ const FAULTS = [
 type Fault = (typeof FAULTS)[number]
 /** These runs have a power surge: seeds 23, 59, 95 and so on. */
 const hasSurge = (seed: number) => seed % 36 === 23
-/** These runs keep past versions, and other programs fill their disks: seeds 100, 102, 104 and so on. */
+/**
+ * These runs keep past versions, and other programs fill their disks: seeds 100, 102, 104 and so
+ * on.
+ */
 const keepsPast = (seed: number) => seed >= 100 && seed % 2 === 0
 type StallKind = 'hanging disk' | 'silence'
-/** A disk hangs in the runs 101, 105 and so on. Nodes fall silent in the runs 103, 107 and so on. */
+/**
+ * A disk hangs in the runs 101, 105 and so on. Nodes fall silent in the runs 103, 107 and so on.
+ */
 function stallOf(seed: number): StallKind | undefined {
   if (seed < 100 || seed % 2 === 0 || hasSurge(seed)) return undefined
   return seed % 4 === 1 ? 'hanging disk' : 'silence'
@@ -183,7 +188,10 @@ class FilesRun {
     return offline.map(({ peerId }) => peerId)
   }
 
-  /** A cluster in which much else fails, or with files on one node only, can't stand the loss of a disk. */
+  /**
+   * A cluster in which much else fails, or with files on one node only, can't stand the loss of a
+   * disk.
+   */
   get #losesDisks(): boolean {
     return this.#often !== undefined && LOSSES.has(this.#often)
   }
@@ -352,7 +360,8 @@ class FilesRun {
   }
 
   /**
-   * Sometimes a user is faster than the rewriter: a file joins the extent after the rewriter has read it.
+   * Sometimes a user is faster than the rewriter: a file joins the extent after the rewriter has
+   * read it.
    *
    * @returns the time in ms by which the command is held up
    */
@@ -370,7 +379,10 @@ class FilesRun {
     return OVERTAKEN_MS
   }
 
-  /** Changes a file in place, as the mount does: writes a few bytes, cuts it off, or extends it with zeros. */
+  /**
+   * Changes a file in place, as the mount does: writes a few bytes, cuts it off, or extends it with
+   * zeros.
+   */
   #edit(node: SimNode): void {
     const random = this.#random
     const file = random.pick(this.#files)
@@ -406,7 +418,10 @@ class FilesRun {
     return entry?.fileId !== undefined && isSameFile(entry.fileId, cid.bytes)
   }
 
-  /** Joins two files to a third, as the end of an upload in parts does. Then they share their extents. */
+  /**
+   * Joins two files to a third, as the end of an upload in parts does. Then they share their
+   * extents.
+   */
   #concatenate(node: SimNode): void {
     const plain = this.#files.filter((file) => this.#putters.has(file))
     const parts = [this.#random.pick(plain), this.#random.pick(plain)]
@@ -505,7 +520,8 @@ class FilesRun {
     if (file === undefined) return
     this.#go('apply policy', async () => {
       this.#log(`${node.peerId} gives ${file.path} the policy ${policy}`)
-      // Until the answer it isn't known which policy the file has. Fewer copies may be left at once.
+      // Until the answer it isn't known which policy the file has. Fewer copies may be left at
+      // once.
       file.policy = '1-copies'
       file.margin = 0
       const place = { directoryId: 0, names: [file.path.slice(1)] }
@@ -555,7 +571,10 @@ class FilesRun {
     for (const node of up) for (const other of up) if (node !== other) node.connected(other.peerId)
   }
 
-  /** The number of nodes that may fail, as the leader shows it. 0 while the state of a disk is not certain. */
+  /**
+   * The number of nodes that may fail, as the leader shows it. 0 while the state of a disk is not
+   * certain.
+   */
   #spare(): number {
     const leader = this.#nodes.get(this.#consensus.leader ?? '')
     if (leader?.process === undefined || this.#suspects.size > 0) return 0
@@ -594,8 +613,8 @@ class FilesRun {
   }
 
   /**
-   * All nodes lose their power, and all disks but one are destroyed. The one that is left belongs to a drained node,
-   * which doesn't need its copies any more. Nobody may delete them now.
+   * All nodes lose their power, and all disks but one are destroyed. The one that is left belongs
+   * to a drained node, which doesn't need its copies any more. Nobody may delete them now.
    */
   #surge(): void {
     const left = this.#random.pick(this.#up())
@@ -645,7 +664,10 @@ class FilesRun {
     })
   }
 
-  /** Another program takes all free space of one disk or of all, once in the run. It ends before the faults stop. */
+  /**
+   * Another program takes all free space of one disk or of all, once in the run. It ends before the
+   * faults stop.
+   */
   #fillDisks(untilMs: number): void {
     const random = this.world.stream('filled disks')
     const fromMs = random.between(10_000, untilMs - 10_000)
@@ -684,7 +706,9 @@ class FilesRun {
     })
   }
 
-  /** Sets one clock or all clocks wrong, or right again, several times. In the end all are right. */
+  /**
+   * Sets one clock or all clocks wrong, or right again, several times. In the end all are right.
+   */
   #jumpClocks(clocks: Clocks, untilMs: number): void {
     const random = this.world.stream('clocks')
     const jump = () => {
@@ -707,7 +731,10 @@ class FilesRun {
     this.world.at(random.between(8_000, 25_000) * 1_000, jump)
   }
 
-  /** Once all clocks are right, the state's time becomes right too, and no version keeps a date in the future. */
+  /**
+   * Once all clocks are right, the state's time becomes right too, and no version keeps a date in
+   * the future.
+   */
   #wrongTime(): string | undefined {
     const { clocks, log, state } = this.#consensus
     if (clocks === undefined) return undefined
@@ -903,7 +930,10 @@ class FilesRun {
     return Math.max(0, Math.min(wanted, this.#knownNodes() - 1))
   }
 
-  /** The nodes that stay, but for those that came after a plan was made which may still be on its way. */
+  /**
+   * The nodes that stay, but for those that came after a plan was made which may still be on its
+   * way.
+   */
   #knownNodes(): number {
     const staying = this.#consensus.records.filter(({ state, draining, peerId }) => {
       const isNew = this.#nowMs - this.#staysSinceMs.get(peerId)! < PLAN_MS
@@ -967,7 +997,10 @@ class FilesRun {
     if (world.failure === undefined) this.#checkGarbage()
   }
 
-  /** A collection must know each chunk that has no reference, and must not leave it waiting for something that is over. */
+  /**
+   * A collection must know each chunk that has no reference, and must not leave it waiting for
+   * something that is over.
+   */
   #checkGarbage(): void {
     const { world } = this
     const nodes = this.#up().filter(({ process }) => process !== undefined)
@@ -1004,7 +1037,10 @@ class FilesRun {
     if (world.failure === undefined && left > 0) this.#fail('garbage', 'the check never ends')
   }
 
-  /** Some extents never get complete after a surge. The files in them that are left get their copies all the same. */
+  /**
+   * Some extents never get complete after a surge. The files in them that are left get their copies
+   * all the same.
+   */
   #settleOnDisks(): void {
     const { world } = this
     let lacking: string | undefined = 'nothing was looked at'

@@ -1,6 +1,6 @@
 /**
- * Replaces the clocks, timers and random numbers of this process with those of a simulated world. So the parts of a
- * node run unchanged, and a run depends only on its seed.
+ * Replaces the clocks, timers and random numbers of this process with those of a simulated world.
+ * So the parts of a node run unchanged, and a run depends only on its seed.
  */
 import type { Rng } from '../random.js'
 import type { SimEvent, World } from '../world.js'

@@ -41,7 +41,7 @@ function two(stage: Stage): [leader: Host, other: Host] {
   return [leader, other!]
 }
 
-const oneChange: Scenario = {
+const planUndo: Scenario = {
   name: 'one change at a time',
   story: 'A second change of members is refused until the first one is in effect.',
   plan: { voters: 5 },
@@ -219,7 +219,7 @@ const nobodyThere: Scenario = {
 }
 
 export const MEMBER_SCENARIOS: readonly Scenario[] = [
-  oneChange,
+  planUndo,
   lastTwo,
   longerLog,
   removedLeader,

@@ -1,6 +1,6 @@
 /**
- * Scenarios in which nobody changes Raft's configuration by hand: people invite nodes and let them leave, and
- * the leader's membership worker does the rest.
+ * Scenarios in which nobody changes Raft's configuration by hand: people invite nodes and let them
+ * leave, and the leader's membership worker does the rest.
  */
 
 import { toDpsError } from '../../../src/base/index.js'

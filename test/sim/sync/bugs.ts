@@ -136,7 +136,8 @@ export const SYNC_BUGS: readonly Mutation[] = [
   {
     name: 'an upload that records an edit which it has not sent',
     patches: patch(LOCAL_SCAN, 'this.#components.transfers.defersChange(item)', 'false'),
-    // About one seed in 5,000 reveals it, so a search of that length would fail after every third change of the code.
+    // About one seed in 5,000 reveals it, so a search of that length would fail after every third
+    // change of the code.
     seedsMax: 20_000,
   },
   {

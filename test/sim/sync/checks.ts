@@ -2,7 +2,7 @@
 import type { MemoryCluster } from './cluster.js'
 import type { Device } from './device.js'
 import { isAtOrBelow } from './paths.js'
-import { isForbidden, isIgnored, isLitter, isUnselected } from './settings.js'
+import { isForbidden, isIgnored, isJunkFile, isUnselected } from './settings.js'
 import type { Users } from './user.js'
 
 type Entry = readonly [path: string, { kind: string; data: string; mode: number; mtimeMs: number }]
@@ -16,7 +16,7 @@ export interface CheckedWorld {
 
 function linesOf(entries: readonly Entry[], hasAttributes: boolean): string[] {
   return entries
-    .filter(([path]) => !isLitter(path))
+    .filter(([path]) => !isJunkFile(path))
     .map(([path, { kind, data, mode, mtimeMs }]) => {
       const attributes =
         hasAttributes && kind === 'file' ? ` ${mode & 0o100} ${Math.floor(mtimeMs)}` : ''
@@ -39,7 +39,7 @@ export function checkEqual(world: CheckedWorld, { name, disk, report }: Device):
 }
 
 /** The only problems that may outlast the faults. */
-const OBSTACLE = /forbids the name|is not synced|is not selected|doesn't tell/
+const OBSTACLE = /name is not allowed|is not synced|is not selected|can't distinguish/
 
 /**
  * For any pair: what it doesn't leave out has arrived, or the report names an obstacle.
@@ -70,7 +70,8 @@ export function checkArrived(world: CheckedWorld, device: Device, isOnlyWriter: 
   const [own, shared] = [disk.entries(), world.cluster.entries()]
   const [ownSynced, sharedSynced] = [own.filter(isSynced), shared.filter(isSynced)]
   if (problems.length > 0) {
-    // An obstacle to a move leaves other paths on the two sides, so only new files at the top are sure to arrive.
+    // An obstacle to a move leaves other paths on the two sides, so only new files at the top are
+    // sure to arrive.
     const isNamed = (path: string) => problems.some((each) => isAtOrBelow(path, each.path))
     const isNew = ([path]: Entry) => !path.includes('/') && !isNamed(path)
     if (settings.direction !== 'download-only' && missing(world, ownSynced.filter(isNew), shared))

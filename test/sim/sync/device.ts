@@ -1,4 +1,7 @@
-/** A machine that runs the real engine on a disk in memory, and can crash at any call of the disk, database or cluster. */
+/**
+ * A machine that runs the real engine on a disk in memory, and can crash at any call of the disk,
+ * database or cluster.
+ */
 import { DpsError } from '../../../src/base/index.js'
 import {
   type Halt,
@@ -19,7 +22,7 @@ import {
   IGNORE_FILE,
   isForbidden,
   isIgnored,
-  isLitter,
+  isJunkFile,
   isUnselected,
   type PairSettings,
 } from './settings.js'
@@ -53,11 +56,20 @@ export class Device {
   hasIgnored = false
   /** Contents that were ignored here ever since they were saved. */
   readonly ignored = new Set<string>()
-  /** Contents that were ignored until sync changed something. They are not uploaded before the user acts or answers. */
+  /**
+   * Contents that were ignored until sync changed something. They are not uploaded before the user
+   * acts or answers.
+   */
   readonly exposed = new Set<string>()
-  /** Contents whose local copy went because the cluster had them at a path that this pair leaves out, or by a restore. */
+  /**
+   * Contents whose local copy went because the cluster had them at a path that this pair leaves
+   * out, or by a restore.
+   */
   readonly evicted = new Set<string>()
-  /** The files of the last mass change that it asked about, with their contents. They stay until somebody answers. */
+  /**
+   * The files of the last mass change that it asked about, with their contents. They stay until
+   * somebody answers.
+   */
   asked: { question: MassChange; contents: Map<object, string> } | undefined
   isOnline = true
   /** False: the watcher loses its events. */
@@ -111,7 +123,8 @@ export class Device {
   restart(isPowerCut: boolean): void {
     this.#world.log?.(`${this.name} ${isPowerCut ? 'loses its power' : 'crashes'}`)
     this.#world.count(isPowerCut ? 'power cuts' : 'crashes')
-    // A download without a saved base is a local file like any other. It stays if the cluster moves or removes its own.
+    // A download without a saved base is a local file like any other. It stays if the cluster moves
+    // or removes its own.
     this.hasMerged ||= this.hasUnsaved
     this.#process.isAlive = false
     this.crash = this.running = this.report = undefined
@@ -121,7 +134,10 @@ export class Device {
     this.#start()
   }
 
-  /** Tears only contents that the cluster has acknowledged. No sync could tell another torn write from an edit. */
+  /**
+   * Tears only contents that the cluster has acknowledged. No sync could tell another torn write
+   * from an edit.
+   */
   #tear(data: string): string {
     const { cluster, users } = this.#world
     return cluster.stored.has(data) && users.wanted.has(data) ? data.slice(0, -1) : data
@@ -205,7 +221,7 @@ export class Device {
         remote,
         trash: {
           addReceipt: (receipt) => this.#checkReceipts([...this.#receipts, receipt]),
-          makeRoom: async () => this.#checkReceipts(this.#receipts),
+          freeUpSpace: async () => this.#checkReceipts(this.#receipts),
         },
         clock: { now: world.now, monotonicMs: world.now },
         newId: world.newId,
@@ -301,7 +317,7 @@ export class Device {
     const fail = (check: string) => this.#world.fail(check, `${this.name} sends ${kind} ${path}`)
     if (this.#isDryRun) fail('dry-run')
     if (this.settings.direction === 'download-only') fail('one-way')
-    if (isLitter(path)) fail('left-alone')
+    if (isJunkFile(path)) fail('left-alone')
     if (kind === 'remove' && this.#stillHas(path, version)) fail('left-alone')
     if (
       ['remove', 'file', 'symlink'].includes(kind) &&
@@ -332,7 +348,10 @@ export class Device {
     }
   }
 
-  /** Whether this version of a remote entry has a file that no user has touched, and that is at the same path here. */
+  /**
+   * Whether this version of a remote entry has a file that no user has touched, and that is at the
+   * same path here.
+   */
   #stillHas(path: string, version: number): boolean {
     const { cluster, users } = this.#world
     if (cluster.find(path)?.version !== version) return false
@@ -371,7 +390,7 @@ export class Device {
       if (report && !report.halt && !isDryRun) this.hasUnsaved = false
     }
     // It comes at any moment, so that scans and rounds run beside large transfers.
-    const nextLook = async ({ signal }: { signal: AbortSignal }) => {
+    const nextRescan = async ({ signal }: { signal: AbortSignal }) => {
       await world.later(signal)
       signal.throwIfAborted()
       world.log?.(`    ${this.name} looks again`)
@@ -379,7 +398,7 @@ export class Device {
       return { isFull: false, answer: this.answer }
     }
     const running = process.engine
-      .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep, nextLook })
+      .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep, nextRescan })
       .then(end, (error) => end(undefined, error))
     if (process.isAlive) this.running = running
   }

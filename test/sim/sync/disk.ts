@@ -1,4 +1,7 @@
-/** A file system in memory. A power cut rolls back the names that no `syncFolder` has made durable, and tears unflushed files. */
+/**
+ * A file system in memory. A power cut rolls back the names that no `syncFolder` has made durable,
+ * and tears unflushed files.
+ */
 import {
   type DiskFile,
   type DiskLayout,
@@ -12,7 +15,10 @@ import { namesOf, split } from './paths.js'
 
 export interface DiskKind {
   foldsCase: boolean
-  /** Like FAT: times in steps of two seconds, no modes, no hard links, and other inode numbers after each mount. */
+  /**
+   * Like FAT: times in steps of two seconds, no modes, no hard links, and other inode numbers after
+   * each mount.
+   */
   isFat: boolean
 }
 
@@ -158,7 +164,10 @@ export class MemoryDisk implements SyncDisk {
     this.#undo = []
   }
 
-  /** @param tear returns what is left of the bytes of an unflushed file. Its times stay, as they are in the journal */
+  /**
+   * @param tear returns what is left of the bytes of an unflushed file. Its times stay, as they are
+   *   in the journal
+   */
   losePower(tear: (data: string) => string): void {
     for (const node of this.unflushed) node.data = tear(node.data)
     this.unflushed.clear()

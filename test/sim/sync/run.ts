@@ -1,6 +1,6 @@
 /**
- * One run: three devices and a web user change a folder while it is synced, with crashes and other faults. Then the faults
- * end, and everything must come together. See docs/internals/simulator.md.
+ * One run: three devices and a web user change a folder while it is synced, with crashes and other
+ * faults. Then the faults end, and everything must come together. See docs/internals/simulator.md.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -18,7 +18,7 @@ import { follow, type Paths } from './dry-run.js'
 import {
   type Features,
   IGNORE_FILE,
-  isLitter,
+  isJunkFile,
   PLAIN,
   randomFeatures,
   randomSelection,
@@ -353,7 +353,10 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     }
   }
 
-  /** While nobody else changes anything, the steps of a dry run must lead to the paths that real passes leave. */
+  /**
+   * While nobody else changes anything, the steps of a dry run must lead to the paths that real
+   * passes leave.
+   */
   async #compareDryRun(device: Device): Promise<void> {
     const pathsNow = (): Paths => ({
       local: device.disk.entries().map(([path]) => path),
@@ -363,7 +366,7 @@ class SyncRun implements DeviceWorld, CheckedWorld {
       [local, remote]
         .map((paths) =>
           paths
-            .filter((path) => !isLitter(path))
+            .filter((path) => !isJunkFile(path))
             // The number of a conflict copy depends on the order of the steps.
             .map((path) => path.replaceAll(/, \d+\)/g, ')'))
             .sort()
@@ -407,16 +410,16 @@ class SyncRun implements DeviceWorld, CheckedWorld {
   async #settle(): Promise<void> {
     for (let round = 0; !this.#failure; round++) {
       if (round === FINAL_ROUNDS_MAX) this.fail('liveness', 'the devices never come to rest')
-      let isAtRest = true
+      let isIdle = true
       for (const device of this.devices) {
         this.#nowMs += 15 * 60_000
         this.#sync(device, true)
         await this.#finishPasses()
         const { report } = device
-        isAtRest &&=
+        isIdle &&=
           report !== undefined && !report.halt && !report.isSettling && report.changes === 0
       }
-      if (isAtRest && !this.#renameTwin()) return
+      if (isIdle && !this.#renameTwin()) return
     }
   }
 
@@ -428,7 +431,10 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     }
   }
 
-  /** Names that differ only in case are reported on a disk that can't have both. A user then renames one. */
+  /**
+   * Names that differ only in case are reported on a disk that can't have both. A user then renames
+   * one.
+   */
   #renameTwin(): boolean {
     if (!this.devices.some(({ disk }) => disk.kind.foldsCase)) return false
     const paths = this.cluster.entries().map(([path]) => path)

@@ -1,4 +1,7 @@
-/** The settings of the simulated pairs, and what they leave out. It doesn't use the engine's filter, so that it can check it. */
+/**
+ * The settings of the simulated pairs, and what they leave out. It doesn't use the engine's filter,
+ * so that it can check it.
+ */
 import type { SyncEngineInit } from '../../../src/sync/engine/engine.js'
 import type { Rng } from '../random.js'
 import { isAtOrBelow, namesOf, split } from './paths.js'
@@ -79,7 +82,10 @@ export function isForbidden({ forbidden }: PairSettings, path: string): boolean 
   return forbidden !== undefined && namesOf(path).includes(forbidden)
 }
 
-/** The texts of `.dpsignore`, and the paths that each ignores. The path of a folder ends with a slash. */
+/**
+ * The texts of `.dpsignore`, and the paths that each ignores. The path of a folder ends with a
+ * slash.
+ */
 export const PATTERNS = new Map([
   ['', /^$/],
   ['b', /(^|\/)b(\/|$)/],
@@ -99,6 +105,6 @@ export function isIgnored(patterns: string | undefined, path: string, isFolder: 
   )
 }
 
-export function isLitter(path: string): boolean {
+export function isJunkFile(path: string): boolean {
   return path.endsWith(LITTER)
 }

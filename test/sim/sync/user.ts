@@ -3,13 +3,16 @@ import type { Rng } from '../random.js'
 import type { MemoryCluster } from './cluster.js'
 import type { MemoryDisk } from './disk.js'
 import { isAtOrBelow, split } from './paths.js'
-import { type Features, IGNORE_FILE, isLitter, LITTER, PATTERNS } from './settings.js'
+import { type Features, IGNORE_FILE, isJunkFile, LITTER, PATTERNS } from './settings.js'
 
 /** Few names, so that changes collide. */
 const NAMES = ['a', 'b', 'c', 'd.txt', 'A']
 
 export class Users {
-  /** Contents that were saved, and that no user has overwritten or removed since. They must stay in a file. */
+  /**
+   * Contents that were saved, and that no user has overwritten or removed since. They must stay in
+   * a file.
+   */
   readonly wanted = new Set<string>()
   /** Those of them that were never on a device. */
   readonly fromWeb = new Set<string>()
@@ -40,7 +43,7 @@ export class Users {
 
   #choose(all: readonly (readonly [string, { kind: string }])[], forbidden?: string) {
     const rng = this.#rng
-    const entries = all.filter(([path]) => path !== IGNORE_FILE && !isLitter(path))
+    const entries = all.filter(([path]) => path !== IGNORE_FILE && !isJunkFile(path))
     const of = (kind?: string) => {
       const paths = entries
         .filter(([, node]) => (kind ?? node.kind) === node.kind)
@@ -154,7 +157,12 @@ export class Users {
         () => {
           const removedShare = this.#rng.pick([0, 0.5, 1])
           for (const [path, { kind }] of entries) {
-            if (kind !== 'file' || path === IGNORE_FILE || isLitter(path) || this.#rng.chance(0.2))
+            if (
+              kind !== 'file' ||
+              path === IGNORE_FILE ||
+              isJunkFile(path) ||
+              this.#rng.chance(0.2)
+            )
               continue
             replace(path, () => {
               if (this.#rng.chance(removedShare)) disk.removeAll(path)
@@ -220,7 +228,10 @@ export class Users {
     return name
   }
 
-  /** A change that keeps size and time can't be seen on FAT, nor within the tick of the clock in which the file arrived. */
+  /**
+   * A change that keeps size and time can't be seen on FAT, nor within the tick of the clock in
+   * which the file arrived.
+   */
   #isOld(disk: MemoryDisk, path: string): boolean {
     return !disk.kind.isFat && disk.newNode('file', '', 0).ctimeMs > disk.find(path)!.ctimeMs
   }

@@ -1,4 +1,7 @@
-/** A bucket at a bad provider. It refuses, delays and lies, but it keeps each object that it has stored until somebody deletes it. */
+/**
+ * A bucket at a bad provider. It refuses, delays and lies, but it keeps each object that it has
+ * stored until somebody deletes it.
+ */
 import { Readable } from 'node:stream'
 import type { VaultAddress } from '../../../src/vault/stores/store.js'
 import type { Rng } from '../random.js'
@@ -58,7 +61,10 @@ export interface S3Response {
 export interface BucketObserver {
   /** Called when a request is sent. It may arrive much later, or never. */
   onRequest?(sender: Sender, request: S3Request): void
-  /** Called after each upload and deletion. `bytes` is undefined if no version of the object is left. */
+  /**
+   * Called after each upload and deletion. `bytes` is undefined if no version of the object is
+   * left.
+   */
   onChange?(sender: Sender, name: string, bytes: Buffer | undefined): void
   /** Called when a successful response reaches the sender. */
   onResponse?(sender: Sender, request: S3Request, response: S3Response): void
@@ -205,8 +211,8 @@ export class Bucket {
   }
 
   /**
-   * Unlike real providers, it accepts a lock that has already ended. Real locks last for days, so no request is delayed
-   * beyond their end.
+   * Unlike real providers, it accepts a lock that has already ended. Real locks last for days, so
+   * no request is delayed beyond their end.
    */
   #put({ Key, ObjectLockRetainUntilDate }: S3Input, bytes: Buffer, what: string): object {
     const version = this.#newVersion(bytes)

@@ -69,8 +69,8 @@ export const VAULTS_BUGS: readonly Mutation[] = [
     name: 'a file that has moved to the second vault is recorded as cold in the first one',
     patches: patch(
       'metadata/vaults/commands.ts',
-      'cool(draft, fileId, name)',
-      'cool(draft, fileId, listVaults(draft.view)[0]!.name)',
+      'markCold(draft, fileId, name)',
+      'markCold(draft, fileId, listVaults(draft.view)[0]!.name)',
     ),
   },
 ]

@@ -1,6 +1,7 @@
 /**
- * Notes what the clusters promise: a snapshot that one calls complete, and a cold file or segment whose copies one releases.
- * After each promise and each deletion, the bucket must have every blob of them. Each vault has its own checker.
+ * Notes what the clusters promise: a snapshot that one calls complete, and a cold file or segment
+ * whose copies one releases. After each promise and each deletion, the bucket must have every blob
+ * of them. Each vault has its own checker.
  */
 import { hash } from 'node:crypto'
 import { blockHash, parseNote } from '../../../src/chain/index.js'
@@ -47,7 +48,10 @@ interface Snapshot {
   isComplete: boolean
   /** True once a cluster has called it complete, or has deleted an earlier one in its favour. */
   isPromised: boolean
-  /** The clusters that have retired it in a confirmed `prune --abandoned`. Only they may delete it before it expires. */
+  /**
+   * The clusters that have retired it in a confirmed `prune --abandoned`. Only they may delete it
+   * before it expires.
+   */
   abandonedBy: Set<SimCluster>
 }
 
@@ -62,7 +66,10 @@ interface Abandonment {
 }
 
 export class Checker {
-  /** True while the store has not lied, and there has been only one cluster. Then nothing can look like damage. */
+  /**
+   * True while the store has not lied, and there has been only one cluster. Then nothing can look
+   * like damage.
+   */
   forbidsDamage = true
   readonly #components: CheckerComponents
   readonly #retentionMs: number
@@ -126,8 +133,8 @@ export class Checker {
   }
 
   /**
-   * Checks that a cluster may retire an object, if it is a snapshot. Unlike {@link #check}, this also covers snapshots
-   * that were never promised.
+   * Checks that a cluster may retire an object, if it is a snapshot. Unlike {@link #check}, this
+   * also covers snapshots that were never promised.
    *
    * @param vaultStates the state of the vault before and after the command
    */
@@ -152,7 +159,10 @@ export class Checker {
       )
   }
 
-  /** Counts the new files that refer to cold contents: earlier versions, or segments of their own write. */
+  /**
+   * Counts the new files that refer to cold contents: earlier versions, or segments of their own
+   * write.
+   */
   #noteShared({ state }: SimCluster, { items }: CommandOf<'put'>): void {
     const { journal, bucket } = this.#components
     for (const { content } of items) {
@@ -176,10 +186,12 @@ export class Checker {
       return
     }
     snapshot.isPromised = true
-    // This cluster has taken the vault over, so the consent that another one got no longer covers its history.
+    // This cluster has taken the vault over, so the consent that another one got no longer covers
+    // its history.
     for (const each of this.#snapshots.values())
       if (isInPastOf(cluster, each)) each.abandonedBy.clear()
-    // From now on, a cluster also answers for the cold files that it has got from a snapshot or an image.
+    // From now on, a cluster also answers for the cold files that it has got from a snapshot or an
+    // image.
     for (const file of snapshot.state.files.map((each) => ({ ...each, cluster })))
       if (this.#isCold(file) && !this.isPromised(file)) this.#coldFiles.push(file)
     this.#check()
@@ -200,7 +212,10 @@ export class Checker {
     )
   }
 
-  /** The restored cluster takes over the contents that it knows, and the deletions that wait in its queue. */
+  /**
+   * The restored cluster takes over the contents that it knows, and the deletions that wait in its
+   * queue.
+   */
   setBack(former: SimCluster, restored: SimCluster): void {
     for (const file of this.#coldFiles)
       if (file.cluster === former && contentOf(restored.state, file.fileId)) file.cluster = restored
@@ -211,7 +226,10 @@ export class Checker {
     }
   }
 
-  /** Notes that a cluster starts `prune --abandoned`. @returns a function to call when that prune has ended */
+  /**
+   * Notes that a cluster starts `prune --abandoned`. @returns a function to call when that prune
+   * has ended
+   */
   beginAbandoning(cluster: SimCluster, isConfirmed: boolean): () => void {
     const abandonment = { cluster, isConfirmed }
     this.#abandonments.add(abandonment)
@@ -220,8 +238,9 @@ export class Checker {
   }
 
   /**
-   * The cluster takes over the cold files of destroyed clusters that it knows, which needs no confirmation. All other
-   * cold files of those clusters, and snapshots of other branches, are given up only when a confirmed prune retires objects.
+   * The cluster takes over the cold files of destroyed clusters that it knows, which needs no
+   * confirmation. All other cold files of those clusters, and snapshots of other branches, are
+   * given up only when a confirmed prune retires objects.
    */
   #abandon({ cluster, isConfirmed }: Abandonment, retired: readonly string[]): void {
     const givesUp = isConfirmed && retired.length > 0
@@ -238,7 +257,8 @@ export class Checker {
   }
 
   /**
-   * A snapshot stays until it has expired and a complete one continues its history, or the user gives it up.
+   * A snapshot stays until it has expired and a complete one continues its history, or the user
+   * gives it up.
    *
    * @returns the one that takes its place. Undefined while it must stay
    */
@@ -365,7 +385,10 @@ export class Checker {
     await vault.close()
   }
 
-  /** The bucket must have one snapshot, one catalog, and no blob that neither these nor cold segments need. */
+  /**
+   * The bucket must have one snapshot, one catalog, and no blob that neither these nor cold
+   * segments need.
+   */
   garbage(cluster: SimCluster): string | undefined {
     const { items, catalogs } = this.#inventory
     const { complete, catalog } = this.#vaultOf(cluster)!.state

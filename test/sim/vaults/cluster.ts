@@ -306,7 +306,9 @@ export class SimCluster {
     return { add, find, createSecret: () => add(new HistoryKey(randomBytes(HISTORY_KEY_BYTES))) }
   }
 
-  /** The retained states. Those that are released while a task has them open stay readable for it. */
+  /**
+   * The retained states. Those that are released while a task has them open stay readable for it.
+   */
   #openStates() {
     const pages = new Map<string, Uint8Array>()
     const versions = () =>

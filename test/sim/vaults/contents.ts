@@ -45,9 +45,11 @@ export class Contents {
   }
 
   /**
-   * Chunks and whole contents return, so that backups deduplicate against blobs that a prune wants to delete.
+   * Chunks and whole contents return, so that backups deduplicate against blobs that a prune wants
+   * to delete.
    *
-   * @param length the number of full chunks, if the content is a new one. From 6 on, it has segments
+   * @param length the number of full chunks, if the content is a new one. From 6 on, it has
+   *   segments
    */
   next(length = this.#random.pick([0, 0, 1, 3, 4, 7])): Buffer {
     const random = this.#random

@@ -1,20 +1,24 @@
 /**
- * Checks the steps that must precede each deletion: a command has retired the object, the cluster owns the vault, and
- * a catalog has announced a pack to other clusters. A request is checked when it is sent, because it can't be recalled.
+ * Checks the steps that must precede each deletion: a command has retired the object, the cluster
+ * owns the vault, and a catalog has announced a pack to other clusters. A request is checked when
+ * it is sent, because it can't be recalled.
  */
 import type { Command } from '../../../src/metadata/index.js'
 import type { S3Request, Sender } from './bucket.js'
 import type { CheckerComponents } from './checker.js'
 import type { SimCluster } from './cluster.js'
 
-/** Deleted without a command: former versions of pointers, and the object with which a new vault tests its store. */
+/**
+ * Deleted without a command: former versions of pointers, and the object with which a new vault
+ * tests its store.
+ */
 const UNMANAGED = /^latest\/|^keys\/trial$/
 
 export class DeletionChecker {
   readonly #components: CheckerComponents
   /**
-   * For each cluster, the objects that it has ever retired. They stay here after they have left the queue, because a
-   * writer that was replaced may still send its requests.
+   * For each cluster, the objects that it has ever retired. They stay here after they have left the
+   * queue, because a writer that was replaced may still send its requests.
    */
   readonly #retired = new Map<SimCluster, Map<string, { hasMetFullStore: boolean }>>()
 

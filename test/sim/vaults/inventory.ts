@@ -1,4 +1,7 @@
-/** What the bucket really has. It reads the objects as docs/internals/formats.md describes them, with no code of `src/vault`. */
+/**
+ * What the bucket really has. It reads the objects as docs/internals/formats.md describes them,
+ * with no code of `src/vault`.
+ */
 import { createDecipheriv, hash } from 'node:crypto'
 import { HistoryKey } from '../../../src/chain/index.js'
 import { PART_BYTES } from './patches.js'
@@ -56,7 +59,10 @@ export class Inventory {
       })
   }
 
-  /** The names of the snapshots and catalogs, and the hashes of the blobs, that the keys in the bucket can decrypt. */
+  /**
+   * The names of the snapshots and catalogs, and the hashes of the blobs, that the keys in the
+   * bucket can decrypt.
+   */
   get items(): ReadonlySet<string> {
     this.#items ??= this.itemsIn(() => true)
     return this.#items

@@ -1,6 +1,7 @@
 /**
- * Checks that everything a cluster needs in a vault is locked until the `lockedUntilMs` in its state. A lock can't be
- * shortened, so it is enough to check this when the time or the needs change.
+ * Checks that everything a cluster needs in a vault is locked until the `lockedUntilMs` in its
+ * state. A lock can't be shortened, so it is enough to check this when the time or the needs
+ * change.
  */
 import type { Command, VaultRecord } from '../../../src/metadata/index.js'
 import type { S3Request, S3Response, Sender } from './bucket.js'
@@ -12,8 +13,9 @@ interface Coverage {
   /** The snapshots that the cluster has completed or taken over, and has not retired. */
   snapshots: Set<string>
   /**
-   * The objects that the writer knew when it renewed the locks, and those that it has uploaded since. It can't have
-   * locked the others: late uploads of a former writer or another cluster, and objects that a listing has hidden.
+   * The objects that the writer knew when it renewed the locks, and those that it has uploaded
+   * since. It can't have locked the others: late uploads of a former writer or another cluster, and
+   * objects that a listing has hidden.
    */
   objects: Set<string>
 }
@@ -22,7 +24,10 @@ export class LockChecker {
   readonly #components: CheckerComponents
   readonly #checker: Checker
   readonly #coverages = new Map<SimCluster, Coverage>()
-  /** For each node, the objects whose existence the store has confirmed to it, and has not hidden from it since. */
+  /**
+   * For each node, the objects whose existence the store has confirmed to it, and has not hidden
+   * from it since.
+   */
   readonly #known = new Map<string, Set<string>>()
 
   constructor(components: CheckerComponents, checker: Checker) {
@@ -46,7 +51,10 @@ export class LockChecker {
     this.#known.get(nodeOf(sender))?.delete(name)
   }
 
-  /** Call it before a command is applied, and its result afterwards, but after that of the {@link Checker}. */
+  /**
+   * Call it before a command is applied, and its result afterwards, but after that of the
+   * {@link Checker}.
+   */
   onCommit(cluster: SimCluster, command: Command): () => void {
     const { journal, bucket } = this.#components
     const before = cluster.vault(bucket.name)

@@ -58,7 +58,8 @@ export const VAULT_PATCHES: readonly Patch[] = [
     'if (peerId.length <= PEER_ID_TEXT_MAX) {',
     'return Buffer.from(peerId); {',
   ),
-  // A rebuild writes its state to the store that it gets in place of a directory, and makes no Raft log.
+  // A rebuild writes its state to the store that it gets in place of a directory, and makes no Raft
+  // log.
   patch('metadata/cluster/rebuild.ts', 'await new LevelStateStore(to).open(GENERATION)', 'to'),
   patch('metadata/cluster/rebuild.ts', 'await createLog(', '// '),
 ].flat()

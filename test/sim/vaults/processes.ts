@@ -1,4 +1,7 @@
-/** All simulated processes share the modules in `stubs/`, which tell them apart by their access keys and paths. */
+/**
+ * All simulated processes share the modules in `stubs/`, which tell them apart by their access keys
+ * and paths.
+ */
 import type { VaultLogin } from '../../../src/vault/index.js'
 import type { Life } from '../files/life.js'
 import type { MetaRows } from '../files/meta.js'

@@ -1,6 +1,6 @@
 /**
- * Checks the steps that must precede the release of a file's local copies: the store has sent its bytes back, and the
- * cluster's catalog holds it.
+ * Checks the steps that must precede the release of a file's local copies: the store has sent its
+ * bytes back, and the cluster's catalog holds it.
  */
 import { cidOfBytes, formatCid } from '../../../src/content/index.js'
 import {
@@ -17,7 +17,9 @@ import type { ByteRange } from './inventory.js'
 
 export class ReleaseChecker {
   readonly #components: CheckerComponents
-  /** For each cluster, the ranges of each pack that its writer has downloaded in the current turn. */
+  /**
+   * For each cluster, the ranges of each pack that its writer has downloaded in the current turn.
+   */
   readonly #downloads = new Map<SimCluster, Map<string, ByteRange[]>>()
 
   constructor(components: CheckerComponents) {
@@ -57,7 +59,8 @@ export class ReleaseChecker {
       )) {
         const { sizeBytes } = contentOf(state, fileId)!
         const what = `${cluster.name} releases a file of ${sizeBytes} bytes`
-        // A rebuilt cluster has no copies to lose, and can't write a catalog until it takes the vault over.
+        // A rebuilt cluster has no copies to lose, and can't write a catalog until it takes the
+        // vault over.
         const needsHold = hasCopies || !vault.settings.isReadOnly
         if (needsHold && !held.includes(formatCid(cidOfBytes(fileId))))
           journal.fail('held', `${what} that its catalog doesn't hold`)

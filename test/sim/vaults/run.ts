@@ -1,6 +1,7 @@
 /**
- * One run: a user works with a cluster and its vaults, while the store and the nodes fail, and other clusters take the
- * vault over. Then the faults stop. Everything promised must be readable, and the vault must become healthy and small.
+ * One run: a user works with a cluster and its vaults, while the store and the nodes fail, and
+ * other clusters take the vault over. Then the faults stop. Everything promised must be readable,
+ * and the vault must become healthy and small.
  */
 import { delay } from '../../../src/base/index.js'
 import { coldParts, coldRuleOf, type SizedContent } from '../../../src/metadata/index.js'
@@ -31,10 +32,16 @@ const RELISTED_MS = 31_000
 const CLUSTER_NAMES = 'ABC'
 /** The share of the runs that have two vaults. They take about twice as long. */
 const TWO_VAULTS_SHARE = 0.2
-/** The share of the vaults that have Object Lock. The locks are so short that they are renewed and expire within a run. */
+/**
+ * The share of the vaults that have Object Lock. The locks are so short that they are renewed and
+ * expire within a run.
+ */
 const LOCKED_SHARE = 0.25
 const LOCKS_MS = [6_000, 14_000]
-/** Enough for several locks and scheduled prunes in a row: deleting packs may replace the catalog, which is locked too. */
+/**
+ * Enough for several locks and scheduled prunes in a row: deleting packs may replace the catalog,
+ * which is locked too.
+ */
 const QUEUE_WAIT_MS_MAX = 150_000
 /** After the faults, the user needs at most this many rounds of commands for a healthy vault. */
 const ROUNDS_MAX = 6
@@ -187,7 +194,10 @@ class VaultsRun {
     await task
   }
 
-  /** The new cluster raises an alert, which makes the user take the vault over. The former one mostly goes on. */
+  /**
+   * The new cluster raises an alert, which makes the user take the vault over. The former one
+   * mostly goes on.
+   */
   async #rebuild(former: SimCluster, vault: SimVault): Promise<void> {
     if (this.#started === CLUSTER_NAMES.length || !former.vault(vault.name)!.state.complete) return
     const cluster = await this.#start(1)
@@ -231,11 +241,13 @@ class VaultsRun {
 
   async #settle(): Promise<void> {
     for (const cluster of this.#living) {
-      // Until its take-over, a cluster may lack the keys of the files that it has not stored itself.
+      // Until its take-over, a cluster may lack the keys of the files that it has not stored
+      // itself.
       const isOwn = (file: NamedFile) =>
         !this.#isInherited(cluster, file) ||
         this.#vaults.some(({ checker }) => checker.isPromised({ ...file, cluster }))
-      // A base that was only repacked is excused here but not in `#tidy`, because a take-over makes it readable.
+      // A base that was only repacked is excused here but not in `#tidy`, because a take-over makes
+      // it readable.
       const isKept = (file: NamedFile) =>
         this.#unheldBases(cluster, file).every(({ part, checker }) =>
           checker.isReadableBy(cluster, part),
@@ -275,8 +287,9 @@ class VaultsRun {
   }
 
   /**
-   * The inherited cold contents that a file refers to, and that the vault's owner may prune, or repack under its own key.
-   * The owner can't know that they are still needed until the rebuilt cluster has written a catalog.
+   * The inherited cold contents that a file refers to, and that the vault's owner may prune, or
+   * repack under its own key. The owner can't know that they are still needed until the rebuilt
+   * cluster has written a catalog.
    */
   #unheldBases(
     cluster: SimCluster,
@@ -292,7 +305,10 @@ class VaultsRun {
     })
   }
 
-  /** Whether a rebuilt cluster has changed an inherited file, whose earlier version the vault's owner has pruned since. */
+  /**
+   * Whether a rebuilt cluster has changed an inherited file, whose earlier version the vault's
+   * owner has pruned since.
+   */
   #hasPrunedBase(cluster: SimCluster, file: NamedFile): boolean {
     return this.#unheldBases(cluster, file).some(({ part, checker }) => !checker.isInBucket(part))
   }
@@ -335,7 +351,9 @@ class VaultsRun {
     return undefined
   }
 
-  /** Prunes, and waits until the scheduled prunes have deleted the retired objects that were locked. */
+  /**
+   * Prunes, and waits until the scheduled prunes have deleted the retired objects that were locked.
+   */
   async #pruneAll(cluster: SimCluster, vault: SimVault): Promise<void> {
     const command = this.#started > 1 ? 'prune --all --abandoned' : 'prune --all'
     await this.#user.run(cluster, vault, command)

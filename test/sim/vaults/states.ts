@@ -1,4 +1,7 @@
-/** The sealed states of all clusters of a run. The commands and trees are real, but a seal is signed at once. */
+/**
+ * The sealed states of all clusters of a run. The commands and trees are real, but a seal is signed
+ * at once.
+ */
 import { cutRule, type PageName, TreeBuilder } from '../../../src/chain/index.js'
 import { blockAt, lastHeight, type SignedBlock } from '../../../src/metadata/index.js'
 import { isSealed } from '../../../src/metadata/replica/index.js'

@@ -1,4 +1,7 @@
-/** A user who trusts the program: runs each command that a hint or an alert names, and confirms each question. */
+/**
+ * A user who trusts the program: runs each command that a hint or an alert names, and confirms each
+ * question.
+ */
 import { DpsError, delay, toDpsError } from '../../../src/base/index.js'
 import { coldVaultOf, ROOT_DIRECTORY } from '../../../src/metadata/index.js'
 import { recipientOf, vaultAlerts } from '../../../src/vault/index.js'
@@ -14,7 +17,9 @@ export interface UserComponents {
   journal: Journal
   contents: Contents
   vaults: readonly SimVault[]
-  /** Whether all other clusters are gone for good. Only then does the user give up what they need. */
+  /**
+   * Whether all other clusters are gone for good. Only then does the user give up what they need.
+   */
   isAlone(survivor: SimCluster): boolean
 }
 
@@ -47,7 +52,10 @@ export class User {
     this.#random = components.journal.world.stream('user')
   }
 
-  /** Adds the vaults, each with a cold policy of its name. The first one is the overflow in half of the runs. */
+  /**
+   * Adds the vaults, each with a cold policy of its name. The first one is the overflow in half of
+   * the runs.
+   */
   async addVaults({ processes, consensus }: SimCluster, allMs: number): Promise<void> {
     const { offSite } = processes[0]!.durability
     const others = { hourlyMs: 0, dailyMs: 0, weeklyMs: 0, monthlyMs: 0, lockMs: 0 }
@@ -73,7 +81,10 @@ export class User {
     this.#policies = ['default', 'default', 'default', ...cold, 'local']
   }
 
-  /** @param options.isLarge sends several extents so slowly that the first ones can become cold meanwhile */
+  /**
+   * @param options.isLarge sends several extents so slowly that the first ones can become cold
+   *   meanwhile
+   */
   async put(cluster: SimCluster, { isLarge = false } = {}): Promise<void> {
     const path = `/${this.#random.pick(NAMES)}`
     const policy = this.#random.pick(this.#policies)
@@ -235,7 +246,8 @@ export class User {
       end()
       return report
     } catch (error) {
-      // If the caller has only lost its connection to the writer, the prune may still be running there.
+      // If the caller has only lost its connection to the writer, the prune may still be running
+      // there.
       if (cluster.nodes.size === 1 || toDpsError(error).code !== 'UNAVAILABLE') end()
       throw error
     }

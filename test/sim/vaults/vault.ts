@@ -11,7 +11,10 @@ import { ReleaseChecker } from './releases.js'
 /** The first vault exists in every run, and the second one in a share of them. */
 export const VAULT_NAMES = ['offsite', 'second'] as const
 
-/** One vault of a run: its bucket, its recovery words, and the checkers that observe it. All clusters share it. */
+/**
+ * One vault of a run: its bucket, its recovery words, and the checkers that observe it. All
+ * clusters share it.
+ */
 export class SimVault {
   readonly name: string
   readonly words = newWords()

@@ -45,7 +45,7 @@ describe('a register', () => {
     expect(verdict(register(...write, '1 invoke read nil', '1 ok read nil'))).toBe('violated')
   })
 
-  test('a read during a write may see it or not', () => {
+  test('a read concurrent with a write may or may not see it', () => {
     const around = (value: string) =>
       register('0 invoke write 1', '1 invoke read nil', `1 ok read ${value}`, '0 ok write 1')
     expect(verdict(around('1'))).toBe('linearizable')
@@ -53,7 +53,7 @@ describe('a register', () => {
     expect(verdict(around('2'))).toBe('violated')
   })
 
-  test("of two successive reads during a write, the second one doesn't go back", () => {
+  test('of two successive reads during a write, the second never sees an older value', () => {
     const reads = (first: string, second: string) =>
       register(
         '0 invoke write 1',
@@ -67,7 +67,7 @@ describe('a register', () => {
     expect(verdict(reads('1', 'nil'))).toBe('violated')
   })
 
-  test('a write of unknown outcome may take effect late, once, or never', () => {
+  test('a write with an unknown outcome may take effect late, once, or never', () => {
     const open = ['0 invoke write 1', '0 info write :timed-out', '1 invoke write 2', '1 ok write 2']
     const read = (value: string) => ['2 invoke read nil', `2 ok read ${value}`]
     expect(verdict(register(...open, ...read('2'), ...read('1')))).toBe('linearizable')
@@ -76,7 +76,7 @@ describe('a register', () => {
     expect(verdict(register(...open, ...read('2'), ...read('1'), ...read('2')))).toBe('violated')
   })
 
-  test('a write of unknown outcome takes no effect before its call', () => {
+  test('a write with an unknown outcome cannot take effect before it is invoked', () => {
     const history = register(
       '1 invoke read nil',
       '1 ok read 1',
@@ -86,7 +86,7 @@ describe('a register', () => {
     expect(verdict(history)).toBe('violated')
   })
 
-  test('two writes of unknown outcome with one value may both take effect', () => {
+  test('two writes of the same value with unknown outcomes may both take effect', () => {
     const history = register(
       '0 invoke write 1',
       '0 info write :timed-out',
@@ -103,7 +103,7 @@ describe('a register', () => {
     expect(verdict(history.filter(({ client }) => client !== '1'))).toBe('violated')
   })
 
-  test('a successful compare-and-set saw its value, a failed one another value', () => {
+  test('a successful compare-and-set saw its expected value, and a failed one saw another', () => {
     const onOne = (event: string) =>
       register('0 invoke write 1', '0 ok write 1', '1 invoke cas [1 2]', `1 ${event} cas [1 2]`)
     const onThree = (event: string) =>
@@ -143,7 +143,7 @@ describe('a register', () => {
     expect(verdict(history.slice(1))).toBe('violated')
   })
 
-  test("a violation names the operation that doesn't fit", () => {
+  test('a violation identifies the offending operation', () => {
     const check = checkHistory(
       registerModel,
       register('0 invoke write 1', '0 ok write 1', '1 invoke read nil', '1 ok read 7'),
@@ -208,7 +208,7 @@ describe('the search', () => {
     return { input: { type: 'cas', from, to }, output: { type: 'cas', done } }
   }
 
-  test('agrees with a search through every order', () => {
+  test('agrees with a brute-force search of every ordering', () => {
     const counts = { linearizable: 0, violated: 0, undecided: 0 }
     fc.assert(
       fc.property(histories, (history) => {
@@ -222,7 +222,7 @@ describe('the search', () => {
     expect(counts.violated).toBeGreaterThan(300)
   })
 
-  test('reports when it reaches its limit of steps', () => {
+  test('reports when it reaches its step limit', () => {
     const lines: string[] = []
     for (let client = 0; client < 40; client++) {
       lines.push(`${client} invoke write ${client}`, `${client} info write :timed-out`)
@@ -261,7 +261,7 @@ describe('keys', () => {
   const line = (process: number, type: string, f: string, key: string, value: string) =>
     `{:process ${process}, :type :${type}, :f :${f}, :key "${key}", :value ${value}}`
 
-  test('each key is checked separately, and a violation names its key', () => {
+  test('each key is checked separately, and a violation identifies its key', () => {
     const good = [
       line(0, 'invoke', 'append', 'a', '"x"'),
       line(0, 'ok', 'append', 'a', '"x"'),

@@ -301,7 +301,10 @@ class Search<S, I, O> {
   }
 }
 
-/** @returns the head of a list of calls and returns in order of time, closed by an end that counts as a return */
+/**
+ * @returns the head of a list of calls and returns in order of time, closed by an end that counts
+ *   as a return
+ */
 function listOf<I, O>(definite: readonly Operation<I, O>[]): Entry {
   const entryOf = (at: number, isReturn: boolean, time: number): Entry => {
     const entry = { at, isReturn, time } as Entry

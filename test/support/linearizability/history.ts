@@ -1,6 +1,6 @@
 /**
- * The history that clients have seen: operations with the moments of their call and return. A moment is the
- * position of the event in the history, so two events are never simultaneous.
+ * The history that clients have seen: operations with the moments of their call and return. A
+ * moment is the position of the event in the history, so two events are never simultaneous.
  */
 
 export interface Operation<I, O> {
@@ -38,7 +38,9 @@ export class HistoryRecorder<I, O> {
     operation.returnedAt = this.#now++
   }
 
-  /** It took no effect for certain: reads that failed, commands refused before they were proposed. */
+  /**
+   * It took no effect for certain: reads that failed, commands refused before they were proposed.
+   */
   withdraw(id: number): void {
     this.#operations.delete(id)
   }

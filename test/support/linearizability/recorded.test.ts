@@ -14,8 +14,8 @@ import {
 } from './index.js'
 
 /**
- * A folder with histories of other programs, which are too large for this repository: `verdicts.json` says of each
- * file whether it is linearizable.
+ * A folder with histories of other programs, which are too large for this repository:
+ * `verdicts.json` says of each file whether it is linearizable.
  */
 const RECORDED = process.env.DPS_TEST_HISTORIES
 

@@ -1,4 +1,6 @@
-/** Parsers for recorded histories: Jepsen's log of a register, and key-value histories in EDN lines. */
+/**
+ * Parsers for recorded histories: Jepsen's log of a register, and key-value histories in EDN lines.
+ */
 import { HistoryRecorder, type Operation } from './history.js'
 import type { KeyValueInput, KeyValueOutput, RegisterInput, RegisterOutput } from './models.js'
 
@@ -48,7 +50,9 @@ function registerInput(type: string, value: string): RegisterInput {
 const KEY_VALUE_LINE =
   /^\{:process (\d+), :type :(invoke|ok), :f :(get|put|append), :key "([^"]*)", :value (nil|"([^"]*)")\}$/
 
-/** Key-value histories: each line a map of `:process :type :f :key :value`. @throws for other lines */
+/**
+ * Key-value histories: each line a map of `:process :type :f :key :value`. @throws for other lines
+ */
 export function parseKeyValueLog(text: string): Operation<KeyValueInput, KeyValueOutput>[] {
   const recorder = new HistoryRecorder<KeyValueInput, KeyValueOutput>()
   const underWay = new Map<string, number>()

@@ -1,14 +1,11 @@
 /**
  * Splits the node's health summary into a headline and the remaining details, both formatted as
- * sentences. The headline ends at the first period, colon or comma, and a note in parentheses moves
- * to the end: "first: second (third)" becomes "First." and "Second. Third."
+ * sentences. The headline ends at the first period, colon or comma: "first: second" becomes
+ * "First." and "Second."
  */
 export function sentenceParts(summary: string): [main: string, rest: string] {
-  const note = / \(([^)]*)\)/.exec(summary)
-  const text = note ? summary.replace(note[0], '') : summary
-  const [, main = text, more = ''] = /^(.*?)(?:[.:,] (.*))?$/.exec(text) ?? []
-  const rest = [more, note?.[1] ?? ''].filter(Boolean).map(sentenceOf)
-  return [sentenceOf(main), rest.join(' ')]
+  const [, main = summary, rest = ''] = /^(.*?)(?:[.:,] (.*))?$/.exec(summary) ?? []
+  return [sentenceOf(main), rest && sentenceOf(rest)]
 }
 
 function sentenceOf(text: string): string {

@@ -1,4 +1,6 @@
-/** age without encryption. The real one waits for other threads, which a simulated world can't do. */
+/**
+ * age without encryption. The real one waits for other threads, which a simulated world can't do.
+ */
 
 export async function identityToRecipient(identity: string): Promise<string> {
   return identity

@@ -1,4 +1,7 @@
-/** `node:crypto` with the random numbers of the simulated world. Salts decide the names of objects, and so their order. */
+/**
+ * `node:crypto` with the random numbers of the simulated world. Salts decide the names of objects,
+ * and so their order.
+ */
 import { hash } from 'node:crypto'
 
 export * from 'node:crypto'

@@ -1,4 +1,7 @@
-/** LevelDB and the file system, as far as the local indexes of vaults need them. A path is `PROCESS/INDEX`. */
+/**
+ * LevelDB and the file system, as far as the local indexes of vaults need them. A path is
+ * `PROCESS/INDEX`.
+ */
 import { basename, dirname } from 'node:path'
 import { MetaOnDisk, MetaRows } from '../../files/meta.js'
 import { processNamed } from '../processes.js'

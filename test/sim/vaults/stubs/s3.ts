@@ -1,4 +1,7 @@
-/** The client of the AWS SDK, connected to the simulated buckets. The access key names the process that sends. */
+/**
+ * The client of the AWS SDK, connected to the simulated buckets. The access key names the process
+ * that sends.
+ */
 import type { S3Input, S3Request } from '../bucket.js'
 import { processNamed, type VaultProcess } from '../processes.js'
 

@@ -1,4 +1,7 @@
-/** A Brotli that saves nothing, so that no frame is compressed. The real one waits for other threads. */
+/**
+ * A Brotli that saves nothing, so that no frame is compressed. The real one waits for other
+ * threads.
+ */
 export { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 
 export function brotliCompress(
