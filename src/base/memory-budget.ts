@@ -47,7 +47,7 @@ const SHARES = {
   handles: [8, 64],
   /** Chunks that are in flight to other nodes, across all writes. */
   copies: [16, 32],
-  /** A single slab pool. Each kind of transfer has its own pool. */
+  /** Size of each slab pool. Each kind of transfer has its own pool. */
   slabPool: [8, 32],
   /**
    * LevelDB's write buffer for the chunks of one disk. A second buffer fills while the first is

@@ -208,7 +208,7 @@ export async function watchOwnDisk(
 
 /** Returns the NOT_FOUND error for a protected disk that is not mounted or has been replaced. */
 export function missingDisk(folder: string): DpsError {
-  return new DpsError('NOT_FOUND', `the disk for ${folder} is missing`, {
+  return new DpsError('NOT_FOUND', `the disk holding ${folder} is missing`, {
     hint: `mount it again. If it has failed, mount a new disk there and run: dps-node disk add ${shellWord(folder)}`,
   })
 }

@@ -297,7 +297,7 @@ export class ProtectedDisks {
     if (failure !== undefined)
       return new DpsError(
         'UNAVAILABLE',
-        `the disk for ${path} is not working: ${failure.message}`,
+        `the disk holding ${path} is not working: ${failure.message}`,
         {
           hint,
         },
@@ -308,7 +308,7 @@ export class ProtectedDisks {
     const isSilent = this.#recordOf(disk)?.state === 'offline'
     const isFailing = diskTroubleMs !== undefined || machine?.disks[0]?.state === 'failing'
     if (!isSilent && !isFailing) return undefined
-    return new DpsError('UNAVAILABLE', `the disk for ${path} is damaged or not responding`, {
+    return new DpsError('UNAVAILABLE', `the disk holding ${path} is damaged or not responding`, {
       hint,
     })
   }
@@ -733,7 +733,7 @@ export class ProtectedDisks {
       if (code !== 'FAILED_PRECONDITION' && code !== 'PERMISSION_DENIED') throw cause
       const error = new DpsError(
         code,
-        `the disk for ${disk.path} belongs to a different drive or has been locked out: ${message}`,
+        `the disk holding ${disk.path} belongs to a different drive or has been locked out: ${message}`,
         {
           cause,
           hint: 'to continue with the drive that is on the disks, see: dps-node disk restore --help',

@@ -51,7 +51,7 @@ export async function openStreamOn(
     if (format === undefined || format === FORMAT) throw cause
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the node ${connection.remotePeer} uses format ${format}, but this program uses format ${FORMAT}`,
+      `the node ${connection.remotePeer} has format ${format}, but this program uses format ${FORMAT}`,
       {
         reason: 'OTHER_FORMAT',
         cause,

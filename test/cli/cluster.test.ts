@@ -58,8 +58,8 @@ describe('cluster status', () => {
         'Committed  20',
         'Applied    19 on this node (voter)',
         'Members    3',
-        '    peerA  nas  leader   online   up to date   heard 0s ago',
-        '  * peerB  -    voter    online   1 behind     heard 0s ago',
+        '    peerA  nas  leader   online   up to date   last seen 0s ago',
+        '  * peerB  -    voter    online   1 behind     last seen 0s ago',
         '    peerC  -    learner  offline  lag unknown',
         'Warning    2 voters',
         '           invite a third',
@@ -84,11 +84,11 @@ describe('cluster status', () => {
     const lines = stdout.split('\n')
     expect(lines.filter((line) => line.length > 80)).toEqual([])
     expect(lines[1]).toBe('Leader     12D3KooWFAH9b1 (a-name-that-is-far-too-long-for-a-row)')
-    expect(lines[6]).toMatch(/^ {4}12D3KooWFAH9b1 {2}a-name-.*… {2}leader .* heard 0s ago$/)
-    expect(lines[7]).toMatch(/^ {2}\* 12D3KooWFAH9b2 {2}nas .* heard 0s ago$/)
+    expect(lines[6]).toMatch(/^ {4}12D3KooWFAH9b1 {2}a-name-.*… {2}leader .* last seen 0s ago$/)
+    expect(lines[7]).toMatch(/^ {2}\* 12D3KooWFAH9b2 {2}nas .* last seen 0s ago$/)
     const piped = await node.cli(['cluster', 'status'])
     for (const id of ids) expect(piped.stdout).toContain(id)
-    expect(piped.stdout).toContain('heard 0s ago')
+    expect(piped.stdout).toContain('last seen 0s ago')
   })
 
   test('cluster status --json: keeps the field names that scripts rely on', async () => {

@@ -7,7 +7,7 @@ import { fakeNode } from './support.js'
 const HEALTH = {
   failuresTolerated: 1,
   failuresToleratedAfterRepair: 2,
-  summary: 'Any 1 node may fail (2 again in about 12 min)',
+  summary: 'The drive can tolerate the loss of 1 machine. Copying will finish in about 12 min',
   extents: 1200,
   underReplicated: 100,
   leftBytes: 72e9,
@@ -22,7 +22,7 @@ const run = async (copies: Partial<CopiesControl>, ...argv: string[]) =>
 test('repair status: starts like status, then reports the remaining work', async () => {
   const { stdout } = await run({ health: () => HEALTH }, 'repair', 'status')
   expect(stdout.split('\n')).toEqual([
-    'Any 1 node may fail (2 again in about 12 min)',
+    'The drive can tolerate the loss of 1 machine. Copying will finish in about 12 min',
     'Extents    1,200, 100 with too few copies',
     'To copy    67.1 GiB, at 95.4 MiB/s',
     'Time left  about 12m 00s',

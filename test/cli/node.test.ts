@@ -31,7 +31,12 @@ const STATUS: NodeStatus = {
     },
   ],
   content: { files: 1, chunks: 2, bytes: 3 },
-  health: { ok: true, failuresTolerated: 1, summary: 'Any 1 node may fail', problems: [] },
+  health: {
+    ok: true,
+    failuresTolerated: 1,
+    summary: 'The drive can tolerate the loss of 1 machine',
+    problems: [],
+  },
   addrs: [ADDR],
   uptimeMs: 61_000,
   providing: { roots: 4, waiting: 5, nextAt: '' },
@@ -72,7 +77,7 @@ describe('status and id', () => {
     expect(plain).not.toContain('Announcing')
     const { stdout } = await run({ status: async () => STATUS }, 'status', '--verbose')
     expect(stdout.split('\n')).toEqual([
-      'Any 1 node may fail',
+      'The drive can tolerate the loss of 1 machine',
       `Peer       ${PEER} (alpha)`,
       'Mode       hybrid, up 1m 01s, dps-node 0.1.0',
       'Cluster    c1 (voter), leader none',

@@ -412,7 +412,7 @@ test('`trash restore` never overwrites or follows symlinks, and `trash empty` as
 
   writeTree(home, { 'outside/': '', 'docs/in': '-> ../outside' })
   const refusals = {
-    'docs/plan': 'plan exists',
+    'docs/plan': 'plan already exists',
     'docs/in': 'in is not a folder',
     'docs/plan --to docs/in/plan': 'in is not a folder',
     'docs/plan --to outside/plan': 'is not in ~/docs',

@@ -174,7 +174,7 @@ describe('usage errors', () => {
     [
       'publish x --ttl 5',
       'bad value for --ttl: "5"',
-      'accepted: a duration from 1s (30s, 1h, 7d) or "forever"',
+      'accepted: a duration of at least 1s (30s, 1h, 7d) or "forever"',
     ],
     ['publish x --chunker magic', 'bad value for --chunker: "magic"', 'accepted: fixed or fastcdc'],
     [

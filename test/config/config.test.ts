@@ -278,7 +278,7 @@ describe('invalid values', () => {
     ['[network]\nmax_connections = "300"\n', /network\.max_connections.*"300"/, /whole number/],
     ['[network]\nmdns = 1\n', /network\.mdns.*: 1/, /true or false/],
     ['[gc]\ninterval = 3600\n', /gc\.interval.*: 3600/, /duration.*or "never"/],
-    ['[store]\ncapacity = "1MiB"\n', /store\.capacity.*"1MiB"/, /from 64MiB/],
+    ['[store]\ncapacity = "1MiB"\n', /store\.capacity.*"1MiB"/, /at least 64MiB/],
     ['[node]\nname = "a b"\n', /node\.name.*"a b"/, /letters/],
     [
       '[network]\nlisten_on = []\n',

@@ -150,7 +150,9 @@ test('erasure: invalid or insufficient shards are rejected', async () => {
   const refused = (dataShards: number, from: Shard[], to: Shard[]) =>
     expect(rebuildShards(dataShards, from, to)).rejects
   await refused(3, shards.slice(3), lost).toThrow('only 2 shards are available, but 3 are needed')
-  await refused(3, [shards[1]!, shards[1]!, shards[2]!], lost).toThrow('2 shards are not enough')
+  await refused(3, [shards[1]!, shards[1]!, shards[2]!], lost).toThrow(
+    'only 2 shards are available',
+  )
   await refused(17, shards, lost).toThrow('invalid shard count or shard number')
   await refused(3, shards, [{ number: 7, bytes: new Uint8Array(3) }]).toThrow(
     'invalid shard count or shard number',

@@ -125,7 +125,7 @@ export function requireAllRecords(dataDir: string, contents: readonly Content[])
   }
 }
 
-/** The sha2-256 digests of the manifest and the chunks of a content. */
+/** The sha2-256 digests of the manifest and the chunks of a file. */
 export function digestsOf(content: Content): Buffer[] {
   const bytes = bytesOf(content)
   const digests: Buffer[] = [Buffer.from(base58btc.decode(content.cid).subarray(4))]

@@ -111,7 +111,7 @@ export async function runTrial(trial: Trial, folder: string, timeoutMs: number):
       await operator.eventually('the health in the end', () => checkHealth(lost))
       await operator.stop()
       if (operator.incidents === incidents) {
-        if (lost.length > 0) notes.push(`${lost.length} lost for good`)
+        if (lost.length > 0) notes.push(`${lost.length} permanently lost`)
         break
       }
       if (isRepeated) throw new Violation('the node needs a recovery after each start')

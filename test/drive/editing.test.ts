@@ -87,7 +87,7 @@ test('edit: after a failed close, a file waits at its path unless it was opened 
   expect([await pathAfterClose({ version: 0 }), await pathAfterClose({})]).toEqual(['', '/a'])
 })
 
-test('hash: a node computes the hash of a composed file in the background, also after a crash', async () => {
+test('hash: a node computes the hash of a composed file in the background, even after a crash', async () => {
   const world = await NamespaceWorld.create()
   const first = await world.start()
   const bytes = randomBytes(MIB, 1)

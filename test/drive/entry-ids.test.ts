@@ -43,7 +43,7 @@ async function start() {
 
 const sizes = (versions: Record<string, unknown>[]) => versions.map(({ sizeBytes }) => sizeBytes)
 
-test('versions and the trash follow a file, also when an editor replaces it by another one', async () => {
+test('versions and the trash follow a file, even when an editor replaces it with another one', async () => {
   const { ok, json, put, stat } = await start()
   await put('/d/a', '1', '22')
   await put('/d/tmp', '333')

@@ -100,8 +100,8 @@ test('open files: a node edits a large file that it does not hold, without fetch
   // It has stored the new chunk, but not the one that it has replaced.
   expect(await storedBytes(other)).toBeLessThan(1.5 * CHUNK_BYTES)
   await change(MIB)
-  // A copy stores the changed file. Now it has a content that the cluster doesn't know, and that no
-  // node has whole.
+  // A copy stores the changed file. Its content is now unknown to the cluster, and no node has a
+  // complete copy.
   await edit.copyRange({ fromHandle: handle, fromOffset: 0, handle, offset: 3 * MIB, length: 100 })
   expected.copy(expected, 3 * MIB, 0, 100)
   const { data } = await edit.readFile({ handle, offset: 10 * MIB, length: 100 })

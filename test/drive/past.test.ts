@@ -103,7 +103,7 @@ describe('trash empty', () => {
     await put('/new/file', 'new')
     await ok('rm -r /new')
     expect(await ok('trash empty --force')).toBe('deleted 1 item\n')
-    expect(await ok('history retention show')).toContain('has all files of 1 kept state')
+    expect(await ok('history retention show')).toContain('has all files of 1 retained state')
 
     await put('/other', 'other')
     await ok('rm -r /dir /other')
@@ -119,7 +119,7 @@ describe('trash empty', () => {
     expect(await trash()).toEqual(['/dir'])
     expect(await ok('trash empty', answering('y'))).toBe('deleted 1 item\n')
 
-    const summary = "1 file in 1 of 1 kept state can't be restored: 1 deleted"
+    const summary = "1 file in 1 of 1 retained state can't be restored: 1 deleted"
     // The files of a dropped folder are deleted in the background.
     const isShown = async () => (await ok('history retention show')).includes(summary)
     await eventually('the deleted file is shown', isShown)

@@ -62,7 +62,7 @@ test('a user can free space in their own trash, and sealed states keep their fil
   expect(await empty()).toMatchObject({ dropped: '1' })
   expect(await quota()).toMatchObject({ pastBytes: 0, historyBytes: 10 })
   expect(await (await ann.send('GET', `/v1/files/ann/f?at=${block!.height}`)).text()).toBe(text(0))
-  // What no state contains is gone for good.
+  // A version that is not in any state is permanently deleted.
   await ann.put('/ann/f', text(2))
   await empty()
   expect(await quota()).toMatchObject({ pastBytes: 0, historyBytes: 10 })

@@ -93,7 +93,7 @@ test('transactions of peers: an abandoned transaction frees its space after an h
   expect(await it.garbage()).toBe(0)
   it.nowMs += 1
   expect(await it.garbage()).toBe(2)
-  // The sender goes on after all.
+  // The sender resumes after all.
   await it.store('c/1', 'three')
   expect(await it.garbage()).toBe(2)
 })

@@ -36,7 +36,7 @@ export function readLines<T>(name: string): T[] {
   return lines.slice(0, -1).map((line) => JSON.parse(line))
 }
 
-/** Writes a further file of JSON lines. */
+/** Writes an additional file of JSON lines. */
 export function recordLines(kind: 'samples' | 'log', lines: readonly unknown[]): void {
   const name = `${kind}-${fixtureNames(kind).length + 1}.jsonl`
   const text = lines.map((line) => `${JSON.stringify(line)}\n`).join('')

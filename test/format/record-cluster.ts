@@ -39,7 +39,7 @@ export interface ClusterFacts {
 /** The fixture is opened for years, and nothing in it may expire. */
 const CENTURY = '36500d'
 
-/** So many different chunks, which take no room in an archive. */
+/** Returns `count` distinct chunks, which compress to almost nothing in an archive. */
 const chunks = (count: number, first: number) =>
   Buffer.concat(Array.from({ length: count }, (_, at) => Buffer.alloc(2 ** 18, first + at)))
 

@@ -1,7 +1,7 @@
 /**
  * `npm run fuzz -- [--seconds N] [--seed S] [--first NUMBER]`
  *
- * Attacks a real node with random and damaged frames, and watches that it goes on. See
+ * Attacks a real node with random and damaged frames, and checks that it keeps running. See
  * docs/internals/hacking.md.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -58,7 +58,7 @@ const counts = new Map<string, number>()
 const attackers: ChildProcess[] = []
 
 /**
- * Resolves with the first attack. A process that ends is replaced, and goes on with the next one.
+ * Resolves with the first attack. If a process exits, a new one continues with the next attack.
  */
 function startAttacker(at: number, from: number): Promise<void> {
   const args = [join(import.meta.dirname, 'attacker.mjs'), addr, String(seed), String(from)]

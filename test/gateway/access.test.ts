@@ -220,7 +220,7 @@ test('1,000 failed logins don’t lock out a user, and each address can fail onl
   expect(tried).toBe(10)
   limits.attempt('mira', '::ffff:192.168.1.5').succeeded()
   expect(() => limits.attempt('mira', '192.168.1.6')).toThrow()
-  // Other people can log in all the same.
+  // Other people can still log in.
   limits.attempt('noor', '192.168.1.6').succeeded()
   nowMs += 60_000
   limits.attempt('mira', '192.168.1.6').succeeded()

@@ -30,7 +30,7 @@ const monitor = {
       sizeBytes: 100,
       underReplicated: 2,
       failuresTolerated: 1,
-      summary: 'Any 1 node may fail',
+      summary: 'The drive can tolerate the loss of 1 machine',
     },
   }),
   files: async () => 7,
@@ -77,7 +77,7 @@ test('admin: nodes, rebalances and a summary for scripts', async () => {
     bytes: 100,
     under_replicated: 2,
     failures_tolerated: 1,
-    summary: 'Any 1 node may fail',
+    summary: 'The drive can tolerate the loss of 1 machine',
     alerts: [{ level: 'warning', message: 'm' }],
   })
   expect((await fetch(`${url}/admin/nodes`)).status, 'without the token').toBe(401)

@@ -749,11 +749,15 @@ describe('upload', () => {
             yield { type: 'notice', code: 'X', message: 'm', path: '' }
             await delay(20)
           }
-          throw new DpsError('RESOURCE_EXHAUSTED', 'disk d1 is full', { hint: 'make room' })
+          throw new DpsError('RESOURCE_EXHAUSTED', 'disk d1 is full', { hint: 'free up space' })
         },
       },
     })
-    const expected = { code: 'RESOURCE_EXHAUSTED', message: 'disk d1 is full', hint: 'make room' }
+    const expected = {
+      code: 'RESOURCE_EXHAUSTED',
+      message: 'disk d1 is full',
+      hint: 'free up space',
+    }
     const post = () => fetch(`${url}/v1/content`, { method: 'POST', headers: auth(), body: BYTES })
     const first = await post()
     expect([first.status, await first.json()]).toMatchObject([429, { error: expected }])

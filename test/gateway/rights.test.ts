@@ -195,7 +195,7 @@ test('a reader can close a file that they opened as a writer, but cannot change 
       openedPath: '/a/b',
       client: { waits: 0 },
     }) as unknown as Handle
-  const editing = { handle, writable: handle, checkRoom: async () => {}, close: async () => {} }
+  const editing = { handle, writable: handle, checkQuota: async () => {}, close: async () => {} }
   const { url } = await startApi({ people, editing })
   const ranges = [{ offset: 7, data: new Uint8Array(1) }]
   const codes: string[] = []

@@ -497,7 +497,7 @@ describe('rpc: content methods', () => {
       files: {
         async *publishPaths() {
           yield { type: 'notice', code: 'X', message: 'm', path: '' }
-          throw new DpsError('RESOURCE_EXHAUSTED', 'disk d1 is full', { hint: 'make room' })
+          throw new DpsError('RESOURCE_EXHAUSTED', 'disk d1 is full', { hint: 'free up space' })
         },
       },
     })
@@ -507,7 +507,7 @@ describe('rpc: content methods', () => {
     await expect(iterator.next()).rejects.toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
       message: 'disk d1 is full',
-      hint: 'make room',
+      hint: 'free up space',
     })
   })
 })

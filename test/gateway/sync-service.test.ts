@@ -579,7 +579,7 @@ describe('a position', () => {
     await write(restored, 'other', 10)
     expect((await positionOf(restored)).index).toBeGreaterThan(lost.index)
     expect([await isInPast(restored, early), await isInPast(restored, lost)]).toEqual([true, false])
-    // As if the backup was made while the node ran, and its epoch went on afterwards.
+    // As if the backup was made while the node ran, and its epoch continued afterwards.
     expect(await isInPast(restored, { ...early, index: lost.index })).toBe(false)
     expect(await isInPast(restored, { ...early, clusterId: 'another' })).toBe(false)
 

@@ -137,7 +137,7 @@ test('an image that crashes the decoder gets no thumbnail, but the next image do
   expect(await thumbnails.get('good', jpeg())).toHaveLength(1)
   const unreachable = { ...jpeg(), begin: () => new Promise<void>(() => {}) }
   const leaving = new AbortController()
-  const waiting = thumbnails.get('on a node that is away', unreachable, leaving)
+  const waiting = thumbnails.get('on an offline node', unreachable, leaving)
   expect(await thumbnails.get('next', jpeg())).toHaveLength(1)
   leaving.abort()
   await expect(waiting).rejects.toThrow()

@@ -52,7 +52,7 @@ test('users log in with their passwords and see only their own folders', async (
   const password = 'correct horse battery'
   const ann = { name: 'ann', isNew: true, password, role: 'reader' as const, paths: ['/team'] }
   await peers[0]!.client.access.setUser(ann)
-  // A program that goes on with a removed token doesn't lock her out.
+  // A program that keeps using a removed token doesn't lock her out.
   const removed = { login: `ann:dps_0123456789_${'a'.repeat(43)}` }
   for (let at = 0; at < 30; at++) expect(await list('/', removed)).toBe(401)
   const login = `ann:${password}`

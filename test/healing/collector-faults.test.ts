@@ -71,8 +71,8 @@ test('a failed recount is retried before anything is freed', async () => {
 })
 
 /**
- * Returns a `meta/` with 600 rows in a sublevel. Ten of the first are in a table that is away until
- * `mend`.
+ * Returns a `meta/` with 600 rows in a sublevel. Ten of the first are in a table that is missing
+ * until `mend` is called.
  */
 async function metaWithHole(
   store: ChunkStore,

@@ -14,7 +14,7 @@ const MINUTE_MS = 60_000
 const GB = 1e9
 
 /**
- * Members: `a` answers and votes, `a*` is away and waited for, `a!` is away for too long, `(a)`
+ * Members: `a` is an online voter, `a*` is briefly offline, `a!` is offline for too long, `(a)`
  * doesn't vote, `a=` is full. Capital letters are part-time nodes. Extents of 1 GB: `ab?` is
  * confirmed on a and pending on b. `2abc` has slices on a, b and c, two of which are needed. `a!`
  * has a policy with one copy.
@@ -125,7 +125,7 @@ test.each([
   ],
   // `repair ls` lists nothing here, because the file has what its policy demands.
   [['a b c', 'a!'], '0: Some files have no redundancy: their policy keeps only one copy'],
-  // A removed node is no member.
+  // A removed node is no longer a member.
   [['a b', 'c'], '-1: Some files are lost: no machine has a complete copy'],
   [
     ['a b c*', '2cde'],

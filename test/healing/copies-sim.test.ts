@@ -1,9 +1,9 @@
 // @module-tag full
 /**
  * Random clusters with the real planner and commands, and a simulated disk for each node. Nodes are
- * lost for good, go away and return, join, are drained, and get new disks, while files are put and
- * removed. After each step, a checker that knows only the disks compares them with what the cluster
- * promises.
+ * permanently lost, go offline and return, join, are drained, and get new disks, while files are
+ * put and removed. After each step, a checker that knows only the disks compares them with what the
+ * cluster promises.
  */
 import { expect, test } from 'vitest'
 import { type Bug, CopiesSimulation } from './copies-simulation.js'
@@ -28,9 +28,9 @@ const BUGS: Record<Bug, string> = {
   releasesEarly: 'a former holder frees its bytes before the new ones have confirmed',
   confirmsEarly: 'a holder confirms before it has the bytes',
   countsPending: 'pending copies count as copies',
-  countsSilent: 'copies on nodes that are away count',
+  countsSilent: 'copies on offline nodes are counted',
   forgetsLosses: "a node whose disk was replaced doesn't report its losses",
-  neverReplaces: 'nodes that are away for good are never replaced',
+  neverReplaces: 'permanently lost nodes are never replaced',
   drainsAtOnce: 'a drained node frees its files at once',
   trustsSilentNodes: 'a drained node is released although the other holders are silent',
 }

@@ -51,7 +51,7 @@ export class CopiesSimulation {
   readonly #state = new NamespaceState()
   readonly #index = new ExtentIndex()
   readonly #nodes = new Map<string, SimNode>()
-  /** Nodes that are gone for good, and that nobody has removed from the cluster yet. */
+  /** Nodes that are permanently lost, but have not been removed from the cluster yet. */
   readonly #lost = new Map<string, NodeRecord>()
   readonly #files: string[] = []
   /** A cache of all extents. It is valid until the next command. */
@@ -208,7 +208,7 @@ export class CopiesSimulation {
     }
   }
 
-  /** Loses as many nodes for good as `status` allows. */
+  /** Permanently destroys as many nodes as `status` allows. */
   #lose(): string | undefined {
     const { failuresTolerated } = this.#health()
     const running = this.#all('online')

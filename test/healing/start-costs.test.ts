@@ -92,7 +92,7 @@ function memoryTable() {
   }
 }
 
-/** Without the check, which would mend a small store whatever else goes wrong. */
+/** Without the check, which would repair a small store and hide any other failure. */
 function withoutCheck(): void {
   const next = vi.spyOn(PlacementCheck.prototype, 'next')
   next.mockResolvedValue({ fileIds: [], isEnd: true })
@@ -166,8 +166,8 @@ test('placements: neither a restart nor a snapshot triggers a full comparison', 
 
 test.each([
   ['is restored from a backup', 0],
-  ['has another past of the same length', 1],
-  ['has another, longer past', 3],
+  ['has a different history of the same length', 1],
+  ['has a different, longer history', 3],
 ])('placements: everything is compared if the state %s', async (_, others) => {
   withoutCheck()
   const world = await NamespaceWorld.create()

@@ -76,7 +76,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
     },
   ],
   [
-    'a disk: its node goes on, and only the bytes of the disk are copied',
+    'a disk: its node keeps running, and only the bytes of the disk are copied',
     simulate('abcd', ['abc'], '', 'b'),
     {
       failed: [],

@@ -172,7 +172,7 @@ describe('start', () => {
     const second = await runCli(['start', ...FREE, '--data-dir', node.dataDir])
     expectError(second, 11)
     await healthy(node)
-    // Also when what it left for commands is gone: the lock tells.
+    // Even when `api.json` is missing, the lock shows that the node is running.
     rmSync(join(node.dataDir, 'api.json'))
     const third = await runCli(['start', ...FREE, '--data-dir', node.dataDir])
     expectError(third, 11)

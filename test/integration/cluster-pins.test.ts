@@ -15,7 +15,7 @@ test('publish --policy: a folder can be read after the loss of its publisher', a
   await writeRandomFile(join(folder, 'sub', 'small'), 10, 2)
   const published = await first.ok(['publish', '-rQ', folder, '--policy', '3-copies'])
   const cid = published.stdout.trim()
-  await eventually('any 2 nodes may fail', async () => {
+  await eventually('the loss of any 2 nodes is tolerated', async () => {
     const { stdout } = await second.ok(['stat', cid, '--json'])
     return JSON.parse(stdout).failuresTolerated === 2
   })

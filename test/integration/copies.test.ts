@@ -34,9 +34,13 @@ test('copies: any 1 of 3 nodes can be lost, even the one that received all files
   const cluster = await TestCluster.start(3)
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)
-  await eventually('2 nodes may fail', async () => (await failuresTolerated(second)) === 2, {
-    timeoutMs: 120_000,
-  })
+  await eventually(
+    '2 failures are tolerated',
+    async () => (await failuresTolerated(second)) === 2,
+    {
+      timeoutMs: 120_000,
+    },
+  )
   expect((await third.ok(['status'])).stdout).toMatch(
     /^The drive can tolerate the loss of 1 machine\. /,
   )

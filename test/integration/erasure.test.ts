@@ -55,7 +55,7 @@ test('erasure: with 4+2, everything is readable with any two of six nodes down',
   const isCoded = async () => (await placedBytes(second)) < 1.6 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 300_000 })
   const isSafe = async () => (await failuresTolerated(second)) === 2
-  await eventually('any two nodes may fail', isSafe)
+  await eventually('the loss of any two nodes is tolerated', isSafe)
 
   // Frees the whole copies, if the node is ready for it. Then only the slices can be read.
   for (const node of cluster.nodes) await node.run(['gc'])
@@ -137,7 +137,10 @@ test('erasure: a file that is larger than any node is stored, and a new node get
     return holders.includes(fourth.peerId)
   }
   await eventually('the new node has a slice', hasShare, { timeoutMs: 180_000 })
-  await eventually('any node may fail', async () => (await failuresTolerated(second)) === 1)
+  await eventually(
+    'the loss of any node is tolerated',
+    async () => (await failuresTolerated(second)) === 1,
+  )
   await first.kill('SIGKILL')
   await cluster.leader()
   await expectWhole(third, original)

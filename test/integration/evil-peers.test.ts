@@ -181,7 +181,7 @@ test('evil peers: a peer that never reads its responses uses only one window of 
       if (stream.status === 'open') stream.send(frame({ ...header, payload }))
     }
   }
-  // Its own work goes on meanwhile, and others are served.
+  // Meanwhile, the node continues its own work and serves other peers.
   await expectGood(await newContent(4 * MIB))
   expect(memory.stop() - before).toBeLessThan(GROWTH_BYTES_MAX)
   await healthy(victim)

@@ -62,7 +62,7 @@ async function check(node: TestNode): Promise<void> {
   const [pin] = (await output('pin', 'ls')).split(/\s+/)
   expect(await output('cat', pin!)).toBe('published')
   expect(await output('user', 'ls')).toContain('mira')
-  // And it goes on from there.
+  // The node also accepts new changes.
   await node.ok(['restore', '/b.txt'])
   expect(await output('cat', '/b.txt')).toBe('removed')
   await node.ok(['undo'])

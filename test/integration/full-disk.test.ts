@@ -126,7 +126,7 @@ test.skipIf(!CAN_MOUNT)('full disk: completely filled by another program', async
   const kept = new Kept()
   const first = await tryPublish(node, source, 920)
   kept.add(publishedOf(first.result.stdout).cid, first.hash)
-  // Thrown off when there is no room to open in.
+  // The ballast is deleted when there is not enough free space to open the store.
   const ballast = join(disk, 'dps', 'disk', 'ballast')
   await eventually(
     'the ballast is written',

@@ -175,7 +175,7 @@ test('history: blocks can be read, created and verified without a running node',
     [1, 1],
   ])
   expect((await node.ok(['history', 'verify'])).stdout).toBe(
-    'checked 2 blocks: all are intact\nthe cluster has all files of 2 kept states\n',
+    'checked 2 blocks: all are intact\nthe cluster has all files of 2 retained states\n',
   )
   const file = join(tempDir(), 'history.jsonl')
   await node.ok(['history', 'export', file])

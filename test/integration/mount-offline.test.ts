@@ -1,5 +1,5 @@
 // @module-tag full
-/** What stays readable in a mounted folder when the majority of the cluster is away. */
+/** What stays readable in a mounted folder when the majority of the cluster is offline. */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

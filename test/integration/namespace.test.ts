@@ -196,7 +196,7 @@ test('kill -9 during put: each file is complete or absent, and no chunks leak', 
     })
     await sleep(random() * 200)
     if (byNode) await node.kill('SIGKILL')
-    // Also after the end of its node, for which it would wait.
+    // Kill the command even if its node was killed, because it would wait for the node.
     command.kill('SIGKILL')
     await ended
     if (!told.includes('"summary"')) cut++

@@ -1,7 +1,7 @@
 /**
  * Builds a later release from these sources, as docs/internals/hacking.md tells a developer to make
- * one. Its files have a colour: a further field of a sealed record and of the API, with a command
- * and a method that set it.
+ * one. Its files have a colour: an additional field in a sealed record and in the API, with a
+ * command and a method that set it.
  */
 import { FEATURE_LEVEL } from '../../src/base/index.js'
 import { packageVersion } from '../../src/config/index.js'

@@ -50,7 +50,7 @@ function wipeMetadata(node: TestNode): void {
   }
 }
 
-/** The output of `history verify`, once the node has all kept states. */
+/** The output of `history verify`, once the node has all retained states. */
 async function verified(node: TestNode): Promise<string | false> {
   const { stdout } = await node.ok(['history', 'verify'])
   return !stdout.includes("doesn't have") && stdout
@@ -101,7 +101,7 @@ test('rebuild: all files are readable again after every node loses its metadata'
   }
   for (const [path, id] of ids) expect(await fileIdOf(cluster, a, path)).toBe(id)
 
-  // The chain goes on.
+  // New blocks extend the existing chain.
   await b.ok(['history', 'seal'])
   const after = await blocksOf(b)
   expect(after.length).toBe(before.length + 1)
@@ -138,7 +138,7 @@ test('rebuild: erasure coded and modified files are readable again, even with on
   }
   const isCoded = async () => (await storedBytes()) < 1.51 * sizeBytes
   await eventually('the whole copies are gone', isCoded, { timeoutMs: 180_000 })
-  // The large file gets a further segment, and shares the others with its earlier version.
+  // The large file gets an additional segment, and shares the others with its earlier version.
   const { edit } = cluster.client(cluster.nodes[3]!)
   const { handle } = await edit.openWrite({ client: 'test', path: '/folder/0' })
   const change = { offset: 66 * MIB + 5, data: randomBytes(4096) }

@@ -23,6 +23,6 @@ test('vault prune frees space in a full bucket, one pack at a time', async () =>
   await keepSnapshotsFor(node, '0')
   await backUp(node)
   provider.answer = ({ method, sizeBytes }) =>
-    method === 'PUT' && sizeBytes > MIB && s3Error(400, 'QuotaExceeded', 'no room')
+    method === 'PUT' && sizeBytes > MIB && s3Error(400, 'QuotaExceeded', 'no free space')
   expect((await prune(node)).freedBytes).toBeGreaterThan(1.5 * MIB)
 })

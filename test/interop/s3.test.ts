@@ -243,7 +243,7 @@ test('a WebDAV client can change files, and nothing else', async () => {
 
 test.skipIf(!has('litmus'))('WebDAV passes the litmus compliance suite', async () => {
   const options = { cwd: tempDir(), maxBuffer: 16 * 1024 * 1024 }
-  // With `-k`, it goes on after a failure. Its exit code is then that of the last group.
+  // With `-k`, it continues after a failure. Its exit code is then that of the last group.
   const { stdout } = await run('litmus', ['-k', ...(await davAccess())], options)
   expect(stdout.match(/^.*(FAIL|WARNING).*$/gm)).toBeNull()
   const passed = [...stdout.matchAll(/: (\d+) passed, 0 failed/g)].map(([, count]) => Number(count))

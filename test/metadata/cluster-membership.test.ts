@@ -48,10 +48,10 @@ test('membership: if a change fails, the previous membership stays in effect', a
   const { clusterId } = membership.current
   const changing = membership.swap(async () => {
     expect(open).toEqual([])
-    throw new Error('no room')
+    throw new Error('no free space')
   })
   // Other calls that need the replica wait until the change has failed or succeeded.
-  await Promise.all([expect(changing).rejects.toThrow('no room'), membership.open()])
+  await Promise.all([expect(changing).rejects.toThrow('no free space'), membership.open()])
   expect(open).toEqual([clusterId])
   expect(membership.current.clusterId).toBe(clusterId)
 })

@@ -226,7 +226,7 @@ describe('the next step', () => {
       { kind: 'demote', id: id('c') },
     ],
     [
-      'a voter that is offline for long makes room for another',
+      'a voter that has been offline for a long time is replaced by another',
       input('a* b* c* d', [...nodes('a b d'), { peerId: 'c', ...gone }]),
       { kind: 'demote', id: id('c') },
     ],

@@ -33,7 +33,7 @@ test('covered files: a base that has the versions of a removed bucket does not c
       { paths: ['/'] },
     )
   }
-  // Versions stay for a while after their bucket has been deleted for good.
+  // Versions stay for a while after their bucket has been permanently deleted.
   const empty = new NamespaceState()
   const later = filesOf(empty, empty.keys(''), state.keys(PREFIX.pastVersions))
   const paths: string[] = []

@@ -1,4 +1,4 @@
-/** Policies of folders: files inherit them, also when they exist already, are moved or restored. */
+/** Files inherit folder policies, even if they already exist, are moved or are restored. */
 
 import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'

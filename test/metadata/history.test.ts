@@ -499,7 +499,7 @@ test('history: a state with altered history is rejected, and the status reports 
   await seal(a, 3)
   const { lastIndex } = c.current.replica!.runner.status()
   for (const { peerId } of [a, b, c]) await nodes.stop(peerId)
-  // Two members change the first block together, while the third one is away.
+  // Two members change the first block together, while the third one is offline.
   for (const node of [a, b]) {
     await tamper(node, PREFIX.blocks, (key, note) => [key, note.replace('folders 1', 'folders 7')])
   }

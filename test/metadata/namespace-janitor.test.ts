@@ -291,7 +291,7 @@ describe('past versions', () => {
     await leaves(['locked', 'version', 'new', 'now'])
     state.timeMs += 10_000
     await leaves(['locked', 'version', 'now'])
-    // Under a quota, what only blocks need takes no room in the trash.
+    // Under a quota, data that only blocks need takes up no space in the trash.
     state.run({ type: 'setQuota', place: place('/'), limitBytes: 100 })
     for (const run of due.splice(0)) run()
     await eventually(

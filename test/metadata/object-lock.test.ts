@@ -1,4 +1,4 @@
-/** Nobody can delete a locked object of S3 for good, whatever the command. */
+/** No command can permanently delete a locked S3 object. */
 import { describe, expect, test } from 'vitest'
 import { contentOf, S3_LOCK_ATTRIBUTE, statEntry, versionsAt } from '../../src/metadata/index.js'
 import { ObjectDetails } from '../../src/wire/metadata/buckets.js'

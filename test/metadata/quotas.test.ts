@@ -64,7 +64,7 @@ test("only a file that exceeds a folder's quota is rejected", () => {
   expect(state.run({ type: 'copy', items }).items).toMatchObject([
     { message: '/a is full (the limit for its files is 10 B)' },
   ])
-  // A file that is replaced makes room for the new one.
+  // Replacing a file frees its space for the new one.
   expect(put('/a/1', 4)).toBe('OK')
   expect(usage('/a')).toMatchObject({
     files: { bytes: 9, entries: 3 },

@@ -46,7 +46,7 @@ test('set back: a member left behind by a restored majority keeps its history, a
   let c = await nodes.start('nodeC', first[2]!.root)
   const isAside = () =>
     c.cluster.problems().some(({ message }) => /stopped participating/.test(message))
-  await eventually('c steps aside', isAside)
+  await eventually('c fences itself', isAside)
   const { warnings } = await a.cluster.status()
   expect(warnings.map(({ message }) => message).join()).toContain('nodeC has stopped participating')
   const { token } = await a.cluster.invite()

@@ -188,7 +188,7 @@ test('mount: a file whose changes failed can be reopened, and has its old conten
 
 test('mount: with a quota, closing a small file reports that there is no free space', async () => {
   const openWrite = { ...NEW, file: { ...NEW.file, hasQuota: true } }
-  const writeFile = new DpsError('RESOURCE_EXHAUSTED', 'no room in /')
+  const writeFile = new DpsError('RESOURCE_EXHAUSTED', 'no free space in /')
   const { files, create } = mountOf({ openWrite, writeFile })
   const { file } = await create('a', WRITE_ONLY)
   await expect(files.flush(file)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })

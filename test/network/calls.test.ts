@@ -87,7 +87,7 @@ test('calls: a small request may overtake an earlier large one', async () => {
 
 test('calls: an error keeps its reason, unless it would appear to refer to the caller’s own node', async () => {
   const { server, calls } = await pair({
-    full: () => Promise.reject(new DiskFullError('no room')),
+    full: () => Promise.reject(new DiskFullError('no free space')),
     stopping: () => Promise.reject(new DpsError('UNAVAILABLE', 'bye', { reason: 'NODE_STOPPING' })),
     newer: () => Promise.reject(new DpsError('ABORTED', 'no', { reason: 'NEWER' as never })),
   })

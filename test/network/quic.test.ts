@@ -89,7 +89,7 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
     // The DHT of the first peer may dial again, and take the only place back before this call
     // returns.
     await second.host.connect(full.addr).catch(() => {})
-    await eventually('the first connection has made room', () => oldest.status !== 'open')
+    await eventually('the first connection has been evicted', () => oldest.status !== 'open')
   })
 
   test('in a private cluster, only members take part in the DHT', async () => {

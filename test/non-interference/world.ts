@@ -242,8 +242,8 @@ export class World {
     // The user may have replaced the folder, which ends a link.
     this.links.view = (await access.createToken({ share: 'view', paths: ['/home'] })).secret
     this.names.push(this.links.view)
-    // A folder with the same files in both clusters, and another past in each. That past has the
-    // same size, because a quota counts it.
+    // A folder with the same files in both clusters, but a different history in each. Both
+    // histories have the same size, because they count towards a quota.
     const gift = `/${this.side === 0 ? 'away' : 'zoo'}/gift-${round}-${this.side}`
     await this.#put(`${gift}/a.txt`, CONTENTS[2 + this.side]!)
     await this.#put(`${gift}/${SECRET_NAMES[this.side]}`, CONTENTS[2]!)

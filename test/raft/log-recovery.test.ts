@@ -147,7 +147,7 @@ describe('log recovery: the witnesses', () => {
   })
 
   test('log recovery: without a record of the vote, or with two different ones, the vote is lost', () => {
-    const lost = { code: 'DATA_LOSS', hint: expect.stringContaining('join') }
+    const lost = { code: 'DATA_LOSS', hint: expect.stringContaining('add it again') }
     const cases: Partial<Found>[] = [
       { hardState: 'damaged', promises: undefined },
       { hardState: 'missing', promises: undefined },

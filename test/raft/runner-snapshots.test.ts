@@ -80,7 +80,7 @@ test('an interrupted transfer resumes', async () => {
   const world = await World.of(3, SMALL_LOG)
   const id = await behind(world, 60)
   world.onStep = (_node, name) => {
-    // Interrupt the transfer at every fourth piece, also after each reconnection.
+    // Interrupt the transfer at every fourth piece, even after reconnecting.
     if (name === 'transfer.piece' && world.pieces % 4 === 3) {
       world.isolate(id)
       world.onStep = () => {}
@@ -125,7 +125,7 @@ test('a transfer that the receiver rejects is retried with increasing backoff', 
   world.onStep = async (node, name) => {
     if (node !== id || name !== 'machine.install') return
     atMs.push(world.time.monotonicMs())
-    throw new DpsError('RESOURCE_EXHAUSTED', 'no room')
+    throw new DpsError('RESOURCE_EXHAUSTED', 'no free space')
   }
   world.cut.clear()
   await world.run(5_000)

@@ -260,7 +260,7 @@ test('a leader that lost its majority reports an unknown outcome', async () => {
   const error = await world.error(leader.runner.propose(bytes('lost')))
   expect(error).not.toBeInstanceOf(NotLeaderError)
   expect(codeOf(error)).toBe('UNAVAILABLE')
-  expect((error as DpsError).message).toContain('unknown')
+  expect((error as DpsError).message).toContain('may or may not')
   expect(leader.runner.status().role).toBe('follower')
   // The command stays lost after the other members have continued.
   expect(await world.value(world.propose('next'))).toBe('did next')
@@ -365,7 +365,7 @@ test('after a disk error, the replica stops and reports the reason', async () =>
   }
   const error = await world.error(leader.runner.propose(bytes('x')))
   expect(codeOf(error)).toBe('UNAVAILABLE')
-  expect((error as DpsError).message).toContain('unknown')
+  expect((error as DpsError).message).toContain('may or may not')
   world.filter = (message) => {
     sent = [...sent, message]
     return true

@@ -1,5 +1,5 @@
 /**
- * Reading an erasure coded extent from its holders, some of which are away or too busy to answer.
+ * Reading an erasure coded extent when some of its holders are offline or too busy to respond.
  */
 import { randomBytes } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
@@ -298,7 +298,7 @@ test('sliced extents: the error for a lost file lists the offline nodes, but no 
 
   const error = new DpsError('DATA_LOSS', 'the file is lost', { hint: 'put it again' })
   const alone = open({ ...network, whyUnreadable: async () => ({ away: [], error }) })
-  await expect(alone.fetch(ref), 'no member is away').rejects.toMatchObject({
+  await expect(alone.fetch(ref), 'no member is offline').rejects.toMatchObject({
     message: 'the file is lost',
     hint: 'put it again',
   })

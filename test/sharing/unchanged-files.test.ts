@@ -148,8 +148,8 @@ test('an interrupted publish: its chunks are kept until the next publish has pin
   onTestFinished(() => collector.stop())
   const collected = async () => (await collect(collector.collect())).at(-1)
   later(10_000)
-  store.failure = new DpsError('UNAVAILABLE', 'the disk is away')
-  await expect(publish()).rejects.toThrow('the disk is away')
+  store.failure = new DpsError('UNAVAILABLE', 'the disk is not mounted')
+  await expect(publish()).rejects.toThrow('the disk is not mounted')
   const leased = [{ purpose: 'publish', subject: folder, isRunning: false }]
   expect(await collected()).toMatchObject({ chunks: 0, leased })
   store.failure = undefined

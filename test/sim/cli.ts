@@ -37,7 +37,7 @@ if (values.help) {
   --files         files and their copies, with an agreement that never fails
   --sync          three devices that sync a folder
   --vaults        backups and cold files, in an S3 store that fails
-  --keep          goes on after failures, to count them
+  --keep          continues after failures in order to count them
   --log           tells what happens, step by step, on stdout
   --trace FILE    writes the cores' transitions as NDJSON (the vocabulary of etcd's TLA+ trace validation)
   --workers W     processes (one per core)

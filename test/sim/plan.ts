@@ -64,8 +64,8 @@ export interface Plan {
   /** Mean time for a state machine to apply a batch. */
   applyMs: number
   /**
-   * If set, the real membership worker runs on each machine and replaces a voter that was away for
-   * this long. Otherwise only the operator changes the members.
+   * If set, the real membership worker runs on each machine and replaces a voter that has been
+   * offline for this long. Otherwise only the operator changes the members.
    */
   replaceAfterMs?: number
 }

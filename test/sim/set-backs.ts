@@ -12,7 +12,7 @@ import type { Checks } from './checks.js'
 import type { DurableLog } from './log-store.js'
 
 interface SetBack {
-  /** The logs that the member had before each set-back. */
+  /** The logs that the member had before each rollback. */
   former: DurableLog[]
   isShown: boolean
 }
@@ -35,7 +35,7 @@ export class SetBacks {
     this.#members.set(id, { former, isShown: false })
   }
 
-  /** Whether this member still lacks something that it had before a set-back. */
+  /** Whether this member is still missing something that it had before a rollback. */
   has(id: NodeId): boolean {
     return this.#of(id) !== undefined
   }
@@ -68,7 +68,7 @@ export class SetBacks {
   /** Called after each step of a core. */
   stepped({ id, role, setBacks, diverged }: RaftState): void {
     if (!this.#checks.isExcused) {
-      this.#checks.must(!diverged, 'asserts', () => `${id} has stepped aside for no reason`)
+      this.#checks.must(!diverged, 'asserts', () => `${id} has fenced itself for no reason`)
       const hasReason = setBacks === 0 || this.#ever.has(id)
       this.#checks.must(hasReason, 'asserts', () => `${id} believes wrongly that it was set back`)
     }

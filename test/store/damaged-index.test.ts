@@ -148,7 +148,7 @@ test('a repaired region lists no record that the next start will clear', async (
 })
 
 test.each(MERGED_KINDS)(
-  'damaged index: scrubbing finds the record, also after LevelDB has rewritten the table: %s',
+  'damaged index: scrubbing finds the record, even after LevelDB has rewritten the table: %s',
   async (damage) => {
     const store = await open(await mergedDisk(damage))
     expect(await store.recount(NO_PAUSE)).toBe(true)

@@ -8,7 +8,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 import { damageOnDisk, openStore } from './level-support.js'
 
-/** A node with its own disk and further ones. */
+/** A node with its own disk and additional disks. */
 async function several(
   count: number,
   runBytes?: number,

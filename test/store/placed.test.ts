@@ -145,7 +145,7 @@ test('placed: objects from a former cluster are kept until released, even after 
   const [one, two] = [await it.file('one'), await it.file('two')]
   await it.references.place([one, two])
   await it.references.unplace([one], { former: 'c1' })
-  // A content that was never here is not kept either: its manifest could never be counted.
+  // A file that was never stored here is not kept either: its manifest could never be counted.
   const never = cidOf('manifest', sha256(new Uint8Array(1)))
   await it.references.unplace([two, never], { former: 'c2' })
   expect(await all(it.references.placed())).toEqual([])

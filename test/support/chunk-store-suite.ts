@@ -316,7 +316,7 @@ export function chunkStoreSuite(name: string, open: () => Promise<StoreUnderTest
       expect((await store.get(chunk.digest))!.bytes.length).toBe(1000)
     })
 
-    scenario('a chunk that is put while it goes is stored anew', async ({ store }) => {
+    scenario('a chunk that is put while it is being deleted is stored again', async ({ store }) => {
       const chunk = randomChunk()
       await store.put([chunk])
       await store.barrier()

@@ -83,7 +83,7 @@ export function stateStoreSuite(name: string, make: () => StateStore): void {
     expect(await pageOf(state)).toEqual(['a=2', 'b=2', 'c=2'])
   })
 
-  scenario('cursors reach the end, also when pages are cut short by size', async (state) => {
+  scenario('cursors reach the end, even when pages are cut short by size', async (state) => {
     const value = new Uint8Array(200 * 1024)
     const names = Array.from({ length: 20 }, (_, at) => `k${String(at).padStart(2, '0')}`)
     await state.write(names.map((each) => ({ key: key(each), value })))

@@ -191,7 +191,7 @@ export class TestCluster {
   }
 }
 
-/** The cluster's own housekeeping goes on while it is asked. */
+/** The cluster's own housekeeping continues while it is being queried. */
 const SLACK = 2
 
 /** Nodes on other hosts accept only TLS. */

@@ -32,10 +32,10 @@ test('a problem is notified promptly, once, and again if it persists', async () 
   expect(await during(MINUTE_MS, {})).toEqual([])
   expect(await during(4 * HOUR_MS, ASKING)).toEqual(['“docs” is waiting for your answer: why'])
   expect(await during(HOUR_MS, ASKING)).toHaveLength(1)
-  const problems = [{ path: 'b', reason: 'no room' }]
+  const problems = [{ path: 'b', reason: 'no free space' }]
   const rest = { conflictCount: 1, conflicts: ['a'], problemCount: 2, problems }
   expect(await during(DAY_MS, rest)).toEqual([
-    "“docs” has 1 conflict copy: a|“docs” has 2 files that can't be synced: b: no room",
+    "“docs” has 1 conflict copy: a|“docs” has 2 files that can't be synced: b: no free space",
   ])
 })
 

@@ -163,7 +163,7 @@ test.for<
     'a~/ a~/b/',
   ],
   [
-    'gives an interim name up for good',
+    'permanently gives up an interim name',
     {},
     ['.dps-moving-1=1', '.dps-moving-1=2', '-.dps-moving-1'],
     'dps-moving-1~=2',

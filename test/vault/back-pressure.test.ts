@@ -1,5 +1,5 @@
 // @module-tag full
-/** Writes that are larger than the disks, and what they meet when no room can be made. */
+/** Writes that are larger than the disks, and how they fail when no space can be freed. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { FailedContents } from '../../src/vault/tasks/tiering.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'

@@ -198,7 +198,7 @@ test('a prune of a full vault proceeds pack by pack, or reports how much free sp
   await home.ok('vault run')
   const takeUpTo = (bytesMax: number) => {
     provider.answer = ({ method, sizeBytes }) =>
-      method === 'PUT' && sizeBytes > bytesMax && s3Error(400, 'QuotaExceeded', 'no room')
+      method === 'PUT' && sizeBytes > bytesMax && s3Error(400, 'QuotaExceeded', 'no free space')
   }
   takeUpTo(0.25 * MIB)
   const { stderr } = await home.run('vault prune')

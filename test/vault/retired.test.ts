@@ -82,7 +82,7 @@ async function moveToCopy(home: Home): Promise<void> {
 }
 
 const FIRST_TASKS: [string, (home: Home) => Promise<unknown>][] = [
-  ['a cooling', coolAnother],
+  ['offloading', coolAnother],
   ['a backup', (home) => home.run('vault run')],
   ['a forced prune', (home) => home.run('vault prune --force --yes')],
 ]
@@ -161,7 +161,7 @@ test('a full vault can move, even if its catalog lists pruned packs', async () =
   await home.ok('vault run')
   const packs = home.objects('packs').length
   vi.spyOn(FolderStore.prototype, 'put').mockRejectedValue(
-    new StoreFullError('full', { cause: undefined, remedy: 'make room' }),
+    new StoreFullError('full', { cause: undefined, remedy: 'free up space' }),
   )
   await home.run('vault prune')
   expect(home.objects('packs').length).toBeLessThan(packs)
@@ -220,7 +220,7 @@ test.each(['read back', 'retired'])(
       return hide.apply(this, call)
     })
     await home.ok('purge /files/purged --force')
-    await eventually('the set-back', () => isSetBack)
+    await eventually('the rollback', () => isSetBack)
     await home.run('vault prune')
     await expectMended(home)
   },
@@ -284,7 +284,7 @@ test('without a loss, the queue needs no survey, and the next prune deletes it',
   unlock()
   await coolAnother(home)
   await home.ok('vault run')
-  expect(existsSync(pack!), 'a cooling may not have listed the replacement').toBe(true)
+  expect(existsSync(pack!), 'an offloading task may not have listed the replacement').toBe(true)
   await home.ok('vault prune')
   expect(existsSync(pack!)).toBe(false)
   expect(surveys).toHaveBeenCalledOnce()

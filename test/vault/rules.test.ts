@@ -354,12 +354,12 @@ test('the search for objects that predate the overflow resumes where it left off
       clock: { now: () => state.timeMs },
     },
     view: async () => state,
-    note: vi.fn(),
+    commit: vi.fn(),
   }
   await dateUnlisted(turn as never)
   const isListed = (text: string) => contentOf(state, fileId(text))!.usedAtMs !== undefined
   expect(texts.map(isListed)).toEqual([false, false, true, true])
-  expect(turn.note.mock.calls).toMatchObject([[{ datedPolicies: ['*'], datedUntil: undefined }]])
+  expect(turn.commit.mock.calls).toMatchObject([[{ datedPolicies: ['*'], datedUntil: undefined }]])
 })
 
 test('a restore is tested after a day, then every 30 days, and immediately after a wrong date', () => {

@@ -63,7 +63,7 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   await page.getByRole('button', { name: 'Take studio offline' }).click()
   await page.getByText('The other nodes have detected the failure').waitFor()
   expect(await barriers(page)).toEqual([])
-  // Work goes on meanwhile.
+  // The drive remains usable in the meantime.
   await putFiles(attic!, { '/c.txt': 'c' })
   await page.getByRole('link', { name: 'History' }).click()
   await page.getByRole('button', { name: 'Save current state' }).click()

@@ -137,7 +137,7 @@ test('changed files: small changes stay small on every node, and the file surviv
   const [image, copy] = [await it.stat(), await it.stat('/copy')]
   expect(copy.entry!.cid).toBe(image.entry!.cid)
 
-  // An open file goes on although the version that it has opened is freed. Some of its chunks must
+  // An open file stays readable even after its version has been freed. Some of its chunks must
   // be calculated.
   await first.client.versions.setUndoWindow({ windowMs: 0 })
   await first.client.namespace.removePath({ path: '/copy' })

@@ -1,5 +1,5 @@
 // @module-tag full
-/** The background job that writes extents and files anew, with manual time. */
+/** The background job that rewrites extents and files, tested with a manual clock. */
 
 import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -141,14 +141,14 @@ describe('rewriter: extents', () => {
     }
   })
 
-  test.each(['is away', 'fails'])(
+  test.each(['is offline', 'fails'])(
     'slices are not released in favour of a single copy because every other node %s',
     async (what) => {
       const { it, node, settle, look, codeOf, apply } = await cluster()
       const cid = await putBytes(node, '/a', randomBytes(6 * MIB, 1), { policy: '2+1' })
       await apply('/a', '3-copies')
       const { others, onStore } = it
-      if (what === 'is away') it.others = others.map((each) => ({ ...each, isOnline: false }))
+      if (what === 'is offline') it.others = others.map((each) => ({ ...each, isOnline: false }))
       else it.onStore = () => Promise.reject(new DpsError('UNAVAILABLE', 'it has crashed'))
       await settle()
       expect(codeOf(cid)).toBe('2+1')

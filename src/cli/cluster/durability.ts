@@ -162,7 +162,7 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
   const { peerId: self, name } = await client.node.id({}, { signal })
   if (node === name || (node.length >= PREFIX_CHARS_MIN && self.startsWith(node))) {
     throw new DpsError('FAILED_PRECONDITION', 'a node cannot remove itself', {
-      hint: 'use: dps-node cluster leave',
+      hint: 'to leave the cluster, run: dps-node cluster leave',
     })
   }
   let hasBegunDrain = false

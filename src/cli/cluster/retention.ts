@@ -66,19 +66,21 @@ export function contentsJson(contents: CheckSealedContentsResponse) {
 
 /**
  * Summarizes whether the files in the retained states can be restored, for example `2 files in 1 of
- * 3 kept states can't be restored: 2 deleted`.
+ * 3 retained states can't be restored: 2 deleted`.
  */
 export function contentsLine(contents: CheckSealedContentsResponse): string {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
   const unread =
-    unreadStates === 0 ? '' : `; this node doesn't have ${count(unreadStates, 'kept state')} yet`
+    unreadStates === 0
+      ? ''
+      : `; this node has not yet fetched ${count(unreadStates, 'retained state')}`
   if (states === 0) return unreadStates === 0 ? 'no state has been sealed yet' : `unknown${unread}`
   if (incompleteStates === 0)
-    return `the cluster has all files of ${count(states, 'kept state')}${unread}`
+    return `the cluster has all files of ${count(states, 'retained state')}${unread}`
   const causes = Object.entries({ lost, deleted, purged })
     .filter(([, files]) => files > 0)
     .map(([cause, files]) => `${grouped(files)} ${cause}`)
-  const where = `${grouped(incompleteStates)} of ${count(states, 'kept state')}`
+  const where = `${grouped(incompleteStates)} of ${count(states, 'retained state')}`
   return `${count(lost + deleted + purged, 'file')} in ${where} can't be restored: ${causes.join(', ')}${unread}`
 }
 

@@ -20,7 +20,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'Replaced and removed files are restored, moved files are moved back, and added files go to the trash.',
     'After a change that cannot be undone ("purge", "trash empty", or a change in a folder without a trash), you must give a path. Use the path shown by "trash ls", even if its folder has since been renamed.',
     'Changes that keep no earlier version are skipped: chmod in a mount, "policy apply", and files that "put" reports as updated.',
-    'If a path was changed again through another node, it is left alone, and the output shows the number to pass to --change.',
+    'Paths that were later changed through another node are skipped. The output shows the number of that change, which you can undo with --change.',
   ],
   restore: [
     'To restore everything to an earlier point in time, see "history restore". To restore files from an off-site backup, see "vault restore".',

@@ -113,8 +113,8 @@ export class GarbageSearch {
   }
 
   /**
-   * Brings the groups up to date. Reads only the chunks that are new or whose reason for being kept
-   * no longer applies.
+   * Updates the grouping of unreferenced chunks by their reason for being kept. Reads only the
+   * chunks that are new or whose reason no longer applies.
    *
    * @returns false if it stopped early, in which case call it again after freeing the garbage
    * @throws DATA_LOSS if a referenced manifest cannot be read, because its children are then

@@ -56,7 +56,7 @@ export function withReferenceCount(
 ): PolicyReferences[] {
   const before = policies.find((each) => each.policy === policy)?.references ?? 0
   const references = before + by
-  assert(references >= 0, `a content has no reference under the policy '${policy}'`)
+  assert(references >= 0, `the content has no reference under the policy '${policy}'`)
   const others = policies.filter((each) => each.policy !== policy)
   if (references === 0) return others
   const at = others.findIndex((each) => each.policy > policy)

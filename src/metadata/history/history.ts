@@ -483,7 +483,7 @@ export class History {
     if (ending.length > 0 && !force) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `${ending.length} of the states kept in the history would expire now`,
+        `this change would immediately expire ${ending.length} of the retained states`,
         {
           hint: 'nothing was changed; an admin can force it',
         },

@@ -44,7 +44,7 @@ export class ClusterMembers {
   }
 
   /**
-   * Checks whether a peer is a member, which this node always is. The peer id must have been
+   * Checks whether a peer is a member. Always true for this node. The peer id must have been
    * authenticated by the connection.
    */
   isMember(peerId: string): boolean {

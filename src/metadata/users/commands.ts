@@ -320,7 +320,7 @@ const countGuestFile = defineCommand({
   audit: null,
   apply: ({ view }, { id, sizeBytes, isTakenBack }) => {
     const link = readToken(view, id)
-    if (link === undefined) throw new DpsError('NOT_FOUND', 'this link has expired or was revoked')
+    if (link === undefined) throw new DpsError('NOT_FOUND', 'this link is no longer valid')
     if (!isTakenBack) checkLinkQuota(link, sizeBytes)
     const { usedBytes, usedFiles } = linkQuota(link)
     const by = isTakenBack ? -1 : 1

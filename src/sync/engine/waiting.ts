@@ -51,7 +51,7 @@ export class FailedItems {
   }
 
   /**
-   * Starts a new pass, and releases the failed items that have changed or whose retry delay has
+   * Starts a new pass. Failed items can be retried if they have changed or their retry delay has
    * elapsed.
    */
   beginPass(tree: SyncTree): void {

@@ -61,7 +61,7 @@ test.each([
   [{ Action: undefined }, 'Action is missing'],
   [{ Action: ['s3:GetObject', 's3:GetObjectVersion'] }, 's3:GetObjectVersion can'],
   [{ Resource: 'arn:aws:s3:::site2/*' }, 'site2'],
-  [{ Resource: 'arn:aws:s3:::site/*.jpg' }, '*.jpg has'],
+  [{ Resource: 'arn:aws:s3:::site/*.jpg' }, '*.jpg contains'],
   [{ Resource: 'arn:aws:s3:::site' }, 'allows nothing'],
   [{ Condition: { IpAddress: { 'aws:SourceIp': '10.0.0.0/8' } } }, 'has IpAddress'],
   [{ Condition: { StringLike: { 'aws:Referer': 'a*' } } }, 'has aws:Referer'],

@@ -60,17 +60,17 @@ export const MEMBER_BUGS: readonly Bug[] = [
       'if (after.length === 0) return undefined',
     ),
     by: 'liveness',
-    scenario: 'a member leaves while another one is away',
+    scenario: 'a member leaves while another one is offline',
   },
   {
     name: 'the worker never replaces a voter',
-    story: 'A voter that is gone for good keeps its vote, so the next failure stops the cluster.',
+    story: 'A permanently lost voter keeps its vote, so the next failure stops the cluster.',
     patches: patch(
       'metadata/cluster/plan.ts',
       'nowMs - stateSinceMs >= replaceAfterMs',
       'nowMs - stateSinceMs >= 1e15',
     ),
     by: 'liveness',
-    scenario: 'five nodes join, and one is lost for good',
+    scenario: 'five nodes join, and one is permanently lost',
   },
 ]

@@ -308,7 +308,7 @@ export const REPLICATION_BUGS: readonly Bug[] = [
   },
   {
     name: 'a transfer that never ends',
-    story: 'The target of a transfer is away, and proposals wait for it for ever.',
+    story: 'The target of a transfer is offline, and proposals wait for it forever.',
     patches: patch(
       'raft/core/leader.ts',
       '    leadership.transferee = undefined\n  }\n  if (state.heartbeatElapsed',

@@ -251,8 +251,8 @@ export class Checker {
    *
    * @param nodes the number of nodes that can have copies
    * @param gone.removed nodes that are no longer members
-   * @param gone.lost these, and members that are offline or gone for good. A command may drop their
-   *   copies
+   * @param gone.lost these, and members that are offline or permanently lost. A command may drop
+   *   their copies
    * @returns what is wrong with the changes
    */
   beforeCommand(

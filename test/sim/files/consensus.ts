@@ -88,7 +88,7 @@ export class Consensus {
     for (const replica of this.replicas.values()) replica.leaderChanged()
   }
 
-  /** Members that were away learn what they have missed, also if nothing new happens. */
+  /** Members that were offline catch up on what they missed, even if nothing new happens. */
   heartbeat(): void {
     this.elect()
     this.clocks?.ping()

@@ -23,7 +23,7 @@ export class Life {
   /** Like the promise, but rejects if the process ends first. */
   race<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const lost = () => reject(new DpsError('UNAVAILABLE', 'the node is away'))
+      const lost = () => reject(new DpsError('UNAVAILABLE', 'the node is offline'))
       if (this.isOver) lost()
       this.#waiting.add(lost)
       work.then(resolve, reject).finally(() => this.#waiting.delete(lost))

@@ -290,7 +290,7 @@ export class SimNode {
       nodes: () =>
         nodesOf({ ...vaults?.metadataParts, members: members as never, reports }, host, peerId),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
-      // Each change opens its file anew, so it needs no reports.
+      // Each change reopens its file, so it needs no reports.
       feed: { read: async function* () {} } as never,
       history: undefined as never,
       memberKeys: undefined as never,
@@ -383,7 +383,7 @@ export class SimNode {
       await raceSignal(delay(random.exponential(1)), signal)
       await life.check()
       if (consensus.isConnected(this.peerId, to)) return
-      throw new DpsError('UNAVAILABLE', `${to} is away`)
+      throw new DpsError('UNAVAILABLE', `${to} is unreachable`)
     }
     await trip()
     const { process } = nodes.get(to)!

@@ -110,7 +110,7 @@ class FilesRun {
   readonly #consensus: Consensus
   readonly #checker: Checker
   readonly #nodes = new Map<string, SimNode>()
-  /** Nodes that are gone for good. */
+  /** Nodes that are permanently lost. */
   readonly #lost = new Set<string>()
   /** Pairs of nodes that can't reach each other. */
   readonly #cuts = new Set<string>()
@@ -583,7 +583,7 @@ class FilesRun {
     return leader.process.durability.copies.health()?.failuresTolerated ?? 0
   }
 
-  /** Loses as many nodes for good as the cluster says that it can lose. */
+  /** Permanently destroys as many nodes as the cluster claims it can lose. */
   #lose(): void {
     const spare = this.#spare()
     const answering = this.#consensus.records.filter(({ state }) => state === 'online')
@@ -591,7 +591,7 @@ class FilesRun {
     const count = Math.min(spare, able.length - 1, this.#random.between(1, 2))
     if (count < 1) return
     const lost = this.#random.shuffle(able).slice(0, count)
-    this.#log(`${lost.map(({ peerId }) => peerId)} are lost for good; ${spare} may fail`)
+    this.#log(`${lost.map(({ peerId }) => peerId)} are permanently lost; tolerated: ${spare}`)
     this.#expectLoss(count)
     for (const node of lost) {
       this.#lost.add(node.peerId)
@@ -1039,7 +1039,7 @@ class FilesRun {
 
   /**
    * Some extents never get complete after a surge. The files in them that are left get their copies
-   * all the same.
+   * anyway.
    */
   #settleOnDisks(): void {
     const { world } = this

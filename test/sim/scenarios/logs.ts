@@ -276,7 +276,7 @@ const restoredEntries = (name: string, flushDelayMs: number): Scenario => ({
 const healing: Scenario = {
   name: 'healing without a majority',
   story:
-    'One of three nodes is away, and one lost its log. The remaining two must wait without sending many messages.',
+    'One of three nodes is offline, and one lost its log. The remaining two must wait without sending many messages.',
   run(stage) {
     const leader = stage.leader()
     const [away, damaged] = stage.others(leader)

@@ -206,7 +206,8 @@ const handOver: Scenario = {
 
 const nobodyThere: Scenario = {
   name: 'a transfer to an absent node',
-  story: 'The target of a transfer is away. The leader must stop waiting and accept writes again.',
+  story:
+    'The target of a transfer is offline. The leader must stop waiting and accept writes again.',
   run(stage) {
     const leader = stage.leader()
     const [target] = stage.others(leader)

@@ -129,7 +129,7 @@ function mustSettle(stage: Stage, people: People, withinMs = 20_000): void {
 }
 
 const growing: Scenario = {
-  name: 'five nodes join, and one is lost for good',
+  name: 'five nodes join, and one is permanently lost',
   story: 'The worker makes joined nodes voters, and replaces a voter that stays away.',
   plan: { voters: 1, spares: 5, replaceAfterMs: 2_000 },
   run(stage) {
@@ -183,7 +183,7 @@ const everybodyLeaves: Scenario = {
 }
 
 const leavingTooEarly: Scenario = {
-  name: 'a member leaves while another one is away',
+  name: 'a member leaves while another one is offline',
   story:
     'Without it, the remaining voters would have no majority. So it stays until the other is back.',
   plan: { voters: 1, spares: 2, replaceAfterMs: 60_000 },

@@ -285,7 +285,7 @@ export class Device {
     }
   }
 
-  /** Also after a restore: a receipt whose position is in the past allows deleting its file. */
+  /** Even after a restore, a receipt whose position is in the past allows deleting its file. */
   #checkReceipts(receipts: TrashReceipt[]): void {
     const { cluster } = this.#world
     this.#receipts = receipts

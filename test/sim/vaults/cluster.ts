@@ -135,7 +135,7 @@ export class SimCluster {
   }
 
   destroy(): void {
-    this.#components.journal.note('gone for good', this.name)
+    this.#components.journal.note('permanently lost', this.name)
     this.isGone = true
     for (const node of this.nodes.values()) void node.kill({ power: false })
   }

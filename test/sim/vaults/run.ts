@@ -196,7 +196,7 @@ class VaultsRun {
 
   /**
    * The new cluster raises an alert, which makes the user take the vault over. The former one
-   * mostly goes on.
+   * usually keeps running.
    */
   async #rebuild(former: SimCluster, vault: SimVault): Promise<void> {
     if (this.#started === CLUSTER_NAMES.length || !former.vault(vault.name)!.state.complete) return

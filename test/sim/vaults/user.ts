@@ -18,7 +18,7 @@ export interface UserComponents {
   contents: Contents
   vaults: readonly SimVault[]
   /**
-   * Whether all other clusters are gone for good. Only then does the user give up what they need.
+   * Whether all other clusters are permanently lost. Only then does the user give up their data.
    */
   isAlone(survivor: SimCluster): boolean
 }
@@ -114,7 +114,7 @@ export class User {
     const files = filesIn(cluster.state)
     const cold = files.filter(({ fileId }) => coldVaultOf(cluster.state, fileId) !== undefined)
     const { path } = this.#random.pick([...files, ...cold, ...cold, ...cold]) ?? {}
-    // Two changes at once would make a content that the checks don't know.
+    // Two changes at once would produce content that the checks don't know about.
     if (path === undefined || this.#isChanging) return
     this.#isChanging = true
     await this.#on(cluster, 'change', path, async ({ paths: { editing } }) => {

@@ -69,7 +69,7 @@ function Line({ link, nowMs, onRemove }: LineProps) {
       <span className="grow">
         <span className="cut what">{name}</span>
         <span className="cut caption">
-          {hasEnded ? 'This link has expired.' : describeLink(link)}
+          {hasEnded ? 'This link is no longer valid.' : describeLink(link)}
           {by}
         </span>
       </span>

@@ -241,7 +241,7 @@ export function changeReference(
 
 function existing(draft: LedgerDraft, fileId: FileId): ContentRecord {
   const content = draft.content(fileId)
-  assert(content !== undefined, 'an entry names a content that is not there')
+  assert(content !== undefined, 'an entry refers to a missing content record')
   return content
 }
 

@@ -29,7 +29,8 @@ export const mkdir = namespaceCommand({
 })
 
 function make(draft: NamespaceDraft, { place, attributes }: Pick<Mkdir, 'place' | 'attributes'>) {
-  const exists = () => new DpsError('ALREADY_EXISTS', `${pathOf(draft, place)} already exists`)
+  // The recorded logs of released versions contain this wording, so it can't change.
+  const exists = () => new DpsError('ALREADY_EXISTS', `${pathOf(draft, place)} exists`)
   if (place.names.length === 0) {
     directoryAt(draft, place)
     throw exists()

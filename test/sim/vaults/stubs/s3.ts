@@ -20,7 +20,7 @@ export class S3Client {
     const bucket = buckets.find(({ name }) => name === request.input.Bucket)!
     await life.check()
     abortSignal.throwIfAborted()
-    // A request that was sent arrives, also if its process has ended or given it up.
+    // A request that was sent still arrives, even if its process has exited or aborted it.
     return bucket.send(this.#process, request).finally(() => life.check())
   }
 
