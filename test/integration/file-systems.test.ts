@@ -213,7 +213,7 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
       )
       for (const marker of ['version.json', 'disk.json']) {
         const { stderr } = await accept(node)
-        const command = /again with: (echo .*)/.exec(stderr)?.[1]
+        const command = /recreate the file with: (echo .*)/.exec(stderr)?.[1]
         expect(command, stderr).toContain(marker)
         execFileSync('sh', ['-c', command!])
       }

@@ -30,7 +30,7 @@ test.skipIf(!hasBrowser)('a user adds a device, sees its conflicts, and removes 
   await page.getByLabel('Name').fill('laptop')
   await page.getByRole('button', { name: 'Show the command' }).click()
   const command = await page.getByText('dps-node device join').innerText()
-  await page.getByText(/^If dps-node is not there yet.*: npm run package$/).waitFor()
+  await page.getByText(/^If that machine does not have dps-node yet.*: npm run package$/).waitFor()
   const dataDir = tempDir()
   await joinCluster(dataDir, command.split(' ').at(-1)!, { defaultName: 'host' })
   await page.getByRole('heading', { name: 'laptop has joined' }).waitFor()
