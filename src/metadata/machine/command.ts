@@ -62,8 +62,8 @@ export interface ApplyContext {
  *
  * Any change to what `request` or `check` accepts, or to what `apply` does, requires a higher
  * `version`, so that replicas that don't know the new version stop instead of diverging. This
- * includes the code and reason of an error. Its wording may change, because it is stored only in
- * the session rows, which are neither sealed nor compared between replicas.
+ * includes the code and reason of any error, and the wording of the errors of single items, which
+ * are part of a command's result (see `applyItems`).
  */
 export interface CommandDefinition<T extends string, C, R> {
   readonly type: T

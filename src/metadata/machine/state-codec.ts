@@ -32,8 +32,7 @@ class ViewingReader extends ProtonsReader {
    * recursively, so the outcome would depend on each replica's stack size.
    */
   override skipType(wireType: number): void {
-    if (wireType === START_GROUP)
-      throw new DpsError('INVALID_ARGUMENT', 'protobuf groups are not allowed')
+    if (wireType === START_GROUP) throw new DpsError('INVALID_ARGUMENT', 'it contains a group')
     super.skipType(wireType)
   }
 
@@ -96,7 +95,7 @@ export function encodeState<T>(message: Message<T>, value: NoInfer<T>): Uint8Arr
     // would keep the whole 8 KiB pool in memory.
     return bytes.byteLength < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
   } catch (cause) {
-    throw new DpsError('INVALID_ARGUMENT', `${message.name}: the message cannot be encoded`, {
+    throw new DpsError('INVALID_ARGUMENT', `${message.name}: it cannot be encoded`, {
       cause,
     })
   }
@@ -104,7 +103,7 @@ export function encodeState<T>(message: Message<T>, value: NoInfer<T>): Uint8Arr
 
 function read<T>(message: Message<T>, from: Reader): T {
   const value = message.read(from, from.len)
-  if (from.pos !== from.len) throw new DpsError('INVALID_ARGUMENT', 'the message is truncated')
+  if (from.pos !== from.len) throw new DpsError('INVALID_ARGUMENT', 'it is cut off')
   return value
 }
 

@@ -78,7 +78,7 @@ export class StateTransaction implements Getter {
   #write(key: KeyText, value: StateValue | undefined, isNew: boolean): void {
     const bytesMax = RECORD_BYTES_MAX - key.length
     if (value !== undefined && value.bytesMax > bytesMax && value.bytes.length > bytesMax) {
-      throw new DpsError('INVALID_ARGUMENT', `record is too large: ${showKey(key).slice(0, 64)}`)
+      throw new DpsError('INVALID_ARGUMENT', `too large a record: ${showKey(key).slice(0, 64)}`)
     }
     const fresh = this.writes.get(key)?.fresh ?? isNew
     this.writes.set(key, { key, value, fresh })

@@ -61,7 +61,7 @@ export function bucketIsNotFolder(
   const bucket = s3BucketName(name)
   return new DpsError(
     code,
-    `/${name} can't be a folder: an S3 client has created the bucket ${bucket}`,
+    `/${name} can't be a folder: an S3 client has made the bucket ${bucket}`,
     {
       reason: 'IS_BUCKET',
       hint: `choose another name, or use an S3 client; to list its objects: dps-node ls ${bucket}`,

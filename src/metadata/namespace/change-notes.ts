@@ -38,7 +38,7 @@ export function lastIrreversible(view: View, by: string): number {
   return view.get(irreversibleKey(by))?.record(LOG_INDEX) ?? 0
 }
 
-export const NOTES_KEPT = recordCodec('the range of change notes', wire.NotesKept)
+export const NOTES_KEPT = recordCodec('the numbers of notes', wire.NotesKept)
 
 export const NOTES = recordCodec('a change', wire.ChangeNote)
 

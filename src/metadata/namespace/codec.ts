@@ -20,7 +20,7 @@ export const TRANSACTIONS = recordCodec('a transaction', wire.TransactionRecord)
 export const PAST_VERSIONS = recordCodec('a past version', wire.PastVersion)
 
 /** Codec for the map from directory ids to their storage policies. */
-export const FOLDER_POLICIES = recordCodec('the folder policies', wire.FolderPolicies)
+export const FOLDER_POLICIES = recordCodec('the policies of folders', wire.FolderPolicies)
 
 /** Codec for the log index of the command that changed a folder's storage policy. */
 export const CHANGED_FOLDER = recordCodec('a changed folder', wire.Counter)
@@ -39,7 +39,7 @@ export const QUOTA = recordCodec('a quota', wire.FolderQuota)
 export const UNDO_WINDOW = recordCodec('the undo window', wire.Counter)
 
 /** Codec for a map from directory ids to numbers, such as per-folder undo windows. */
-export const FOLDER_NUMBERS = recordCodec('the per-folder values', wire.FolderNumbers)
+export const FOLDER_NUMBERS = recordCodec('the numbers of folders', wire.FolderNumbers)
 
 export const TOTALS = recordCodec('the totals', wire.NamespaceTotals)
 

@@ -32,8 +32,8 @@ export const FILES_BUDGET: Budget = {
   kinds: ['files'],
   factor: 1,
   what: 'its files',
-  hint: () => 'delete some files there; see what is using the space: dps-node quota ls',
-  hintBelow: (path) => `delete some files in ${path}`,
+  hint: () => 'remove files there; see what takes the room: dps-node quota ls',
+  hintBelow: (path) => `remove files in ${path}`,
 }
 
 /**
@@ -44,7 +44,7 @@ export const UPLOADS_BUDGET: Budget = {
   kinds: ['uploads'],
   factor: 1,
   what: 'its unfinished uploads',
-  hint: (path) => `wait for them to finish, or cancel them: dps-node quota cancel-uploads ${path}`,
+  hint: (path) => `wait until they end, or cancel them: dps-node quota cancel-uploads ${path}`,
   hintBelow: (path) => `cancel your own uploads: dps-node quota cancel-uploads ${path}`,
 }
 
@@ -56,9 +56,9 @@ export const PAST_BUDGET: Budget = {
   kinds: ['files', 'past'],
   factor: 2,
   what: 'its files, earlier versions and trash',
-  hint: (path) => `empty the trash, including earlier versions: dps-node trash empty --all ${path}`,
+  hint: (path) => `empty the trash, with the earlier versions: dps-node trash empty --all ${path}`,
   hintBelow: (path) =>
-    `empty your trash, including earlier versions (ask an admin to delete those that came with a moved folder): dps-node trash empty --all ${path}`,
+    `empty your trash, with the earlier versions (ask an admin for those that came with a moved folder): dps-node trash empty --all ${path}`,
 }
 
 /**
@@ -68,9 +68,9 @@ export const PAST_BUDGET: Budget = {
 const HISTORY_BUDGET: Budget = {
   kinds: ['files', 'uploads', 'past', 'history'],
   factor: 10,
-  what: 'its files and their entire version history',
+  what: 'its files and all that the history keeps of it',
   hint: (path) =>
-    `wait for older history to expire, or ask an admin to raise the quota: dps-node quota set ${path} SIZE`,
+    `wait until older sealed states end, or ask an admin to raise the quota: dps-node quota set ${path} SIZE`,
 }
 
 /**
@@ -157,16 +157,15 @@ export function folderFull(
   if (isInScope(scope, path)) {
     const { bytes, entries } = limitOf(budget, limitBytes)
     const limit = unit === 'bytes' ? sizeText(bytes) : `${entries} entries`
-    const message = `${path} is full (the limit for ${budget.what} is ${limit})`
+    const message = `no room in ${path}: ${budget.what} may have ${limit} together`
     return full(message, budget.hint(posixWord(path)))
   }
   const own = scope?.find((each) => isInScope([path], each))
-  if (own === undefined)
-    return full('the storage quota has been reached', 'ask an admin to raise the quota')
-  const ask = `ask an admin to raise the quota of ${posixWord(path)}`
+  if (own === undefined) return full('no room: a quota is used up', 'ask an admin for more room')
+  const ask = `ask an admin for more room in ${posixWord(path)}`
   const remedy = budget.hintBelow?.(posixWord(own))
   return full(
-    `${own} is full (it shares the quota of ${path}, which has been reached)`,
+    `no room in ${own}: it shares the quota of ${path}, which is used up`,
     remedy === undefined ? ask : `${ask}, or ${remedy}`,
   )
 }

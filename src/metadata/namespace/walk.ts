@@ -26,10 +26,7 @@ export interface Spot {
  */
 export function checkNames(tree: NamespaceTree, place: Place): void {
   if (place.names.length > NAMES_MAX) {
-    throw new DpsError(
-      'INVALID_ARGUMENT',
-      `the path has too many components (${place.names.length})`,
-    )
+    throw new DpsError('INVALID_ARGUMENT', `a path of ${place.names.length} names is too long`)
   }
   tree.scope?.checkPlace(place)
   const keys = keysIn(tree, place)
@@ -40,7 +37,7 @@ export function checkNames(tree: NamespaceTree, place: Place): void {
   for (const name of place.names) {
     const problem = nameProblem(name)
     if (problem !== undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `invalid name ${quoted(name)}: ${problem}`)
+      throw new DpsError('INVALID_ARGUMENT', `name ${quoted(name)}: ${problem}`)
     }
   }
 }
@@ -65,13 +62,13 @@ function checkKeys(keys: readonly string[]): void {
       key === ''
         ? 'it is empty'
         : key.includes('\0')
-          ? 'it contains a NUL character'
+          ? 'it holds a NUL'
           : textProblem(key, KEY_BYTES_MAX)
     if (problem !== undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `invalid key ${quoted(key)}: ${problem}`)
+      throw new DpsError('INVALID_ARGUMENT', `key ${quoted(key)}: ${problem}`)
     }
   }
-  if (keys.length > 1) throw new DpsError('INVALID_ARGUMENT', "a bucket can't contain folders")
+  if (keys.length > 1) throw new DpsError('INVALID_ARGUMENT', 'a bucket has no folders')
 }
 
 /**
@@ -83,22 +80,22 @@ export function checkTarget(target: string): void {
     target === ''
       ? 'it is empty'
       : target.includes('\0')
-        ? 'it contains a NUL character'
+        ? 'it holds a NUL'
         : textProblem(target, TARGET_BYTES_MAX)
   if (problem === undefined) return
-  throw new DpsError('INVALID_ARGUMENT', `invalid symlink target ${quoted(target)}: ${problem}`)
+  throw new DpsError('INVALID_ARGUMENT', `symlink target ${quoted(target)}: ${problem}`)
 }
 
 function nameProblem(name: string): string | undefined {
   if (name === '') return 'it is empty'
-  if (name === '.' || name === '..') return 'it is reserved'
-  if (name.includes('/')) return 'it contains a "/"'
-  if (name.includes('\0')) return 'it contains a NUL character'
+  if (name === '.' || name === '..') return 'it points elsewhere'
+  if (name.includes('/')) return 'it holds a "/"'
+  if (name.includes('\0')) return 'it holds a NUL'
   return textProblem(name, NAME_BYTES_MAX)
 }
 
 function textProblem(text: string, bytesMax: number): string | undefined {
-  if (LONE_SURROGATE.test(text)) return 'it is not valid Unicode'
+  if (LONE_SURROGATE.test(text)) return 'it is not Unicode text'
   if (text.length * 3 <= bytesMax) return undefined
   return Buffer.byteLength(text) > bytesMax ? `it is longer than ${bytesMax} bytes` : undefined
 }
@@ -203,10 +200,10 @@ export function checkExpected(
   const folder = entry?.kind === 'directory' && !isWhole && tree.directory(entry.directoryId)
   if (folder && expected > 0 && expected >= folder.version && expected < version) return
   const path = pathOf(tree, place)
-  if (expected === 0) throw new DpsError('ALREADY_EXISTS', `${path} already exists`)
-  const now = version === 0 ? 'it no longer exists' : `it is now at version ${version}`
-  throw new DpsError('ABORTED', `${path} has changed since version ${expected}: ${now}`, {
-    hint: 'check what has changed before trying again',
+  if (expected === 0) throw new DpsError('ALREADY_EXISTS', `${path} exists`)
+  const now = version === 0 ? 'it is gone' : `it is at version ${version}`
+  throw new DpsError('ABORTED', `${path} is not at version ${expected} any longer: ${now}`, {
+    hint: 'look at it again, then decide',
   })
 }
 

@@ -324,5 +324,5 @@ export class LedgerDraft {
  */
 export function checkSize({ sizeBytes }: ContentRecord, expected: number): void {
   if (sizeBytes === expected) return
-  throw new DpsError('INVALID_ARGUMENT', `the file has ${sizeBytes} bytes, not ${expected}`)
+  throw new DpsError('INVALID_ARGUMENT', `the content has ${sizeBytes} bytes, not ${expected}`)
 }

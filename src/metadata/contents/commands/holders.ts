@@ -47,7 +47,7 @@ export function checkWritten(view: Getter, { holders, coding }: WrittenExtent): 
   }
   const all = newHolders(holders, { isCoded: coding !== undefined })
   if (!isReadableFrom({ coding }, all)) {
-    throw new DpsError('INVALID_ARGUMENT', "too few holders have the extent's data")
+    throw new DpsError('INVALID_ARGUMENT', 'too few holders of an extent have its bytes')
   }
   const former = all.filter(({ peerId }) => !canHold(view, peerId))
   const members = all.filter((each) => !former.includes(each))

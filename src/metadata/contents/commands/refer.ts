@@ -65,11 +65,12 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
   checkSize(found, sizeBytes)
   // A slice is deleted together with its extent, regardless of any other references to it.
   if (namesOf(found).includes(SLICE_POLICY)) {
-    throw new DpsError('INVALID_ARGUMENT', 'this CID refers to an erasure coded slice, not a file')
+    throw new DpsError('INVALID_ARGUMENT', 'this CID names an erasure coded slice, not a file')
   }
   // A segment can't itself be segmented, so the put would succeed while the file remained lost.
   if (found.fault && written && 'segments' in written && isSegment(found)) {
-    const message = 'a vault has lost this file, and a later version still refers to the lost data'
+    const message =
+      'a vault has lost this file, and a later version still refers to its bytes there'
     throw new DpsError('FAILED_PRECONDITION', message, {
       hint: 'first put that version again, or purge it; list it with: dps-node repair ls',
     })
@@ -85,8 +86,7 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
  * version conflict.
  */
 function isGone(): DpsError {
-  const message =
-    'the file shares data with another file that was removed or rewritten in the meantime'
+  const message = 'the file shares its bytes with one that was removed or rewritten meanwhile'
   return new DpsError('UNAVAILABLE', message, { reason: 'CONTENT_GONE', hint: 'try again' })
 }
 

@@ -57,7 +57,7 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
   } else {
     const { fileId, sizeBytes, policy, sha256, details } = content
     if (!draft.hasContent(fileId)) {
-      throw new DpsError('NOT_FOUND', `this version of ${pathOf(draft, place)} is no longer stored`)
+      throw new DpsError('NOT_FOUND', `the cluster no longer keeps ${pathOf(draft, place)}`)
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.

@@ -76,7 +76,7 @@ function copyItem(
   const { version, nowNs: ctimeNs } = draft
   const folder = draft.directory(target.directoryId)!.attributes
   if (entry.kind === 'directory') {
-    if (replaced) throw new DpsError('ALREADY_EXISTS', `${pathOf(draft, to)} already exists`)
+    if (replaced) throw new DpsError('ALREADY_EXISTS', `${pathOf(draft, to)} exists`)
     if (isWithin(draft, target.directoryId, entry.directoryId)) {
       const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
       throw new DpsError('INVALID_ARGUMENT', `a directory can't be copied into itself: ${paths}`)

@@ -397,10 +397,7 @@ export class NamespaceDraft implements NamespaceTree {
     const parent = this.directory(directory)
     assert(parent !== undefined, `directory ${directory} of an entry does not exist`)
     if (entry !== undefined && entry.kind !== 'file' && isBucketName(parent.name)) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        `a bucket can't contain a ${entry.kind}, only files`,
-      )
+      throw new DpsError('FAILED_PRECONDITION', `a bucket can only contain files, no ${entry.kind}`)
     }
     if (entry?.kind === 'directory' && before === undefined) this.#checkNoBucket(directory, name)
     if (before?.kind === 'directory') this.quotas.checkMovable(before.directoryId)
@@ -587,8 +584,8 @@ export class NamespaceDraft implements NamespaceTree {
    */
   checkLookupsLeft(): void {
     if (this.hasLookupsLeft) return
-    throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes at once in deeply nested folders', {
-      hint: 'change fewer files and folders at a time, or move them to a less deeply nested folder',
+    throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes at once in such deep folders', {
+      hint: 'change fewer files and folders at a time, or move their folder nearer to the top',
     })
   }
 
@@ -615,7 +612,7 @@ export class NamespaceDraft implements NamespaceTree {
 
   #countContent(sizeBytes: number, by: 1 | -1): void {
     if (this.totals().sizeBytes + by * sizeBytes > Number.MAX_SAFE_INTEGER) {
-      throw new DpsError('RESOURCE_EXHAUSTED', 'the total size of all files is too large')
+      throw new DpsError('RESOURCE_EXHAUSTED', 'all contents together have too many bytes')
     }
     this.#count({ contents: by, sizeBytes: by * sizeBytes })
   }
@@ -694,7 +691,7 @@ export class NamespaceDraft implements NamespaceTree {
   setFolderWindow(id: DirectoryId, windowMs: number | undefined): void {
     const folders = this.#folderNumbers(FOLDER_WINDOWS_KEY)
     if (windowMs !== undefined && !folders.has(id) && folders.size >= FOLDER_WINDOWS_MAX) {
-      const message = `at most ${FOLDER_WINDOWS_MAX} folders can have their own retention time`
+      const message = `${FOLDER_WINDOWS_MAX} folders have a time of their own already`
       throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'list them: dps-node trash keep' })
     }
     this.#setFolderNumber(FOLDER_WINDOWS_KEY, id, windowMs)
@@ -769,8 +766,8 @@ export class NamespaceDraft implements NamespaceTree {
   requireOpenTransaction(id: number): TransactionRecord {
     const transaction = this.transaction(id)
     if (transaction !== undefined) return transaction
-    throw new DpsError('FAILED_PRECONDITION', `write transaction ${id} is no longer open`, {
-      hint: 'the upload expired; upload the file again',
+    throw new DpsError('FAILED_PRECONDITION', `transaction ${id} is over`, {
+      hint: 'its lease ran out: put it again',
     })
   }
 

@@ -34,13 +34,9 @@ export const setExpiry = namespaceCommand({
  */
 export function checkMayExpire(draft: NamespaceDraft): void {
   if (!draft.isDevice) return
-  throw new DpsError(
-    'PERMISSION_DENIED',
-    "a device can't set an expiry time on folders or existing files",
-    {
-      hint: 'run this on a node',
-    },
-  )
+  throw new DpsError('PERMISSION_DENIED', "a device can't let folders or stored files expire", {
+    hint: 'run this on a node',
+  })
 }
 
 /**
@@ -55,10 +51,10 @@ export function expireAfter(
 ): number {
   checkNames(draft, place)
   if (place.names.length === 0) {
-    throw new DpsError('INVALID_ARGUMENT', "the root folder can't expire")
+    throw new DpsError('INVALID_ARGUMENT', 'the top folder can not expire')
   }
   if (ttlMs > UNDO_WINDOW_MS_MAX) {
-    throw new DpsError('INVALID_ARGUMENT', 'the expiry time must be within 100 years')
+    throw new DpsError('INVALID_ARGUMENT', 'an entry can expire after at most 100 years')
   }
   const { directoryId, name, entry } = spotAt(draft, place)
   if (entry === undefined) throw notFound(draft, place)

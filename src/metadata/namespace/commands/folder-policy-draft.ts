@@ -149,7 +149,7 @@ export class FolderPolicyDraft {
     if (own !== undefined) this.#init.ledger.countUse(own, -1)
     if (policy !== DEFAULT_POLICY) {
       if (others.length >= FOLDER_POLICIES_MAX) {
-        const message = `at most ${FOLDER_POLICIES_MAX} folders can have their own policy`
+        const message = `${FOLDER_POLICIES_MAX} folders have a policy of their own already`
         throw new DpsError('RESOURCE_EXHAUSTED', message)
       }
       others.push([id, policy])

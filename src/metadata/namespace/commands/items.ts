@@ -12,6 +12,10 @@ const ITEM_HEAD_BYTES = 5
 /**
  * Applies each item independently. A rejected item is rolled back, and its error is returned in
  * place of its result.
+ *
+ * The message and hint of every error that `apply` can throw are frozen for released command
+ * versions. They count towards the size of the stored result, and a command whose result is too
+ * large is rejected as a whole, so replicas with different wording could diverge.
  */
 export function applyItems<T>(
   draft: NamespaceDraft,

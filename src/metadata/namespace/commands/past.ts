@@ -219,7 +219,7 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
 export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
   const path = pathOf(draft, { directoryId, names: [name] })
   if (isUploadPath(path)) {
-    throw new DpsError('PERMISSION_DENIED', `/${UPLOADS_FOLDER} is reserved for S3 uploads`)
+    throw new DpsError('PERMISSION_DENIED', `/${UPLOADS_FOLDER} is only for uploads of S3`)
   }
   if (!hasObjectLock(draft, directoryId)) return
   throw new DpsError('PERMISSION_DENIED', `${path} is in a bucket with object lock`, {

@@ -69,8 +69,8 @@ export function checkNotWeaker(draft: NamespaceDraft, before: string, after: str
   throw new DpsError(
     'PERMISSION_DENIED',
     draft.isDevice
-      ? "a device can't reduce the number of copies of this file or folder"
-      : 'only an admin can reduce the number of copies for the root folder or a bucket with object lock',
+      ? "a device can't give this path fewer copies"
+      : 'only an admin can give the top folder or a bucket with object lock fewer copies',
   )
 }
 

@@ -165,13 +165,10 @@ function putItem(
     const before = entry?.kind === 'file' ? entry : undefined
     const policy = content.policy === SAME_POLICY ? ownPolicy(before) : content.policy
     if (target === undefined) {
-      throw new DpsError('FAILED_PRECONDITION', 'storing a file requires a write transaction')
+      throw new DpsError('FAILED_PRECONDITION', 'a file is put under no transaction')
     }
     if (fileId.length !== CID_BYTES || Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
-      throw new DpsError(
-        'INVALID_ARGUMENT',
-        'the file id is invalid or the policy name is too long',
-      )
+      throw new DpsError('INVALID_ARGUMENT', 'no file id, or too long a name of a policy')
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.

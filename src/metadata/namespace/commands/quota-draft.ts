@@ -74,7 +74,7 @@ export class QuotaDraft {
     const { records, tree } = this.#init
     const others = [...this.#folders].filter((each) => each !== id)
     if (limitBytes > 0 && others.length >= QUOTAS_MAX) {
-      throw new DpsError('RESOURCE_EXHAUSTED', `at most ${QUOTAS_MAX} folders can have a quota`)
+      throw new DpsError('RESOURCE_EXHAUSTED', `${QUOTAS_MAX} folders have a quota already`)
     }
     const folders = limitBytes === 0 ? others : [...others, id]
     const fixed = folders.flatMap((each) => [...foldersFrom(tree, each)])

@@ -58,7 +58,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   if (item.past === undefined) return removeAdded(draft, item, by)
   const past = draft.pastVersion(item.past)
   if (past === undefined || past.isHistoryOnly) {
-    throw new DpsError('NOT_FOUND', 'this version is no longer available', {
+    throw new DpsError('NOT_FOUND', 'this version is no longer kept', {
       hint: 'list what can be restored: dps-node trash ls',
     })
   }
@@ -78,8 +78,8 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   const isReplaced = spot.entry !== undefined
   if (isReplaced && past.entry.kind === 'directory') {
     const path = pathOf(draft, place)
-    throw new DpsError('ALREADY_EXISTS', `${path} already exists`, {
-      hint: `rename it first: dps-node mv ${posixWord(path)} ${posixWord(`${path} (new)`)}`,
+    throw new DpsError('ALREADY_EXISTS', `${path} exists`, {
+      hint: `move it away first: dps-node mv ${posixWord(path)} ${posixWord(`${path} (new)`)}`,
     })
   }
   if (spot.entry?.kind === 'directory') throw isDirectoryError(draft, place)
@@ -114,7 +114,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
 function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion): Place {
   if (isAttached(draft, directoryId)) return { directoryId, names: [name] }
   if (path !== '') return { directoryId: ROOT_DIRECTORY, names: namesInPath(path) }
-  throw new DpsError('FAILED_PRECONDITION', `the folder that contained '${name}' was removed`)
+  throw new DpsError('FAILED_PRECONDITION', `the folder of '${name}' was removed`)
 }
 
 /**
@@ -137,7 +137,7 @@ function entryOf(
 
 function removeAdded(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
   const { place, expected } = item
-  if (place === undefined) throw new DpsError('INVALID_ARGUMENT', 'no path was given')
+  if (place === undefined) throw new DpsError('INVALID_ARGUMENT', 'no path is given')
   const spot = spotAt(draft, place)
   if (spot.entry === undefined) throw notFound(draft, place)
   checkExpected(draft, place, spot.entry, expected)

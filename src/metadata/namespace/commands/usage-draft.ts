@@ -143,10 +143,7 @@ export class UsageDraft {
   ): void {
     for (let at = to.parentId ?? DETACHED; at !== DETACHED; at = this.get(at).parentId) {
       if (at === id)
-        throw new DpsError(
-          'INVALID_ARGUMENT',
-          "an upload can't have its own folder as its destination",
-        )
+        throw new DpsError('INVALID_ARGUMENT', "a folder can't be in an upload for itself")
     }
     const before = this.get(id)
     const now = { ...before, ...to }
@@ -196,7 +193,7 @@ function tooDeep(): DpsError {
     'INVALID_ARGUMENT',
     `folders can be nested at most ${DEPTH_MAX} levels deep`,
     {
-      hint: 'choose a less deeply nested location; a moved folder counts with the greatest depth it has ever had',
+      hint: 'choose a place nearer to the top; a moved folder counts with the most levels that it has had',
     },
   )
 }
