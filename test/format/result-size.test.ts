@@ -37,12 +37,14 @@ test.each([
   const run = machine()
   run({ type: 'openSession' })
   const parents = ['a'.repeat(250), 'b'.repeat(pathBytes - 278)]
-  const created = run({ type: 'put', items: [folder(parents, { parents: true })] })
-  if (created.status !== 'done') expect.fail(created.message)
+  const created = run({ type: 'put', closes: false, items: [folder(parents, { parents: true })] })
+  if (created.status !== 'done') expect.fail(created.status)
   const [change] = (decodeResult('put', created.result) as PutResult).items
   const { directoryId } = change as { directoryId: number }
   const names = Array.from({ length: 1023 }, (_, at) => `f${String(at).padStart(24, '0')}`)
-  run({ type: 'put', items: names.map((name) => folder([name], {}, directoryId)) })
+  run({ type: 'put', closes: false, items: names.map((name) => folder([name], {}, directoryId)) })
   const conflicts = names.map((name) => folder([name], { expected: 0 }, directoryId))
-  expect(run({ type: 'put', items: [folder(['new']), ...conflicts] }, 1).status).toBe(status)
+  expect(
+    run({ type: 'put', closes: false, items: [folder(['new']), ...conflicts] }, 1).status,
+  ).toBe(status)
 })
