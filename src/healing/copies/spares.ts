@@ -145,7 +145,8 @@ export class Spares extends WorkerPart implements Part {
       const missingBytes = bytesMissingOn(groups, peerId)
       const { answers, absence, freeBytes = 0 } = members().get(peerId) ?? {}
       const isCurrent = hasQuorum() && answers && missingBytes === 0 && notedMs >= stateSinceMs
-      const isBehind = answers && missingBytes > 0 && nowMs - notedMs > BEHIND_MS
+      // Without a quorum, a spare can't catch up, and its last complete copy is what counts.
+      const isBehind = hasQuorum() && answers && missingBytes > 0 && nowMs - notedMs > BEHIND_MS
       if (record.draining)
         return {
           peerId,
