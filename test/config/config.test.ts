@@ -6,6 +6,7 @@ import { parse } from 'smol-toml'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import {
+  closestMatch,
   defaultConfigFile,
   editDistance,
   envNameOf,
@@ -15,7 +16,6 @@ import {
   hasPeerIdForm,
   loadSettings,
   loadSettingsWithSources,
-  closestMatch,
   packageVersion,
   parseConfigFile,
   parseDuration,

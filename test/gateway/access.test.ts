@@ -1,7 +1,7 @@
 /** People and tokens: who they are, and when their rights end. */
 import { expect, test } from 'vitest'
 import { LoginLimits } from '../../src/gateway/access/login-limits.js'
-import { hashPassword, verifyPassword, newPassword } from '../../src/gateway/access/passwords.js'
+import { hashPassword, newPassword, verifyPassword } from '../../src/gateway/access/passwords.js'
 import { authorise, type Principal } from '../../src/gateway/access/principal.js'
 import { checkMayGrant, newToken, Principals } from '../../src/gateway/access/principals.js'
 import type { AccessToken, User } from '../../src/metadata/index.js'

@@ -27,13 +27,13 @@ import {
   type KeptFolderControl,
   type NamespaceFiles,
   type NodeControl,
-  type UserControl,
   type PinControl,
   type PolicyControl,
   type QuotaControl,
+  type RollbackControl,
   type S3KeyControl,
   type ScrubControl,
-  type RollbackControl,
+  type UserControl,
 } from '../../src/gateway/index.js'
 import type { PartSizes } from '../../src/gateway/limits/budget.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'

@@ -21,9 +21,9 @@ import {
   publicPaths,
   type Row,
 } from '../../src/metadata/index.js'
-import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import { epochWrites } from '../../src/metadata/machine/epochs.js'
 import { bytesOfKey, RecordDraft } from '../../src/metadata/machine/index.js'
+import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import { PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
 import { pastVersionKey } from '../../src/metadata/namespace/keys.js'
 import { PASSED_AT_ONCE, VersionExpiry } from '../../src/metadata/workers/version-expiry.js'

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import {
   epochPosition,
-  isInHistory,
   isBeforeOldestEpoch,
+  isInHistory,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
 import { PREFIX, rangeOf } from '../../src/metadata/machine/index.js'

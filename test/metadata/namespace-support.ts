@@ -24,7 +24,6 @@ import {
   type FileId,
   isSegmentPolicy,
   type KeyRange,
-  storagePolicies,
   mustConfirm,
   type PageRange,
   type PlacedHolder,
@@ -32,14 +31,15 @@ import {
   type Segment,
   segmentPolicy,
   segmentsOf,
+  storagePolicies,
   type View,
   type WrittenExtent,
 } from '../../src/metadata/index.js'
 import { isRefusal } from '../../src/metadata/machine/apply.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
-import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import type { AnyHandler, RecordCodec } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
+import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
 import { LOG_INDEX, NOTES, NOTES_KEPT } from '../../src/metadata/namespace/change-notes.js'
 import {

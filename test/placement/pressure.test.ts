@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { watermarksOf, pressureOf } from '../../src/placement/index.js'
+import { pressureOf, watermarksOf } from '../../src/placement/index.js'
 
 const MIB = 2 ** 20
 const GIB = 2 ** 30
