@@ -165,7 +165,7 @@ test("after a takeover, the former cluster's cold files that are in no snapshot 
   expect(await next.ok('vault prune --all --force --yes')).toContain('kept 1 cold file')
   expect(await next.run('vault prune --abandoned')).toMatchObject({
     stdout: expect.stringMatching(
-      /1 cold file of a former cluster.*\n.*1 cold .* not listed in any snapshot/,
+      /1 cold file from a previous cluster.*\n.*1 cold .* not listed in any snapshot/,
     ),
     stderr: expect.stringContaining('--yes'),
   })

@@ -229,7 +229,7 @@ const runPrune = taskCommand(
   ({ droppedSnapshots, freedBytes, uploadedBytes, lockedUntilMs, heldFiles }) => {
     const held =
       heldFiles > 0
-        ? `; kept ${count(heldFiles, 'cold file')} for a former cluster (see --abandoned)`
+        ? `; kept ${count(heldFiles, 'cold file')} for a previous cluster (see --abandoned)`
         : ''
     const locked =
       lockedUntilMs > 0

@@ -6,7 +6,7 @@
 import * as wire from '../../wire/state/messages.js'
 import { recordCodec } from '../machine/index.js'
 
-export const CONTENTS = recordCodec('a content', wire.ContentRecord)
+export const CONTENTS = recordCodec('a content record', wire.ContentRecord)
 
 export const SEGMENTS = recordCodec('segments', wire.SegmentPage)
 
