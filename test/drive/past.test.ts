@@ -124,7 +124,7 @@ describe('trash empty', () => {
     const isShown = async () => (await ok('history retention show')).includes(summary)
     await eventually('the deleted file is shown', isShown)
     expect(await ok('history verify')).toContain(
-      `deleted: /dir/old of block 1\nchecked 1 block: all are intact\n${summary}`,
+      `deleted: /dir/old in block 1\nchecked 1 block: all are intact\n${summary}`,
     )
   })
 

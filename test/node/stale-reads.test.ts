@@ -240,7 +240,7 @@ describe('with a laptop', () => {
     const desktop = await startPeer('desktop', FAST)
     const nas = await join(desktop, 'nas')
     expect(nas.stderr).toMatch(
-      /while (desktop or nas|nas or desktop) is off, nothing can be changed/,
+      /if (desktop or nas|nas or desktop) is offline, the drive is read-only/,
     )
     const laptop = await join(desktop, 'laptop', 'y\n')
     expect(laptop.stderr).toContain(

@@ -82,6 +82,6 @@ test('a failure clears as soon as the first files move, before their task finish
   provider.behave()
   await home.ok('vault set v --limit 1GB')
   await eventually('it is over', async () =>
-    /files move to v when.*only there/s.test(await status()),
+    /files move to v when.*stored only in this vault/s.test(await status()),
   ).finally(end)
 })
