@@ -81,7 +81,7 @@ export function planPut(
   clock: WallClock | undefined,
 ): { place: Place; expected: number; attributes: Attributes; replaced: EntryInfo | undefined } {
   if (kind === 'mkdir' && version !== 0) {
-    throw new DpsError('INVALID_ARGUMENT', `mkdir requires version 0, but got ${version}`)
+    throw new DpsError('INVALID_ARGUMENT', `mkdir requires version 0, but got version ${version}`)
   }
   const place = placeIn(view, path, parentId)
   checkVersion(view, place, version)
