@@ -41,7 +41,7 @@ function two(stage: Stage): [leader: Host, other: Host] {
   return [leader, other!]
 }
 
-const planUndo: Scenario = {
+const oneChange: Scenario = {
   name: 'one change at a time',
   story: 'A second change of members is refused until the first one is in effect.',
   plan: { voters: 5 },
@@ -220,7 +220,7 @@ const nobodyThere: Scenario = {
 }
 
 export const MEMBER_SCENARIOS: readonly Scenario[] = [
-  planUndo,
+  oneChange,
   lastTwo,
   longerLog,
   removedLeader,
