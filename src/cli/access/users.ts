@@ -43,9 +43,9 @@ export const userList: CliCommand = async (context) => {
   )
   for (const { name, missingPaths } of users) {
     for (const path of missingPaths) {
-      const mend = `recreate it, or set its new location: dps-node user set ${name} --path FOLDER`
+      const advice = `recreate it, or set its new location: dps-node user set ${name} --path FOLDER`
       context.noteAsIs(`warning: ${name}'s folder ${shown(path)} was moved or removed`)
-      context.note(mend)
+      context.note(advice)
     }
   }
 }

@@ -149,12 +149,12 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     add('lost', `has lost the only copy of ${plural(lost, 'cold file')}`, hint, true)
   }
   if (damage !== undefined) {
-    const isMended = damage.isTreated && !damage.hasLosses
+    const isRepaired = damage.isTreated && !damage.hasLosses
     const hasFailed = state.failures.some(({ task }) => task === 'backup')
-    const mended = hasFailed
+    const repairedText = hasFailed
       ? 'had a fault'
       : 'had a fault and was repaired with the data that the cluster still has'
-    const what = isMended ? mended : 'is damaged'
+    const what = isRepaired ? repairedText : 'is damaged'
     add(
       'damage',
       `${what}: ${damage.message}`,
