@@ -1,6 +1,14 @@
 /**
- * Manages the free space of a disk. Puts must leave a reserve unused, and a ballast file holds
- * space that can be released when the disk is full.
+ * Manages the free space of a disk, so that a full disk rejects writes but remains recoverable.
+ *
+ * LevelDB needs free space even to open a database or to delete data. Two mechanisms provide it:
+ *
+ * - Puts must leave a reserve unused, which lets a reclaim copy the live records of a region.
+ * - A ballast file holds space that other programs can't take. It is shrunk when the databases need
+ *   that space, for example to open after a crash, and grown again once there is enough free space.
+ *
+ * Both scale with the size of the disk, and a very small disk gets no ballast. Writes that are
+ * still queued for LevelDB count as used, because the file system doesn't report them yet.
  */
 import { existsSync } from 'node:fs'
 import { open, rm, stat, truncate } from 'node:fs/promises'
