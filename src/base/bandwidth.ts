@@ -32,7 +32,7 @@ export class BandwidthLimit {
     if (this.#paidAtMs > nowMs) await delay(this.#paidAtMs - nowMs, options)
   }
 
-  /** Splits `bytes` into slices and yields each slice as soon as the rate limit allows it. */
+  /** Splits `bytes` into pieces and yields each piece as soon as the rate limit allows. */
   async *slices(bytes: Uint8Array, options: AbortOptions): AsyncGenerator<Uint8Array> {
     const step = Math.ceil(this.#bytesPerMs * BURST_MS) || bytes.length
     for (let at = 0; at < bytes.length; at += step) {

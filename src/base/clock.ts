@@ -54,8 +54,8 @@ export const DAY_MS = 24 * HOUR_MS
 /** Tolerated clock skew, in milliseconds. Correctly set clocks differ by less than this. */
 export const CLOCK_TOLERANCE_MS = MINUTE_MS
 /**
- * Earliest plausible date, in milliseconds since the epoch. This program was written after that
- * date, so a clock that shows an earlier one is wrong.
+ * Earliest plausible date, in milliseconds since the epoch. It predates this program, so a clock
+ * that shows an earlier date must be wrong.
  */
 export const EARLIEST_MS = Date.UTC(2026, 0, 1)
 

@@ -31,15 +31,14 @@ export const PLAIN_FORM: CommandForm = { program: 'dps-node', nodeFlag: '' }
 
 /**
  * Checks whether a command shown for another machine needs a note that it must be run in a clone of
- * the repository. Outside a clone, `npx` would download whichever package has this name and pass it
- * the arguments.
+ * the repository. Outside a clone, `npx` would download and run whichever package has this name.
  */
 export const needsClone = ({ program, executable }: CommandForm) =>
   executable === undefined && program !== PLAIN_FORM.program
 
 /**
- * Returns the invocation to use on a machine that received the program as described by
- * {@link howToGetProgram}.
+ * Returns the invocation to use on another machine after the user has followed the instructions
+ * from {@link howToGetProgram}.
  */
 export function formOfNewMachine({ program, executable }: CommandForm): CommandForm {
   if (executable === undefined) return { program, nodeFlag: '' }

@@ -10,8 +10,8 @@ export interface ConflictName {
   /** Name of the file that the conflict copy was made from. */
   original: string
   /**
-   * The device that created the conflict copy. Undefined for copies from Nextcloud's client, which
-   * doesn't record it.
+   * The device that created the conflict copy. Undefined for copies made by the Nextcloud client,
+   * which doesn't record the device.
    */
   device: string | undefined
   /** The user who created the conflict copy, if Nextcloud's client recorded one in the name. */

@@ -14,7 +14,7 @@ export interface ListedDisk {
    * directory, where it is relative to that directory.
    */
   path: string
-  /** Maximum number of bytes to store on the disk. 0 means that only the disk's size limits it. */
+  /** Maximum number of bytes to store on the disk, or 0 to allow using the whole disk. */
   capacityBytes?: number
   /** True if the disk is considered lost, so its files are fetched again from other nodes. */
   isLost?: boolean

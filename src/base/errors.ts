@@ -33,8 +33,8 @@ export type ErrorCode = keyof typeof ERROR_CODES
 /**
  * All error reasons. The table in docs/reference/api.md is generated from their comments, and the
  * API passes every reason on to its caller. A `local` reason describes the node that the caller is
- * connected to, so it is not accepted from a peer: when a peer shuts down, the caller should not
- * wait for this node to restart.
+ * connected to, so it is not accepted from a peer. Otherwise a peer's shutdown could make the
+ * caller wait for this node to restart.
  */
 const ERROR_REASONS = {
   /**
@@ -50,8 +50,8 @@ const ERROR_REASONS = {
   /** The node cancelled the call because it is shutting down. Retry once it is running again. */
   NODE_STOPPING: 'local',
   /**
-   * The node is unable or not allowed to read this path on its machine. The caller can upload the
-   * data instead.
+   * The node cannot read this path on its own machine, or is not allowed to. The caller can upload
+   * the data instead.
    */
   NEEDS_UPLOAD: 'local',
   /**
@@ -289,7 +289,7 @@ export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
 }
 
-/** Thrown by {@link assert}. The process exits when it reaches the top level. */
+/** Thrown by {@link assert}. If it propagates to the top level, the process exits. */
 export class AssertionError extends Error {
   constructor(message: string) {
     super(`broken invariant: ${message}`)

@@ -78,8 +78,8 @@ export class FairLimit {
   }
 
   /**
-   * Checks whether the party may take `amount` more. A party that currently holds nothing is always
-   * admitted, so that no party starves.
+   * Checks whether the party may take `amount` more units. A party that currently holds nothing is
+   * always admitted, so that no party starves.
    */
   fits(party: Party, amount: number): boolean {
     const used = this.#byName.get(party.name) ?? 0

@@ -29,8 +29,8 @@ const UNKNOWN: MeasuredSpace = {
 }
 
 /**
- * The statfs `f_type` of FUSE and virtiofs, whose servers set the block size and the transfer size
- * independently.
+ * The statfs `f_type` of FUSE and virtiofs. On these file systems, the block size may differ from
+ * the preferred transfer size.
  */
 const FUSE_TYPE = 0x65735546
 /**

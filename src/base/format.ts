@@ -14,9 +14,9 @@ import { MirroredFile } from './mirrored-file.js'
 export const FORMAT = 6
 
 /**
- * The feature level of this build. It increases with each release that adds something to the format
- * that earlier releases must not ignore or drop, and equals the number of `RELEASES` in
- * `metadata/machine/feature-level.ts`. Stored data that records no level has level 1.
+ * The feature level of this build. It is incremented by each release that extends the format in a
+ * way that earlier releases can't safely ignore or drop, and equals the length of `RELEASES` in
+ * `metadata/machine/feature-level.ts`. Stored data without a recorded level is at level 1.
  */
 export const FEATURE_LEVEL = 2
 

@@ -10,8 +10,8 @@
  */
 const FREED_BYTES_MIN = 128 * 1024
 /**
- * Minimum size, in bytes, of a buffer that `handOver` accepts. The threshold is lower because a
- * stream discards thousands of such buffers per second.
+ * Minimum size, in bytes, of a buffer that `handOver` accepts. It is lower than `FREED_BYTES_MIN`
+ * because a stream discards thousands of small buffers per second.
  */
 const HANDED_BYTES_MIN = 16 * 1024
 

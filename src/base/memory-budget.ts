@@ -10,19 +10,19 @@ const MIB = 2 ** 20
 /** Minimum memory budget, in bytes. Lower settings are raised to this value. */
 export const MEMORY_BYTES_MIN = 256_000_000
 /**
- * Budget, in bytes, below which memory counts as tight, because the program itself uses a large
- * part of it.
+ * Memory budget, in bytes, below which memory is considered tight, because the program itself takes
+ * up a large part of it.
  */
 const TIGHT_BYTES = 400_000_000
 /**
- * Budget, in bytes, at which caches and buffers reach their full size. Only the API's shares keep
- * growing beyond it.
+ * Memory budget, in bytes, at which caches and buffers reach their full size. Only the API's
+ * allowances keep growing beyond it.
  */
 const AMPLE_BYTES = 1536 * MIB
 
 /**
- * The shares that make up the gateway's `MemoryBudget`. The minimums are enough for one user to
- * list a folder during a download.
+ * The memory allowances, in MiB, that make up the gateway's `MemoryBudget`. The minimums are enough
+ * for one user to list a folder during a download.
  */
 const API_SHARES = {
   calls: [10, 160],
@@ -41,11 +41,11 @@ const SHARES = {
    * collections.
    */
   semiSpace: [2, 8],
-  /** Buffered writes of all open files. */
+  /** Memory for the buffered writes of all open files. */
   openFiles: [16, 128],
-  /** Chunks that open file handles have read ahead or read most recently. */
+  /** Memory for the chunks that open file handles have prefetched or recently read. */
   handles: [8, 64],
-  /** Chunks that are in flight to other nodes, across all writes. */
+  /** Memory for the chunks that are being sent to other nodes, across all writes. */
   copies: [16, 32],
   /** Size of each slab pool. Each kind of transfer has its own pool. */
   slabPool: [8, 32],
@@ -54,7 +54,10 @@ const SHARES = {
    * being flushed to a table.
    */
   chunkWrites: [4, 32],
-  /** The write buffer of the replicated state. The Raft log has another of the same size. */
+  /**
+   * LevelDB's write buffer for the replicated state. The Raft log has a separate buffer of the same
+   * size.
+   */
   metadataWrites: [2, 8],
   /** LevelDB's block cache for the replicated state. */
   stateBlocks: [2, 32],
@@ -73,8 +76,8 @@ const SHARES = {
 } as const
 
 /**
- * Disk size, in bytes, up to which a disk gets the smallest write buffers, ballast and reserve.
- * They reach their maximum at `AMPLE_DISK_BYTES`.
+ * Disk size, in bytes, at or below which a disk gets the smallest write buffers, ballast file and
+ * free-space reserve. All three reach their maximum at `AMPLE_DISK_BYTES`.
  */
 const SMALL_DISK_BYTES = 1024 * MIB
 const AMPLE_DISK_BYTES = 16 * 1024 * MIB

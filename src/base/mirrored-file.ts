@@ -15,9 +15,9 @@ import { writeFileDurably } from './write-file.js'
 const HEADER_BYTES = 65
 
 /**
- * Minimum number of bytes in which a valid file must differ from its copy of the same length to
- * count as deliberately replaced rather than corrupt. A new ID, token or key changes more bytes
- * than this, and corruption on that scale almost never parses.
+ * Minimum number of differing bytes at which a valid file is considered deliberately replaced
+ * rather than corrupt, when compared with a copy of the same length. A new ID, token or key changes
+ * more bytes than this, and a file with that much corruption almost never parses.
  */
 const REPLACED_BYTES_MIN = 20
 

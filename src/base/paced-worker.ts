@@ -93,8 +93,8 @@ export class PacedWorker {
   #stopping: AbortController | undefined
   #running: Promise<void> | undefined
   /**
-   * Set when `wake` is called during a step. That step may have seen stale data, so another one
-   * follows.
+   * Set when `wake` is called during a step. That step may have seen stale data, so the worker runs
+   * another step afterwards.
    */
   #again = false
   /** The shortest delay passed to `wakeWithin` during the current step. */
@@ -278,16 +278,16 @@ export class PacedWorker {
   }
 }
 
-/** Base class for a part whose `start` and `stop` delegate to a single `PacedWorker`. */
+/** Base class for a node component whose `start` and `stop` delegate to a single `PacedWorker`. */
 export abstract class WorkerPart {
   protected abstract readonly worker: PacedWorker
 
-  /** Starts the part's background worker. */
+  /** Starts the component's background worker. */
   async start(): Promise<void> {
     this.worker.start()
   }
 
-  /** Stops the part's background worker and waits for its current step to finish. */
+  /** Stops the component's background worker and waits for its current step to finish. */
   stop(): Promise<void> {
     return this.worker.stop()
   }

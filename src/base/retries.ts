@@ -4,8 +4,8 @@ import { MINUTE_MS, type MonotonicClock, systemClock, withoutPauses } from './cl
 const WAIT_MIN_MS = 100
 const WAIT_MAX_MS = 5_000
 /**
- * Maximum time that a single attempt adds to the duration of an outage. A longer attempt may have
- * made progress, or the machine may have been suspended.
+ * Maximum time, in milliseconds, that a single attempt counts towards the duration of an outage. A
+ * longer attempt may have made progress, or the machine may have been suspended.
  */
 const ATTEMPT_MS_MAX = MINUTE_MS
 

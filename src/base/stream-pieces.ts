@@ -30,7 +30,7 @@ export class StreamPieces implements AsyncIterableIterator<Uint8Array> {
   readonly #init: PiecesInit
   #pieces: Uint8Array[] = []
   #at = 0
-  /** Number of buffered bytes, that is, those in `#pieces` from index `#at` onwards. */
+  /** Number of buffered bytes: the total length of `#pieces` from index `#at` onwards. */
   #heldBytes = 0
   #takenBytes = 0
   #ended = false

@@ -1,6 +1,6 @@
 /**
- * Pure functions that decide which of a user's folders the user may modify. Shared by the node, the
- * CLI and the web app.
+ * Pure functions that decide which folders a user may modify. Shared by the node, the CLI and the
+ * web app.
  */
 
 import { IGNORE_FILE } from './ignore-file.js'
@@ -15,8 +15,8 @@ export interface Folders {
   /** The subset of `paths` that is read-only. */
   readonly readOnlyPaths?: readonly string[] | undefined
   /**
-   * Read-only folders of a token's user that are ancestors of the token's own folders. They don't
-   * grant read access, and are set only for tokens.
+   * For a token, the ancestors of its folders that are read-only for the token's user. They don't
+   * grant read access. Not set for anything other than tokens.
    */
   readonly readOnlyAbove?: readonly string[] | undefined
 }

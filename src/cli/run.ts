@@ -32,7 +32,7 @@ import { pathOf } from './program/unknown-command.js'
 const READER_GONE = new DpsError('CANCELLED', 'the output pipe was closed')
 
 /**
- * Matches the commands that skip the check of the data directory's format, because they don't use
+ * Matches the commands that skip the data directory's format check, because they either don't use
  * the directory or only stop its node.
  */
 const FOR_ANY_FORMAT =

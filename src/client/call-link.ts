@@ -24,14 +24,14 @@ export interface PendingCall {
   /** The encoded request. Its buffer is freed once it has been sent. */
   readonly message: Uint8Array
   /**
-   * Called with the encoded response. `bytes` is valid only until this returns. Unless the call is
-   * cancelled, exactly one of this and `onFailure` is called, once.
+   * Called with the encoded response. `bytes` is valid only until the callback returns. Unless the
+   * call is cancelled, either this callback or `onFailure` is called exactly once.
    */
   onResponse(bytes: Uint8Array): void
   onFailure(thrown: unknown): void
   /**
-   * Called instead of `onAnswer` or `onFailure` if the other end turned out to be a plain HTTP
-   * server. The call has not been executed.
+   * Called instead of `onResponse` or `onFailure` if the server turns out to support only plain
+   * HTTP. The call has not been executed.
    */
   onHttpOnly(): void
   /** The connection on which the call was sent. */
@@ -67,7 +67,10 @@ const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 }
  * its pending calls fail.
  */
 export class CallLink {
-  /** The {@link uptimeMs} at which data was last received from the node, or 0 if none has been. */
+  /**
+   * The {@link uptimeMs} at which data was last received from the node, or 0 if nothing has been
+   * received yet.
+   */
   heardAtMs = 0
   readonly #socket: Duplex & Partial<Pick<Socket, 'ref' | 'unref'>>
   readonly #writer: CallFrameWriter

@@ -2,7 +2,7 @@
  * The client for a node's API, used by the CLI, the mount, devices and the public library.
  *
  * It uses three transports, all on the same port. Unary calls are multiplexed over one shared
- * connection (`unary.ts`), and fall back to the Connect protocol if a reverse proxy in front of the
+ * connection (`unary-client.ts`), and fall back to the Connect protocol if a reverse proxy in front of the
  * node speaks only HTTP. Streaming calls use Connect over HTTP/1.1. File data uses plain HTTP
  * requests, with range headers for partial reads. On a device, the `connect` option supplies the
  * underlying connections in place of TCP.
@@ -115,7 +115,7 @@ export interface DownloadOptions extends AbortOptions {
    */
   length?: number
   /**
-   * The download fails if no peer responds for this many milliseconds.
+   * Idle timeout, in milliseconds. The download fails if no peer responds for this long.
    * @default 30_000
    */
   timeoutMs?: number
@@ -150,7 +150,7 @@ export interface UploadOptions extends TransferOptions<PublishEvent> {
   /** The name of the pin, which is also the file name in the `added` event. */
   name?: string
   /**
-   * The chunk size, from 64 KiB to 4 MiB. Changing it can change the CID.
+   * Chunk size in bytes, from 64 KiB to 4 MiB. Changing it can change the CID.
    * @default 256 KiB, more in large files
    */
   chunkSizeBytes?: number
@@ -194,14 +194,14 @@ export interface PutUploadOptions extends TransferOptions<PutEvent> {
   chunker?: api.Chunker
   /**
    * POSIX permission bits, such as `0o644`.
-   * @default those of a local file
+   * @default the permissions of the source, if it is a local file
    */
   mode?: number
   uid?: number
   gid?: number
   /**
    * Modification time in nanoseconds since the Unix epoch.
-   * @default that of a local file, else now
+   * @default the modification time of a local source file, otherwise the current time
    */
   mtimeNs?: bigint
   /** Time, in milliseconds, after which the file expires. */
@@ -252,12 +252,12 @@ export interface SaveFileOptions extends ReadFileOptions {
 }
 
 /**
- * Options that make an upload resumable. Such an upload requires `sizeBytes`, and times out if the
- * node doesn't respond for a minute.
+ * Options that make an upload resumable. A resumable upload requires `sizeBytes`, and times out if
+ * the node doesn't respond for a minute.
  */
 export interface DraftOptions {
   /**
-   * An arbitrary name for the partial upload, which a retry for the same path must reuse.
+   * An arbitrary name for the partial upload. A retry for the same path must use the same name.
    * `sync.listDraft` reports which chunks have arrived.
    */
   draft?: string | undefined
@@ -271,7 +271,8 @@ export interface DraftOptions {
 /** The single-file equivalent of `ApplyChangesRequest`. */
 export interface UploadChangeRequest extends DraftOptions {
   /**
-   * A random id of up to 128 characters. `undo` treats all changes with the same id as one change.
+   * A random id, of up to 128 characters, for the sync pass that this change belongs to. `undo`
+   * treats all changes with the same id as one change.
    */
   pass?: string | undefined
   /**
@@ -386,8 +387,8 @@ export class ApiClient {
   readonly #onClose: ApiClientInit['onClose']
   #agent: Agent | undefined
   /**
-   * Number of times {@link close} has been called. It lets a request detect a close that raced with
-   * it, while later calls simply reconnect.
+   * Number of times {@link close} has been called. A request compares it before and after an
+   * `await` to detect a concurrent close. Calls made after a close simply reconnect.
    */
   #closings = 0
 
@@ -733,16 +734,16 @@ export class ApiClient {
   }
 
   /**
-   * Uploads a file as a resumable variant of {@link put}, for a source that can be read again. If
-   * the upload is interrupted, the node keeps the chunks that it received. It returns a stream of
-   * events, as `namespace.putPath` does.
+   * Uploads a file like {@link put}, but resumably: if the upload is interrupted, the node keeps
+   * the chunks that it has received. The caller must be able to read the source again. Returns a
+   * stream of events, as `namespace.putPath` does.
    *
    * @param parts new data, which must not be modified afterwards, and references to chunks of the
-   *   draft
+   *   partial upload
    * @param options includes the fields of a log position if this is a retry. See `since` in
    *   `PutPathRequest`
-   * @throws FAILED_PRECONDITION if a chunk of the draft is unreadable, in which case retry with
-   *   data only
+   * @throws FAILED_PRECONDITION if a chunk of the partial upload is unreadable, in which case retry
+   *   with data only
    */
   putParts(
     parts: AsyncIterable<UploadPart>,

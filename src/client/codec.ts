@@ -41,8 +41,8 @@ function written(type: string, message: ApiMessage): Writer {
 }
 
 /**
- * Maximum size of a value that is copied into the buffer immediately. Larger values are copied only
- * once, at the end, however deeply they are nested.
+ * Maximum size, in bytes, of a value that is copied into the write buffer immediately. Larger
+ * values are copied only once, when encoding finishes, no matter how deeply they are nested.
  */
 const COPIED_BYTES_MAX = 16 * 1024
 

@@ -13,7 +13,10 @@ import {
 import type { Log } from '../observability/index.js'
 import type { ApiClient } from './client.js'
 
-/** Changes within this interval are combined into one report. */
+/**
+ * Debounce interval, in milliseconds. Status changes within this interval are combined into one
+ * report.
+ */
 const GATHER_MS = 1_000
 /**
  * Retry interval after the device's token was rejected. A drive that is restored from a backup may
@@ -52,7 +55,7 @@ export class DeviceReporter extends WorkerPart implements Part {
     })
   }
 
-  /** The pair states that are currently being reported. */
+  /** The states of the sync pairs, as currently reported to the cluster. */
   get pairs(): readonly PairReport[] {
     return this.#pairs
   }
@@ -89,8 +92,8 @@ export class DeviceReporter extends WorkerPart implements Part {
 }
 
 /**
- * Trims pair states to the size limit of a report by truncating their messages and dropping the
- * least urgent pairs.
+ * Fits the states of the sync pairs into a report's size limit by truncating their messages and
+ * dropping the least urgent pairs.
  */
 export function fittingReports(pairs: readonly PairReport[]): PairReport[] {
   let bytes = VERSION_BYTES

@@ -28,8 +28,8 @@ export type UploadSource =
 const PIECE_BYTES = 1024 * 1024
 
 /**
- * The streams and iterators that have already been passed to a call. A second call would receive
- * only their remaining data.
+ * The streams and iterators that have already been used as an upload source. They are rejected the
+ * second time, because only their remaining data would be uploaded.
  */
 const taken = new WeakSet<object>()
 

@@ -31,8 +31,8 @@ export interface TransferOptions<Event> extends AbortOptions {
 }
 
 /**
- * Separates the options that the client handles from `parameters`, which are the remaining defined
- * options and are sent to the node.
+ * Splits upload options into those handled by the client and those sent to the node (`parameters`).
+ * Undefined options are dropped.
  */
 export function splitOptions<T extends TransferOptions<never>>(options: T) {
   const { signal, onProgress, onEvent: _, progressHz = onProgress && 10, ...rest } = options

@@ -1,8 +1,8 @@
 /**
  * Sends the client's unary calls. They share one connection, which avoids an HTTP request per call
- * (docs/decisions/0027-unary-calls-share-a-connection.md). The first call opens the connection, and a later call reopens it if it was
- * closed. A reverse proxy rejects this kind of connection, in which case all calls fall back to
- * HTTP.
+ * (docs/decisions/0027-unary-calls-share-a-connection.md). The first call opens the connection, and
+ * a later call reopens it if it was closed. A reverse proxy rejects this kind of connection, in
+ * which case all calls fall back to HTTP.
  */
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
@@ -159,7 +159,7 @@ export class UnaryClient {
 
 const GRACE_MS = 250
 /**
- * Space reserved in a frame for a call's method name and ids. A message that leaves less than this
- * is sent over HTTP.
+ * Number of bytes reserved in a frame for a call's method name and ids. Messages that don't fit
+ * into the rest of the frame are sent over HTTP.
  */
 const HEAD_BYTES_MAX = 1024

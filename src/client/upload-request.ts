@@ -24,8 +24,9 @@ export class UploadRequest {
   readonly #watch: NodeJS.Timeout | undefined
   #waitsForSource = false
   /**
-   * Number of heartbeat intervals without activity. Counting ticks instead of measuring time lets a
-   * computer that was busy or asleep read pending data before it times out.
+   * Number of consecutive heartbeat intervals without activity. Intervals are counted instead of
+   * measuring elapsed time, so that a computer that was busy or asleep can read pending data before
+   * it times out.
    */
   #silentBeats = 0
 

@@ -375,8 +375,8 @@ export function parseSettingValue(key: string, value: unknown): unknown {
 }
 
 /**
- * The `DPS_` variables that are not settings. They select the node that a command talks to, and
- * how.
+ * The `DPS_` environment variables that are not settings. They specify which node a command
+ * connects to, and how.
  */
 const NO_SETTINGS = ['DPS_PATH', 'DPS_COMMAND', 'DPS_NODE', 'DPS_TOKEN', 'DPS_CA', 'DPS_SHARED_KEY']
 const KEYS_HINT = 'list all settings with: dps-node config show'

@@ -130,13 +130,13 @@ class Composer {
   /** Loads the blocks of the current part. */
   #load: LoadManifest
   /**
-   * Trailing bytes that have not been cut into a chunk yet. `#last` is undefined whenever there are
-   * any.
+   * Trailing ("loose") bytes that have not been cut into a chunk yet. While this list is not empty,
+   * `#last` is undefined.
    */
   #loose: Uint8Array[] = []
   #looseBytes = 0
   #isPartStart = true
-  /** Whether the loose bytes include part of an existing chunk. */
+  /** Whether the trailing bytes in `#loose` include part of an existing chunk. */
   #isChanged = false
   /**
    * Cache of the most recently loaded chunk. A write into the middle of a chunk needs it twice,
@@ -271,7 +271,7 @@ class Composer {
     return this.#waitingBytes === 0 ? 0 : this.#toBorder - this.#waitingBytes
   }
 
-  /** Adds the pending chunk or the loose bytes to the tree. */
+  /** Adds the pending chunk, or the trailing bytes in `#loose`, to the tree. */
   #flush(): Promise<void> | void {
     const last = this.#last
     this.#last = undefined
@@ -279,7 +279,9 @@ class Composer {
     if (this.#looseBytes > 0) return this.#cut(this.#looseBytes)
   }
 
-  /** Stores the first `sizeBytes` loose bytes as one or more chunks and adds them to the tree. */
+  /**
+   * Stores the first `sizeBytes` bytes of `#loose` as one or more chunks and adds them to the tree.
+   */
   async #cut(sizeBytes: number): Promise<void> {
     const [first] = this.#loose
     const all = first!.length >= sizeBytes ? first! : Buffer.concat(this.#loose)

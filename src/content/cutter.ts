@@ -12,7 +12,8 @@ import { FastCdc } from './fastcdc.js'
 const STEP_BYTES = 256 * 1024
 
 /**
- * Creates a cutter for one file, or for the remainder of a file starting at `offset`.
+ * Creates a cutter, which finds chunk boundaries, for a whole file or for the remainder of a file
+ * starting at `offset`.
  *
  * @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest
  */

@@ -34,7 +34,7 @@ export class MapNode {
   readonly end: number
   /**
    * The node's position in an ordinary file, which constrains the lengths of its children.
-   * Undefined if they may have any length.
+   * Undefined if the children may have any length, as in a composed file.
    */
   readonly position: FilePosition | undefined
   readonly #digests: Uint8Array
@@ -103,7 +103,8 @@ export class MapNode {
 }
 
 /**
- * A cache of loaded nodes. It may evict a node at any time, in which case the node is loaded again.
+ * A cache of loaded manifest nodes. A node may be evicted at any time, and is then reloaded on
+ * demand.
  */
 export interface MapNodes {
   /**
@@ -144,8 +145,8 @@ export interface FileMapOptions {
    */
   nodes?: MapNodes
   /**
-   * Size of the file in bytes, if its CID is a raw chunk and the size is known. Otherwise the chunk
-   * is loaded to determine it.
+   * Size of the file in bytes, used if its CID refers to a raw chunk. If omitted, the chunk is
+   * loaded to determine the size.
    */
   rawSizeBytes?: number | undefined
 }
@@ -344,8 +345,8 @@ export interface RangeOptions extends AbortOptions {
    */
   length?: number
   /**
-   * Size of the file in bytes, if its CID is a raw chunk and the size is known. Otherwise the chunk
-   * is loaded to determine it.
+   * Size of the file in bytes, used if its CID refers to a raw chunk. If omitted, the chunk is
+   * loaded to determine the size.
    */
   rawSizeBytes?: number
 }

@@ -106,8 +106,8 @@ export class SegmentRanges<S> {
 export interface SegmentMap {
   ranges: SegmentRanges<number>
   /**
-   * For each segment after the index, the approximate number of its bytes that the file uses. It
-   * equals the segment's size only if the file uses all of them.
+   * For each segment after the index, the approximate number of bytes in it that the file uses.
+   * This equals the segment's size only if the file uses the entire segment.
    */
   usedBytes: readonly number[]
 }
@@ -223,19 +223,19 @@ export interface SegmentSource<S> {
 }
 
 /**
- * A contiguous part of a file, classified as one of three kinds: data that is already in a source's
- * segment, a new chunk, or a repeat of earlier data in the same file.
+ * A contiguous part of a file. It is one of three kinds: data that is already in a segment of a
+ * source file, a new chunk, or a repeat of earlier data in the same file.
  */
 export type FileSpan<S> = { sizeBytes: number } & (
   | {
       segment: S
-      /** True if the file contains this data more often than the sources do. */
+      /** True if this data occurs more often in the file than in the source files. */
       isExtra?: boolean
     }
   | {
       digest: Digest
       offset: number
-      /** A segment that contains the chunk but is not being kept, if any. */
+      /** The source segment that contains the chunk but will not be reused, if any. */
       from: S | undefined
     }
   | { repeats: number }
@@ -356,7 +356,7 @@ export class FileDifference<S> {
 
   /**
    * Registers the children of a shared manifest as shared too. This is needed only if some of the
-   * manifest's segments are not kept.
+   * manifest's segments will not be reused.
    */
   #shareChildren(
     children: readonly Subtree[],

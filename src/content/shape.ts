@@ -120,7 +120,7 @@ export function checkFileRoot(node: FileNode, root: FileRoot): void {
 const COMPOSED_LEVEL_MAX = 4
 /**
  * Minimum average chunk size of a composed file, in bytes, not counting a few short chunks. Without
- * this limit, a small manifest could describe more chunks than could ever be read.
+ * this limit, a small manifest could describe an impractically large number of chunks.
  */
 export const COMPOSED_AVERAGE_BYTES_MIN = 2 * 1024
 export const COMPOSED_SHORT_CHUNKS_MAX = 3

@@ -13,7 +13,7 @@ export interface Slab {
 
 export interface SlabPoolInit {
   slabBytes: number
-  /** Maximum number of slabs. A small memory budget can reduce it, but not below two. */
+  /** Maximum number of slabs. A small memory budget can lower this limit, but never below two. */
   slabs: number
 }
 

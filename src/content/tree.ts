@@ -83,8 +83,8 @@ interface Frame {
   /** Length of the encoded node, in bytes. */
   bytes: number
   /**
-   * The position that the lengths of the node's children are validated against. Set only for file
-   * nodes.
+   * The node's position in its file, used to validate the lengths of its children. Set only for
+   * file nodes.
    */
   position?: FilePosition | undefined
   /** The order checker shared by all nodes of the same directory. Set only for directory nodes. */

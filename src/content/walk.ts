@@ -45,8 +45,8 @@ export type RootInfo = FileInfo | DirectoryInfo
 
 export interface RootOptions extends AbortOptions {
   /**
-   * Size of the file in bytes, if its CID is a raw chunk and the size is known. Otherwise the chunk
-   * is loaded to determine it.
+   * Size of the file in bytes, used if its CID refers to a raw chunk. If omitted, the chunk is
+   * loaded to determine the size.
    */
   rawSizeBytes?: number
 }
@@ -108,7 +108,7 @@ export interface EntriesOptions extends AbortOptions {
   /** Restricts the listing to names that sort after this one. */
   after?: string
   /**
-   * Restricts the listing to this name and those that sort after it. Manifests that contain only
+   * Restricts the listing to names that sort at or after this one. Manifests that contain only
    * earlier names are not loaded.
    */
   from?: string

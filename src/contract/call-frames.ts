@@ -50,8 +50,8 @@ export const CALL_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024
 const FRAME_HEAD_BYTES = 9
 const CALL_HEAD_BYTES = 7
 /**
- * Size at which a buffer is written separately, because copying it would cost more than an extra
- * write.
+ * Minimum size, in bytes, of a buffer that is written separately instead of being coalesced,
+ * because copying it would cost more than an extra write.
  */
 const LARGE_PIECE_BYTES = 64 * 1024
 

@@ -9,8 +9,8 @@ export const DEVICE_PROTOCOL = protocolId('device')
 /** Id of the protocol that tunnels the API. Each stream carries one API connection. */
 export const DEVICE_API_PROTOCOL = protocolId('device-api')
 /**
- * Interval between a node's notices. They serve as heartbeats, so a device can detect an
- * unresponsive node.
+ * Interval between the notices that a node sends to a device. They serve as heartbeats, so that the
+ * device can detect an unresponsive node.
  */
 export const NOTICE_EVERY_MS = 3_000
 /**
@@ -23,10 +23,11 @@ export const REPORT_BYTES_MAX = 16 * 1024
 /** Length, in characters, to which a sync pair's status message is truncated in a report. */
 export const REPORT_MESSAGE_CHARS = 200
 /**
- * Maximum number of nodes in a notice. A longer list would not help a device find a reachable node.
+ * Maximum number of nodes listed in a {@link NodeNotice}. A longer list would not help a device
+ * find a reachable node.
  */
 export const DEVICE_NODES_MAX = 64
-/** Maximum number of addresses per node in a notice. */
+/** Maximum number of addresses per node in a {@link NodeNotice}. */
 export const DEVICE_ADDRS_MAX = 16
 
 /** States that a device can report for a sync pair, ordered from most to least urgent. */
@@ -65,7 +66,7 @@ export interface KnownNode {
 const VERDICTS = ['accepted', 'unknown', 'otherCluster', 'failed'] as const
 
 /**
- * A node's response to a {@link DeviceHello}. The node then sends it periodically as a heartbeat.
+ * A node's response to a {@link DeviceHello}. The node also resends it periodically as a heartbeat.
  */
 export interface NodeNotice {
   /** Outcome of the hello. `unknown` means that the cluster has no such device or invitation. */

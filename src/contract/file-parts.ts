@@ -13,19 +13,19 @@ export type UploadPart =
   /** A chunk to reuse from the draft, identified by its index in the `ListDraft` response. */
   | { kept: number }
   /**
-   * Announces that the next bytes form a chunk of this size, so that the node does not have to
+   * Announces that the next `chunkBytes` bytes form one chunk, so that the node does not have to
    * chunk them again.
    */
   | { chunkBytes: number }
 
 /**
- * Heartbeat interval of an upload with a draft. Each side sends data, or an empty part or line, at
- * least this often.
+ * Heartbeat interval of a resumable (draft) upload. Each side sends data, or an empty part or line,
+ * at least this often.
  */
 export const UPLOAD_HEARTBEAT_MS = 15_000
 /**
- * Idle timeout of an upload with a draft. Either side aborts the upload if it receives nothing for
- * this long.
+ * Idle timeout of a resumable (draft) upload. Either side aborts the upload if it receives nothing
+ * for this long.
  */
 export const UPLOAD_IDLE_TIMEOUT_MS = 60_000
 

@@ -9,7 +9,7 @@ export const DIRECTORY_BYTES_MAX = 16 * 1024 * 1024
 export const READ_BACK_FILES_MAX = 256
 
 /**
- * Maximum number of files that one backup reads back. Their CIDs must fit in the header of a call
- * between members.
+ * Maximum number of files that one backup verifies by reading them back. Their CIDs must fit in the
+ * header of a call between members.
  */
 export const VERIFIED_FILES_MAX = 1000

@@ -37,8 +37,8 @@ export interface ApiField {
   readonly isMessage: boolean
   readonly isList: boolean
   /**
-   * Whether the field's message is only a wrapper, which TypeScript code sees replaced by this
-   * field's value.
+   * Whether the enclosing message is only a wrapper for this field. TypeScript code then sees the
+   * field's value instead of the message.
    */
   readonly isWrapped: boolean
   /** Default value to use if the field was not sent. */

@@ -128,7 +128,7 @@ export class DeviceDaemon {
 
 /**
  * Creates the loopback server for `GET /status` and `POST /stop`. Commands discover it through
- * `api.json`, as they do a node.
+ * `api.json`, in the same way that they discover a node.
  */
 function controlPort(
   path: string,

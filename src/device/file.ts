@@ -29,9 +29,9 @@ export function writeDeviceFile(dataDir: string, file: DeviceFile): Promise<void
 }
 
 /**
- * Returns the nodes that a member reported (`told`), with the previously known ones first and in
- * their existing order, so that a device keeps using the same node. Nodes that weren't reported are
- * dropped.
+ * Merges the node list reported by a member (`told`) with the device's known nodes. Known nodes
+ * come first, in their existing order, so that the device keeps using the same node. Nodes that
+ * weren't reported are dropped.
  */
 export function mergeNodes(known: readonly KnownNode[], told: readonly KnownNode[]): KnownNode[] {
   const placeOf = ({ peerId }: KnownNode) => {

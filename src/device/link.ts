@@ -40,14 +40,15 @@ export interface DeviceLinkStatus {
   relay: string | null
   hasQuorum: boolean
   /**
-   * The reason that there is no connection, or null if there is one or none has been attempted yet.
+   * The error from the last connection attempt or disconnect. Null if the device is connected or
+   * has not tried to connect yet.
    */
   error: { code: string; message: string; hint: string } | null
 }
 
 /**
- * How long to stay with a node that has lost its quorum before searching for another, because an
- * election takes a moment.
+ * How long to wait for the current node to regain its quorum before searching for another node. The
+ * delay leaves time for a leader election.
  */
 const NO_QUORUM_MS = 2_000
 const NO_QUORUM_MS_MAX = 30_000

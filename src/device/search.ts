@@ -5,8 +5,8 @@ import type { Dialer } from '../network/index.js'
 import { ask, NodeSession, nameOf, removedError } from './session.js'
 
 /**
- * Delay between connection attempts: the first node gets this head start, and so does each
- * subsequent group of nodes.
+ * Delay, in milliseconds, between staggered connection attempts. The first node is dialed alone,
+ * and each subsequent group of nodes is dialed after this delay.
  */
 const HEAD_START_MS = 300
 const GROUP_SIZE = 4
@@ -15,7 +15,10 @@ const GROUP_SIZE = 4
  * timeout can detect that.
  */
 const SEARCH_MS = 6_000
-/** How long to keep waiting for a better node after an unsuitable one has responded. */
+/**
+ * How long to keep waiting for a better node after an unsuitable node (a witness, or a node without
+ * a quorum) has responded.
+ */
 const BETTER_MS = 2_000
 /**
  * How long to wait for a known node before querying the local network, and the minimum time to wait
@@ -23,15 +26,17 @@ const BETTER_MS = 2_000
  */
 const LAN_MS = 1_500
 /**
- * Maximum number of mDNS addresses that one search tries, because anyone can send mDNS responses.
+ * Maximum number of mDNS addresses that one search tries. A limit is needed because anyone can send
+ * mDNS responses.
  */
 const LAN_ADDRS_MAX = 64
 /** Maximum number of nodes listed in an error message. */
 const NAMED_MAX = 4
 
 /**
- * Ranks a session, where lower is better. A relayed connection to a storage node beats a direct one
- * to a witness, because a witness would have to fetch and forward all data, and would see it.
+ * Returns the rank of a session; lower is better. A relayed connection to a storage node ranks
+ * above a direct connection to a witness, because a witness would have to fetch and forward all
+ * data, and could read it.
  */
 export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly KnownNode[]): number {
   if (!notice.hasQuorum) return 4

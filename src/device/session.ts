@@ -15,9 +15,9 @@ import { messagesOf, type PeerConnection, type StreamMessages } from '../network
 
 const NOTICE_BYTES_MAX = 512 * 1024
 /**
- * Number of consecutive checks without incoming data after which a node is considered unresponsive.
- * Counting checks instead of measuring time lets a device that was busy or asleep read pending data
- * first.
+ * Number of consecutive liveness checks without incoming data after which a node is considered
+ * unresponsive. Checks are counted instead of measuring elapsed time, so that a device that was
+ * busy or asleep can read pending data first.
  */
 const SILENT_LOOKS = 3
 const LOOK_MS = NOTICE_EVERY_MS
@@ -30,8 +30,8 @@ export interface SessionRoute {
 }
 
 /**
- * Opens a device protocol stream and sends `hello`. Returns the node's first notice, and the stream
- * on which later ones arrive.
+ * Opens a device protocol stream and sends `hello`. Returns the node's first status notice, and the
+ * stream on which later notices arrive.
  */
 export async function ask(
   line: PeerConnection,

@@ -59,13 +59,13 @@ export type ExchangeOptions = Pick<
 // The timeout is long because the peer fetches the whole file or folder before it responds.
 const REPLICATE_TIMEOUT_MS = 60 * 60 * 1000
 /**
- * How long a peer is assumed to still be full after it reported a full disk. During this time, even
- * the first attempt to store chunks asks the peer to wait for free space.
+ * How long, in milliseconds, a peer is assumed to remain full after it reports a full disk. During
+ * this time, even the first attempt to store chunks asks the peer to wait for free space.
  */
 const LATELY_FULL_MS = 10_000
 /**
- * Minimum space, in bytes, reserved for a block of unknown size in a batched response. Above this
- * minimum, a block gets twice its expected size.
+ * Minimum space, in bytes, to reserve for a block of unknown size in a batched response. The
+ * reservation is twice the block's expected size, but never less than this.
  */
 const GUESSED_BYTES_MIN = 1024
 
@@ -79,8 +79,8 @@ export class ChunkClient implements Part {
   /** The queue of chunks being sent to each peer for storage, keyed by peer id. */
   readonly #storing = new Map<string, StoreQueue>()
   /**
-   * The peers that reported that they are freeing disk space, with the time of the last report and
-   * the number of messages that may be waiting on each peer.
+   * The peers that have reported that they are freeing disk space. Each entry holds the time of the
+   * last report and the number of messages that may be waiting for space on that peer.
    */
   readonly #full = new Map<string, { atMs: number; messages: number }>()
   readonly #batches = new RetrieveBatches((...request) => this.#retrieveMany(...request))

@@ -87,8 +87,8 @@ export function decodeHasReply(bytes: Uint8Array, count: number): boolean[] {
 }
 
 /**
- * The conditions under which a fetcher accepts a referral to an earlier fetcher. Only fetchers that
- * will offer the chunk to other peers send them.
+ * The conditions under which a fetching peer accepts a referral to another peer that requested the
+ * chunk earlier. They are sent only by peers that will offer the chunk to others.
  */
 export interface ShareTerms {
   /** True if the provider must send the chunk itself instead of a referral. */
@@ -317,7 +317,8 @@ export function encodeSyncReply(runId: string): Uint8Array {
 }
 
 /**
- * Decodes the response to a `sync` request and returns the id of the server's current process run.
+ * Decodes the response to a `sync` request and returns the server's run id, which changes on every
+ * restart.
  */
 export function decodeSyncReply(bytes: Uint8Array): string {
   return decodeMessage('sync reply', () => SyncReply.decode(bytes)).runId

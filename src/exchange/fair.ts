@@ -11,7 +11,7 @@ import type { AbortOptions } from '../base/index.js'
 export interface FairInit {
   /**
    * Maximum number of bytes granted and not yet released, across all peers. The total can reach
-   * twice this value if each peer holds only one chunk.
+   * twice this value when many peers hold one chunk each.
    * @default 32 MiB
    */
   windowBytes?: number

@@ -75,8 +75,7 @@ export class Offers {
   }
 
   /**
-   * Checks whether the block is offered from memory, which means that it may not be in the store
-   * yet.
+   * Checks whether the block is offered from memory, in which case it may not be in the store yet.
    */
   isInMemory(digest: Digest): boolean {
     return this.#find(digest) instanceof Uint8Array

@@ -54,9 +54,9 @@ export interface PeerLeasesInit {
 export const PEER_TRANSACTION_PURPOSE = 'upload'
 const TTL_MS = 3600 * 1000
 /**
- * Lease TTL for cluster members, which in practice lasts until the transaction ends. It is long
- * because a member's data source may pause for hours, and this node may hold the only copy of the
- * chunks.
+ * Lease TTL for cluster members, in milliseconds. In practice, such a lease lasts until its
+ * transaction ends. The TTL is long because a member's data source may pause for hours, and this
+ * node may hold the only copy of the chunks.
  */
 const MEMBER_TTL_MS = 365 * 24 * TTL_MS
 const TRANSACTIONS_PER_PEER_MAX = 1024
@@ -170,8 +170,8 @@ export class PeerLeases {
 
   /**
    * Returns the error to reject a request with, or undefined if the request is within the peer's
-   * limits. The open transactions of a peer outside the cluster may use at most as much disk space
-   * as they leave free.
+   * limits. For a peer outside the cluster, the total size of its open transactions must not exceed
+   * the remaining free space.
    */
   async #refusal(
     peer: string,

@@ -14,8 +14,8 @@ import { AVOIDED_PEERS_MAX, type ShareTerms } from './codec.js'
 import type { Attempt, Job } from './session-job.js'
 
 /**
- * How long a helper has to connect, and how long a fetch may stall before the session avoids a
- * helper.
+ * Timeout, in milliseconds, for connecting to a helper (another peer fetching the same chunk). It
+ * is also how long a fetch may stall before the session stops using a helper.
  */
 const HELPER_TIMEOUT_MS = 3_000
 const FIRST_STRIKE_MS = 5_000
@@ -23,7 +23,10 @@ const FIRST_STRIKE_MS = 5_000
  * How long to avoid a helper that has failed or is unreachable, for example because of a firewall.
  */
 const FAILURE_MS = 5 * MINUTE_MS
-/** Helpers are abandoned if the provider alone would be faster by more than this factor. */
+/**
+ * Slowdown factor at which a fetch stops using helpers, relative to downloading from the provider
+ * alone.
+ */
 const SLOWER_FACTOR = 4
 /**
  * Maximum number of referrals for one chunk. After that, the session requires the provider to send

@@ -41,8 +41,9 @@ export interface Attempt {
   /** Whether the response is written directly to the job's buffer. */
   direct: boolean
   /**
-   * Whether the request goes to a helper that a provider referred to. Such a request does not count
-   * against any window, and its `sample.deliveredBefore` includes the bytes from all peers.
+   * Whether the request goes to a helper named in a provider's referral. These requests don't count
+   * against any request window, and their `sample.deliveredBefore` includes the bytes from all
+   * peers.
    */
   isReferred: boolean
 }
@@ -71,7 +72,7 @@ export interface JobInit {
   offer: Offer | undefined
   hasFallback: boolean
   startedMs: number
-  /** The request and trace ids of the request that needs the chunk. */
+  /** The request id and trace id of the operation that needs the chunk. */
   ids: RequestIds
   settle(bytes: Uint8Array | undefined, reason: unknown): void
 }
@@ -94,10 +95,10 @@ export class Job {
   readonly ids: RequestIds
   readonly settle: JobInit['settle']
   readonly attempts = new Map<SessionPeer, Attempt>()
-  /** Peers that responded that they can't provide the chunk. */
+  /** Peers that have reported that they can't provide the chunk. */
   readonly missingAt = new Set<SessionPeer>()
   /**
-   * All peers that have ever responded that they can't provide the chunk. Unlike `missingAt`, this
+   * All peers that have ever reported that they can't provide the chunk. Unlike `missingAt`, this
    * set is not cleared before a retry.
    */
   readonly refusedBy = new Set<SessionPeer>()

@@ -158,8 +158,8 @@ export class SessionPeer {
   }
 
   /**
-   * The time at which the peer last delivered a chunk, or at which it was sent the first request
-   * after being idle.
+   * The time of the peer's most recent chunk delivery. It is reset when a request is sent to an
+   * idle peer.
    */
   get deliveredAtMs(): number {
     return this.#deliveredAtMs

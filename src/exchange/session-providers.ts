@@ -33,8 +33,8 @@ export interface SessionProvidersComponents {
 const PEERS_MAX = 12
 const LOOKUPS_MAX = 4
 /**
- * No more helpers are added once the session has this many peers, because a provider can make up
- * any number of helpers.
+ * Maximum number of peers in a session, beyond which no more helpers are added. The limit is needed
+ * because a malicious provider can invent any number of helpers.
  */
 const PEERS_WITH_HELPERS_MAX = 256
 
@@ -72,7 +72,10 @@ export class SessionProviders {
     return this.#searching
   }
 
-  /** Number of complete providers that have not been dropped, and so can be asked for any chunk. */
+  /**
+   * Number of providers that can be asked for any chunk, because they have the complete content and
+   * have not been dropped.
+   */
   get usable(): number {
     let count = 0
     for (const peer of this.#peers.values()) if (!peer.dropped && !peer.isPartial) count++
@@ -124,8 +127,8 @@ export class SessionProviders {
   }
 
   /**
-   * Returns the session's entry for a helper that a provider referred to, creating it if necessary.
-   * Returns undefined if the helper is untrusted or the session has too many peers.
+   * Returns the session's entry for a helper named in a provider's referral, creating the entry if
+   * necessary. Returns undefined if the helper is untrusted or the session has too many peers.
    */
   helper({ peerId, addrs }: PeerAddress): SessionPeer | undefined {
     if (!this.#components.reputation.trusted(peerId)) return undefined

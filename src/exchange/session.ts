@@ -58,7 +58,7 @@ export interface Strangers {
 }
 
 /**
- * Controls how long a fetch waits for a provider that has already served it and then becomes
+ * Controls how long a fetch waits for a provider that has already sent data and then becomes
  * unreachable, for example because a cable was unplugged.
  */
 export interface OutagePolicy {
@@ -125,17 +125,19 @@ const STALL_TIMEOUT_MS = 30_000
 /** Interval between calls to `whyUnreadable`. */
 const WHY_EVERY_MS = 500
 /**
- * How long to wait for a holder that is believed to be offline, in case it has only just started.
+ * How long, in milliseconds, to wait for a holder that is believed to be offline, in case it has
+ * just come back online.
  */
 const AWAY_WAIT_MS = 1_000
 /**
- * How long to wait for a holder that is believed to be offline while a request to it is in flight.
+ * How long, in milliseconds, to wait for a holder that is believed to be offline if a request to it
+ * is already in flight.
  */
 const AWAY_REQUEST_WAIT_MS = 3_000
 const OUTAGE_NOTICE_MS = 5_000
 /**
- * How long other peers have to supply a chunk after the publisher reports that its file has
- * changed.
+ * How long, in milliseconds, to wait for other peers to supply a chunk after the publisher reports
+ * that its file has changed.
  */
 const CHANGED_WAIT_MS = 2_000
 /**
@@ -185,8 +187,9 @@ export class FetchSession {
   #nextOrder = 0
   #hedges = 0
   /**
-   * The size assumed for a block of unknown size. It is the size of the previous such block, so
-   * that many manifests of small files fit in one window.
+   * The size, in bytes, assumed for a block of unknown size. It is set to the actual size of the
+   * last block that was fetched this way, so that many manifests of small files fit in one request
+   * window.
    */
   #guessedBytes = SIZE_GUESS_BYTES
   #timer: NodeJS.Timeout | undefined

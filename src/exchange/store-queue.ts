@@ -9,13 +9,13 @@ import type { NewChunk } from '../store/index.js'
 import { STORE_CHUNKS_MAX } from './codec.js'
 
 /**
- * Maximum number of bytes sent but not yet acknowledged. This is below the server's limit, at which
- * the server would stop reading all other requests as well.
+ * Maximum number of bytes sent but not yet acknowledged. It is kept below the server's buffer
+ * limit, because reaching that limit would also stop the server from reading other requests.
  */
 const WINDOW_BYTES = 12 * 1024 * 1024
 const MESSAGES_MAX = 12
 /**
- * Once this many messages are in flight, small chunks are held back so that several of them can
+ * Number of in-flight messages at which small chunks are held back, so that several of them can
  * share one message.
  */
 const SMALL_MESSAGES_MAX = 2
@@ -87,7 +87,7 @@ export class StoreQueue {
   })
   /** Number of chunks that are queued or in flight. */
   #chunks = 0
-  /** Number of messages in flight, followed by their total size in bytes. */
+  /** Number of messages in flight. `#bytes` is their total size. */
   #messages = 0
   #bytes = 0
 

@@ -123,8 +123,9 @@ function withMounts(paths: readonly string[]): string[] {
 }
 
 /**
- * Checks whether a file system can stay mounted while some of its files are missing. Always false
- * except on Linux, where the type is known.
+ * Checks whether a file system may span several disks, so that it can stay mounted while some of
+ * its files are missing. Always false on platforms other than Linux, because the file system type
+ * is unknown there.
  */
 export function maySpanDisks({ type }: DiskLayout): boolean {
   return COMPOSITE_TYPES.includes(type)

@@ -47,8 +47,8 @@ export class LanSwitch {
   }
 
   /**
-   * Whether the switch has opened the API. Always false if `api.listen` already allows other
-   * machines.
+   * Whether LAN access has been switched on. Always false if `api.listen` already allows other
+   * machines to connect.
    */
   get isOn(): boolean {
     return this.#isOn
@@ -82,7 +82,7 @@ export class LanSwitch {
 
   /**
    * Turns local network access on or off, and saves the choice. If turning it on fails, nothing
-   * changes. Turning it off takes effect even if the choice can't be saved, but then throws.
+   * changes. If turning it off can't be saved, access is still turned off and an error is thrown.
    *
    * @throws FAILED_PRECONDITION if the port is in use on another address, or if `api.listen` keeps
    *   the API open

@@ -220,14 +220,14 @@ export interface ApiServerInit extends SendersInit {
    */
   decodersDir?: string | undefined
   /**
-   * This node's peer id. If it is set, the capture times of this node's photos are indexed in the
-   * background.
+   * Peer id of this node. If set, the capture times of the photos stored on this node are indexed
+   * in the background.
    *
    * @default no indexing
    */
   indexesPhotosOf?: string | undefined
   /**
-   * The command line that users type to run commands against this node.
+   * The program name and flags to show in CLI commands for this node.
    *
    * @default `dps-node`, without options
    */
@@ -302,7 +302,8 @@ export interface ApiServerInit extends SendersInit {
 
 const DEFAULT_PORT = 4180
 /**
- * Maximum time to wait for the first certificate, which can take arbitrarily long without a quorum.
+ * Maximum time to wait for the first TLS certificate. Without a quorum, obtaining one can take
+ * arbitrarily long.
  */
 const CERTIFICATE_WAIT_MS = 5_000
 

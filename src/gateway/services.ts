@@ -280,13 +280,13 @@ export type PolicyControl = Pick<
   'list' | 'show' | 'set' | 'remove' | 'apply' | 'heldBack' | 'additionalBytes'
 >
 export type AlertControl = Pick<AlertChannels, 'list' | 'set' | 'test' | 'remove'>
-/** The view of the whole cluster that dashboards and scripts get. */
+/** A view of the whole cluster, for dashboards and scripts. */
 export interface ClusterMonitor
   extends Pick<ClusterWatch, 'watch' | 'cluster' | 'nodes' | 'contacts'> {
   /** Returns the total number of files in the drive. */
   files(call?: CallOptions): Promise<number>
   safeguards(call?: CallOptions): Promise<Safeguard[]>
-  /** Returns the files that nodes are fetching from each other or have fetched recently. */
+  /** Returns the current and recent data transfers between nodes. */
   moves(): Move[]
   /** Returns the metric samples from the last `rangeMs` milliseconds. */
   samples(rangeMs: number): ReturnType<Monitor['readSamples']>
@@ -321,7 +321,7 @@ export interface NodeIdentity {
   addrs: string[]
   version: string
   protocols: string[]
-  /** Identifies this run of the node, and changes at every restart. */
+  /** Random id of the running node process. It changes at every restart. */
   instanceId: string
   /** The Node.js version that the node is running on. */
   nodeVersion: string
@@ -386,7 +386,7 @@ export interface NodeHealth {
    * -1 if a file is already unreadable, and undefined while it is not known.
    */
   failuresTolerated?: number | undefined
-  /** A sentence that describes `failuresTolerated`. Empty while that is not known. */
+  /** Human-readable description of `failuresTolerated`. Empty while that value is unknown. */
   summary?: string
   problems: { serviceId: string; message: string; hint: string }[]
 }
@@ -427,8 +427,8 @@ export interface PingResult {
 export interface NodeControl {
   id(call?: CallOptions): Promise<NodeIdentity>
   /**
-   * Returns the node's status. If a scope is given, it omits totals across all users' files, local
-   * paths and the texts of problems.
+   * Returns the node's status. If a scope is given, the result omits totals across all users'
+   * files, local paths and problem messages.
    */
   status(call?: CallOptions & ScopeOptions): Promise<NodeStatus>
   /** Returns the node's health. It must be cheap, because probes call it frequently. */
@@ -463,15 +463,18 @@ export interface NodeControl {
   workers(call?: CallOptions): Promise<WorkerStatus[]>
 }
 
-/** Totals of the work that a node has done for others since its data directory was created. */
+/**
+ * Cumulative totals of what a node has stored and served for other nodes since its data directory
+ * was created.
+ */
 export interface Contribution {
   /** Total bytes stored for other nodes. Deleting the data later doesn't reduce this number. */
   storedBytes: number
   /** Total bytes of chunks sent to other peers. */
   servedBytes: number
   /**
-   * Number of file ranges for which the node has responded to a member's storage challenge with a
-   * proof.
+   * Number of file ranges that the node has proven it stores, in response to storage challenges
+   * from members.
    */
   provenRanges: number
 }

@@ -1,21 +1,23 @@
 /**
- * Target time for processing one piece. It is long enough for a busy disk and a distant peer, yet
- * short enough that little work remains after the last byte has been read.
+ * Target time, in milliseconds, for processing one buffer of input. It is long enough to allow for
+ * a busy disk and a distant peer, yet short enough that little work remains after the last byte has
+ * been read.
  */
 const WORK_MS = 150
 const RUNNING_MIN = 2
 
 /**
- * An adaptive limit on the number of pieces from one source that are processed concurrently. It
- * increases by one when a piece finishes within 150 ms, and otherwise decreases by one, to a
- * minimum of two. The limit therefore tracks the speed of the disks and peers.
+ * An adaptive limit on how many buffers from one source are processed concurrently. The limit
+ * increases by one when a buffer finishes within 150 ms, and otherwise decreases by one, to a
+ * minimum of two. It therefore tracks the speed of the disks and peers.
  */
 export class ConcurrencyLimit {
   readonly #running = new Set<Promise<void>>()
   #runningMax = RUNNING_MIN
 
   /**
-   * Counts `work` as running until it settles.
+   * Holds one concurrency slot until `work` settles, then adjusts the limit based on how long it
+   * took.
    *
    * @param work may reject; the caller is responsible for handling the error
    */
@@ -30,7 +32,7 @@ export class ConcurrencyLimit {
     this.#running.add(running)
   }
 
-  /** Waits until the limit allows another piece to start. */
+  /** Waits until a concurrency slot is free. */
   async acquire(): Promise<void> {
     while (this.#running.size >= this.#runningMax) await Promise.race(this.#running)
   }

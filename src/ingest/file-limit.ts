@@ -1,7 +1,10 @@
 /** Concurrency limits for processing many files. */
 import { Limit } from '../base/index.js'
 
-/** Maximum size, in bytes, of a file that is read into its own buffer and hashed there. */
+/**
+ * Maximum size, in bytes, of a small file. Small files are read and hashed in a dedicated buffer
+ * instead of a shared slab.
+ */
 export const SMALL_FILE_BYTES = 32 * 1024
 /**
  * Number of small files to process concurrently. Files that are stored together share lookups, disk

@@ -8,7 +8,7 @@ import { type FoundEntry, type LostEntry, readTarget } from './list-folder.js'
 import { skippedNotice } from './paths.js'
 import type { Notice } from './types.js'
 
-/** Maximum number of entries from one folder that are in progress at the same time. */
+/** Maximum number of entries from one folder that are processed concurrently. */
 const ENTRIES_AHEAD = 256
 
 type Entry = FoundEntry & { storing?: unknown }

@@ -313,7 +313,7 @@ export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'
 }
 
 /**
- * Hashes a file that fits into one chunk and builds its manifest.
+ * Hashes a single-chunk file and builds its manifest.
  *
  * @param known the file's SHA-256, if the caller already has it
  */
@@ -352,7 +352,7 @@ export async function afterBoth<T>(before: Promise<unknown>, work: Promise<T>): 
   return work
 }
 
-/** The consecutive chunks in one slab. */
+/** A run of consecutive chunks that share one slab. */
 interface Run {
   sizes: number[]
   bytes: number

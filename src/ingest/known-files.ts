@@ -14,15 +14,15 @@ import type { ChunkStore, Lease, MetaDb } from '../store/index.js'
 import type { Ingested } from './ingest.js'
 
 /**
- * Time for which a file must have been unchanged before its result is cached. A file that is
- * written twice within one timestamp tick of its file system keeps the same times, and a tick on
- * FAT is two seconds.
+ * Time, in milliseconds, for which a file must have been unchanged before its result is cached. A
+ * file that is written twice within one file system clock tick keeps the same timestamps, and a
+ * tick on FAT is two seconds.
  */
 const CLOCK_TICK_MS = 3_000
 /**
- * Age below which a file's cached result is valid only until the next boot. Linux may write a
- * file's data to disk up to 30 seconds after its timestamps, so a power failure in between leaves
- * old data with new timestamps.
+ * Age, in milliseconds, below which a file's cached result is valid only until the next reboot.
+ * Linux may write a file's data to disk up to 30 seconds after its timestamps, so a power failure
+ * in between leaves old data with new timestamps.
  */
 const WRITTEN_BACK_MS = 60_000
 /** Maximum number of rows in the cache. Each row takes about 130 bytes. */
@@ -219,8 +219,8 @@ function currentBoot(): number {
 }
 
 /**
- * Key under which the number of rows written since the table was last cleared is stored. It cannot
- * collide with other keys, which are all longer.
+ * Database key of the counter of rows written since the table was last cleared. It cannot collide
+ * with other keys, which are all longer.
  */
 const ROWS = 'rows'
 

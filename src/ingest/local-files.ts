@@ -50,7 +50,9 @@ export interface LocalFilesInit {
   onKnown(bytes: number): void
 }
 
-/** Lists and stores local files, skipping those that `KnownFiles` reports as unchanged. */
+/**
+ * Lists and stores local files. Files that `KnownFiles` reports as unchanged are not read again.
+ */
 export class LocalFiles {
   readonly #components: LocalFilesComponents
   readonly #init: LocalFilesInit

@@ -56,7 +56,7 @@ export async function checkSource(
 }
 
 /**
- * Returns the notice for an entry that is skipped because of an error that affects only that entry.
+ * Converts an error that affects only one entry into a notice that the entry was skipped.
  *
  * @throws any other error, because it affects the whole operation
  */

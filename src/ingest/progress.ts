@@ -1,7 +1,4 @@
-/**
- * Tracks the progress of a publish or put: the total number of bytes, and how many of them are
- * done.
- */
+/** Tracks how many bytes of a publish or put have been processed, out of the total. */
 
 import type { LocalFile } from './known-files.js'
 import { type FilterOfRoot, totalBytes } from './total.js'

@@ -90,8 +90,8 @@ export class PublishFilter {
   }
 
   /**
-   * Returns the ignore patterns of a folder and its ancestors, each with the relative path from
-   * their own folder to this one.
+   * Returns the ignore patterns of `folder` and its ancestors. Each `prefix` is the relative path
+   * from the ignore file's folder to `folder`.
    */
   #listsFor(folder: string): { patterns: IgnorePatterns; prefix: string }[] {
     const lists = []

@@ -18,13 +18,13 @@ export interface ByteReader {
 }
 
 /**
- * Time to wait for more data. A fast source delivers several megabytes in this time, and one large
- * piece is cheaper to process than many small ones.
+ * Time, in milliseconds, to wait for more data. A fast source delivers several megabytes in this
+ * time, and one large buffer is cheaper to process than many small ones.
  */
 const GATHER_MS = 50
 /**
- * Time to wait for more data at the start of a file. A file that ends within this time needs only
- * one message to each holder and one barrier there.
+ * Time, in milliseconds, to wait for more data at the start of a file. A file that arrives in full
+ * within this time needs only one message and one write barrier per holder.
  */
 const FIRST_GATHER_MS = 250
 

@@ -6,8 +6,8 @@ import { listFolder } from './list-folder.js'
 import type { PublishFilter } from './publish-filter.js'
 
 /**
- * Delay before folders are scanned, because an operation that finishes sooner does not need a
- * total.
+ * Delay, in milliseconds, before folders are scanned for their total size. An operation that
+ * finishes sooner does not need a total.
  */
 const BEGIN_AFTER_MS = 300
 

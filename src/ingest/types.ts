@@ -37,8 +37,8 @@ export interface PublishOptions {
   /** Also publishes folder entries whose names start with a dot. See `PublishFilter`. */
   hidden?: boolean
   /**
-   * Publishes all entries of folders, regardless of `hidden` and `.dpsignore`, as version 0.2.0
-   * did.
+   * Publishes all folder entries, ignoring `hidden` and `.dpsignore`. This was the behaviour of
+   * version 0.2.0.
    */
   unfiltered?: boolean
 }
@@ -117,7 +117,7 @@ export interface PublishSummary {
   copiesWanted: number
 }
 
-/** The result of asking one peer to store a copy, or a peer that already has one. */
+/** The result of asking one peer to store a copy. Also used for a peer that already has a copy. */
 export interface CopyResult {
   peerId: string
   /** An address of the peer, `this node`, or an empty string if no address is known. */
@@ -128,7 +128,7 @@ export interface CopyResult {
   code?: ErrorCode
 }
 
-/** A warning for the user about something that did not cause the whole operation to fail. */
+/** A warning for the user about a non-fatal problem. */
 export interface Notice {
   type: 'notice'
   /** The name of an error code, or one of SKIPPED, CHANGED and KEPT. */

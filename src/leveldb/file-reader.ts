@@ -20,8 +20,8 @@ const FILLER = 0xff
 const PROBE_FILE = 'PROBE'
 
 /**
- * Reads a whole file, replacing bad sectors with filler. Throws file system errors, but throws EIO
- * only if the whole disk is failing.
+ * Reads a whole file, replacing bad sectors with filler. File system errors are propagated, except
+ * that EIO is thrown only if the whole disk is failing.
  */
 export type ReadFile = (path: string) => Promise<Buffer>
 
@@ -139,7 +139,7 @@ function isIoError(error: unknown): boolean {
 }
 
 /**
- * Checks whether an error means that the disk is full. A disk that reports this is still
+ * Checks whether an error means that the disk is full, which shows that the disk is still
  * responding.
  */
 function isFull(error: unknown): boolean {

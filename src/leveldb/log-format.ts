@@ -13,8 +13,8 @@ const HEADER_BYTES = 7
 /** Fragment types: a complete record, or the first, middle or last part of a record. */
 const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4]
 /**
- * Minimum number of trailing zero bytes that indicates a torn write. The data that we write never
- * ends with this many zeros.
+ * Minimum number of trailing zero bytes that indicates a torn write. Valid records never end with
+ * this many zeros.
  */
 const ZEROS_MIN = 4
 

@@ -25,8 +25,8 @@ export const TABLE_NAME = /^\d+\.(ldb|sst)$/
 export const LOG_NAME = /^\d+\.log$/
 
 /**
- * A table's metadata as recorded in MANIFEST. Tables are immutable, so it remains valid even if
- * later edits are lost.
+ * A table's metadata as recorded in MANIFEST. Because tables are immutable, the metadata remains
+ * valid even if later edits are lost.
  */
 export interface ListedTable {
   number: number

@@ -27,8 +27,8 @@ export const MIRROR = '~mirror'
 const PREFIX = `!${MIRROR}!`
 const PREFIX_BYTES = Buffer.from(PREFIX)
 /**
- * A key range that is spanned by every table that contains both a row and its copy. In such a
- * table, a single corrupt block or filter can hide both.
+ * Key range that overlaps every table containing both a row and its mirror copy. In these tables, a
+ * single corrupt block or filter can hide both.
  */
 export const BOTH_COPIES = { gte: PREFIX_BYTES, lt: Buffer.from(`${PREFIX}\0`) }
 const WRITTEN_TOGETHER = 10_000

@@ -21,8 +21,8 @@ import {
 const BLOCK_BYTES = 4096
 /**
  * Number of bytes that follow the last value in a block with up to 16 entries: one restart offset
- * and the restart count, 4 bytes each. Blocks with more entries rarely contain large values; for
- * those blocks, the computed value offset is wrong.
+ * and the restart count, 4 bytes each. For blocks with more entries, this yields a wrong value
+ * offset, but they rarely contain large values.
  */
 const BLOCK_END_BYTES = 8
 /** Maximum overhead, in bytes, of a block entry: three varint lengths and the key's tag. */
@@ -51,8 +51,8 @@ const openFile = promisify(open)
 const closeFile = promisify(close)
 
 /**
- * Scratch buffer shared by all synchronous reads, because allocating one per read doubles the
- * garbage collector's work.
+ * Scratch buffer shared by all synchronous reads, because allocating one per read doubles the work
+ * of the JavaScript garbage collector.
  */
 let syncBuffer = Buffer.alloc(0)
 

@@ -20,8 +20,8 @@ import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
 
 /**
- * Minimum free space, in bytes, needed to reopen the database. On open, LevelDB flushes the log of
- * the interrupted run to a table, which can be as large as two write buffers.
+ * Minimum free space, in bytes, needed to reopen the database. On open, LevelDB flushes the
+ * existing write-ahead log to a table, which can be as large as two write buffers.
  */
 const FREE_BYTES_MIN = 16 * 2 ** 20
 /** Minimum interval between attempts to reopen the database. */

@@ -1,5 +1,5 @@
 /**
- * Recognises errors which show that a file system doesn't support a feature that LevelDB needs.
+ * Recognises errors caused by a file system that doesn't support a feature LevelDB needs.
  *
  * LevelDB reports a failed system call only as `IO error: <path>: <strerror>`, so we infer the call
  * from the path. The patterns match the error strings of glibc, musl and macOS.

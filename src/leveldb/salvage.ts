@@ -20,8 +20,8 @@ const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 2 << 20, cacheSize: 1 << 
 const LAST_KEY = Buffer.alloc(64, 0xff)
 
 /**
- * Describes what a salvage could not read. Affected rows may be missing or stale, and deleted rows
- * may reappear.
+ * Describes the data that could not be read while salvaging a database. Affected rows may be
+ * missing or stale, and deleted rows may reappear.
  */
 export interface Losses {
   /** Key ranges that could not be read. Both bounds are inclusive. */

@@ -58,7 +58,7 @@ export interface LevelFiles {
   manifest: LevelManifest
   /** The names of all files in the folder. */
   names: string[]
-  /** Names of the tables and the log that MANIFEST lists but that don't exist. */
+  /** Names of the tables and the log that are listed in MANIFEST but missing from the folder. */
   missing: string[]
   /**
    * Human-readable descriptions of the faults. Empty if the database is safe to open or doesn't

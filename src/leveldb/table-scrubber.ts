@@ -97,8 +97,9 @@ export interface ScrubOptions extends AbortOptions {
 export interface ScrubbedInit {
   /**
    * Verifies each table once more after LevelDB has compacted it, unless the table existed for less
-   * than one scrubber step. The table's disk space is not freed until then. If false, this check
-   * applies only to tables that existed at startup and have not been verified since.
+   * than one scrubber step. The table's disk space is not freed until that check is done. If false,
+   * only tables that existed at startup and have not been verified since are checked after
+   * compaction.
    *
    * @default false
    */
@@ -153,14 +154,14 @@ const PERIOD_MS = 7 * DAY_MS
 /** How long reads trust a table's verification before the table must be verified again. */
 const VERIFIED_MS = HOUR_MS
 /**
- * Delay between startup and the first background step, in which a node that was offline starts to
- * catch up.
+ * Delay between startup and the first background scrub step. That step starts catching up on any
+ * checks missed while the node was offline.
  */
 const FIRST_STEP_MS = 60_000
 const SHARE = 0.1
 /**
- * Number of consecutive abnormal exits after which a corrupt table is suspected. Such a crash is
- * indistinguishable from `kill -9` or a power failure.
+ * Number of consecutive abnormal exits after which a corrupt table is suspected. A crash caused by
+ * a corrupt table is indistinguishable from `kill -9` or a power failure.
  */
 const CRASHES_SUSPECT = 2
 /**
@@ -204,11 +205,11 @@ export async function openScrubbed<DB extends Closable>(
 }
 
 /**
- * Returns the log position that {@link Scrubbed.noteLogEnd} recorded since a closed database was
- * last opened.
+ * Returns the log position that {@link Scrubbed.noteLogEnd} recorded while the database was last
+ * open. The database must be closed.
  *
- * @returns `'none'` if `noteLogEnd` was not called in that time, or undefined if the position is
- *   unknown
+ * @returns `'none'` if `noteLogEnd` was not called during that time, or undefined if the position
+ *   is unknown
  */
 export async function notedLogEnd(path: string): Promise<LogOffset | 'none' | undefined> {
   return (await loadProgress(path)).logEnd
@@ -329,8 +330,8 @@ export class TableScrubber {
 
 interface Progress {
   /**
-   * Cursor of the current pass, which goes from the newest table to the oldest. The pass resumes at
-   * the first table with a lower file number.
+   * Cursor of the current scrub pass, which goes from the newest table to the oldest. The pass
+   * resumes at the first table with a lower file number.
    */
   below: number
   /** Time, in milliseconds since the epoch, up to which all scheduled checks have been done. */
@@ -386,14 +387,14 @@ class Scrub implements Scrubbed {
   /** Monotonic time of each table's last verification, keyed by file number. */
   readonly #verifiedMs = new Map<number, number>()
   readonly #corrupt = new Set<number>()
-  /** The live tables as of the last step. */
+  /** The live tables as of the last background scrub step. */
   #known: readonly Table[] = []
   /** Monotonic time at which the verification of all known tables expires. */
   #expiresAtMs: number
   #hasBegun = false
   /**
-   * A pending call of {@link noteLogEnd} that has not measured the log yet, and that later calls
-   * can therefore share.
+   * A pending call to {@link noteLogEnd} that has not measured the log yet, so later calls can
+   * share its result.
    */
   #nextNote: Promise<void> | undefined
   #damage: DpsError | undefined
@@ -668,8 +669,8 @@ class Scrub implements Scrubbed {
   }
 
   /**
-   * Verifies one step's worth of tables. Each table is allotted a share of the scrub period in
-   * proportion to its size.
+   * Continues the scrub pass by verifying about `stepBytes` of tables. Each table is allotted a
+   * share of the scrub period in proportion to its size.
    *
    * @returns whether more tables are due
    */

@@ -22,10 +22,10 @@ export class VarintReader {
   }
 
   /**
-   * Reads a varint. A corrupt varint may exceed 2^53; as an offset, it then points past the end of
-   * any file.
+   * Reads a varint. A corrupt varint may exceed 2^53, which is beyond the end of any file if it is
+   * used as an offset.
    *
-   * @throws RangeError if the input ends first
+   * @throws RangeError if the input ends in the middle of the varint
    */
   number(): number {
     let value = 0

@@ -4,8 +4,8 @@ import type { Level } from 'level'
 
 /**
  * Maximum total size, in bytes, of the values that are written with a chained batch. For small
- * values, a chained batch is ten times cheaper than an array of operations, but its memory is only
- * freed by the garbage collector.
+ * values, a chained batch is ten times cheaper than an array of operations, but its memory is freed
+ * only by the JavaScript garbage collector.
  */
 const CHAINED_BYTES_MAX = 64 * 1024
 

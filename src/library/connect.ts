@@ -23,8 +23,8 @@ const CONNECT_TIMEOUT_MS = 60_000
 /** Options of {@link connect} that apply to both local and remote nodes. */
 export interface ConnectOptions extends AbortOptions, Pick<ApiClientInit, 'onStale'> {
   /**
-   * How long to wait for the node's first response. Like `signal`, it does not apply to later
-   * calls.
+   * Timeout, in milliseconds, for the node's first response. Like `signal`, it does not apply to
+   * later calls.
    * @default 60_000
    */
   timeoutMs?: number | undefined

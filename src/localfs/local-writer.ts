@@ -20,8 +20,8 @@ export interface FileAttributes {
 }
 
 /**
- * Owner-only modes that new folders and files have until their real mode, which may be private, is
- * applied.
+ * Initial owner-only modes for new folders and files. They are used until the final mode is
+ * applied, because that mode may be private.
  */
 export const NEW_FOLDER_MODE = 0o700
 export const NEW_FILE_MODE = 0o600
@@ -43,7 +43,7 @@ const SYNCS_AT_ONCE = 64
  */
 export class LocalWriter {
   readonly #root: string
-  /** Folders that {@link finish} must complete, children before their parents. */
+  /** Folders that {@link finish} must finalize and sync, with children before their parents. */
   readonly #folders: {
     path: string
     attributes?: FileAttributes | undefined
@@ -201,7 +201,7 @@ export class LocalWriter {
     if (this.#syncFailure !== undefined) throw this.#syncFailure.error
   }
 
-  /** Waits until all files are closed, without completing the folders or reporting sync errors. */
+  /** Waits until all files are closed, without finalizing the folders or reporting fsync errors. */
   async abandon(): Promise<void> {
     await Promise.all(this.#syncs.splice(0))
   }
@@ -252,9 +252,9 @@ export function statOf(path: string): Stats | undefined {
 }
 
 /**
- * Checks whether an existing entry can be kept instead of a new file, provided that its content is
- * the same. It cannot be kept if its attributes need correcting and it either has another owner or
- * has other hard links, such as those of a backup, which would change too.
+ * Checks whether an existing file can be kept instead of being rewritten, assuming that its content
+ * is the same. A file whose attributes need correcting cannot be kept if it has a different owner,
+ * or if it has other hard links (in a backup, for example), because they would change too.
  */
 export function mayKeep(stats: Stats, sizeBytes: number, attributes?: FileAttributes): boolean {
   if (!stats.isFile() || stats.size !== sizeBytes) return false
@@ -285,7 +285,7 @@ export function inTheWay(): DpsError {
   return new DpsError('ALREADY_EXISTS', 'another file or folder with this name is in the way')
 }
 
-/** Calls fsync, and ignores the EINVAL or ENOTSUP of file systems that do not support it. */
+/** Calls fsync, ignoring EINVAL and ENOTSUP from file systems that do not support it. */
 async function syncFile(file: number): Promise<void> {
   await promisify(fsync)(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error

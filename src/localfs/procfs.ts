@@ -13,9 +13,9 @@ const ANY_MAP = /^\S+ \S+ \S+ \S+ (\d+) +(\/.*)$/gm
 const WRITABLE_MAP = /^\S+ .w.s \S+ \S+ (\d+) +(\/.*)$/gm
 
 /**
- * Finds the files that are open or mapped in the processes that this user may inspect, and returns
- * a predicate for them. Files are identified by name and inode, because a program in a container
- * sees them under a different path.
+ * Returns a predicate that tests whether a file is open or memory-mapped in any process that this
+ * user may inspect. Files are identified by name and inode, because a program in a container sees
+ * them under a different path.
  *
  * @param options.forWriting excludes files that are only open for reading
  */
@@ -62,8 +62,8 @@ function inodeOf(link: string): number {
 }
 
 /**
- * Runs a read of `/proc`. Returns undefined if the process has exited or belongs to another user,
- * or if this is not Linux.
+ * Calls `read`, which accesses `/proc`. Returns undefined if the process has exited or belongs to
+ * another user, or if the platform is not Linux.
  */
 function ifVisible<T>(read: () => T): T | undefined {
   try {

@@ -11,7 +11,7 @@ import { checkNoClones, HOST_FILES, machineDirOf, machineOfFolder } from './disk
 export interface ProtectedDisk {
   /** The absolute path of the folder. */
   path: string
-  /** Maximum number of bytes to store on the disk. 0 means that only the disk's size limits it. */
+  /** Maximum number of bytes to store on the disk, or 0 to allow using the whole disk. */
   capacityBytes: number
   /** Sequence number of the disk, used in its member's name. */
   number: number
@@ -26,7 +26,8 @@ export interface ProtectedDisk {
 export interface DiskListContent {
   disks: ProtectedDisk[]
   /**
-   * Set when the disks change, and cleared once the host's role and the default policy match them.
+   * True if the host's role and the default policy still have to be updated after a change to the
+   * disks.
    */
   needsLayout?: boolean
   /**
@@ -35,8 +36,8 @@ export interface DiskListContent {
    */
   scheme?: string
   /**
-   * Set until a freshly restored host has joined the cluster on its disks. With `force`, the host
-   * may abandon missing voters.
+   * Present until a freshly restored host has rejoined the cluster stored on its disks. With
+   * `force`, the host may continue without missing voters.
    */
   restore?: { force: boolean } | undefined
 }

@@ -5,7 +5,7 @@ export interface MachineLayout {
   /** Whether the disk with the data directory stores files. If false, the host only votes. */
   hostStores: boolean
   scheme: Scheme
-  /** Total size, in bytes, of the files that fit with this layout. */
+  /** Usable capacity for files with this layout, in bytes. */
   usableBytes: number
 }
 
@@ -14,10 +14,7 @@ const TWO_PLUS_ONE: Scheme = { needed: 2, shards: 3 }
 /** The redundancy schemes that a layout can choose from. */
 export const SCHEMES = [TWO_PLUS_ONE, TWO_COPIES]
 
-/**
- * Minimum factor by which the host's disk must increase the usable capacity for files to be stored
- * on it.
- */
+/** Minimum capacity gain, as a factor, that justifies storing files on the host's own disk. */
 const HOST_GAIN_MIN = 1.25
 
 /**

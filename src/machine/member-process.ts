@@ -41,13 +41,13 @@ export interface MemberProcessComponents {
 
 const RETRY_MS_MIN = 1_000
 /**
- * Maximum delay between restarts. Each attempt spawns a process, so a disk that remains missing is
- * retried no more often than this.
+ * Maximum delay between restarts, in milliseconds. It limits how often a process is spawned for a
+ * disk that remains missing.
  */
 const RETRY_MS_MAX = 30_000
 /**
- * Time after which a stopping process is killed. A process that is blocked on its disk may not exit
- * even then.
+ * Grace period, in milliseconds, after which a stopping process is killed. A process that is
+ * blocked on disk I/O may not exit even then.
  */
 const STOP_MS = 20_000
 

@@ -111,8 +111,8 @@ const JOIN_MS = 120_000
 const CALL_MS = 5_000
 const STEP_MS = 2_000
 /**
- * Interval at which the host frees migrated chunks while its disks are being converted to protected
- * disks.
+ * Interval, in milliseconds, at which the host frees migrated chunks while its disks are being
+ * converted to protected disks.
  */
 const CONVERT_MS = 5_000
 const RETRY_MS_MAX = 60_000
@@ -190,7 +190,10 @@ export class ProtectedDisks {
     return this.#list.disks.length + this.#records().length > 0
   }
 
-  /** Whether this host was restored from its disks and has not joined their cluster yet. */
+  /**
+   * Whether this host was restored from its disks and has not yet rejoined the cluster stored on
+   * them.
+   */
   get isRestoring(): boolean {
     return this.#list.restore !== undefined
   }
@@ -314,8 +317,8 @@ export class ProtectedDisks {
   }
 
   /**
-   * Returns the listed disks that are not working and have no cluster member, which the cluster's
-   * alerts would therefore miss.
+   * Returns the listed disks that are not working and have no cluster member. The cluster's alerts
+   * don't cover these disks.
    */
   withoutMember(): DiskInfo[] {
     const failed = this.#list.disks.filter((disk) => !this.#recordOf(disk) && this.#problemOf(disk))
@@ -323,8 +326,8 @@ export class ProtectedDisks {
   }
 
   /**
-   * Returns an error for each disk that is unusable or shares a physical disk with another, and for
-   * a persistent failure of the worker.
+   * Returns the current problems as errors: unusable disks, folders that share a physical disk, and
+   * any persistent failure of the background worker.
    */
   problems(): DpsError[] {
     const { disks } = this.#list
@@ -596,8 +599,8 @@ export class ProtectedDisks {
   }
 
   /**
-   * Checks whether a disk's member now runs in another folder, because the disk has been mounted
-   * there.
+   * Checks whether the disk has been remounted elsewhere, so that its member now runs in a
+   * different folder.
    */
   #hasMoved(disk: ProtectedDisk): boolean {
     const { running, failure } = this.#processes.get(disk.path) ?? {}
@@ -754,8 +757,8 @@ export class ProtectedDisks {
   }
 
   /**
-   * Returns the disks added with `disk add` that the host still uses directly, although they now
-   * have their own member.
+   * Returns the disks added with `disk add` that now have their own member, but that the host still
+   * uses directly.
    */
   async #legacyDisks(options: AbortOptions): Promise<DiskInfo[]> {
     return (await this.#components.disks.list(options)).filter((disk) => this.#isListed(disk))
@@ -842,8 +845,8 @@ export class ProtectedDisks {
   }
 
   /**
-   * Removes members whose folder is now used by a new member, unless some files would become
-   * unreadable without them.
+   * Removes the members of replaced disks, whose folder is now used by a new member. A member is
+   * kept if removing it would make some files unreadable.
    */
   async #removeReplaced(options: AbortOptions): Promise<void> {
     for (const { peerId, diskPath, state } of this.#unlisted()) {

@@ -167,8 +167,8 @@ export class ChangeFollower {
   }
 
   /**
-   * Invalidates all inodes except those of historical states. After a gap in the change feed,
-   * anything may have changed.
+   * Invalidates all inodes that belong to the current state, because anything may have changed
+   * after a gap in the change feed. Inodes from the history are left alone.
    */
   #forgetAll(): void {
     for (const inode of this.#tree.inodes.values()) {

@@ -4,7 +4,7 @@ import type { ApiClient } from '../client/index.js'
 import type { NodeLink } from './node-link.js'
 import { SPAN_BYTES, type SpanCache, type SpanPieces } from './span-cache.js'
 
-/** Maximum size of the readahead window, in spans. */
+/** Maximum size of the readahead window, in spans of `SPAN_BYTES` each. */
 const AHEAD_MAX = 64
 
 export interface ReadContent {

@@ -10,8 +10,8 @@ export const WRITE_BYTES_MAX = 1024 * 1024
 /** Buffer space, in bytes, for the header and fields of a request, in addition to its data. */
 const HEAD_ROOM_BYTES = 4096
 /**
- * Maximum number of request IDs to fail after a takeover. The kernel has far fewer outstanding
- * requests than this.
+ * Maximum number of possibly lost requests to fail with EIO after taking over from a crashed
+ * server. The kernel has far fewer outstanding requests than this.
  */
 const LOST_REQUESTS_MAX = 20_000
 

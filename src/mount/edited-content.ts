@@ -84,13 +84,10 @@ export interface EditedContentEvents {
 
 export type EditClient = ApiClient['edit']
 
-/**
- * A file that is open for writing on the node, together with the writes that have not been sent
- * yet.
- */
+/** A file that is open for writing on the node, together with its buffered writes. */
 export class EditedContent {
   #handle: number
-  /** Set until the file has been created on the node. */
+  /** Callbacks that create the file on the node. Undefined once the file exists there. */
   #unsent: UnsentFile | undefined
   #introducing: Promise<void> | undefined
   readonly #link: NodeLink
@@ -126,10 +123,7 @@ export class EditedContent {
    * commit.
    */
   isKept = false
-  /**
-   * Whether the node will never commit the changes, because the file was removed or replaced. See
-   * {@link isDiscarded}.
-   */
+  /** Whether the node will never commit the changes, because the file was removed or replaced. */
   isDiscarded = false
   #isEmpty: boolean
   readonly #hasQuota: boolean
@@ -165,11 +159,11 @@ export class EditedContent {
   /** Resolves once the node is certain to see the close before any later call. */
   closeSent: Promise<void> | undefined
   /**
-   * Serializes retried saves with renames and removals. If they overlapped, a retry could bring the
+   * Serializes save retries with renames and removals. If they overlapped, a retry could bring the
    * old name back.
    */
   readonly naming = new SerialQueue()
-  /** The retry that saves the content again. Set only after closing has failed. */
+  /** The pending retry of the save. Set only after closing has failed. */
   savingAgain: Promise<void> | undefined
 
   constructor(
@@ -403,8 +397,8 @@ export class EditedContent {
   }
 
   /**
-   * Removes as many ranges from the front of the buffer as fit into one call. Their offsets ascend
-   * and they don't overlap.
+   * Removes and returns as many ranges from the front of the buffer as fit into one call. The
+   * ranges are in ascending order and don't overlap.
    */
   #takeRanges(): SentRange[] {
     const ranges: SentRange[] = []
@@ -492,7 +486,8 @@ export class EditedContent {
   }
 
   /**
-   * Passes the pending attributes to `work`. If the call fails, they stay pending for the next one.
+   * Runs the node call `work` with the pending attributes. If the call fails, they stay pending for
+   * the next call.
    */
   async #callWithAttributes(
     work: (edit: EditClient, given: PendingAttributes, options: CallAttempt) => Promise<FileState>,

@@ -192,6 +192,7 @@ export class EntryEdits {
 
   /**
    * Changes the size, mode, owner or timestamps of an entry (`setattr`).
+   *
    * @param handle the FUSE handle, if the program has the file open
    */
   async setAttributes(inode: Inode, change: AttributeChange, handle?: number): Promise<void> {
@@ -293,7 +294,7 @@ function acceptIf(isRepeated: boolean, code: string) {
   }
 }
 
-/** Runs `work` while none of the given files is being saved again after a failed commit. */
+/** Runs `work` while holding off any retries of the given files' failed commits. */
 function betweenSaves(inodes: (Inode | undefined)[], work: () => Promise<void>): Promise<void> {
   const queues = inodes.flatMap((inode) => inode?.edited?.naming ?? [])
   return queues.reduce((next, queue) => () => queue.run(next), work)()

@@ -13,8 +13,8 @@ const PREFIX = 'user.'
  */
 const OWN_PREFIX = 'user.dps.'
 /**
- * Attribute with the time after which changes may be missing. It exists only while the node has no
- * quorum.
+ * Name of the extended attribute that reports how stale the data may be: changes after that time
+ * may be missing. The attribute exists only while the node has no quorum.
  */
 const STALE_SINCE = 'user.dps.stale_since'
 /**

@@ -1,9 +1,9 @@
-/** Converts the node's state of a file that is open for writing into inode metadata. */
+/** Converts the state that the node reports for a file open for writing into inode metadata. */
 
 import type { FileState } from '../contract/index.js'
 import type { EntryMetadata, Inode } from './inodes.js'
 
-/** Builds the metadata for a new inode from the node's state of an open file. */
+/** Builds the metadata for a new inode from the file state that the node reported. */
 export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): EntryMetadata {
   const attributes = { mode, uid, gid, mtimeNs, ctimeNs: mtimeNs }
   const { sizeBytes, version, cid } = state
@@ -11,8 +11,8 @@ export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): Entr
 }
 
 /**
- * Updates an inode's metadata from the node's state of the open file. Preserves the ID and extended
- * attributes, and never moves the ctime backwards.
+ * Updates an inode's metadata from the file state that the node reported. Preserves the ID and
+ * extended attributes, and never moves the ctime backwards.
  */
 export function takeState(inode: Inode, state: FileState): void {
   const { id, ctimeNs, userAttributes } = inode.facts

@@ -21,7 +21,7 @@ export interface FolderListingInit {
   folder: Inode
   /** Returns the next `limit` entries after the name `after`, or fewer at the end of the folder. */
   load(after: string, limit: number): Promise<ListedEntry[]>
-  /** If true, the kernel gets only names, and looks up the entries that it needs. */
+  /** If true, only names are returned, and the kernel looks up attributes as needed. */
   onlyNames?: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * The virtual `.history` folder, which has one subfolder for each sealed state of the mounted
- * folder, named after its time.
+ * The virtual `.history` folder. It has one timestamped subfolder for each retained state of the
+ * mounted folder.
  */
 
 import type { Block } from '../contract/index.js'
@@ -10,7 +10,10 @@ import type { Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import { factsOf, HISTORY_NAME, type Tree } from './tree.js'
 
-/** Maximum number of states in a listing. Older states can still be opened by their time. */
+/**
+ * Maximum number of retained states listed in `.history`. Older states can still be opened by
+ * timestamp.
+ */
 const LISTED_MAX = 1000
 
 /** Resolves and lists the timestamped subfolders of `.history`. */
@@ -54,7 +57,7 @@ export class HistoryFolder {
     })
   }
 
-  /** Lists the most recent states in chronological order. */
+  /** Lists the most recent retained states in chronological order. */
   readonly load = async (after: string, limit: number): Promise<ListedEntry[]> => {
     const blocks: Block[] = []
     await this.#link.call(async (client, options) => {

@@ -166,17 +166,14 @@ export function isRemoved(inode: Inode): boolean {
 }
 
 /**
- * Checks whether no path leads to the inode any more, in which case attribute changes are only
- * applied locally. Returns false for a replaced inode, which fails with ESTALE instead.
+ * Checks whether the inode is no longer reachable by any path, in which case attribute changes are
+ * only applied locally. Returns false for a replaced inode, which fails with ESTALE instead.
  */
 export function isUnlinked(inode: Inode): boolean {
   return !inode.isReplaced && isRemoved(inode)
 }
 
-/**
- * Checks whether the inode is known to have received its current name in the change with the given
- * version, or in a later one.
- */
+/** Checks whether the inode is known to have received its current name at or after `version`. */
 export function isPlacedSince({ facts, movedVersion = 0 }: Inode, version: number): boolean {
   const isNew = facts.version === 0 && facts.kind === 'file'
   return isNew || Math.max(facts.version, movedVersion) >= version

@@ -90,8 +90,8 @@ export interface JournalContent {
 }
 
 /**
- * A closed but uncommitted file that no longer has an inode, because its path is gone or its mount
- * has ended.
+ * A closed but uncommitted file that no longer has an inode, because its path was removed or its
+ * folder was unmounted.
  */
 export interface StrandedFile {
   id: string
@@ -298,7 +298,7 @@ export class MountJournal {
     this.#add({ forgotten: node })
   }
 
-  /** Records where the latest changes to a file that is open for writing are stored. */
+  /** Records the write state of an open file, which says where its latest changes are stored. */
   addWriting(writing: JournalWriting): void {
     this.#add({ writing })
   }
@@ -310,6 +310,7 @@ export class MountJournal {
 
   /**
    * Records the content and attributes of a small file that is closed but not yet committed.
+   *
    * @param added the bytes appended since the last call, or the entire content if `isFirst`
    */
   keep(
@@ -359,8 +360,8 @@ export class MountJournal {
   }
 
   /**
-   * Yields the stranded files, newest first, so that the newest one wins if several have the same
-   * path.
+   * Yields the stranded (closed but uncommitted) files, newest first, so that the newest wins if
+   * several have the same path.
    */
   *stranded(): Iterable<StrandedFile> {
     for (const { lines, ...file } of [...this.#stranded.values()].reverse()) {

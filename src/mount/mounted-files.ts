@@ -46,8 +46,8 @@ import type { Tree } from './tree.js'
 const KEEP_OPEN_MS = 15_000
 
 /**
- * Matches names that suggest a lock file, such as git's `index.lock`. Such a file may be meant to
- * exclude other machines.
+ * Matches names that suggest a lock file, such as git's `index.lock`. Lock files may be used for
+ * mutual exclusion across machines.
  */
 const LOCK_NAME = /lock/i
 
@@ -83,7 +83,10 @@ export interface WrittenData {
   offset: number
   /** The bytes to write. They are copied, so the caller may reuse the buffer. */
   data: Buffer
-  /** If true, writes at the current end of the file, which another machine may have moved. */
+  /**
+   * If true, the data is written at the current end of the file, which may differ from `offset` if
+   * another machine has changed the file.
+   */
   appends: boolean
 }
 
@@ -572,7 +575,7 @@ export class MountedFiles {
     return accepted
   }
 
-  /** Runs `work`, a modification on the node, on behalf of a program that has the file open. */
+  /** Runs the modification `work` on the node, on behalf of a program that has the file open. */
   async change(
     open: FileReference,
     work: Parameters<EditedContent['change']>[0],
@@ -792,8 +795,8 @@ function mayBeShared(flags: number): boolean {
 }
 
 /**
- * Checks whether a file is being closed by a different process than its writer, which is still
- * running. This happens, for example, when a child process has inherited the descriptor.
+ * Checks whether a file is being closed by another process while its writer is still running. This
+ * happens, for example, when a child process has inherited the descriptor.
  */
 function isOtherProcess(writer: number | undefined, closer: number): boolean {
   if (!writer || !closer || writer === closer) return false

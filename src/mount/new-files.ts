@@ -41,8 +41,8 @@ export class NewFiles {
   readonly #link: NodeLink
   readonly #client: string
   /**
-   * For each folder, the number of files created since an entry was last removed or renamed, and
-   * the time when the node last created one.
+   * For each folder, the number of files created since the last removal or rename, and when the
+   * node last created a file there.
    */
   readonly #filling = new WeakMap<Inode, { files: number; askedMs: number }>()
   #waiting: ClosedFile[] = []
@@ -191,8 +191,8 @@ export class NewFiles {
   }
 
   /**
-   * Runs `move`, which moves a folder, while no batch is in flight, because a batch could contain
-   * paths in that folder.
+   * Runs the folder move `move` while no batch is in flight, because a batch could contain paths in
+   * that folder.
    */
   async whileIdle<T>(move: () => Promise<T>): Promise<T> {
     this.#moving++

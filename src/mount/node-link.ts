@@ -48,8 +48,8 @@ export interface CallAttempt {
 /** A shared API client for the node that reconnects and retries when the node is unreachable. */
 export class NodeLink {
   /**
-   * Set by each response from a node without a quorum: changes after `since` (ISO 8601) may be
-   * missing. Each response creates a new object, so callers can compare by identity.
+   * Set whenever a node without a quorum responds. Changes after `since` (ISO 8601) may be missing
+   * from that response. Each response creates a new object, so callers can compare by identity.
    */
   lastStale: { since: string } | undefined
   readonly #init: NodeLinkInit

@@ -39,7 +39,9 @@ export function firstHandle(): number {
 export class OpenHandles {
   readonly #journal: MountJournal
   readonly #files = new Map<number, MountedFile>()
-  /** For each inode that has lost writes, the first valid handle. Earlier handles must fail. */
+  /**
+   * The lowest valid handle number for each inode that has lost writes. Older handles must fail.
+   */
   readonly #damaged: Map<number, number>
   #next = firstHandle()
 

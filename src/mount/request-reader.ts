@@ -3,8 +3,8 @@ import { read } from 'node:fs'
 import { Socket, type SocketConstructorOpts } from 'node:net'
 
 /**
- * Number of concurrent reads when reading in threads. Each blocks one thread of libuv's pool while
- * it waits.
+ * Number of concurrent reads when the thread pool is used. Each pending read blocks one libuv
+ * thread.
  */
 const READERS = 2
 /**

@@ -82,8 +82,8 @@ export interface StrandedFilesComponents {
 }
 
 /**
- * Saves the journal's stranded files at their original paths or, failing that, in `lost+found`. It
- * keeps retrying after errors, and never drops a file.
+ * Saves the journal's stranded (closed but uncommitted) files at their original paths or, failing
+ * that, in `lost+found`. Retries after errors, and never drops a file.
  */
 export class StrandedFiles {
   readonly #components: StrandedFilesComponents
@@ -114,7 +114,9 @@ export class StrandedFiles {
     this.#worker.wake()
   }
 
-  /** Resolves when the current attempt has finished, even if it failed. */
+  /**
+   * Resolves when the current attempt to save the stranded files has finished, even if it failed.
+   */
   settled(): Promise<void> {
     return this.#worker.settled()
   }
@@ -192,6 +194,7 @@ async function entryAt(link: NodeLink, path: string) {
 
 /**
  * Saves content from the journal to the node in a single call.
+ *
  * @param target called for each attempt, because a folder may be moved between attempts
  */
 async function save(

@@ -11,8 +11,9 @@ import type { Tree } from './tree.js'
 const HOLE_BYTES_MIN = 256 * 1024
 
 /**
- * Finds the next data or hole in a file. If the node can't locate holes, the whole file is treated
- * as data, which POSIX allows.
+ * Finds the next data region or hole in a file. If the node can't locate holes, the whole file is
+ * treated as data, which POSIX allows.
+ *
  * @returns the offset found, or the file size if there is none
  */
 export async function seekIn(

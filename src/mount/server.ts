@@ -42,7 +42,7 @@ export interface MountServerInit {
   owner?: { uid: number; gid: number } | undefined
   /** Size of the in-memory read cache, in bytes. */
   cacheBytes: number
-  /** Called with the details of each failure that programs only see as EIO. */
+  /** Called with the underlying error whenever a program gets EIO, and for background failures. */
   onFailure(error: unknown): void
   /** Path of the journal, from which the next server recovers after a crash. */
   journalPath: string

@@ -5,8 +5,8 @@ import { encodeSpace, type FileSystemSpace } from './protocol/replies.js'
 import { NAME_BYTES_MAX } from './tree.js'
 
 /**
- * Time, in milliseconds, for which the figures are cached, because programs may poll them
- * constantly while writing.
+ * Time, in milliseconds, for which capacity and quota figures are cached, because programs may poll
+ * them constantly while writing.
  */
 const KEPT_MS = 5_000
 
@@ -55,9 +55,9 @@ export class SpaceReport {
   }
 
   /**
-   * Fetches the figures from the node. Free space is the amount that can still be stored under the
-   * folder's policy. Used space is what this node stores, plus the cold data in a working overflow
-   * vault.
+   * Fetches the capacity and quota figures from the node. Free space is the amount that can still
+   * be stored under the folder's policy. Used space is the data on this node, plus the cold data in
+   * a working overflow vault.
    */
   async #read(): Promise<ClusterSpace> {
     const path = this.#path

@@ -5,8 +5,8 @@
 import { LRUCache } from 'lru-cache'
 
 /**
- * Size of a span, the unit of caching, in bytes. It is small enough for random reads, and large
- * enough to be worth a request.
+ * Size, in bytes, of a span, which is the unit of caching. It is small enough for random reads, and
+ * large enough to be worth a request.
  */
 export const SPAN_BYTES = 128 * 1024
 

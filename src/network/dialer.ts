@@ -88,7 +88,7 @@ export class Dialer {
   /**
    * Opens a new connection to a peer, using whichever address responds first.
    *
-   * @param addrs multiaddrs without the peer id, the most promising one first
+   * @param addrs multiaddrs without the peer id, in order of preference
    * @throws the same errors as {@link AddressRace.winner}
    */
   async dial(

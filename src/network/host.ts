@@ -106,7 +106,9 @@ export class Host implements Part, StreamOpener {
   readonly #handlers = new Map<string, { listener: StreamListener; options: HandleOptions }>()
   readonly #onConnect = new Set<PeerListener>()
   readonly #onDisconnect = new Set<PeerListener>()
-  /** The information that each connected peer reports about itself, and its measured latency. */
+  /**
+   * For each connected peer, the information that it reports about itself and its measured latency.
+   */
   readonly #facts = new Map<string, PeerFacts>()
   readonly #background: BackgroundWork
   readonly #stopping = new AbortController()
@@ -310,8 +312,8 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
-   * Checks whether this node may connect to the peer on its own, without an explicit request from
-   * the user.
+   * Checks whether this node may connect to the peer automatically, without an explicit request
+   * from the user.
    */
   #mayDial(peerId: string): boolean {
     return this.#init.membersOnly !== true || this.#members.isMember(peerId)

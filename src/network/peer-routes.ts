@@ -30,8 +30,8 @@ export class PeerRoutes {
 
   /**
    * Connects to a peer directly with `dial`, and also through a relay if that takes too long. If a
-   * hole-punched connection to the peer is open, it is used to punch another one as well, because
-   * the relay may be gone. The first connection to succeed is returned.
+   * hole-punched connection to the peer is already open, it is also used to coordinate another hole
+   * punch, because the relay may be gone. Returns the first connection that succeeds.
    * @param isReserved whether the connection is reserved for Raft messages
    */
   async connect(

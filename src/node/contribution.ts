@@ -4,7 +4,10 @@ import type { Contribution } from '../gateway/index.js'
 import type { Log } from '../observability/index.js'
 
 const KEY = 'totals'
-/** Maximum delay before a change is saved, which bounds how much of the record a crash can lose. */
+/**
+ * Maximum delay, in milliseconds, before changed totals are saved. It bounds how much a crash can
+ * lose.
+ */
 export const CONTRIBUTION_SAVE_MS = 10_000
 const FIELDS = ['storedBytes', 'servedBytes', 'provenRanges'] as const
 
@@ -19,8 +22,8 @@ export interface ContributionLedgerComponents {
 }
 
 /**
- * Counts this node's contribution since its data directory was created. It writes only after a
- * change, so that an idle node's disk can sleep.
+ * Tracks how much this node has stored, served and proven for other nodes since its data directory
+ * was created. It writes to disk only after a change, so that an idle node's disk can spin down.
  */
 export class ContributionLedger implements Part {
   readonly serviceId = 'contribution'
@@ -29,8 +32,8 @@ export class ContributionLedger implements Part {
   readonly #worker: PacedWorker
   readonly #totals: Contribution = { storedBytes: 0, servedBytes: 0, provenRanges: 0 }
   /**
-   * True once the saved totals have been added to `#totals`. Until then, `#totals` must not
-   * overwrite them.
+   * True once the saved totals have been added to `#totals`. Until then, saving would overwrite
+   * them.
    */
   #isLoaded = false
   #isSaved = true

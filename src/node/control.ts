@@ -70,7 +70,8 @@ const DAMAGED_NAMED_MAX = 3
  */
 const DISKS_WAIT_MS = 10_000
 /**
- * Interval at which a status request checks whether the disks are hanging while it waits for them.
+ * Polling interval, in milliseconds, at which a status request that is waiting for the disks checks
+ * whether they have hung.
  */
 const HANG_POLL_MS = 500
 /**
@@ -80,8 +81,8 @@ const HANG_POLL_MS = 500
 const UNKNOWN_WAIT_MS = 3_000
 const UNKNOWN_POLL_MS = 50
 /**
- * Maximum time that a status request waits for the count of files that a spare is missing. If the
- * count takes longer, a later request shows it.
+ * Maximum time, in milliseconds, that a status request waits for the number of files that a spare
+ * node is missing. If counting takes longer, a later request shows the result.
  */
 const COUNT_WAIT_MS = 1_000
 /**
@@ -137,8 +138,8 @@ export class Control implements NodeControl {
   readonly #startedAtMs = performance.now()
   #ready = false
   /**
-   * The scan for corrupt chunks in progress. All callers share it, because each call that hangs
-   * blocks a thread.
+   * The running scan for corrupt chunks. All callers share it, because every scan that hangs on a
+   * disk blocks a thread.
    */
   #findingDamage: Promise<NodeHealth['problems']> | undefined
 
@@ -359,8 +360,9 @@ export class Control implements NodeControl {
   }
 
   /**
-   * Waits briefly for a leader and for the cluster state, and describes whichever is still unknown.
-   * Returns undefined if both are known or another problem explains their absence.
+   * Waits briefly for a leader to be elected and for the cluster state to load, and returns a
+   * message describing whichever is still missing. Returns undefined if both are available or
+   * another problem explains their absence.
    */
   async #unknown(call: CallOptions): Promise<string | undefined> {
     const { cluster, watch } = this.#components

@@ -37,8 +37,9 @@ import type { Storage } from './storage.js'
 import { vaultReadingParts } from './vaults.js'
 
 /**
- * Maximum time to wait for a recent publish to become public. This usually takes a few
- * milliseconds, but can take longer for a large publish or on a busy machine.
+ * Maximum time, in milliseconds, to wait for just-published content to be recognized as public.
+ * This usually takes a few milliseconds, but can take longer for a large publish or on a busy
+ * machine.
  */
 const PUBLIC_WAIT_MS = 5_000
 
@@ -139,8 +140,8 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
 }
 
 /**
- * Creates the services that offer published files to IPFS software. Nodes in private clusters get
- * none of them.
+ * Creates the services that offer published files to IPFS software. They are created only in the
+ * `hybrid` and `cloud` modes.
  */
 function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
   const { settings, identity, log } = environment

@@ -19,8 +19,8 @@ interface Planes {
 }
 
 /**
- * Maximum length of the host's name in a disk member's name, which leaves space for `-diskN` within
- * 63 characters.
+ * Maximum number of characters of the host's name to use in a disk member's name. It leaves space
+ * for the `-diskN` suffix within the 63-character limit.
  */
 const NAME_CHARS_MAX = 54
 

@@ -76,12 +76,12 @@ export interface DurabilityPlaneInit {
 }
 
 /**
- * Pause during a recount after every thousand chunk index entries, which take about two
- * milliseconds to read.
+ * Pause, in milliseconds, after every thousand entries during a recount of the chunk index. Reading
+ * a thousand entries takes about two milliseconds.
  */
 const RECOUNT_REST_MS = 10
 
-/** Free space above which garbage can wait for the regular collection. */
+/** Free space, in bytes, above which garbage can wait for the next scheduled garbage collection. */
 const SHORT_BYTES = 16 * 1024 ** 3
 
 export type DurabilityPlane = ReturnType<typeof durabilityPlane>

@@ -1,5 +1,5 @@
 /**
- * Builds the report about its machine that this node sends to the other members, for dashboards.
+ * Builds the machine report that this node sends to the other members for display in dashboards.
  */
 import type { ProtectedDisks } from '../machine/index.js'
 import {

@@ -66,8 +66,8 @@ export interface MetadataPlaneInit {
 export type MetadataPlane = ReturnType<typeof metadataPlane>
 
 /**
- * Maximum length of a Raft tick. Election timeouts and heartbeats are measured in ticks, and each
- * tick wakes the process.
+ * Maximum length of a Raft tick, in milliseconds. Election timeouts and heartbeats are measured in
+ * ticks, and each tick wakes the process.
  */
 const TICK_MS_MAX = 125
 
@@ -326,8 +326,8 @@ function reportedOf({ servedBytes, provenRanges }: Contribution) {
 }
 
 /**
- * Returns the disk space that the cluster's files may use on this node, and whether the node has
- * all its files.
+ * Returns the disk space available for the cluster's files on this node, and whether the node has
+ * all the files assigned to it.
  */
 async function ownReport(
   peerId: string,
@@ -357,8 +357,8 @@ function networkOf(client: ClusterClient, host: Host) {
 }
 
 /**
- * Stand-in for the peers of a node without a network, which has no other leader to forward
- * proposals to.
+ * Stub `Peers` implementation for a node without a network, which can't forward proposals to a
+ * leader.
  */
 const NO_PEERS: Peers = {
   propose: () => Promise.reject(new DpsError('UNAVAILABLE', 'networking is disabled on this node')),

@@ -121,13 +121,14 @@ export interface NamespaceParts {
   pathLocks: PathLocks
   parts: Part[]
   /**
-   * Resolves once this node knows exactly what the cluster wants it to keep. Rejects if that cannot
-   * be determined.
+   * Resolves once this node knows exactly which data the cluster has placed on it. Rejects if that
+   * cannot be determined.
    */
   settled(options: AbortOptions): Promise<void>
   /**
-   * Returns the given transactions, identified by their lease names, that have finished. By the
-   * time it resolves, everything that they committed is placed on this node.
+   * Returns the subset of the given transactions, identified by their lease names, that have
+   * finished. By the time it resolves, this node's placements include everything that they
+   * committed.
    */
   endedTransactions(leases: readonly string[], options: AbortOptions): Promise<string[]>
   /** Resolves once everything committed before the call is reflected in this node's placements. */
@@ -149,8 +150,8 @@ export interface NamespaceParts {
 }
 
 /**
- * Timeout for `settled`. Without a quorum the cluster state is never certain, so the wait has to be
- * bounded.
+ * Timeout for `settled`, in milliseconds. It is needed because, without a quorum, the node can
+ * never confirm that its cluster state is current.
  */
 const SETTLE_TIMEOUT_MS = 20_000
 

@@ -172,8 +172,8 @@ export class DpsNode {
 }
 
 /**
- * The rows of `meta/` that a repair preserves because the node cannot regenerate them, in addition
- * to its roots and leases.
+ * Selects the rows of `meta/` that a repair preserves because the node cannot regenerate them.
+ * Roots and leases are always preserved as well.
  */
 const SAVED_BY_REPAIR: SavedRows = {
   'automatic-join': (value) => value,

@@ -9,8 +9,8 @@ import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
 import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 
 /**
- * Safety factor for the number of bytes to move away, because not all chunks are freed immediately
- * and their records take some space too.
+ * Safety factor applied to the number of bytes to move to other nodes, because not all chunks are
+ * freed immediately and their records also take up space.
  */
 const MARGIN = 1.1
 

@@ -58,8 +58,8 @@ export interface NodeSettings {
   /** Settings that must never appear in a report, as `section.property`. */
   secrets: readonly string[]
   /**
-   * General node settings. `isHostName` means that no name was configured; see {@link nodeNameOf}.
-   * A `memoryBytes` of 0 chooses the memory budget automatically.
+   * General node settings. `isHostName` is true if no name was configured; see {@link nodeNameOf}.
+   * If `memoryBytes` is 0, the memory budget is chosen automatically.
    */
   node: { name: string; isHostName?: boolean; zone: string; mode: Mode; memoryBytes: number }
   /**
@@ -189,7 +189,10 @@ export interface NodeSettings {
    * is 0.
    */
   scrub: { periodMs: number }
-  /** History settings. If `intervalMs` is 0, blocks are sealed only on demand. */
+  /**
+   * History settings. `intervalMs` is the interval between automatic seals. If it is 0, history
+   * blocks are sealed only on demand.
+   */
   history: { intervalMs: number }
   /**
    * Addresses to which alerts are sent, each empty if not configured. The webhook and mail server

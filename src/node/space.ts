@@ -44,8 +44,8 @@ export interface SpacePartsInit {
 export type SpaceParts = ReturnType<typeof spaceParts>
 
 /**
- * Creates the space meter and the queue for puts on a full disk, along with the functions that
- * explain a full disk to the user.
+ * Creates the space meter, the queue of writes that are waiting for free space, and the functions
+ * that explain a full disk to the user.
  */
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { dir, peerId, log, settings } = environment
@@ -126,7 +126,10 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE,
     }
   }
-  /** The most recent measurement. A full node rejects many writes in a row, so they share it. */
+  /**
+   * The most recent disk usage measurement. It is cached because a full node rejects many writes in
+   * a row.
+   */
   let measured: { atMs: number; use: Promise<SpaceUse | undefined> } | undefined
   const recentUse = () => {
     const atMs = clock.monotonicMs()
@@ -139,8 +142,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     meter,
     parts: [meter, room],
     /**
-     * Extends the error of a rejected write with what is using the space and how to free it, and
-     * triggers a garbage collection.
+     * Adds details to the error of a rejected write: what is using the space, and how to free some.
+     * Also triggers a garbage collection.
      */
     explain: async (error: DiskFullError, { isLimited }: { isLimited: boolean }) => {
       collector.collectSoon()
@@ -161,8 +164,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       return new DiskFullError(`${error.message}${holds}`, { hint, cause: error })
     },
     /**
-     * Returns low-space warnings for `status` and `/health`. Everything still works except storing
-     * more data.
+     * Returns low-space warnings for `status` and `/health`. They are only warnings, because
+     * everything except storing more data still works.
      */
     problems: async (): Promise<{ message: string; hint: string }[]> => {
       const stats = await store.stats()

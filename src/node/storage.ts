@@ -1,6 +1,6 @@
 /**
- * Assembles the local storage of a node: the chunks on its disks, and the references that say which
- * to keep. It does not depend on any other node.
+ * Assembles the local storage of a node: the chunks on its disks, and the references that determine
+ * which chunks to keep. It does not depend on any other node.
  */
 import type { Part } from '../base/index.js'
 import { HashPool } from '../content/index.js'

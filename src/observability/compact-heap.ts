@@ -1,8 +1,8 @@
 import { delay } from '../base/index.js'
 
 /**
- * How long a timer keeps the process alive while the inspector's task starts, because that task
- * doesn't keep it alive by itself.
+ * Time, in milliseconds, for which a timer keeps the process alive while the inspector starts the
+ * garbage collection. The pending inspector call alone doesn't prevent the process from exiting.
  */
 const BEGIN_MS = 100
 

@@ -33,7 +33,7 @@ export interface MemoryReleaseComponents extends PacedWorkerComponents {
   collect(): Promise<void>
   /** Frees resources that the process keeps ready for the next job, such as threads and pools. */
   dropCaches(): Promise<void>
-  /** Returns already freed memory to the operating system. */
+  /** Returns memory that has already been freed to the operating system. */
   trim(): Promise<void>
 }
 
@@ -50,16 +50,17 @@ const TRIM_SHARE = 0.01
 /** Minimum growth in memory use, in bytes, that makes a release worthwhile. */
 const GROWTH_BYTES_MIN = 8 * MIB
 /**
- * Delay after which a release is repeated once. Timers and other threads free some of a job's
- * memory only seconds later, and the process doesn't shrink until that is collected and trimmed.
+ * Delay, in milliseconds, after which a memory release is repeated once. Timers and other threads
+ * free some of a job's memory only seconds later, and the process doesn't shrink until that memory
+ * is collected and trimmed.
  */
 const REPEAT_AFTER_MS = 15_000
 
-/** Budget, in bytes, at or above which V8's own limits keep garbage low enough. */
+/** Memory budget, in bytes, at or above which V8's own limits keep garbage low enough. */
 const SMALL_BUDGET_BYTES = 600 * MIB
 /**
- * Fraction of a small budget that marks memory pressure. Garbage is limited once the process uses
- * more than this, or its container has less than this left.
+ * Memory pressure threshold, as a fraction of a small memory budget. Garbage is limited once the
+ * process uses more than this, or its container has less than this left.
  */
 const PRESSURE_SHARE = 1 / 3
 /**

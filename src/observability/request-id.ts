@@ -37,7 +37,8 @@ export interface RequestIds {
 export const OTHER_TRACES_MAX = 256
 
 /**
- * A buffer of random bytes that supplies many IDs, because each call to the kernel is expensive.
+ * A pool of random bytes from which IDs are drawn, because asking the kernel for each ID is
+ * expensive.
  */
 const randomBytes = Buffer.alloc(4096)
 let used = randomBytes.length

@@ -6,8 +6,8 @@
 import { type AbortOptions, type MonotonicClock, raceSignal, type Timers } from '../base/index.js'
 
 /**
- * A request counts as slow if it takes more than this multiple of its usual latency, and also
- * exceeds `NOTICED_MS`, the delay that users can notice.
+ * Latency factor above which a request counts as slow, relative to its usual latency. The latency
+ * must also exceed `NOTICED_MS`, the shortest delay that users notice.
  */
 const SLOW_FACTOR = 1.5
 const NOTICED_MS = 20
@@ -21,8 +21,8 @@ const SLOWED_MS = 1000
  */
 const SHARE = 0.2
 /**
- * Maximum time attributed to one step of background work. A longer gap between two steps means that
- * the work was paused for its own reasons.
+ * Maximum duration, in milliseconds, attributed to one step of background work. A longer gap
+ * between two steps means that the work was paused for an unrelated reason.
  */
 const STEP_MS_MAX = 100
 

@@ -11,7 +11,7 @@ import ignore, { type Ignore } from 'ignore'
 const REMEMBERED_MAX = 10_000
 
 /**
- * Maximum number of `*` wildcards in a pattern. Matching time grows steeply with their number, and
+ * Maximum number of `*` wildcards in a pattern. Matching time grows steeply with each wildcard, and
  * anyone who can write to the folder controls the patterns.
  */
 const WILDCARDS_MAX = 4

@@ -11,7 +11,7 @@ export type Section = { readonly disk: Disk; readonly share: number } | readonly
 export interface Layout {
   readonly scheme: Scheme
   /**
-   * Number of shards that a new extent gets. It may be lower than in the scheme, because a node
+   * Number of shards that a new extent gets. It may be lower than `scheme.shards`, because a node
    * never gets two full copies.
    */
   readonly shards: number
@@ -20,8 +20,8 @@ export interface Layout {
 }
 
 /**
- * The cluster, a zone, a node or a disk, with the maximum number of shards of one extent that it
- * may receive.
+ * A level of the failure-domain hierarchy (the cluster, a zone, a node or a disk). `limit` is the
+ * maximum number of shards of one extent that it may receive.
  */
 type Tree = { limit: number; disk: Disk } | { limit: number; parts: readonly Tree[] }
 

@@ -8,15 +8,15 @@ const GIB = 2 ** 30
 /** Watermarks for the number of bytes placed on a node. */
 export interface Watermarks {
   /**
-   * High watermark, above which data starts moving. It leaves half of a tiny node free, and a tenth
-   * of a large one.
+   * High watermark, above which data starts moving to the overflow vault. It leaves half of a tiny
+   * node's space free, and a tenth of a large node's.
    */
   highBytes: number
-  /** Low watermark, at which data stops moving. */
+  /** Low watermark, at which data stops moving to the overflow vault. */
   lowBytes: number
-  /** Number of bytes moved in one step. Several steps can be in flight at once. */
+  /** Number of bytes offloaded in one step. Several steps can be in flight at once. */
   stepBytes: number
-  /** Free space below which writers are probably waiting. */
+  /** Free space, in bytes, below which writers are probably waiting for space. */
   freeBytesMin: number
 }
 
@@ -63,8 +63,8 @@ export interface NodePressure {
   excessBytes: number
   stepBytes: number
   /**
-   * Whether data must start moving. If false, moves that are already under way continue, but none
-   * are started.
+   * Whether offloading must start. If false, offloading that is already under way continues, but no
+   * new offloading is started.
    */
   isHigh: boolean
   /** Whether the node has almost no free space, in which case every byte moved helps. */
@@ -72,9 +72,9 @@ export interface NodePressure {
 }
 
 /**
- * Returns the nodes that store too much, keyed by peer id. Garbage and cache are not counted,
- * because a node frees them itself. A node is omitted while other nodes can take its excess, unless
- * it is full.
+ * Returns the nodes that need to offload data, keyed by peer id. Garbage and cache are not counted,
+ * because a node frees them itself. A node that is not full is omitted if other nodes can take its
+ * excess.
  *
  * @param nodes the nodes that can currently accept files
  */
@@ -122,8 +122,8 @@ export function pressureOf(
 }
 
 /**
- * Returns the number of bytes that each holder stores for a group. Leaving holders are omitted,
- * because they will free their bytes anyway.
+ * Returns the number of bytes that each holder stores for a group of extents. Leaving holders are
+ * omitted, because they will free that space anyway.
  */
 export function sharesOf({ holders, needed, sizeBytes }: PlacedBytes): [string, number][] {
   return holders

@@ -17,8 +17,9 @@ export function usableBytes(disks: readonly Disk[], scheme: Scheme): number {
   if (nodes === 0 || nodes < shards) return 0
   const { perDisk, perNode, perZone } = limitsOf(disks, scheme, shards)
   /**
-   * Returns the space available for shards if one shard of all files together takes `shardBytes`.
-   * Large disks are capped, because a disk gets only a few shards of each file.
+   * Returns the space usable for shards, given that one shard of every file adds up to
+   * `shardBytes`. The contribution of large disks is capped, because a disk gets only a few shards
+   * of each file.
    */
   const spaceWith = (shardBytes: number) =>
     sum(grouped(disks, 'zone'), (zone) => {

@@ -73,13 +73,13 @@ export interface StateInstall {
   readonly meta: SnapshotMeta
   readonly generation: number
   /**
-   * Number of pieces stored so far, which is also the number of the piece that the next `write`
-   * stores.
+   * Number of snapshot pieces stored so far. Pieces are numbered from 0, so the next `write` stores
+   * the piece with this number.
    */
   readonly received: number
   /**
-   * Describes to the sender what data the install had before its first piece. It is opaque to
-   * everything but the state machine.
+   * A summary, for the sender, of the data that the receiver already had before the first piece. It
+   * is opaque to everything but the state machine.
    */
   readonly summary?: Uint8Array
   write(chunk: Uint8Array): Promise<void>

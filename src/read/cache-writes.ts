@@ -1,6 +1,6 @@
 /**
- * Caches the data that a read has fetched, as long as there is free space. A read must not fail
- * just because its cache can't grow.
+ * Caches fetched data as long as there is free space. A read must not fail just because its data
+ * can't be cached.
  */
 import { DiskFullError } from '../base/index.js'
 import type { Notice } from '../ingest/index.js'
@@ -33,7 +33,7 @@ export function notingFetches(session: ContentSession, note: () => void): Conten
   }
 }
 
-/** A chunk store wrapper that skips all further writes once the disk has been found to be full. */
+/** A chunk store wrapper that skips all writes after the first disk-full error. */
 export class CacheWrites implements Store {
   isFull = false
   readonly #store: Store

@@ -25,7 +25,8 @@ export interface ChunkPlace {
   offset: number
   sizeBytes: number
   /**
-   * Peer ids of the nodes that currently have the chunk, among this node and the connected members.
+   * Peer ids of the nodes that currently have the chunk. Only this node and connected members are
+   * checked.
    */
   holders: string[]
 }

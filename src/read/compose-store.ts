@@ -15,11 +15,11 @@ import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
 
 /**
- * Size, in bytes, at which buffered new chunks are written. They are batched because each write has
- * a fixed cost.
+ * Number of buffered bytes at which new chunks are written to the store. Chunks are batched because
+ * each write has a fixed cost.
  */
 const WRITE_BYTES = 2 * 1024 * 1024
-/** Maximum number of concurrent writes. The next chunks are hashed while they run. */
+/** Maximum number of concurrent writes to the store. Hashing continues while they run. */
 const WRITES_MAX = 3
 
 export interface ComposeStoreComponents {

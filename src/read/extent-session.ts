@@ -63,7 +63,7 @@ interface Layout {
    * The file's segments, starting with its index, or just the file itself if it is not segmented.
    */
   stored: Stored[]
-  /** The position of each item in `stored`, keyed by the digest of its root. */
+  /** The index of each item in `stored`, keyed by the digest of its root. */
   roots: Map<string, number>
   index?: Promise<SegmentIndex> | undefined
 }
@@ -77,9 +77,9 @@ export class ExtentSession implements ContentSession {
   readonly #root: CID
   readonly #session: ContentSession
   #layout: Layout | undefined
-  /** The position of the segment that contained the previous block. */
+  /** Index, in `Layout.stored`, of the segment that contained the previously fetched block. */
   #last = 0
-  /** The open extents, keyed by their first slice, with the least recently used one first. */
+  /** The open extents, keyed by their first slice, in least recently used order. */
   readonly #open = new Map<string, OpenExtent & { users: number }>()
   readonly #recent = sharedChunks()
   readonly #closing = new AbortController()
@@ -203,8 +203,8 @@ export class ExtentSession implements ContentSession {
   }
 
   /**
-   * Returns the position in `layout.stored` that should contain the block, or undefined if that is
-   * unknown.
+   * Returns the index, in `layout.stored`, of the segment that should contain the block, or
+   * undefined if that is unknown.
    */
   async #expected(
     layout: Layout,

@@ -25,15 +25,15 @@ import { SmallFileFetcher } from './small-files.js'
 import type { FetchEvent } from './types.js'
 
 /**
- * Maximum size of a chunk that gets its own buffer, so that slabs remain available for large
- * chunks.
+ * Maximum size, in bytes, of a chunk that gets a dedicated buffer, so that the shared slabs remain
+ * available for large chunks.
  */
 const SMALL_BYTES_MAX = 32 * 1024
 /** Maximum number of large files in a folder that are fetched concurrently. */
 const FILES_AT_ONCE = 32
 /**
- * Number of files that are started as a group, with at most two groups in flight. This lets small
- * files share lookups, messages and writes.
+ * Number of file downloads that are started as one batch, with at most two batches in flight.
+ * Batching lets small files share lookups, messages and writes.
  */
 const GROUP_FILES = 128
 /** Number of chunks whose local presence is checked in one lookup. */
@@ -73,7 +73,7 @@ export class FetchRun {
   maxEntries: number | undefined
   /** True if the fetched data doesn't have to be stored locally. */
   isOptional = false
-  /** The session's offer, which serves chunks to peers from the slabs until they are stored. */
+  /** The offer through which peers can read fetched chunks from memory until they are stored. */
   offer: Offer | undefined
   reportsFolder = false
   fetchedBytes = 0
@@ -298,7 +298,7 @@ export class FetchRun {
   }
 
   /**
-   * Fetches and stores a large file in runs of chunks.
+   * Fetches and stores a large file in batches of consecutive chunks.
    *
    * @returns the hash of the whole file, or undefined if it has only one chunk
    */

@@ -27,14 +27,18 @@ import { ReusedChunks } from './reused-chunks.js'
 import type { FetchEvent, FetchOptions } from './types.js'
 
 /**
- * Maximum number of bytes that have been returned to readers while the store is still writing them.
+ * Maximum total size, in bytes, of blocks that have been returned to readers but not yet written to
+ * the store.
  */
 const ARRIVING_BYTES_MAX = 4 * 1024 * 1024
-/** How long the chunks of an interrupted get are kept, so that the get can be resumed. */
+/**
+ * Time, in milliseconds, for which the chunks of an interrupted download are kept so that it can be
+ * resumed.
+ */
 const LEASE_TTL_MS = 3600 * 1000
 /**
- * Interval at which a running fetch refreshes the cache record of its root, instead of doing so for
- * every block.
+ * Interval, in milliseconds, at which a running fetch refreshes the cache record of its root. This
+ * avoids one update per block.
  */
 const NOTE_EVERY_MS = 1000
 /** Default stall timeout: a fetch fails if no peer responds for this long. */

@@ -8,8 +8,7 @@ import { memoryFor } from '../base/index.js'
 
 const IDLE_MS = 10_000
 /**
- * Maximum readahead, in bytes, which is enough to keep the disk and several peers busy while one
- * reader is sending.
+ * Maximum readahead, in bytes. It is enough to keep the disk and several peers busy for one reader.
  */
 const AHEAD_BYTES_MAX = 8 * 1024 * 1024
 
@@ -27,7 +26,7 @@ export interface HandleMemoryInit {
    */
   shareBytes?: number
   /**
-   * Idle time after which a handle's share is emptied.
+   * Idle time, in milliseconds, after which a handle's cache is emptied.
    *
    * @default 10_000
    */
@@ -40,7 +39,7 @@ export interface HandleMemoryInit {
  */
 export class HandleMemory {
   readonly #init: Required<HandleMemoryInit>
-  /** The non-empty shares, with the least recently used one first. */
+  /** The non-empty per-handle caches, in least recently used order. */
   readonly #shares = new Set<MemoryShare>()
   #newest: MemoryShare | undefined
   #usedBytes = 0
@@ -68,7 +67,7 @@ export class HandleMemory {
     return Math.min(AHEAD_BYTES_MAX, shareBytes / 2, each)
   }
 
-  /** Marks a share as the most recently used one. A share calls this whenever it is accessed. */
+  /** Marks a handle's cache as most recently used. Called on every access to that cache. */
   touch(share: MemoryShare): void {
     if (share === this.#newest && this.#shares.has(share)) return
     this.#newest = share
@@ -77,8 +76,8 @@ export class HandleMemory {
   }
 
   /**
-   * Accounts for a change in a share's size, and evicts data if the total limit is exceeded. A
-   * share calls this after every size change.
+   * Records a change in the size of a handle's cache, and evicts data if the total limit is
+   * exceeded. Must be called after every size change.
    */
   count(share: MemoryShare, changeBytes: number): void {
     this.#usedBytes += changeBytes
@@ -109,8 +108,8 @@ export class HandleMemory {
 export class MemoryShare {
   readonly #memory: HandleMemory
   /**
-   * The cached items, with the least recently used one first. This is a plain `Map`, because
-   * creating an `LRUCache` would cost more than reading a small file.
+   * The cached items, in least recently used order. This is a plain `Map`, because creating an
+   * `LRUCache` would cost more than reading a small file.
    */
   readonly #items = new Map<string | number, { value: unknown; sizeBytes: number }>()
   #usedBytes = 0
@@ -120,7 +119,7 @@ export class MemoryShare {
     this.#memory = memory
   }
 
-  /** True if the share caches nothing. */
+  /** True if this cache is empty. */
   get isEmpty(): boolean {
     return this.#items.size === 0
   }
@@ -138,7 +137,7 @@ export class MemoryShare {
   }
 
   /**
-   * Caches a value, evicting older ones as needed. A value that is larger than the whole share is
+   * Caches a value, evicting older values as needed. A value that exceeds the per-handle limit is
    * not cached.
    */
   set(key: string | number, value: unknown, sizeBytes: number): void {

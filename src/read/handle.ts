@@ -34,16 +34,19 @@ import type { ContentSession } from './network.js'
  */
 const READ_BYTES_MAX = 8 * 1024 * 1024
 /**
- * Maximum size of a result that is copied rather than returned as a view, because a view would keep
- * the whole chunk in memory.
+ * Maximum size, in bytes, of a read result that is copied rather than returned as a view. A view
+ * would keep the whole chunk in memory.
  */
 const COPIED_BYTES_MAX = 64 * 1024
 /**
- * Maximum distance from the end of the previous read at which a read still counts as sequential.
- * Some slack is needed because the kernel sends several requests at once.
+ * Maximum distance, in bytes, from the end of the previous read at which a read still counts as
+ * sequential. Some slack is needed because the kernel sends several requests at once.
  */
 const NEAR_BYTES = 512 * 1024
-/** Minimum cost, in bytes, that is attributed to a partial read of a chunk. */
+/**
+ * Minimum number of bytes that a partial read of a chunk counts as, when deciding whether to cache
+ * the whole chunk.
+ */
 const PART_BYTES_MIN = 64 * 1024
 /**
  * A whole chunk is loaded into memory once its partial reads add up to this many times its size.
@@ -51,7 +54,7 @@ const PART_BYTES_MIN = 64 * 1024
 const PARTS_FACTOR = 2
 /** Memory, in bytes, that is charged for tracking the partial reads of one chunk. */
 const PARTS_ENTRY_BYTES = 128
-/** Interval at which an open file is reported as in use while it is being read. */
+/** Interval, in milliseconds, at which a file that is being read is reported as in use. */
 const NOTE_EVERY_MS = MINUTE_MS
 /**
  * The error for a closed handle. All handles share it, because capturing a stack trace costs as
@@ -88,8 +91,8 @@ export class ContentHandle {
   readonly #endReading: () => void
   readonly #share: MemoryShare
   /**
-   * The session with peers. It is opened on first use, because a locally stored file doesn't need
-   * one.
+   * The fetch session with other peers. It is opened on first use, because a locally stored file
+   * doesn't need one.
    */
   #peers: { session: ContentSession; closing: ReturnType<typeof childController> } | undefined
   #map: FileMap | undefined
@@ -97,7 +100,10 @@ export class ContentHandle {
   #opening: Promise<void> | undefined
   #notedAtMs = Number.NEGATIVE_INFINITY
   #isClosed = false
-  /** The start and end of the current run of sequential reads, and how far readahead has got. */
+  /**
+   * The byte range of the current sequence of sequential reads, and the offset that readahead has
+   * reached.
+   */
   #run = { from: 0, to: Number.NEGATIVE_INFINITY, aheadTo: 0 }
 
   /** Opens a handle, loading the root manifest from the store or from peers. */
@@ -356,8 +362,8 @@ export class ContentHandle {
   }
 
   /**
-   * Starts readahead for sequential reads, limited to twice the number of bytes read in the current
-   * run.
+   * Starts readahead for sequential reads, limited to twice the number of bytes read sequentially
+   * so far.
    */
   #loadAhead(offset: number, end: number): void {
     const run = this.#run

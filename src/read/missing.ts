@@ -12,8 +12,8 @@ export interface Missing {
   chunks: number
   sizeBytes: number
   /**
-   * True if the counts are complete. It is false if a manifest is missing, in which case they are
-   * too low.
+   * True if the counts are complete. If a manifest is missing, this is false and the counts are too
+   * low.
    */
   isAll: boolean
   /** True if the file's root block is missing too. */
@@ -26,9 +26,9 @@ export interface Missing {
 }
 
 /**
- * Returns what is missing of a file or folder, or undefined if all of it is stored locally. Reads
- * its manifests and looks up its chunks. A tree with inconsistent manifests counts as complete,
- * because no other copy could be better.
+ * Reports which parts of a file or folder are missing locally, or returns undefined if it is
+ * complete. Reads its manifests and looks up its chunks. A tree with inconsistent manifests counts
+ * as complete, because no other copy could be better.
  *
  * @param options.lease protects the blocks that are found from garbage collection
  * @param options.reads also reads the chunks, which detects and quarantines corrupt ones

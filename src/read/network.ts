@@ -22,7 +22,10 @@ export interface BlockRef {
   offset?: number | undefined
   /** Connected peers that are known to have the block. */
   holders?: readonly string[]
-  /** The offer to add the block to if it comes from a peer outside of the cluster. */
+  /**
+   * The offer through which the block is shared with other peers if it comes from outside the
+   * cluster.
+   */
   offer?: Offer | undefined
   /**
    * True if the caller has another source, in which case the fetch doesn't wait for unreachable

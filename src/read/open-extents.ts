@@ -12,8 +12,8 @@ import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './slice
 /** Maximum number of cached extents. Each one may hold 16 MiB of chunks in memory. */
 const KEPT_MAX = 4
 /**
- * How long an extent stays cached. It is reopened afterwards, so that holders that have come back
- * online are used.
+ * Time, in milliseconds, for which an open extent stays cached. It is then reopened, to pick up
+ * holders that have come back online.
  */
 const KEPT_MS = 10_000
 
@@ -26,7 +26,7 @@ export interface OpenExtent {
 
 interface SharedExtent {
   opened: Promise<SlicedExtent | undefined>
-  /** The reference count, which includes the cache's own reference while it holds the extent. */
+  /** The reference count. The cache itself holds one reference until the extent is evicted. */
   users: number
   closing: AbortController
 }

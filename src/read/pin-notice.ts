@@ -1,4 +1,4 @@
-/** The notice for a pin that outlasts the requested TTL because an earlier pin lasts longer. */
+/** The notice shown when an existing pin outlasts the requested TTL. */
 
 import type { Notice } from '../ingest/index.js'
 import type { Pin } from '../store/index.js'

@@ -13,14 +13,14 @@ import { type RequestIds, requestIdsOf } from '../observability/index.js'
  */
 const ASKED_FIRST = 8
 /**
- * Maximum number of peers that are queried alongside the DHT lookup, including those that connect
- * in the meantime. Temporary peers may not be in any DHT.
+ * Maximum number of peers that are queried directly alongside the DHT lookup, including peers that
+ * connect in the meantime. Temporary peers may not be in any DHT.
  */
 const ASKED_MAX = 64
 const ASK_TIMEOUT_MS = 2_000
 /**
- * Number of nearest peers that are asked for the manifest itself rather than whether they have it,
- * which saves a round trip.
+ * Number of nearest peers that are asked to send the manifest right away, instead of first being
+ * asked whether they have it. This saves a round trip.
  */
 const GIVING_MAX = 3
 /**
@@ -28,7 +28,10 @@ const GIVING_MAX = 3
  * several peers may send the same manifest.
  */
 const GIVEN_BYTES_MAX = 16 * 1024
-/** Delay before starting the DHT lookup, which costs more than fetching a small file. */
+/**
+ * Delay, in milliseconds, before starting the DHT lookup, which costs more than fetching a small
+ * file.
+ */
 const LOOK_AFTER_MS = 50
 
 export interface ProvidersComponents {
@@ -144,7 +147,8 @@ export async function* providersOf(
 }
 
 /**
- * Returns an interface to the peers outside of the cluster, with which a fetch may be shared.
+ * Returns functions for identifying and reaching peers outside the cluster, with which a fetch in
+ * progress may be shared.
  *
  * @param isMember returns true for the members of this node's cluster
  */

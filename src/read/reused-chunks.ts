@@ -12,16 +12,16 @@ import type { ChunkStore, References } from '../store/index.js'
 import type { ContentSession } from './network.js'
 
 /**
- * Maximum number of reused chunks to track, which bounds memory use to about 20 MB. A fetch that
- * reuses more is not offered.
+ * Maximum number of reused chunks to track, which bounds memory use to about 20 MB. If a fetch
+ * reuses more, its copy is not shared with other peers.
  */
 const CHUNKS_MAX = 200_000
 const LOOKUP_CHUNKS = 512
-/** How long to wait for an earlier copy with the same chunks to become public. */
+/** Time, in milliseconds, to wait for an earlier copy with the same chunks to become public. */
 const PUBLIC_WAIT_MS = 30_000
 /**
- * Delay per chunk before the lookups start, up to `DEFERRED_MS_MAX`. The user is usually still
- * reading the copy during that time.
+ * Delay, in milliseconds per chunk, before checking whether the reused chunks are public, up to
+ * `DEFERRED_MS_MAX`. The user is usually still reading the copy during that time.
  */
 const DEFERRED_MS_PER_CHUNK = 1
 const DEFERRED_MS_MAX = 10_000

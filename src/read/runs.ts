@@ -10,19 +10,19 @@ export type ChunkRun = readonly (FileChunk & { into: Uint8Array })[]
 export interface RunSteps {
   signal: AbortSignal
   /**
-   * Writes each chunk's bytes to its destination. Several runs are filled concurrently. The promise
-   * must not settle before the last write has finished.
+   * Writes the bytes of each chunk in a run to its destination buffer. Several runs are filled
+   * concurrently. The promise must not settle before the last write has finished.
    */
   fill(run: ChunkRun, signal: AbortSignal): Promise<unknown>
   /** Receives the bytes of each filled run, one run at a time and in file order. */
   consume(bytes: Uint8Array, run: ChunkRun): Promise<void> | undefined
-  /** Called before the slab of a run is reused, even after an error. */
+  /** Called before the buffer of a run of chunks is reused, even after an error. */
   release(run: ChunkRun): void
 }
 
 /**
- * Fetches a file's chunks in runs. Fills as many runs concurrently as there are free slabs, and
- * consumes them in order.
+ * Fetches a file in runs of consecutive chunks. Fills one run per free slab concurrently, and
+ * consumes the runs in order.
  *
  * @throws the first error from a step or from `chunks`, once all steps have settled
  */

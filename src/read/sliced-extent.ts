@@ -65,10 +65,10 @@ export interface SlicedExtentComponents {
  * from parity.
  */
 export class SlicedExtent {
-  /** The name of the slice from which the map was read. */
+  /** The name of the slice from which the stripe map was read. */
   readonly name: SliceHead['name']
   readonly map: StripeMap
-  /** The chunk that contains the map. */
+  /** The chunk that contains the encoded stripe map. */
   readonly encoded: StripedChunk
   readonly #components: SlicedExtentComponents
   readonly #session: ContentSession
@@ -90,8 +90,8 @@ export class SlicedExtent {
   #finding: Promise<void> | undefined
   readonly #recent: SharedChunks
   /**
-   * The size that each chunk is charged in `#recent`. It is capped so that one stripe always fits,
-   * even if the stripe is larger than the limit.
+   * Number of bytes that each chunk counts as in the `#recent` cache. It is capped so that one
+   * stripe always fits, even if the stripe is larger than the cache.
    */
   readonly #countedBytes: number
   readonly #closing = new AbortController()
@@ -149,8 +149,8 @@ export class SlicedExtent {
   }
 
   /**
-   * Opens the extent using the map in one slice. Returns undefined if the slice's first chunks are
-   * currently unreadable.
+   * Opens the extent using the stripe map in one slice. Returns undefined if the slice's first
+   * chunks are currently unreadable.
    */
   static async #openSlice(
     components: SlicedExtentComponents,
@@ -301,7 +301,7 @@ export class SlicedExtent {
     }
   }
 
-  /** Queries the members for the chunks that they have. Concurrent calls share one query. */
+  /** Asks the members which of the extent's chunks they have. Concurrent calls share one query. */
   #findChunks(ids: RequestIds): Promise<void> {
     this.#finding ??= this.#askMembers(ids).finally(() => {
       this.#finding = undefined

@@ -54,19 +54,20 @@ import { OpenExtents } from './open-extents.js'
 import { providersOf, strangersOf } from './providers.js'
 
 /**
- * Timeout for a peer to fetch a seeded copy. It is a whole day, because a copy may be terabytes in
- * size.
+ * Timeout, in milliseconds, for a peer to fetch a copy that it was asked to store. It is a whole
+ * day, because a copy may be terabytes in size.
  */
 const SEED_TIMEOUT_MS = 24 * 3600 * 1000
 /**
- * How long an unused session stays open, so that the next call of the same request can reuse it.
+ * Time, in milliseconds, for which an unused fetch session stays open, so that the next call of the
+ * same request can reuse it.
  */
 export const SESSION_LINGER_MS = 2_000
-/** Timeout for members to report which CIDs they have. */
+/** Timeout, in milliseconds, for members to report which CIDs they have. */
 const MEMBERS_WAIT_MS = 5_000
 /**
- * The latency assumed for a connected peer whose latency is unknown. `UNREACHABLE_MS` is used for
- * peers that are not connected.
+ * Latency, in milliseconds, assumed for a connected peer whose latency is unknown. `UNREACHABLE_MS`
+ * is used for peers that are not connected.
  */
 const UNKNOWN_MS = 1e6
 const UNREACHABLE_MS = 1e9
@@ -143,8 +144,8 @@ export interface SwarmNetworkInit {
  */
 export class SwarmNetwork implements FilesNetwork {
   /**
-   * Returns the reason why the cluster can't currently read a file. This hook is set by the
-   * component that has that information.
+   * Returns the reason why the cluster can't currently read a file, or undefined if it can. This is
+   * a hook that another component replaces.
    */
   whyUnreadable: (root: CID) => Promise<Unreadable | undefined> = async () => undefined
   readonly #components: SwarmNetworkComponents
@@ -445,8 +446,8 @@ export class SwarmNetwork implements FilesNetwork {
   }
 
   /**
-   * Returns the providers of `cid` that are found within `timeoutMs`. Search failures just end the
-   * list early.
+   * Returns the providers of `cid` that are found within `timeoutMs`. If the search fails, returns
+   * the providers found so far.
    */
   async providers(cid: CID, timeoutMs: number, options: AbortOptions = {}): Promise<CopyResult[]> {
     // Without a connected peer, the DHT lookup would wait for the first connection.
@@ -485,9 +486,9 @@ async function* noProviders(): AsyncGenerator<Provider> {
 }
 
 /**
- * Yields the known providers, followed by those that the search finds. A session's first search
- * yields only the known providers if a holder is connected. The session searches again if they turn
- * out to be missing data or are gone.
+ * Yields the known providers, followed by the results of a search. A session's first search yields
+ * only the known providers if a holder is connected. The session searches again if they turn out to
+ * be missing data or are gone.
  */
 async function* knownFirst(
   known: Promise<KnownProviders>,

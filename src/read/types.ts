@@ -64,7 +64,7 @@ export interface StatResult {
    * found within a second.
    */
   copies: CopyResult[]
-  /** How many of the `sizeBytes` are stored on this node's disk. */
+  /** Number of bytes, out of `sizeBytes`, that are stored on this node's disk. */
   localBytes: number
   /** `recursive` if the CID is pinned, and empty otherwise. */
   pinned: '' | 'recursive'
@@ -125,8 +125,7 @@ export interface FetchOptions extends CallOptions {
 
 export interface ContentOpenOptions extends FetchOptions {
   /**
-   * Marks a read that no user asked for directly, so that it doesn't keep the file from moving to
-   * cold storage.
+   * Marks the read as a background read, which doesn't keep the file from moving to cold storage.
    *
    * @default false
    */

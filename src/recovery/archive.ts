@@ -43,7 +43,9 @@ export interface ImportedHistory {
   height: number
   timeMs: number
   files: number
-  /** The number of entries that could not be imported. `failures` has the first error messages. */
+  /**
+   * Number of entries that could not be imported. `failures` holds the first 100 error messages.
+   */
   failed: number
   failures: string[]
 }
@@ -57,8 +59,8 @@ export interface WrittenKey {
 
 const FAILURES_MAX = 100
 /**
- * How long an import protects its chunks from garbage collection while it waits for the cluster to
- * place them on this node.
+ * Maximum time for which an import protects its chunks from garbage collection while it waits for
+ * the cluster to place them on this node.
  */
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const BATCH = 256

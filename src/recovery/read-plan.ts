@@ -26,9 +26,9 @@ export type FilePiece<File> = { file: File; number: number } & (
 )
 
 /**
- * One step of a plan: a chunk of the file with this number or, if there is no digest, the end of
- * that file. `unlistedBytes` is the part of the file's size that no chunk covers. It is negative if
- * the chunks add up to more than that size.
+ * One step of a read plan: either a chunk of the file identified by `number` or, if there is no
+ * digest, the end of that file. `unlistedBytes` is the file's size minus the total size of its
+ * chunks, and may be negative.
  */
 type Step =
   | (FileChunk & { number: number })
@@ -141,8 +141,8 @@ export class ReadPlan<File> {
   }
 
   /**
-   * Yields each step with its bytes. Chunks are loaded individually if the source has no preferred
-   * order, or if its ordered read didn't return them.
+   * Yields each step of the plan with its bytes. A chunk is loaded individually if the source has
+   * no preferred order, or if the ordered read did not return it.
    */
   async *#loaded(): AsyncGenerator<[Step, Uint8Array | undefined]> {
     const blocks = this.#blocks

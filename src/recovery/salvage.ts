@@ -32,7 +32,7 @@ import { SavedChunks } from './saved-chunks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
 
 export interface SalvageInit {
-  /** The data directories of the nodes, or individual disks of theirs. */
+  /** The nodes' data directories, or the directories of individual disks. */
   directories: readonly string[]
   /**
    * An empty folder for the temporary files of the databases. The caller removes it after
@@ -46,7 +46,7 @@ interface Opened {
   closers: (() => Promise<void>)[]
   disks: Awaited<ReturnType<typeof openSavedDisk>>[]
   metadata: (SavedMetadata & { directory: string })[]
-  /** One message for each part of the directories that can't be read. */
+  /** Error messages for the parts of the directories that could not be read. */
   problems: string[]
   /** The other disks that the nodes used, with the paths at which they were mounted. */
   others: { id: string; path: string }[]
@@ -60,11 +60,11 @@ type Names = SavedState & { source: string }
  * must close it.
  */
 export class Salvage {
-  /** One message for each part of the directories that can't be read. */
+  /** Error messages for the parts of the directories that could not be read. */
   readonly problems: readonly string[]
   /**
-   * The reasons why {@link files} may not list some files at all. Empty if all file names are
-   * known.
+   * Reasons why some files may be missing from {@link files} altogether. Empty if all file names
+   * are known.
    */
   readonly losses: readonly string[]
   /** The directory from which the metadata was read. */
@@ -172,8 +172,8 @@ export class Salvage {
 }
 
 /**
- * Opens the newest complete state. If no state is complete, it returns the newest one that is
- * partly readable.
+ * Opens the newest complete copy of the metadata. If no copy is complete, returns the newest one
+ * that is partly readable.
  */
 async function openNames({ metadata, problems, closers }: Opened): Promise<Names | undefined> {
   metadata.sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index)

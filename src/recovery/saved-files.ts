@@ -15,7 +15,7 @@ import type { ScratchTable } from '../vault/index.js'
 import { hasChunk, ReadPlan, unlessLost } from './read-plan.js'
 import type { SavedBlocks } from './saved-blocks.js'
 
-/** A file, folder or symlink, as the metadata lists it. */
+/** A file, folder or symlink in the recovered metadata. */
 export interface SavedEntry
   extends Pick<EntryInfo, 'name' | 'kind' | 'sizeBytes' | 'fileId' | 'target' | 'directoryId'> {
   attributes: Pick<EntryInfo['attributes'], 'mode' | 'mtimeNs'>
@@ -30,7 +30,7 @@ export interface SavedNames {
   entries(directoryId: DirectoryId, options: AbortOptions): AsyncIterable<SavedEntry>
 }
 
-/** Returns the directory tree that a cluster's state describes. */
+/** Returns the directory tree stored in a view of the cluster's state. */
 export function namesIn(view: View): SavedNames {
   return {
     sizeBytes: () => namespaceTotals(view).sizeBytes,

@@ -33,8 +33,9 @@ export function vaultBlocks(
   { threads, ...options }: AbortOptions & { threads?: RunThreads | undefined },
 ): SavedBlocks {
   /**
-   * The store's error message for each file that it refused to send, keyed by CID. A refusal is
-   * treated as a lost block, because one archived pack must not abort the whole restore.
+   * The store's error message for each file that could not be read because the store refused a
+   * request, keyed by CID. A refusal is treated as a lost block, because one archived pack must not
+   * abort the whole restore.
    */
   const refusals = new Map<string, string>()
   const load = (root: CID, cid: CID) =>

@@ -28,10 +28,12 @@ import type { SavedBlocks } from './saved-blocks.js'
 import { type SavedEntry, SavedFiles } from './saved-files.js'
 import { vaultBlocks } from './snapshot-files.js'
 
-/** The suffix for the name of a recovered file that may be only a segment of a larger file. */
+/**
+ * Suffix that is appended to a recovered file's name if it may be only a segment of a larger file.
+ */
 export const PART_SUFFIX = '.part'
 
-/** The largest size that `sortable` can encode. */
+/** Largest file size, in bytes, that `sortable` can encode. */
 const RANKED_BYTES_MAX = 36 ** 9 - 1
 const TURN_LOOKUPS = 256
 
@@ -59,10 +61,10 @@ interface Candidate extends SizedContent {
 }
 
 /**
- * Returns the files that the vault's catalogs hold but no readable snapshot lists. Segments and
- * upload parts are omitted if all of their chunks are in a listed file or in a larger result,
- * because they would only duplicate data. The working lists are kept in scratch tables, so memory
- * use doesn't grow with the number of files.
+ * Returns the files that are listed in the vault's catalogs but not in any readable snapshot.
+ * Segments and upload parts are omitted if all of their chunks are in a listed file or in a larger
+ * result, because they would only duplicate data. The working lists are kept in scratch tables, so
+ * memory use doesn't grow with the number of files.
  *
  * @throws any error from the vault's store. Corrupt objects are reported in the result instead.
  */
@@ -117,9 +119,9 @@ export async function findUnnamedFiles(
 }
 
 /**
- * Returns two tables, keyed by CID, of what the snapshots list: the files that a restore can save,
- * and the parts of unfinished uploads, which a restore skips. Files whose names are lost are in
- * neither table.
+ * Collects the files in the snapshots into two tables, keyed by CID: `named` has the files that a
+ * restore can save, and `uploadParts` has the parts of unfinished uploads, which a restore skips.
+ * Files whose names are lost are in neither table.
  */
 async function listedFiles(vault: UnlockedVault, options: AbortOptions) {
   const { scratch } = vault.repository.index
@@ -145,8 +147,8 @@ async function listedFiles(vault: UnlockedVault, options: AbortOptions) {
 }
 
 /**
- * Determines an object's size, and whether it may be part of a file, from its root block. Returns
- * undefined if that block is lost.
+ * Reads an object's root block to determine its size and whether it may be part of a larger file.
+ * Returns undefined if that block is lost.
  */
 async function examine(
   { repository }: UnlockedVault,

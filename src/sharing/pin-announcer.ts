@@ -8,7 +8,8 @@ import type { References } from '../store/index.js'
 // Number of roots per batch. Each batch is one write to the announcement queue.
 const ROOTS_PER_BATCH = 256
 /**
- * Pause after each batch. It delays nothing, because announcing takes much longer than queueing.
+ * Pause after each batch, in milliseconds. It doesn't delay the announcements, because sending them
+ * takes much longer than queueing them.
  */
 const PAUSE_MS = 100
 const RETRY_MS = 60_000
@@ -21,8 +22,8 @@ export interface PinAnnouncerComponents {
 }
 
 /**
- * Creates a worker that runs once and queues every public root that this node keeps for
- * announcement. It runs in the background, because a hundred thousand pins must not delay startup.
+ * Creates a one-shot worker that queues all of this node's public roots for announcement. It runs
+ * in the background, so that even a hundred thousand pins don't delay startup.
  */
 export function pinAnnouncer({ references, discovery, log }: PinAnnouncerComponents): PacedWorker {
   const announceAll = async (signal: AbortSignal) => {

@@ -306,8 +306,8 @@ export class PublishRun {
   }
 
   /**
-   * Releases the run's resources and queues the remaining file announcements. Always call this at
-   * the end, even after an error.
+   * Releases this publish's resources and queues the remaining file announcements. Always call this
+   * at the end, even after an error.
    */
   close(): void {
     this.progress.end()

@@ -15,8 +15,8 @@ import type { Lease, References } from '../store/index.js'
 import { PublishRun, type PublishRunComponents, type Push } from './publish-run.js'
 
 /**
- * How long the chunks of an interrupted publish are kept after the last one was stored, so that it
- * can resume.
+ * How long, in milliseconds, the chunks of an interrupted publish are kept so that it can resume.
+ * The time counts from the last chunk stored.
  */
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const PURPOSE = 'publish'
@@ -140,8 +140,8 @@ export class Publisher {
   }
 
   /**
-   * Releases a publish's lease, and those of earlier interrupted publishes of the same paths, whose
-   * data this publish has now pinned.
+   * Releases a publish's lease. Also releases the leases of earlier interrupted publishes of the
+   * same paths, because this publish has now pinned their data.
    */
   async #release(lease: Lease, subject: string): Promise<void> {
     for (const left of this.#components.references.suspendedLeases()) {
@@ -154,8 +154,8 @@ export class Publisher {
 }
 
 /**
- * Returns the subject of a publish's lease, which `gc` displays and the next publish of the same
- * paths looks for. It includes only the first path, because there can be thousands.
+ * Returns the subject of a publish's lease. `gc` displays it, and a later publish of the same paths
+ * uses it to find the lease. It includes only the first path, because there can be thousands.
  */
 function subjectOf(sources: readonly PublishSource[]): string {
   const first = readableName(resolvePath(sources[0]?.path ?? ''))

@@ -367,8 +367,8 @@ export class FilesService {
 
   /**
    * Runs `work` with a function that loads manifests and chunks from local storage, or from the
-   * members that have `root`. Only manifests are cached, because this is meant for edits, which
-   * load a chunk only to replace it.
+   * members that have `root`. Only manifests are cached, because this is used for editing files,
+   * where a chunk is loaded only to be replaced.
    */
   withLoader<T>(root: CID, work: (load: LoadManifest) => Promise<T>): Promise<T> {
     return this.#withSession(root, { membersOnly: true }, (session) =>

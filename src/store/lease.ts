@@ -37,8 +37,8 @@ export interface Lease {
    */
   protect(digests: readonly Digest[]): void
   /**
-   * Marks digests as belonging to new chunks. They remain protected but are not persisted, because
-   * the start sequence number covers them after a restart.
+   * Marks digests as belonging to newly stored chunks. They remain protected but are not persisted,
+   * because after a restart the lease covers them by sequence number.
    */
   markNew(digests: readonly Digest[]): void
   /**

@@ -37,11 +37,14 @@ import { TemporaryReader } from './reader.js'
 /** Number of 4 MiB slabs that a fetcher uses for read-ahead. */
 const SLABS = 8
 /**
- * A fetcher's memory limit for manifests, small files and chunk locations. A publisher has no
- * limit, because it must remember all of them.
+ * A fetcher's memory limit, in bytes, for manifests, small files and chunk locations. A publisher
+ * has no limit, because it can't evict any of them.
  */
 const FETCHER_BLOCKS_BYTES = 32 * 2 ** 20
-/** A fetcher is considered no longer needed after it has served no chunks for this long. */
+/**
+ * Idle time, in milliseconds, after which a fetcher that has served no chunks is considered no
+ * longer needed.
+ */
 const QUIET_MS = 1_000
 const QUIET_POLL_MS = 100
 /**

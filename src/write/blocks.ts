@@ -64,8 +64,8 @@ export async function* loadedRuns<T extends UnloadedBlock>(
 }
 
 /**
- * Returns a chunk that is safe to retain. Bytes in shared memory are copied, because the caller
- * reuses that buffer.
+ * Returns a chunk that is safe to retain. If its bytes are in shared memory, they are copied,
+ * because the caller reuses that buffer.
  */
 export function withOwnBytes(chunk: NewChunk): NewChunk {
   if (!(chunk.bytes.buffer instanceof SharedArrayBuffer)) return chunk

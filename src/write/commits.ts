@@ -37,8 +37,8 @@ import type { WriteTransactions } from './transaction.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
 
 /**
- * Timeout for resolving the path of a committed entry. It is short because the rest of the put is
- * blocked meanwhile.
+ * Timeout, in milliseconds, for resolving the path of a committed entry. It is short because it
+ * blocks the rest of the put.
  */
 const PATH_MS = 2_000
 /** Number of queued entries at which `add` starts to apply backpressure. */
@@ -129,7 +129,7 @@ interface Components extends CommitsComponents {
  * entries.
  */
 export class Commits {
-  /** The log index of the first commit, or 0 before it. */
+  /** The log index of this write's first commit, or 0 if there has been none yet. */
   change = 0
   readonly #components: Components
   readonly #init: CommitsInit

@@ -43,14 +43,14 @@ import { HolderLink } from './holder-link.js'
 import type { WantedCopies } from './wanted-copies.js'
 
 /**
- * Base time for which a slow holder may delay a put before it is dropped. A tenth of the put's
- * elapsed time (`STRAGGLER_SHARE`) is added to it.
+ * Base time, in milliseconds, for which a slow holder may delay a put before it is dropped. A tenth
+ * of the put's elapsed time (`STRAGGLER_SHARE`) is added to it.
  */
 const STRAGGLER_TIMEOUT_MS = 250
 const STRAGGLER_SHARE = 0.1
 /**
- * Straggler timeout for a put that has filled the send window. A holder may pause this long while
- * its disk catches up with earlier files.
+ * Time, in milliseconds, for which a slow holder may delay a put that has filled the send window. A
+ * holder may pause this long while its disk catches up with earlier files.
  */
 const LARGE_STRAGGLER_TIMEOUT_MS = 1000
 /**
@@ -60,15 +60,15 @@ const LARGE_STRAGGLER_TIMEOUT_MS = 1000
  */
 const CODED_STRAGGLER_TIMEOUT_MS = 5000
 /**
- * How long a small extent waits for a required holder that is not responding. After that, the
- * extent is sent to a spare node, if there is one.
+ * Time, in milliseconds, that a small extent waits for a required holder that is not responding.
+ * After that, the extent is sent to a spare node, if there is one.
  */
 const NEEDED_STRAGGLER_TIMEOUT_MS = 5000
 /** Interval at which a put checks for slow holders. */
 const TICK_MS = 50
 /**
- * Size up to which holders sync an extent to disk after every message. Beyond it, they sync only
- * once, at the end.
+ * Maximum size, in bytes, of an extent that holders sync to disk after every message. A larger
+ * extent is synced only once, at the end.
  */
 const SYNCED_BYTES_MAX = 4 * 1024 * 1024
 /**
@@ -374,8 +374,8 @@ export class Copies {
   }
 
   /**
-   * Returns the peer ids that can't serve as spares: the given ones, plus all nodes that have
-   * failed during this write.
+   * Returns the peer ids of the nodes that can't serve as spares: `peerIds`, plus all nodes that
+   * have failed during this write.
    */
   #unfit(peerIds: readonly string[]): string[] {
     const failed = [...this.#links.values()].filter(({ failure }) => failure !== undefined)

@@ -18,8 +18,8 @@ import type { Lease } from '../store/index.js'
 import type { LocalPlacements } from './local-placements.js'
 
 /**
- * Fraction of the smallest node's capacity that all of this node's growing extents may use
- * together. Other nodes send their extents to the same disks.
+ * Maximum combined size of this node's unfinished extents, as a fraction of the smallest node's
+ * capacity. It is small because other nodes send their extents to the same disks.
  */
 const GROWING_SHARE = 1 / 8
 /**
@@ -79,7 +79,7 @@ export class ExtentLeases {
   readonly #open = new Map<string, ExtentLease>()
   /** The extents that are waiting to be committed, keyed by the identity of their holder lists. */
   readonly #ended = new WeakMap<readonly PlacedHolder[], { lease: ExtentLease; contents: number }>()
-  /** Leases that have been released, but whose holders could not all be notified yet. */
+  /** Leases that have been released locally, but whose release has not reached all holders yet. */
   readonly #untold = new Set<ExtentLease>()
   readonly #growing = new Set<object>()
   #isClosed = false
@@ -153,8 +153,8 @@ export class ExtentLeases {
   }
 
   /**
-   * Stops counting this write's extents as growing. Any remaining leases are released along with
-   * the write's own lease.
+   * Removes this write's extents from the set of unfinished extents. Any remaining leases are
+   * released along with the write's own lease.
    */
   close(): void {
     this.#isClosed = true

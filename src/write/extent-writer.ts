@@ -17,13 +17,13 @@ import { withOwnBytes } from './blocks.js'
 import type { ExtentCopies } from './copies.js'
 
 /**
- * Maximum size of a file that is initially replicated even under an erasure-coding policy. Such
- * files are erasure-coded later, together with others.
+ * Maximum size, in bytes, of a file that is initially replicated even under an erasure-coding
+ * policy. Small files are erasure-coded later, in groups.
  */
 export const SMALL_BYTES = 4 * 1024 * 1024
 /**
- * Maximum size of the slices as a fraction of the size of full copies. Above it, erasure coding is
- * not worth the effort.
+ * Maximum ratio of erasure-coded size to replicated size. Above it, erasure coding saves too little
+ * space to be worthwhile.
  */
 const SPACE_SHARE_MAX = 0.8
 
@@ -122,8 +122,8 @@ export class ExtentWriter {
   }
 
   /**
-   * Adds the final blocks of a segment, as {@link add} does. If that saves space, the segment is
-   * erasure-coded right away instead of later with other small files.
+   * Adds the final blocks of a segment, like {@link add}. If erasure coding saves space, the
+   * segment is encoded right away instead of later with other small files.
    */
   addLastOfSegment(blocks: readonly NewChunk[]): Promise<void> {
     const { code } = this.#init

@@ -154,7 +154,7 @@ export class FileWriter implements ChunkSink {
   #extent: ExtentWriter | undefined
   /** The full extents, each with a promise that resolves once its segment is committed. */
   readonly #sealed = new Map<ExtentWriter, Promise<SizedContent>>()
-  /** The file_id of each extent's segment, which is known before the segment is committed. */
+  /** The file id of each extent's segment, which is known before the segment is committed. */
   readonly #fileIds = new Map<ExtentWriter, Promise<Uint8Array>>()
   #sealing: Promise<unknown>[] = []
   /** Maps the digest key of each added chunk to the extent that contains it. */
@@ -206,7 +206,8 @@ export class FileWriter implements ChunkSink {
   }
 
   /**
-   * Finishes a file after exactly its blocks, and no others, have been added.
+   * Finishes a file whose blocks have all been added. No other blocks may have been added.
+   *
    * @throws the errors of {@link complete}
    */
   finish(cid: CID, sizeBytes: number): Promise<WrittenFile> {
@@ -214,8 +215,8 @@ export class FileWriter implements ChunkSink {
   }
 
   /**
-   * Finishes the file, first sending any blocks that were neither added nor can be shared with a
-   * source.
+   * Finishes the file. First sends any blocks that have not been added and cannot be shared with a
+   * source file.
    *
    * @throws NOT_FOUND if a block is neither on this node nor in a source
    * @throws RESOURCE_EXHAUSTED if the file needs too many segments

@@ -24,21 +24,21 @@ const GROUP_FILES = 1024
  * be too expensive.
  */
 const CHECK_MS = 100
-/** How long a node is avoided after it has failed. */
+/** Time, in milliseconds, for which new writes avoid a node that has failed. */
 const AVOIDED_MS = 60_000
 /**
- * How long a node is avoided after it was too slow once. This is short because it may just have
- * been busy, and it has to fetch everything that it misses.
+ * Time, in milliseconds, for which new writes avoid a node that was too slow once. It is short
+ * because the node may just have been busy, and it has to fetch everything that it misses.
  */
 const SLOW_AVOIDED_MS = 1000
 /**
- * Backoff factor for the time a slow node is avoided, applied each time it is slow again within a
+ * Factor by which a slow node's avoidance period grows each time the node is slow again within a
  * minute.
  */
 const SLOW_FACTOR = 4
 /**
- * Preference order of nodes. A node with a higher rank is chosen only if there are not enough with
- * a lower one.
+ * Preference ranks for choosing nodes, where lower is better. A node is chosen only if there are
+ * not enough nodes with a better rank.
  */
 const RANK = { good: 0, nearlyFull: 1, avoided: 2, offline: 3 } as const
 
@@ -54,9 +54,9 @@ export interface ClusterNode {
    * node being drained. Such a node is listed only for its own puts.
    */
   isCounted: boolean
-  /** Whether the local node is connected to it. */
+  /** Whether the local node is connected to this node. */
   isOnline: boolean
-  /** Set if the node has lost data for which the state still lists it as the last holder. */
+  /** Set if the node has lost data of which it is still listed as the last holder. */
   hasLosses?: boolean
   /** Free space available for new files, in bytes. A node with 0 is never chosen. */
   freeBytes: number
@@ -90,7 +90,7 @@ export interface HolderGroup {
 }
 
 interface Group {
-  /** Identifies the candidate nodes, and their ranks, from which the holders were chosen. */
+  /** Identifies the set of candidate nodes and ranks from which the holders were chosen. */
   key: string
   holders: readonly ChosenHolder[]
   isSelfCounted: boolean
@@ -161,7 +161,7 @@ export class HolderChoice {
     return this.#nodes().find((node) => node.peerId === peerId)?.name || peerId
   }
 
-  /** Makes new writes prefer other nodes over one that has failed, by default for a minute. */
+  /** Makes new writes avoid a node that has failed, by default for a minute. */
   avoid(peerId: string, forMs = AVOIDED_MS): void {
     this.#avoided.set(peerId, this.#clock.monotonicMs() + forMs)
     this.#group = undefined
@@ -199,14 +199,14 @@ export class HolderChoice {
     return this.#nodes().some((node) => node.peerId === peerId && this.#rankOf(node) === RANK.good)
   }
 
-  /** Checks whether the given node is one that may hold files and is currently connected. */
+  /** Checks whether the given node may hold files and is currently connected. */
   isOnline(peerId: string): boolean {
     return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
   }
 
   /**
-   * Returns the best other online node with free space, to replace a failed holder. Returns
-   * undefined if there is none.
+   * Chooses an online node with free space to replace a failed holder, excluding this node and
+   * `except`. Returns undefined if there is none.
    */
   spare(except: readonly string[]): string | undefined {
     const [best] = this.#nodes()

@@ -12,8 +12,8 @@ export interface TransactionName {
 }
 
 /**
- * Retains the objects that the replicated state places on this node. After a commit, it takes over
- * protecting a write's chunks from the write's lease.
+ * Protects the objects that are placed on this node from garbage collection. Once a write is
+ * committed, this replaces the protection of the write's lease.
  */
 export interface LocalPlacements {
   /**

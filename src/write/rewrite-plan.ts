@@ -36,8 +36,9 @@ import type { WantedCopies } from './wanted-copies.js'
 const USED_PERCENT_MIN = 50
 
 /**
- * Checks whether a group of extents must be rewritten to add, change or remove an erasure code. The
- * cause is either their policies, or slices that still contain data of removed files.
+ * Checks whether a group of extents must be rewritten to add, change or remove an erasure code.
+ * This is the case if their policies call for it, or if their slices still contain data of removed
+ * files.
  *
  * @param nodes the number of nodes that can currently store a slice
  */
@@ -146,10 +147,10 @@ export function needsSegments(view: View, fileId: FileId): boolean {
 }
 
 /**
- * Decides whether a segmented file should be rewritten. Returns undefined if not.
+ * Decides whether a segmented file should be rewritten.
  *
- * @returns in `without`, the segments to stop using. `isUrgent` is false if the rewrite would only
- *   save space
+ * @returns undefined if no rewrite is needed. Otherwise `without` lists the segments to stop using,
+ *   and `isUrgent` is false if the rewrite would only save space
  */
 export function compactionOf(
   view: View,

@@ -85,11 +85,12 @@ const LOOK_MS = 2_000
 const SCAN_MS = 10_000
 const SCAN_SHARE = 0.02
 /**
- * Pause between full passes over the untidy files, per file in the last pass. The pause is capped
- * at one day, and only changed files are scanned during it.
+ * Pause between full scans of the edited and public large ("untidy") files, in milliseconds per
+ * file in the last full scan. The pause is capped at one day, and only changed files are scanned
+ * during it.
  */
 const WHOLE_MS_PER_FILE = 100
-/** Number of untidy files by which each scan advances the full pass. */
+/** Number of files that each step of a full scan examines. */
 const ROUND_FILES = 500
 /**
  * Number of files to scan before yielding to the event loop. Each file may need blocking disk
@@ -99,13 +100,13 @@ const TURN_FILES = 8
 /** Maximum number of extents that one scan examines per extent group. */
 const LOOKED_AT_MAX = 10_000
 /**
- * How long an extent that is not full must stay unchanged before it is rewritten, because more
- * small files may still be added to it.
+ * Time, in milliseconds, for which a partly filled extent must stay unchanged before it is
+ * rewritten, because more small files may still be added to it.
  */
 const QUIET_MS = 5_000
 /**
- * How long a file must stay unchanged before it is compacted. Otherwise its next version would just
- * share the old segments again.
+ * Time, in milliseconds, for which a file must stay unchanged before it is compacted. Otherwise its
+ * next version would just share the old segments again.
  */
 const REST_MS = 10 * 60_000
 /**
@@ -152,18 +153,21 @@ export function rewriter(
   let scanAtMs = 0
   /** The applied log index and the set of online nodes at the time of the last scan. */
   let scanned = ''
-  /** The untidy files that have changed or need work, keyed by file id as a string. */
+  /**
+   * The edited and public large files that have changed or need a rewrite, keyed by file id as a
+   * string.
+   */
   const watched = new Map<string, FileId>()
   /**
    * Counts the changes that could affect any file: purges, policy changes and installed snapshots.
    */
   let wideChanges = 0
   /**
-   * The last completed full pass over the untidy files. Full passes find files that need work
-   * because a different file has changed.
+   * The last completed full scan of the edited and public large files. Full scans find files that
+   * need a rewrite because a different file has changed.
    */
   let whole = { wideChanges, index: -1, againAtMs: 0 }
-  /** The full pass in progress, with the change count and log index at which it started. */
+  /** The full scan in progress, with the change count and log index at which it started. */
   let round:
     | { wideChanges: number; index: number; files: number; after?: FileId | undefined }
     | undefined
@@ -238,7 +242,9 @@ export function rewriter(
     return appliedIndex !== whole.index && components.clock.monotonicMs() >= whole.againAtMs
   }
 
-  /** Adds the next files of the full pass to the watch list, starting a new pass if one is due. */
+  /**
+   * Adds the next files of the full scan to the watch list, starting a new full scan if one is due.
+   */
   async function advanceRound(view: View, signal: AbortSignal): Promise<void> {
     if (round === undefined && !isWholeDue(view)) return
     round ??= { wideChanges, index: view.appliedIndex, files: 0 }
@@ -252,7 +258,7 @@ export function rewriter(
     round = undefined
   }
 
-  /** Yields the untidy files that may need work, with their segments. */
+  /** Yields the edited and public large files that may need a rewrite, with their segments. */
   async function* filesToScan(view: View, signal: AbortSignal) {
     await advanceRound(view, signal)
     const turn = yieldEvery(TURN_FILES)
@@ -475,8 +481,8 @@ function policyNamesOf({ policies }: ExtentRecord): string[] {
 
 /**
  * Checks that a holder has not been removed from the cluster, because extents may still list former
- * members. A node without a record counts as a member, because node records exist only once the
- * cluster record does.
+ * members. A node without a record counts as a member, because node records are not created until
+ * the cluster record is.
  */
 function isMember(view: View, peerId: string): boolean {
   return readNode(view, peerId)?.state !== 'removed'

@@ -3,7 +3,7 @@
  * the first command.
  */
 export class SharedChange {
-  /** The number of the change, or 0 until the first command has succeeded. */
+  /** The change number used by `undo`, or 0 until the first command has succeeded. */
   number = 0
   #first: Promise<unknown> | undefined
 

@@ -11,7 +11,7 @@ import {
   type WriteTransactions,
 } from './transaction.js'
 
-/** Idle time after which a burst of writes is considered finished. */
+/** Idle time, in milliseconds, after which a burst of writes is considered finished. */
 const PAUSE_MS = 100
 /**
  * Number of writes at the start of a burst that get their own transactions, because sharing one

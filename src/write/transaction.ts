@@ -14,13 +14,13 @@ const LEASE_TTL_MS = 24 * 3600 * 1000
 /** TTL of a write transaction. If it is not renewed within this time, the leader may close it. */
 const TRANSACTION_TTL_MS = 10 * 60 * 1000
 /**
- * Maximum age at which a spare transaction is still used. This leaves time for two renewal attempts
- * before it expires.
+ * Maximum age, in milliseconds, at which a pre-opened (spare) transaction may still be used. This
+ * leaves time for two renewal attempts before it expires.
  */
 const SPARE_MS = 3 * 60 * 1000
 /**
- * Maximum number of spare transactions. Up to this many concurrent writes need only one command
- * each.
+ * Maximum number of pre-opened (spare) transactions. A write that takes one needs only a single
+ * cluster command.
  */
 const SPARE_MAX = 64
 
@@ -87,8 +87,8 @@ export class WriteTransactions {
   }
 
   /**
-   * Discards all spare transactions. Call it after a failed commit, because if that transaction was
-   * closed, the spare ones may have been closed too.
+   * Discards all pre-opened (spare) transactions. Call it after a failed commit, because if its
+   * transaction was closed, the spares may have been closed too.
    */
   forgetSpare(): void {
     this.#spare = []

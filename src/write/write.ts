@@ -409,7 +409,10 @@ export class Write {
     return this.#transaction.lease
   }
 
-  /** Whether a command has failed as a whole. If so, start a new write. */
+  /**
+   * Whether a cluster command of this write has failed entirely, as opposed to rejecting one entry.
+   * If so, start a new write.
+   */
   get hasFailed(): boolean {
     return this.#commits.hasFailed || this.#hasFailed
   }
@@ -554,7 +557,10 @@ export class Write {
     return { cid, newBytes: copies.newBytes, end }
   }
 
-  /** Returns a block loader like {@link Writes.loader} that tries `WriteInit.loadFirst` first. */
+  /**
+   * Returns a block loader like {@link Writes.loader}, except that it consults
+   * `WriteInit.loadFirst` before any other source.
+   */
   loader(root: CID): LoadManifest {
     const load = blockLoader(this.#components, root, { signal: this.#signal })
     const first = this.#loadFirst

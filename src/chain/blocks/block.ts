@@ -13,7 +13,7 @@ import { isSignedBy, type NoteSignature } from './note.js'
  * docs/internals/formats.md#blocks.
  */
 export interface Block {
-  /** The id of the cluster. */
+  /** Id of the cluster that created the block. */
   readonly cluster: string
   /** Position of the block in the chain, starting at 1. */
   readonly height: number

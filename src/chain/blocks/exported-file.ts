@@ -131,8 +131,8 @@ interface Scan {
 }
 
 /**
- * Reads the whole file once. For pages it records only their locations, because they may not all
- * fit in memory.
+ * Scans an exported history in a single pass. It records only the locations of pages, because the
+ * pages may not all fit in memory.
  */
 async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> {
   const notes: string[] = []

@@ -132,7 +132,7 @@ export class TreeBuilder {
     return level
   }
 
-  /** Writes the remaining pages, and returns the name of the root. */
+  /** Writes the remaining pages, and returns the name (hash) of the tree's root page. */
   finish(): PageName {
     for (const level of this.#levels) {
       level.writer.endPage()

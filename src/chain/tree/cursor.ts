@@ -1,4 +1,4 @@
-/** A cursor for navigating a tree. */
+/** A cursor for navigating the rows of a Merkle tree. */
 import type { Page, PageName } from './page.js'
 import { type PageSource, readChild, readPage } from './pages.js'
 

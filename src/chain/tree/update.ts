@@ -115,7 +115,8 @@ class Update {
   }
 
   /**
-   * Completes the top of the tree, adding or removing levels as needed, and returns the new root.
+   * Builds the upper levels of the updated tree, adding or removing levels as needed, and returns
+   * the new root.
    *
    * @param rows a parent row for each new page on the old tree's top level
    */

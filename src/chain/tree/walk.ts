@@ -43,7 +43,7 @@ export class TreeWalk {
     return names.slice(-limit)
   }
 
-  /** Skips a page that is lost, and therefore its whole subtree. */
+  /** Skips a lost page, along with its whole subtree. */
   skip(name: PageName): void {
     this.#open.delete(name)
   }
@@ -76,8 +76,8 @@ export class TreeWalk {
 }
 
 /**
- * Returns a predicate that checks whether a tree contains a given page, and therefore that page's
- * whole subtree.
+ * Returns a predicate that checks whether a tree contains a given page. If it does, it also
+ * contains that page's whole subtree.
  */
 export function pagesOfTree(pages: PageSource, root: PageName): (page: PageLink) => boolean {
   const cursor = new TreeCursor(pages, root)

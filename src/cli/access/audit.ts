@@ -14,7 +14,10 @@ interface AuditOptions {
   refused?: boolean
 }
 
-/** Runs `audit`: lists the changes and refused requests that match the filters, oldest first. */
+/**
+ * Runs `audit`: lists the audit log entries (changes and rejected requests) that match the filters,
+ * oldest first.
+ */
 export const audit: CliCommand = async (context, _, options) => {
   const { count: limit, since, user: who = '', path = '', refused } = options as AuditOptions
   const { client } = await context.running()

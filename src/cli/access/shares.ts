@@ -80,8 +80,8 @@ export const HOW_TO_LET_OTHERS_IN = 'open the drive to your network with: dps-no
 /**
  * Returns the URL at which other programs on this computer can reach the drive.
  *
- * @throws FAILED_PRECONDITION on a device whose node listens only on loopback, because the device's
- *   own connection to the cluster has no URL that other programs could use
+ * @throws FAILED_PRECONDITION if this computer is a device and its node listens only on loopback.
+ *   Other programs can't use the device's own connection to the cluster.
  */
 export async function reachableUrl(context: CommandContext): Promise<string> {
   const { client, url: connected } = await context.running()

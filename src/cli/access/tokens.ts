@@ -6,7 +6,9 @@ import { localTime, shown } from '../output/format.js'
 import { foldersText, withoutTrailingSlash } from './folders.js'
 import { noteCreated } from './users.js'
 
-/** Runs `token ls`: lists the API tokens. Share links are tokens too, but are left out. */
+/**
+ * Runs `token ls`: lists the API tokens, excluding share links (which are also stored as tokens).
+ */
 export const tokenList: CliCommand = async (context) => {
   const { client } = await context.running()
   const answer = await client.access.listTokens({}, { signal: context.signal })

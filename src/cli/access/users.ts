@@ -1,4 +1,4 @@
-/** The `user` commands, which manage user accounts with their folders, passwords and quotas. */
+/** The `user` commands, which manage user accounts and their folders, passwords and quotas. */
 
 import { type Folders, ownFolderOf, writablePaths } from '../../base/index.js'
 import type { Quota, Role, User } from '../../contract/index.js'

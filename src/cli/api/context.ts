@@ -109,8 +109,8 @@ export interface Connection {
 }
 
 /**
- * Provides a running command with its settings, output and node connection, and closes what the
- * command has opened.
+ * Provides a running command with its settings, output streams and node connection, and releases
+ * the command's resources when it finishes.
  */
 export class CommandContext {
   readonly io: Io
@@ -152,7 +152,7 @@ export class CommandContext {
   }
 
   /**
-   * Whether the command goes through `--node` or a device connection, and therefore has only the
+   * Whether the command connects through `--node` or as a device. If so, it has only the
    * permissions of its token.
    */
   get isRemote(): boolean {
@@ -217,24 +217,24 @@ export class CommandContext {
   }
 
   /**
-   * Completes the commands in a hint from the node so that they can be pasted. Returns an empty
-   * string if the hint doesn't apply to this command.
+   * Adds the program name and node flag to the commands in a hint from the node, so that the user
+   * can paste them. Returns an empty string if the hint doesn't apply to this command.
    */
   hint(text: string): string {
     return shown(completeHint(text, this.#hints) ?? '')
   }
 
   /**
-   * Prints a note that is not part of the result to stderr. Commands in the text are completed as
-   * they are in hints.
+   * Prints an informational note to stderr. Commands quoted in the text get the program name and
+   * node flag, as in {@link hint}.
    */
   note(text: string): void {
     this.noteAsIs(completeCommands(text, this.#hints))
   }
 
   /**
-   * Prints a note to stderr without completing commands in it, unlike {@link note}. Use it for text
-   * with file names, which could be mistaken for commands.
+   * Prints a note to stderr without rewriting the commands in it, unlike {@link note}. Use it for
+   * text that contains file names, which could be mistaken for commands.
    */
   noteAsIs(text: string): void {
     this.progress.clear()
@@ -438,8 +438,8 @@ export class CommandContext {
   }
 
   /**
-   * Converts an error into one that makes sense to the user, who is unaware of the in-process node
-   * and of calls that the node cancels.
+   * Converts an error into a user-facing one. Errors from the in-process node and calls cancelled
+   * by a node shutdown are reworded, because the user is unaware of both.
    */
   explain(thrown: unknown): DpsError {
     const error = toDpsError(thrown)

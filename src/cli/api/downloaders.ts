@@ -31,8 +31,8 @@ export interface WriteToOptions {
 export interface Downloader {
   download(cid: string, options?: ResumedRange): Promise<Pick<Download, 'body'>>
   /**
-   * Downloads directly into a file. Used instead of `download` by a source that reuses its buffers
-   * and serves other peers from the partially written file.
+   * Downloads directly into a file. Sources that reuse their buffers and serve other peers from the
+   * partially written file implement this method, and it is then used instead of `download`.
    */
   writeTo?(cid: string, options: WriteToOptions): Promise<void>
   /**
@@ -100,8 +100,8 @@ export function byPath(
 }
 
 /**
- * Streams a list, and skips the items already yielded when it restarts after a lost connection. The
- * list must be identical on every attempt.
+ * Streams a list from the node. After a lost connection, requests the list again and skips the
+ * items that were already yielded, so the list must be identical on every attempt.
  */
 function skippingKnown<T>(
   node: RetryingNode,

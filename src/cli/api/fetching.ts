@@ -5,7 +5,7 @@ import { hasDataDir } from '../../client/index.js'
 import type { CommandContext } from './context.js'
 import type { Target } from './target.js'
 
-/** The settings whose flags only a temporary peer can honor. */
+/** Network settings that only a temporary peer can apply when they are given as flags. */
 const NETWORK_KEYS = ['network.bootstrap', 'network.listen', 'network.mdns']
 
 const OUTAGE_TIMEOUT_MS = 5 * MINUTE_MS
@@ -24,8 +24,8 @@ export function hasNetworkFlags({ sources }: CommandContext): boolean {
 }
 
 /**
- * Checks whether the user has neither a node nor a drive. An unreadable data directory doesn't
- * count as missing.
+ * Checks whether the user has no node to use: there is no remote node, and the data directory is
+ * missing or uninitialized. Returns false if the directory is unreadable.
  */
 export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
   if (isRemote || hasDataDir(dataDir)) return false

@@ -20,7 +20,10 @@ import {
 import { tilde } from '../output/errors.js'
 
 export interface AwaitOptions extends AbortOptions {
-  /** Called once, after waiting for one second. */
+  /**
+   * Called once if the wait lasts longer than one second, with the PID of the process that holds
+   * the lock.
+   */
   onWait(pid: number): void
   /**
    * Maximum time to wait, in milliseconds.

@@ -32,7 +32,7 @@ export async function readStateOf(
 
 /**
  * Returns the folders that the caller is restricted to, or undefined if the caller can access the
- * whole drive, which is required for reading by CID.
+ * whole drive. Only callers with full access may read by CID.
  */
 export async function ownFolders(
   { isRemote, signal }: CommandContext,

@@ -19,8 +19,8 @@ export class RetryingNode {
   #client: ApiClient
   #position: LogPosition | undefined
   /**
-   * The log position saved by {@link notePosition}, or undefined until the connection is first
-   * lost. A write that passes it never overwrites a change made after that position.
+   * The log position saved by {@link notePosition}. It is undefined until the connection is first
+   * lost. Retried writes send this position so that they never overwrite a later change.
    */
   since: LogPosition | undefined
 

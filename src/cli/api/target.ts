@@ -65,8 +65,8 @@ export async function parseTarget(given: string): Promise<Target> {
 }
 
 /**
- * Returns the canonical form of a CID or of the CID in a ticket, for commands that don't accept
- * paths. Throws a usage error for a path.
+ * Returns the canonical form of a CID, or of the CID in a ticket. Throws a usage error if given a
+ * path on the drive.
  */
 export async function canonicalCid(text: string): Promise<string> {
   if (isClusterPath(text)) {

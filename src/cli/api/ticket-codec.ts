@@ -22,9 +22,12 @@ const ADDRS_MAX = 8
  * benefit.
  */
 const PRINTED_ADDRS_MAX = 4
-/** Maximum length of a ticket, because decoding base58 takes quadratic time. */
+/**
+ * Maximum length of a ticket, in characters. It is limited because decoding base58 takes quadratic
+ * time.
+ */
 const CHARACTERS_MAX = 4096
-/** Matches the kinds of addresses that this machine is willing to dial from a ticket. */
+/** Matches the multiaddrs that may be dialed from a ticket: direct TCP and QUIC addresses. */
 const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
 
 /**

@@ -13,8 +13,8 @@ const list = (machines: readonly Machine[], type: 'conjunction' | 'disjunction')
 
 /**
  * Returns a sentence that describes which operations work while one of the machines is offline. It
- * assumes the voters that the leader will choose (see `plan.ts` in the metadata module), which can
- * take a few seconds.
+ * predicts which voters the leader will choose (see `plan.ts` in the metadata module), so it may
+ * take a few seconds to become true.
  */
 export function availabilityOf(machines: readonly Machine[]): string {
   const voting = machines.filter(({ kind, mayVote }) => mayVote || kind === 'witness')

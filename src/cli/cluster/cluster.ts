@@ -303,8 +303,8 @@ async function noteAvailability(
 }
 
 /**
- * Runs `cluster leave`: takes this node out of its cluster, leaving it as a single-node cluster.
- * Asks for confirmation if it has the only copies of some files.
+ * Runs `cluster leave`: removes this node from its cluster and turns it into a single-node cluster.
+ * Asks for confirmation if the node has the only copies of some files.
  */
 export const clusterLeave: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
@@ -376,7 +376,7 @@ export const clusterRemove: CliCommand = (context, [peer], options) =>
 
 /**
  * Runs `cluster restored`: marks the drive as restored from a backup. It also works on a stopped
- * single node, so that no client can connect before the mark is set.
+ * single node, so that the drive can be marked before any client connects.
  */
 export const clusterRestored: CliCommand = async (context) => {
   const { client } = await context.node()

@@ -189,8 +189,8 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
 const PREFIX_CHARS_MIN = 6
 
 /**
- * Drains a node while showing progress, and returns its peer id once it holds no more of the
- * cluster's files.
+ * Drains a node while showing progress. Returns the node's peer id once all of the cluster's files
+ * have moved off it.
  */
 async function drain(
   context: CommandContext,

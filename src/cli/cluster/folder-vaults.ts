@@ -1,7 +1,7 @@
 /**
- * Warnings about vaults that are folders on a node or disk being emptied. No command moves a vault,
- * and users tend to erase a machine or disk once it is reported as empty, so these messages list
- * the vaults that remain on it.
+ * Warnings about vaults that are stored in a folder on a node or disk that is being drained. No
+ * command moves a vault, and users tend to erase a machine or disk once it is reported as empty, so
+ * these messages list the vaults that remain on it.
  */
 import { shellWord } from '../../base/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -16,10 +16,7 @@ export function leftOn(place: string, folderVaults: readonly string[]): string {
   return `${place} still has ${folderVaults.map((name) => `the vault '${shown(name)}'`).join(' and ')}`
 }
 
-/**
- * Returns the `folderVaults` field for a JSON event, or an empty object if there are no such
- * vaults.
- */
+/** Returns the `folderVaults` field for a JSON event, or an empty object if the list is empty. */
 export function vaultsField(folderVaults: readonly string[]) {
   return folderVaults.length > 0 ? { folderVaults } : {}
 }

@@ -194,8 +194,8 @@ export const historyVerify: CliCommand = async (context, [file], { against }) =>
 }
 
 /**
- * Prints the files in sealed states that can no longer be restored, and returns the result of the
- * check.
+ * Checks whether the files in the retained states can still be restored, prints the ones that
+ * can't, and returns the result.
  */
 async function checkContents(context: CommandContext): Promise<CheckSealedContentsResponse> {
   const { client } = await context.node()

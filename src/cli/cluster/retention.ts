@@ -10,7 +10,9 @@ import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
 
-/** The retention periods, each as its API field, command-line option and table label. */
+/**
+ * The retention periods. Each row holds the API field, the command-line option and the table label.
+ */
 const PERIODS = [
   ['allMs', 'all', 'All states'],
   ['hourlyMs', 'hourly', 'Hourly states'],
@@ -20,8 +22,8 @@ const PERIODS = [
 ] as const
 
 /**
- * Runs `history retention show`: prints how long sealed states are kept, and whether all of their
- * files can still be restored.
+ * Runs `history retention show`: prints the retention periods, and whether all files in the
+ * retained states can still be restored.
  */
 export const retentionShow: CliCommand = async (context) => {
   const { client } = await context.node()
@@ -56,8 +58,7 @@ export const retentionShow: CliCommand = async (context) => {
 }
 
 /**
- * Converts the counts from a check of the files in sealed states to the object printed with
- * `--json`.
+ * Converts the result of checking the files in retained states to the object printed with `--json`.
  */
 export function contentsJson(contents: CheckSealedContentsResponse) {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
@@ -66,7 +67,7 @@ export function contentsJson(contents: CheckSealedContentsResponse) {
 
 /**
  * Summarizes whether the files in the retained states can be restored, for example `2 files in 1 of
- * 3 retained states can't be restored: 2 deleted`.
+ * 3 history snapshots can't be restored: 2 deleted`.
  */
 export function contentsLine(contents: CheckSealedContentsResponse): string {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
@@ -85,8 +86,8 @@ export function contentsLine(contents: CheckSealedContentsResponse): string {
 }
 
 /**
- * Runs `history retention set`: changes the retention periods or the lock. Asks for confirmation if
- * sealed states or vault snapshots would be deleted as a result.
+ * Runs `history retention set`: changes the retention periods or the retention lock. Asks for
+ * confirmation if retained states or vault snapshots would be deleted as a result.
  */
 export const retentionSet: CliCommand = async (context, _, options) => {
   const changes = Object.fromEntries(

@@ -37,7 +37,7 @@ export async function checkCopies(context: CommandContext): Promise<number> {
   return isWhole && !isUnreadable ? 0 : EXIT_PARTIAL
 }
 
-/** Timeout for the call. It is longer than the node's own deadline for the check. */
+/** Timeout for the `checkCopies` call. It is longer than the node's own deadline for the check. */
 const CHECK_TIMEOUT_MS = 11 * 60_000
 
 function resultOf({ error, checked, missing, repaired, asked, failed }: NodeCheck): string[] {

@@ -12,8 +12,8 @@ import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 interface Sized {
   name: string
   /**
-   * The full path. Set only for an S3 bucket, whose path doesn't start with the path of the root
-   * folder.
+   * The entry's full path. Set only for S3 buckets, because their paths (`s3://…`) can't be derived
+   * from the parent folder.
    */
   path?: string
   isFolder: boolean

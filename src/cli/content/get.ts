@@ -198,8 +198,8 @@ interface Source {
 }
 
 /**
- * Resolves the target of `get`. A path on the drive is looked up so that a file can be fetched by
- * its CID, whereas a folder is fetched by its path.
+ * Resolves the target of `get`. For a path on the drive, looks up the entry: files are then fetched
+ * by CID, and folders by path.
  */
 async function sourceOf(
   context: CommandContext,

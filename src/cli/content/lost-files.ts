@@ -14,8 +14,8 @@ import { coldText } from '../vault/status.js'
 /** Timeout for listing endangered files. Scanning a very large namespace takes minutes. */
 const LIST_TIMEOUT_MS = 3_600_000
 /**
- * Number of files that are test-read concurrently, because reading an unreadable file takes a
- * second or more to fail.
+ * Number of files to test-read concurrently. Reading an unreadable file takes a second or more to
+ * fail.
  */
 const READS_AT_ONCE = 32
 /** Maximum number of unreadable files that `verify` lists. */
@@ -190,8 +190,8 @@ export async function reportUnreadable(context: CommandContext): Promise<boolean
 }
 
 /**
- * Notes that cold files were not checked, because verifying the nodes doesn't read any vault.
- * Returns whether any cold files are already known to be lost or unavailable.
+ * Prints a note for each vault with cold files, which `verify` does not check. Returns whether any
+ * cold files are already known to be lost or unavailable.
  */
 async function reportColdFiles(context: CommandContext): Promise<boolean> {
   const { client } = await context.node()
@@ -212,8 +212,8 @@ function isUnreadable({ state }: EndangeredFile): boolean {
 const ORDER = ['lost', 'unavailable', 'at-risk']
 
 /**
- * Returns the endangered files under a path, most severe first, and the number of lost files that
- * only another node can list.
+ * Returns the lost, unavailable and at-risk files under a path, most severe first. Also returns the
+ * number of lost files that only another node can list.
  */
 async function findFiles(context: CommandContext, path: string) {
   const { client } = await context.running()

@@ -124,7 +124,8 @@ export const publish: CliCommand = async (context, [given], options) => {
 }
 
 /**
- * Throws a usage error for arguments that a temporary peer can't support because it stores nothing.
+ * Throws a usage error if any argument requires a node. A temporary peer can't support these
+ * arguments because it stores nothing.
  */
 function refuseWhatNeedsNode({ sources }: CommandContext, paths: string[], options: Options): void {
   const given = {

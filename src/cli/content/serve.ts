@@ -23,7 +23,7 @@ export interface ServeInit {
   report: PublishReport
   /**
    * The name to store in the tickets.
-   * @default that of each file or folder
+   * @default the name of each file or folder
    */
   name: string | undefined
 }
@@ -69,8 +69,8 @@ function warn(context: CommandContext, path: string, error: unknown): void {
 }
 
 /**
- * Reports which peers are fetching. It can't report who has finished, because a fetcher may get
- * most of its data from other fetchers.
+ * Reports which peers are downloading from this temporary peer. It can't tell when a download is
+ * complete, because a peer may get most of its data from other downloaders.
  */
 class Fetchers {
   readonly #context: CommandContext

@@ -23,8 +23,8 @@ import { usageError } from '../output/errors.js'
 import { createTemporaryPeer } from './temporary-peer.js'
 
 /**
- * Maximum time to keep serving other fetchers after the download is saved. After that, the
- * publisher refers them to another peer.
+ * Maximum time to keep serving other downloading peers after this download has been saved. The
+ * publisher then refers them to another peer.
  */
 const LINGER_MS = 10_000
 /** How long the search can go without results before the user is told that it is still running. */
@@ -117,8 +117,8 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
 }
 
 /**
- * Builds an error that explains why no peer sent the first block. Unrelated errors are returned
- * unchanged.
+ * Creates an error that explains why no peer provided the target's root block. Unrelated errors are
+ * returned unchanged.
  */
 function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], cause: unknown) {
   const { code, message } = toDpsError(cause)

@@ -3,7 +3,7 @@ import { createLog } from '../../observability/index.js'
 import { TemporaryPeer, type TemporaryPeerInit } from '../../temporary/index.js'
 import type { CommandContext } from '../api/context.js'
 
-/** Creates a temporary peer that isn't listening yet. It is stopped when the command finishes. */
+/** Creates a temporary peer without starting it. The peer is stopped when the command finishes. */
 export async function createTemporaryPeer(
   context: CommandContext,
   init: Pick<TemporaryPeerInit, 'role' | 'onServed'>,

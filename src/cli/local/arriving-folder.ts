@@ -1,6 +1,6 @@
 /**
- * Lets `get` write a folder while the node is still fetching it. This works because both visit the
- * entries in the same order.
+ * Lets `get` write a folder to disk while the node is still fetching it. This works because the
+ * writer and the fetch visit the entries in the same order.
  */
 import type { Folder, FolderEntry } from './write-folder.js'
 
@@ -76,8 +76,9 @@ export class FolderArrival {
   }
 
   /**
-   * Lists a folder, and retries after the fetch has finished if the listing fails. The listing of a
-   * large folder runs ahead of the fetch and, unlike the fetch, doesn't wait out an outage.
+   * Lists a folder. If the listing fails, waits for the fetch to finish and tries again. This is
+   * needed because the listing of a large folder runs ahead of the fetch and, unlike the fetch,
+   * fails during an outage.
    */
   async *#listing(folder: Folder): AsyncGenerator<FolderEntry> {
     const wasRunning = this.isRunning

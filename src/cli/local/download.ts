@@ -96,8 +96,8 @@ export interface DownloadInit {
 }
 
 /**
- * Writes a small file that has already been downloaded, as an alternative to {@link download}. It
- * is synchronous because the thread pool would cost more than it saves.
+ * Writes a small file whose bytes are already in memory. It uses synchronous I/O, because for small
+ * files the overhead of the thread pool outweighs its benefit.
  */
 export function writeBytes(
   bytes: Uint8Array,

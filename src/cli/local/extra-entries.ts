@@ -14,8 +14,8 @@ export class ExtraEntries {
   /** The existing names not yet seen in the new version, each mapped to whether it is a folder. */
   readonly #unseen: Map<string, boolean>
   /**
-   * The twin keys of wanted names that exist locally under a different spelling (case or Unicode
-   * normalization).
+   * The {@link twinKey}s of names in the new version that exist locally with a different case or
+   * Unicode normalization.
    */
   readonly #unlisted = new Set<string>()
 

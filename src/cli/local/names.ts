@@ -1,6 +1,4 @@
-/**
- * Detects collisions between file names from other peers before local files are created with them.
- */
+/** Detects file names from other peers that would collide on the local file system. */
 import { lstatSync, readdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { DpsError } from '../../base/index.js'
@@ -20,12 +18,13 @@ export class WrittenNames {
   readonly #names = new Map<string, string>()
 
   /**
-   * Records that an entry is about to be written, and checks it for a collision. This is
-   * synchronous so that no other entry can race between the check and a rename. Inode numbers can't
-   * be used to detect twins, because exfat-fuse 1.3.0 gives each spelling of a name its own.
+   * Records that an entry is about to be written, and checks its name for a collision. The method
+   * is synchronous so that no other entry can be written between the check and the rename. It
+   * doesn't compare inode numbers, because exfat-fuse 1.3.0 assigns a different inode to each
+   * spelling of a name.
    *
-   * @throws ALREADY_EXISTS if the file system treats this name as identical to one that was already
-   *   written
+   * @throws ALREADY_EXISTS if the file system considers the name identical to a name that was
+   *   already written
    */
   claim(path: string): void {
     const folder = dirname(path)

@@ -31,9 +31,9 @@ export class DownloadParts {
   readonly #folders = new Map<string, Promise<Leftover[]>>()
 
   /**
-   * Returns a new temporary path next to `target`, and claims the partial downloads that earlier
-   * commands left for the same target and source. It deletes the target's partial downloads from
-   * other sources, and any in that folder that are more than a week old.
+   * Returns a new temporary path next to `target`, and claims any partial downloads that earlier
+   * commands left for the same target and source. Partial downloads of the target from other
+   * sources are deleted, as are all partial downloads in the folder that are more than a week old.
    *
    * @param source a CID, or the path of a folder on the drive
    */
@@ -85,8 +85,8 @@ export async function pathsInParts(
 }
 
 /**
- * Returns the stats of a path, or undefined if it is missing, is a symlink, or belongs to another
- * user, who could keep writing to it.
+ * Returns the stats of a path. Returns undefined if the path is missing, is a symlink, or belongs
+ * to another user (who could keep writing to it).
  */
 async function ownStats(path: string): Promise<Stats | undefined> {
   const stats = await lstat(localPath(path)).catch(() => undefined)

@@ -21,8 +21,8 @@ export async function scratchPrefix(): Promise<string> {
 }
 
 /**
- * Runs `use` with a new private temporary folder, and deletes the folder afterwards. It first
- * cleans up folders left by this user's dead processes.
+ * Runs `use` with a new private temporary folder, and deletes the folder afterwards. Also cleans up
+ * any scratch folders left behind by the current user's terminated processes.
  */
 export async function withScratchFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
   const prefix = await scratchPrefix()

@@ -42,8 +42,8 @@ export async function sourceOf(
 }
 
 /**
- * Checks whether an error means that the node can't read a local file. This process may still be
- * able to, because the node may be running in a container or as another user.
+ * Checks whether an error means that the node can't read a local file. The node may be running in a
+ * container or as another user, so the file may still be readable by this process.
  */
 export function isUnreadableForNode(error: unknown): boolean {
   const { code } = toDpsError(error)

@@ -21,16 +21,16 @@ import { isInterruption } from '../api/retrying-node.js'
 import { matchingBytes } from './download.js'
 
 /**
- * Open flags that guard against the file being replaced by a symlink or a pipe after it was
- * examined. Windows supports neither flag.
+ * Flags for opening a file to compare it. They guard against the file having been replaced by a
+ * symlink or a pipe since it was examined. Windows supports neither `O_NOFOLLOW` nor `O_NONBLOCK`.
  */
 const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0) | (constants.O_NONBLOCK ?? 0)
 const COMPARED_BYTES = 1024 * 1024
 
 /**
- * Compares small local files with a CID by hashing them, without contacting a node. A CID also
- * depends on the chunking parameters, which folders don't record, so this tries the common ones,
- * starting with the most recent match.
+ * Checks whether small local files match a CID by hashing them, without contacting a node. A CID
+ * depends on the chunking parameters, which folders don't record, so the matcher tries all common
+ * parameters, starting with the ones that matched last.
  */
 export class SmallFileMatcher {
   readonly #chunkings: Chunking[] = [AUTO_CHUNKING, fastCdcChunking()]

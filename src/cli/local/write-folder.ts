@@ -74,13 +74,16 @@ export interface FolderEntry {
   sizeBytes: number
   target: string
   attributes?: FileAttributes
-  /** Checks whether the node knows that too few of the file's holders are online to read it. */
+  /**
+   * Returns true if the node knows that the file is unreadable because too few of its holders are
+   * online.
+   */
   isUnavailable?(): Promise<boolean>
   /** Rejects if the node knows that the file's data no longer exists. */
   check?(): Promise<void>
   /**
    * The downloader to use for this file.
-   * @default that of the folder
+   * @default the folder's downloader
    */
   from?: Downloader | undefined
 }
@@ -187,17 +190,16 @@ const EXTRA_SHOWN_MAX = 20
 const FILES_AT_ONCE = 3 * SMALL_FILES_MAX
 
 /**
- * Shortened timeouts that apply once a file has turned out to be missing. Only the first missing
- * file gets the full timeout, because a thousand lost files would otherwise take an hour. The first
- * value applies if the node knows that a file is unavailable, and the second if it has no way of
- * knowing.
+ * Shorter download timeouts, used once one file has turned out to be missing. With the full
+ * timeout, a thousand lost files would take an hour. `UNAVAILABLE_TIMEOUT_MS` applies if the node
+ * knows that a file is unavailable, and `UNKNOWN_TIMEOUT_MS` if it can't tell.
  */
 const UNAVAILABLE_TIMEOUT_MS = 100
 const UNKNOWN_TIMEOUT_MS = 5_000
 
 /**
- * Downloads a folder to `path`. A new folder appears only when everything that could be saved is in
- * it.
+ * Downloads a folder to `path`. A new folder appears under its final name only after all entries
+ * have been written or skipped.
  *
  * @throws if the folder itself can't be listed or created, or has too many entries. No new folder
  *   is left behind, except that a partial download is kept after a lost connection so that the next
@@ -287,8 +289,8 @@ interface FolderWriterInit
 class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
   /**
-   * Whether a file has been started that is worth resuming later. Small files are cheaper to
-   * download again than to verify.
+   * Whether the download of at least one large file has started, which makes the partial folder
+   * worth keeping. Small files are cheaper to download again than to verify.
    */
   hasLargeFiles = false
   /** The path that the folder will have once it is complete. */
@@ -584,7 +586,7 @@ function isNameTaken(error: unknown): boolean {
   return isLocal(error) && error.code === 'EEXIST'
 }
 
-/** Checks whether an error is the node reporting that it can't get the data. */
+/** Checks whether an error means that the node couldn't retrieve the data. */
 export function isMissing(error: unknown): boolean {
   const codes = ['NOT_FOUND', 'DATA_LOSS', 'UNAVAILABLE', 'DEADLINE_EXCEEDED']
   return !isLocal(error) && codes.includes(toDpsError(error).code)

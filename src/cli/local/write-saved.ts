@@ -135,12 +135,14 @@ export class SavedFilesWriter {
     attributes?: FileAttributes | undefined
   }>
   /**
-   * The local paths in use, indexed by `twinKey`. `round` identifies the plan that writes the file.
+   * The local paths claimed so far, indexed by `twinKey`. For a planned file, `round` is the number
+   * of the read plan that writes it.
    */
   readonly #claims: ScratchTable<{ path: string; round?: number }>
   /**
-   * Entries deferred to the next round because their names may collide with a planned file. The
-   * file system reveals a collision only once that file exists.
+   * Entries that are postponed until the current read plan has been written, because their names
+   * may collide with a file in that plan. The file system reveals a collision only once that file
+   * exists.
    */
   #postponed: ScratchTable<Item>
   #plan: ReadPlan<PlannedFile>
@@ -498,8 +500,8 @@ interface OpenFile {
   /** Whether the file may have been modified by another program while it was closed. */
   isDoubted: boolean
   /**
-   * Detects writes by other programs. It starts after the first write, which immediately follows
-   * the open.
+   * Detects writes by other programs. It is created after our first write, which happens
+   * immediately after the file is opened.
    */
   watch?: WriteWatch
 }
@@ -588,8 +590,8 @@ async function writePiece(
 }
 
 /**
- * Returns only the attributes that are restored. A plan keeps many rows in memory and assumes that
- * they are small, but extended attributes can be large.
+ * Extracts the attributes that a restore applies: mode and modification time. Extended attributes
+ * are dropped because they can be large, and a read plan keeps many entries in memory.
  */
 function restoredPart({ mode, mtimeNs }: FileAttributes): FileAttributes {
   return { mode, mtimeNs }

@@ -29,8 +29,9 @@ export class CopyVerifier {
   readonly #node: RetryingNode
   readonly #allowsOneDisk: boolean
   /**
-   * One predicate per successful verification since {@link resetMetadataCoverage}. Each returns
-   * true for the paths whose metadata that verification also covered.
+   * One predicate for each successful verification since the last {@link resetMetadataCoverage}. A
+   * predicate returns true if that verification also proves that a path's metadata is on a second
+   * disk.
    */
   #savedNames: ((path: string) => boolean)[] = []
 
@@ -58,8 +59,8 @@ export class CopyVerifier {
   }
 
   /**
-   * Returns a predicate that is true for paths whose files can still get a second copy, on another
-   * node or in a vault, and are therefore worth waiting for.
+   * Returns a predicate that checks whether the file at a path can still get a second copy, on
+   * another node or in a vault. The move waits only for these files.
    */
   async possiblePaths(): Promise<(path: string) => boolean> {
     if (this.#allowsOneDisk) return () => true
@@ -70,8 +71,8 @@ export class CopyVerifier {
   }
 
   /**
-   * Returns the files that could be read back just now from two disks, or from a disk and a vault.
-   * Runs a backup first where one is needed. With `--force`, one disk is enough.
+   * Reads the files back, and returns the ones that are intact on two disks, or on a disk and in a
+   * vault. Runs a backup first if necessary. With `--force`, one disk is enough.
    */
   async verify<F extends StoredFile>(files: readonly F[]): Promise<Set<F>> {
     const proven = new Set(await this.#readBack(files))
@@ -94,8 +95,8 @@ export class CopyVerifier {
   }
 
   /**
-   * Resets {@link isMetadataReplicated}. Call this before storing new symlinks or folders, because
-   * earlier verifications don't cover them.
+   * Discards the verifications that {@link isMetadataReplicated} relies on. Call this before
+   * storing new symlinks or folders, because earlier verifications don't cover them.
    */
   resetMetadataCoverage(): void {
     this.#savedNames = []

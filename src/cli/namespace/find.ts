@@ -5,8 +5,8 @@ import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 
 /**
- * The largest result limit that the API accepts. The API's default would silently truncate the
- * results.
+ * The largest result limit that the API accepts. It is used when `--limit` is omitted, because the
+ * API's default would silently truncate the results.
  */
 const ALL = 2 ** 32 - 1
 

@@ -47,9 +47,10 @@ export async function measureFolder(
 }
 
 /**
- * Returns how many bytes of file data still fit at a path in the drive, allowing for replication.
+ * Returns the number of bytes of file data that can still be stored at a path in the drive, taking
+ * replication into account.
  *
- * Returns undefined if the node doesn't know, if the caller isn't allowed to ask, or if the drive
+ * Returns undefined if the node doesn't know, if the caller lacks permission, or if the drive
  * offloads files to an overflow vault when it is full.
  *
  * @param policy the storage policy to assume; if empty, the path's own policy is used

@@ -18,8 +18,8 @@ const BESIDE = 'move the other folders next to it one at a time'
 const STOP_SYNCING = 'the deletions would be synced to your other computers'
 
 /**
- * The kinds of folder that must not be emptied. A folder is of a given kind if every marker pattern
- * matches one of its entries.
+ * The kinds of folders that `put --move` must not empty. A folder matches a kind if each of the
+ * kind's marker patterns matches at least one of the folder's entries.
  */
 const PROTECTED_FOLDERS = [
   {

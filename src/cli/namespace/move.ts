@@ -43,8 +43,8 @@ import { MoveSource } from './move-source.js'
 import { uploadTree } from './put.js'
 
 /**
- * Maximum size, in bytes, of one batch. Batches are large because each may require a backup, but
- * limited because an interrupted batch has to be read again.
+ * Maximum size, in bytes, of one batch. Larger batches need fewer backups, but an interrupted batch
+ * has to be read again from the start.
  */
 const BATCH_BYTES_MAX = 8 * 2 ** 30
 /**
@@ -53,8 +53,8 @@ const BATCH_BYTES_MAX = 8 * 2 ** 30
 const BATCH_SHARE = 1 / 3
 const FILES_AT_ONCE = 8
 /**
- * Resolution of FAT timestamps. A write that happens at least this long after a file was listed is
- * guaranteed to change its mtime.
+ * Resolution of FAT timestamps, in milliseconds. A write that happens at least this long after a
+ * file was listed is guaranteed to change its mtime.
  */
 const TIME_STEP_MS = 2000
 const PAUSE_MS = { first: 500, noted: 4000, max: 60_000 }
@@ -108,7 +108,7 @@ interface Stored extends Item {
 interface Batch {
   /** The files and symlinks in the batch. */
   items: Item[]
-  /** The folders that have been listed completely, with children before their parents. */
+  /** The folders that have been listed completely. Children come before their parents. */
   folders: (Item & { isNew: boolean })[]
   sizeBytes: number
   bytesMax: number
@@ -474,10 +474,10 @@ class FolderMove {
   }
 
   /**
-   * Checks that the drive still has this version of the entry, on its own disks rather than only in
-   * a vault.
+   * Checks that the drive still has this version of the entry, and that it is stored on the drive's
+   * own disks rather than only in a vault.
    *
-   * @throws FAILED_PRECONDITION if it doesn't
+   * @throws FAILED_PRECONDITION otherwise
    */
   async #checkInDrive({ path, version }: Stored): Promise<void> {
     const { entry, vault } = await this.#node.call(({ namespace }) =>
@@ -508,7 +508,7 @@ class FolderMove {
   /**
    * Checks that none of these folders or their ancestors is set to expire.
    *
-   * @throws FAILED_PRECONDITION if one of them is
+   * @throws FAILED_PRECONDITION otherwise
    */
   async #checkNoExpiry(folders: readonly string[]): Promise<void> {
     const all = new Set(folders)

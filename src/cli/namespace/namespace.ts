@@ -136,7 +136,8 @@ async function publishedAt({ io }: CommandContext, given: string): Promise<strin
 }
 
 /**
- * Timeout for giving a CID a path. It is long because the node may have to fetch the data first.
+ * Timeout for adding a CID to the drive with `put`. It is long because the node may have to fetch
+ * the data first.
  */
 const PUT_CONTENT_TIMEOUT_MS = 24 * 3600_000
 
@@ -169,8 +170,8 @@ async function putContent(
 }
 
 /**
- * Tells the user that `--ttl` was not applied to an existing folder, which may contain older files
- * that must not expire.
+ * Tells the user that `--ttl` was not applied because the folder already existed and may contain
+ * older files that must not expire.
  */
 function noteOldFolder(context: CommandContext, path: string, ttlMs: number): void {
   context.note(

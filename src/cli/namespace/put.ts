@@ -39,16 +39,16 @@ export interface UploadTreeInit {
   local: string
   name: string
   /**
-   * The destination as the user gave it. A file is placed inside it if it is an existing folder; a
-   * folder is placed inside it if it ends with a slash.
+   * The destination as the user typed it. A file is placed inside the destination if that is an
+   * existing folder. A folder is placed inside the destination if it ends with a slash.
    */
   path: string
   policy: string
   chunkSizeBytes: number
   chunker: Chunker
-  /** Sends every byte, even chunks that the node already has. */
+  /** Whether to send every chunk, even if the node already has it. */
   forceRead: boolean
-  /** Milliseconds after which the new file or folder expires. */
+  /** Time, in milliseconds, after which the new file or folder expires. */
   ttlMs?: number
   /** The version that the destination must have for the upload to proceed. */
   version?: number

@@ -62,8 +62,8 @@ export class PutReport {
   readonly #startedAtMs = performance.now()
   #path = ''
   /**
-   * The number of nodes that currently store the files, the number that eventually should, and the
-   * number of cluster members.
+   * Replication status of the stored files: the current number of copies, the target number of
+   * copies, and the number of cluster members.
    */
   #places = { copies: 1, copiesWanted: 1, members: 1 }
   #erasureCode = ''

@@ -87,9 +87,9 @@ export function uploadPath(
 }
 
 /**
- * Checks, before anything is uploaded, that the listing of each folder fits into a single request.
- * That request is only sent after all of the folder's files. Unreadable folders are ignored here
- * and reported by the upload.
+ * Checks that each folder's listing fits into a single request. This is done before uploading
+ * anything, because a listing is sent only after all of the folder's files. Unreadable folders are
+ * ignored here and reported by the upload.
  *
  * @throws RESOURCE_EXHAUSTED if a listing is too large; errors from the filter are passed on
  */
@@ -213,8 +213,9 @@ class PathUpload {
   }
 
   /**
-   * Runs one publish call and returns the new entry. Names in the events are replaced with those
-   * the user knows. Only the root emits a summary, which has the totals for the whole tree.
+   * Runs one publish call and returns the new entry. The names in its events are replaced with the
+   * local paths that the user recognizes. Only the root emits a summary, which has the totals for
+   * the whole tree.
    */
   async #follow(
     name: string,

@@ -1,6 +1,6 @@
 /**
- * The `bench` command, which measures this machine's speed to help tell a slow node from a slow
- * disk. Each measurement stops at a byte limit or a time limit, whichever is reached first.
+ * The `bench` command, which measures this machine's speed to help distinguish a slow node from a
+ * slow disk. Each measurement stops at a byte limit or a time limit, whichever is reached first.
  */
 import { createHash, randomFillSync } from 'node:crypto'
 import { mkdtemp, open, rm } from 'node:fs/promises'

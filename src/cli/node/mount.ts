@@ -16,8 +16,8 @@ import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
 /**
- * Maximum number of attempts to access the root of a new mount. It is limited because the folder's
- * mode may deny access permanently.
+ * Maximum number of attempts to access the root of a new mount. A limit is needed because the
+ * folder's permissions may deny access permanently.
  */
 const ROOT_ATTEMPTS = 10
 const CACHE_BYTES = 256 * 1024 * 1024
@@ -153,7 +153,10 @@ function serverOptions(path: string, height: number, options: Options) {
   return { path, height, isStrict: consistency === 'strict', cacheBytes, ...owner }
 }
 
-/** Serves the FUSE mount. This runs in the server process that the mount's keeper starts. */
+/**
+ * Serves the FUSE mount. This runs in the server process, which is started by the mount's
+ * supervising keeper process.
+ */
 async function serve({ settings, io, err }: CommandContext, options: Options): Promise<void> {
   const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, SUCCESSOR_VARIABLE } = await import(
     '../../mount/index.js'

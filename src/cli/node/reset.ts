@@ -40,8 +40,8 @@ export const reset: CliCommand = async (context, _, options) => {
 }
 
 /**
- * Returns warnings about what erasing this node would affect, such as files that have no other
- * copy. Returns an empty list if nothing would be lost.
+ * Returns warnings about data that would be lost if this node were erased, such as files that have
+ * no other copy. Returns an empty list if nothing would be lost.
  */
 export async function dataLossWarnings(context: CommandContext): Promise<string[]> {
   const losses: string[] = []

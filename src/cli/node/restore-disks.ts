@@ -63,8 +63,8 @@ async function eraseEmptyNode(context: CommandContext): Promise<void> {
 }
 
 /**
- * Runs the node until it has joined the cluster on its disks. The node is unreachable for clients
- * during this time, so they never see an empty drive.
+ * Runs the node until it has rejoined the cluster that is stored on its protected disks. Clients
+ * can't reach the node during this time, so they never see an empty drive.
  *
  * @returns the previous paths of the disks that are still missing
  */

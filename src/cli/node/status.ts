@@ -141,7 +141,7 @@ function reachabilityJson({
 
 type SpaceUse = NonNullable<StatusResponse['space']>
 
-/** Age, in milliseconds, beyond which a space measurement is shown together with its age. */
+/** Age, in milliseconds, after which `status` notes how long ago the space usage was measured. */
 const SPACE_FRESH_MS = 5_000
 
 const SPACE_PARTS = [

@@ -50,7 +50,10 @@ export function isStartedByNpm(env: Launch['env']): boolean {
   return /^\W?dps-node\W?( |$)|bin\/dps-node\.cjs/.test(script)
 }
 
-/** Checks whether a command for starting this program works only from the current folder. */
+/**
+ * Checks whether a launch command, such as `npx dps-node` or a relative path, works only from the
+ * current folder.
+ */
 export function needsFolder(program: string): boolean {
   return (
     program.startsWith('npx ') || /^["']?[\w.-][\w. -]*[/\\]/.test(program.replace(/^node /, ''))

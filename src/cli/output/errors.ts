@@ -42,8 +42,8 @@ function stackOf(error: Error): string {
 }
 
 /**
- * An error that means the node did not shut down cleanly. It is reported even after a signal,
- * unlike other errors, which are then treated as consequences of the interruption.
+ * Indicates that the node did not shut down cleanly. Other errors that follow a signal are treated
+ * as side effects of the interruption, but this one is always reported.
  */
 export class StopError extends DpsError {
   constructor(cause: unknown) {

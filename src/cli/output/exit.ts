@@ -3,8 +3,9 @@ import { runInNewContext } from 'node:vm'
 import { isMemoryTight } from '../../base/index.js'
 
 /**
- * Commands that finish within this time skip the final garbage collection. They are far from their
- * heap limit, and a collection would delay them noticeably.
+ * Minimum run time, in seconds, after which a command runs a final garbage collection before
+ * exiting. Shorter commands are far from their heap limit, and a collection would delay them
+ * noticeably.
  */
 const SHORT_COMMAND_SECONDS = 5
 

@@ -126,7 +126,10 @@ export function columns(
   )
 }
 
-/** Minimum width to which the elastic column is truncated. Anything shorter would be unreadable. */
+/**
+ * Minimum width, in characters, to which {@link fittedColumns} truncates a column. Anything shorter
+ * would be unreadable.
+ */
 const ELASTIC_CHARS_MIN = 8
 
 /**

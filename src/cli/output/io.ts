@@ -74,8 +74,8 @@ export function processIo(): Io {
 }
 
 /**
- * A signal that arrives within this time of the previous one is assumed to be a duplicate forwarded
- * by npm.
+ * Time window, in milliseconds, in which a second signal is assumed to be a duplicate forwarded by
+ * npm.
  */
 const ECHO_MS = 1000
 

@@ -9,8 +9,8 @@ import { findExecve } from '../../observability/index.js'
 
 const MIB = 2 ** 20
 /**
- * Size of V8's young generation, in semi-spaces: two semi-spaces, plus the same size again for
- * large objects.
+ * Size of V8's young generation as a multiple of the semi-space size: two semi-spaces, plus a large
+ * object space of the same size.
  */
 const SEMI_SPACES = 3
 

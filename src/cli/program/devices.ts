@@ -4,8 +4,8 @@ import { repeated } from './access.js'
 import type { Build } from './build.js'
 
 /**
- * Registers the `device` subcommands, which invite, list and remove devices, and let this computer
- * join or leave as one.
+ * Registers the `device` subcommands, which invite, list and remove devices, and connect or
+ * disconnect this computer as a device.
  */
 export function addDeviceCommands({ act, leaf, group }: Build): void {
   const device = group(

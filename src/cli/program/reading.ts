@@ -41,7 +41,8 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Commands that are read-only when run without operands, in which case they only show a setting.
+ * Commands that only show a setting, and are therefore read-only, when they are run without
+ * operands.
  */
 const SHOWING_COMMANDS: ReadonlySet<string> = new Set(['trash keep'])
 

@@ -88,8 +88,9 @@ export function unknownCommand(
 }
 
 /**
- * Returns the hint to use when no command has a similar name. It points to the commands whose
- * descriptions contain the word if there are at most three, and otherwise to the general help.
+ * Returns the hint for an unknown command that resembles no known one. If at most three commands
+ * mention the word in their descriptions, the hint points to them. Otherwise it points to the
+ * general help.
  */
 function otherHint(program: Command, known: readonly string[], given: string): string {
   if (known.length > 0) return `see: dps-node ${known.join(' ')} --help`

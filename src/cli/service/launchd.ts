@@ -23,8 +23,8 @@ const LABEL = 'dps-node'
 const STOP_S = 120
 const POLL_MS = 100
 /**
- * Where Homebrew (on Apple silicon) and MacPorts install programs. On Intel Macs, Homebrew uses
- * `/usr/local`.
+ * The folders in which Homebrew (on Apple silicon) and MacPorts install programs. On Intel Macs,
+ * Homebrew uses `/usr/local`.
  */
 const PACKAGE_FOLDERS = [
   '/opt/homebrew/bin',

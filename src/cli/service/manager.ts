@@ -10,8 +10,8 @@ export interface ServiceManager {
   /** The shell command that shows the service's log. */
   readonly logCommand: string
   /**
-   * Returns why the service manager can't be used, phrased to follow "services require", or
-   * undefined if it can be used.
+   * Checks whether the service manager is available. Returns undefined if it is. Otherwise returns
+   * the end of an error message that starts with "services require".
    */
   problem(): Promise<string | undefined>
   isInstalled(): Promise<boolean>
@@ -92,7 +92,7 @@ export class ManagerProgram {
   }
 
   /**
-   * Probes whether the service manager responds, and returns the result in the form of
+   * Checks whether the service manager responds. The result has the same form as that of
    * {@link ServiceManager.problem}.
    *
    * @param args the arguments of a call that has no side effects

@@ -1,6 +1,6 @@
 /**
- * The `service install` and `service remove` commands, which have the system's service manager run
- * the node or device.
+ * The `service install` and `service remove` commands, which register and unregister the node or
+ * device with the system's service manager.
  */
 import { userInfo } from 'node:os'
 import { type AbortOptions, DpsError, delay } from '../../base/index.js'
@@ -18,8 +18,8 @@ import { TaskScheduler } from './task-scheduler.js'
 
 const POLL_MS = 100
 /**
- * Number of polls (about 30 seconds) after which to stop waiting for a service that hasn't even
- * opened its data directory.
+ * Maximum number of polls (about 30 seconds in total) to wait for the service to open its data
+ * directory.
  */
 const UNSEEN_POLLS_MAX = 300
 const NOTICED_POLLS = 30

@@ -47,8 +47,8 @@ import {
  */
 const LIMIT_BYTES_MIN = 16 * 1024
 /**
- * Maximum number of pairs on a device. Each pair has its own connection, a node allows 32 per
- * device, and some must remain for commands.
+ * Maximum number of sync pairs on a device. A node allows 32 connections per device, each pair uses
+ * one, and some must remain free for commands.
  */
 const DEVICE_PAIRS_MAX = 24
 
@@ -235,8 +235,8 @@ function somePairs(context: CommandContext, folder: Parameters<typeof selectPair
 }
 
 /**
- * Saves a pair. Any running pass stops within a second; if the pair has just been paused, this
- * waits for it to stop.
+ * Saves a pair's settings, which stops any running sync pass within a second. If the pair has just
+ * been paused, waits for that pass to stop.
  */
 async function save(context: CommandContext, pair: SyncPair): Promise<void> {
   const files = pairFilesOf(context)
@@ -440,8 +440,8 @@ export async function pauseAll(context: CommandContext): Promise<void> {
 }
 
 /**
- * Checks the pair's folder in the drive, in order to report errors now that would otherwise fail
- * the first pass. The check is skipped if the drive is unreachable, so that a pair can be added
+ * Checks the pair's folder in the drive, so that errors are reported now rather than during the
+ * first sync. The check is skipped if the drive is unreachable, so that a pair can be added
  * offline.
  */
 async function checkRemote(

@@ -136,8 +136,8 @@ export const syncTrashRestore: CliCommand = async (context, [given, version], op
 }
 
 /**
- * Implements `sync trash empty`: permanently deletes the files in the local trash, except rescued
- * ones. Asks for confirmation if the drive may not have a copy of some of them.
+ * Implements `sync trash empty`: permanently deletes the files in the local trash, except for
+ * rescued files. Asks for confirmation if some of them may have no copy in the drive.
  */
 export const syncTrashEmpty: CliCommand = async (context, [folder], { force }) => {
   const found: { pair: SyncPair; trash: Trash; files: TrashedFile[] }[] = []

@@ -1,4 +1,4 @@
-/** Prints the rows about synced folders at the end of `status`. */
+/** Prints the status of the synced folders at the end of the `status` output. */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CommandContext } from '../api/context.js'

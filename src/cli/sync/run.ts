@@ -1,4 +1,4 @@
-/** The `sync run` command, which runs one pass over each pair. */
+/** The `sync run` command, which syncs each pair of folders once. */
 import { DpsError, delay, setMemoryBudget, toDpsError } from '../../base/index.js'
 import { compactHeap, processMemoryRelease } from '../../observability/index.js'
 import {
@@ -19,8 +19,8 @@ import { ADD_HINT, machineName, pairFilesOf, selectPairs } from './select.js'
 import { detailsOf, statusJson } from './status.js'
 
 /**
- * Maximum time to wait for files that are still being written. It is limited because some files,
- * such as logs, never stop changing.
+ * Maximum time to wait for files that are still being written. A limit is needed because some
+ * files, such as logs, never stop changing.
  */
 const SETTLE_MS = 10_000
 

@@ -23,16 +23,19 @@ import {
 import { ADD_HINT, pairFilesOf, selectPairs } from './select.js'
 
 /**
- * Maximum number of problems, and of conflict copies, that `sync status` lists per pair without
- * `--verbose`.
+ * Maximum number of problems that `sync status` lists per pair without `--verbose`. The same limit
+ * applies to conflict copies.
  */
 const EXAMPLES = 10
 /**
- * Timeout for the daemon's response. It must exceed the three seconds that the daemon itself waits
- * for a pair.
+ * Timeout for the sync daemon's response. It must exceed the three seconds that the daemon itself
+ * waits for a pair.
  */
 const DAEMON_MS = 6_000
-/** Maximum age of a progress report. An older one comes from a pass that has finished or hung. */
+/**
+ * Maximum age of a progress report. An older report is ignored, because its sync pass has finished
+ * or hung.
+ */
 const PROGRESS_MS = 15_000
 const FROZEN = 'dps-node is running but not responding; stop it and start it again'
 

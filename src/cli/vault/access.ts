@@ -45,7 +45,7 @@ export async function givenAddress({ io }: CommandContext, location: unknown, op
 }
 
 /**
- * Returns the address and credentials of a vault. Values that the flags don't give are taken from
+ * Returns the address and credentials of a vault. Values that are not given as flags are taken from
  * the standard AWS environment variables.
  */
 export async function accessOf(context: CommandContext, given: unknown, options: Options) {

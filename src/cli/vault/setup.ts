@@ -8,7 +8,10 @@ import { answerTo, isInteractive } from '../questions.js'
 import { accessOf, givenAddress, readCredentials, readRecoveryWords } from './access.js'
 import { chosenVaults } from './status.js'
 
-/** Timeout for setup calls. It is long because a take-over reads the table of every pack. */
+/**
+ * Timeout for vault setup calls. It is long because `vault take-over` reads the table of contents
+ * of every pack.
+ */
 const SETUP_TIMEOUT_MS = 12 * HOUR_MS
 const WORDS_PER_LINE = 4
 const KEEP_THEM =
@@ -112,8 +115,8 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
 }
 
 /**
- * Shows the recovery words, hides them, and then asks for some of them. Repeats until the user
- * answers correctly.
+ * Shows the recovery words, hides them, and then asks the user to type some of them back. Repeats
+ * until the user answers correctly.
  *
  * @throws CANCELLED if the user gives up
  */

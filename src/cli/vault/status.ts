@@ -138,8 +138,8 @@ function copyText(summary: VaultSummary): string {
 }
 
 /**
- * Returns the suffix that qualifies "complete" in a message about a backup, such as " except for
- * /anna". Returns an empty string if nothing is excluded.
+ * Returns a suffix that lists a backup's excluded folders, such as " except for /anna". Returns an
+ * empty string if nothing is excluded.
  */
 export function exceptText({ excludedPaths = [] }: { excludedPaths?: string[] | undefined }) {
   return excludedPaths.length > 0 ? ` except for ${shown(excludedPaths.join(', '))}` : ''

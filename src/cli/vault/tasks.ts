@@ -116,8 +116,8 @@ function printPlan(
 }
 
 /**
- * Prints the vault's alerts about a diverged branch or a nested vault again. They don't affect the
- * exit code, because the task itself succeeded.
+ * Repeats the vault's alerts about a diverged history or a nested vault. They don't affect the exit
+ * code, because the task itself succeeded.
  */
 async function repeatWarnings(context: CommandContext, name: string): Promise<void> {
   const [vault] = await chosenVaults(context, name)

@@ -203,10 +203,7 @@ export interface SliceHead {
   map: StripeMap
   /** The digest and size of the chunk that contains the stripe map. */
   encoded: StripedChunk
-  /**
-   * The chunks that all slices have in common, plus the manifests of the extent's files, keyed by
-   * digest.
-   */
+  /** The chunks common to all slices, plus the manifests of the extent's files, keyed by digest. */
   blocks: Map<string, Uint8Array>
 }
 

@@ -21,10 +21,7 @@ export const STRIPED_CHUNKS_MAX = 16_384
 export interface ErasureCode {
   /** Number of data shards in a stripe. */
   data: number
-  /**
-   * Number of parity shards in a stripe, which is also the number of holders whose loss can be
-   * tolerated.
-   */
+  /** Number of parity shards in a stripe. The data survives the loss of this many holders. */
   parity: number
 }
 

@@ -156,7 +156,7 @@ export class Buckets {
   /**
    * Creates an empty bucket with a flat key space.
    *
-   * @throws ALREADY_EXISTS if a bucket or a top-level folder already has this name
+   * @throws ALREADY_EXISTS if a bucket or a top-level folder with this name already exists
    */
   async create(name: string, options: CallOptions = {}): Promise<void> {
     if ((await this.find(name, options)) !== undefined) {

@@ -34,8 +34,8 @@ export interface ObjectDetails {
    */
   storageClass?: string | undefined
   /**
-   * Set if the object was given the `public-read` ACL. `PublicRights` determines whether the mark
-   * is still valid.
+   * Marker that is set if the object was given the `public-read` ACL. `PublicRights` checks whether
+   * the marker is still valid.
    */
   publicMark?: string | undefined
   /**

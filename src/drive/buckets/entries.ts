@@ -40,8 +40,8 @@ export interface ListedObject extends Omit<StoredObject, 'key' | 'details'> {
 }
 
 /**
- * Options for reading a bucket. Set `stale` to skip the linearizable read if the caller has just
- * made one, so that the local replica is known to be recent enough.
+ * Options for reading a bucket. Set `stale` to read from the local replica. This is safe if the
+ * caller has just made a linearizable read, because the replica is then recent enough.
  */
 export type BucketReadOptions = CallOptions & { stale?: boolean }
 

@@ -24,8 +24,8 @@ export interface LifecycleComponents extends LeaderWorkerComponents {
 
 const INTERVAL_MS = 3_600_000
 /**
- * Delay before the first run, because a node that has just started has more urgent work. Also used
- * as the retry delay.
+ * Delay between startup and the first lifecycle scan, because a node that has just started has more
+ * urgent work. Also used as the retry delay.
  */
 const FIRST_MS = 60_000
 const PAGE = 256
@@ -35,8 +35,8 @@ const PAGE = 256
  */
 const PAUSE_MS = 200
 /**
- * Delay before a bucket's next pass, per page listed in the previous pass. The total reaches its
- * limit of one day at 370,000 objects.
+ * Interval between two scans of a bucket, per page that the previous scan listed. The total
+ * interval is capped at one day, which is reached at 370,000 objects.
  */
 const REST_MS_PER_PAGE = 60_000
 /**
@@ -54,18 +54,23 @@ interface Cursor {
 
 const START: Cursor = { key: '', id: '' }
 
-/** State of one pass over a bucket. A pass runs every task for every rule. */
+/**
+ * Progress of one lifecycle pass over a bucket. A pass runs each of the {@link TASKS} for every
+ * enabled rule.
+ */
 interface Pass {
   /** The enabled rules, serialized as JSON. If the rules change, a new pass starts immediately. */
   rules: string
-  /** Time at which the pass is due to start or resume, in milliseconds since the epoch. */
+  /**
+   * Time at which the lifecycle pass is due to start or resume, in milliseconds since the epoch.
+   */
   dueMs: number
   /** Number of tasks that have been completed. */
   task: number
   after: Cursor
   /**
-   * Number of full pages listed so far. Until the pass starts, this holds the count of the previous
-   * pass.
+   * Number of full listing pages processed so far. Between two lifecycle passes, it holds the total
+   * of the previous one.
    */
   pages: number
 }
@@ -103,10 +108,10 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
   })
 
   /**
-   * Advances the pass of every bucket that is due, and returns the delay until the next run in
-   * milliseconds.
+   * Continues the lifecycle pass of every bucket that is due, and returns the delay in milliseconds
+   * until it should be called again. A failing bucket does not block the others.
    *
-   * @throws the most recent error from any bucket. A failing bucket does not block the others
+   * @throws the most recent error from any bucket
    */
   async function step(options: { signal: AbortSignal }): Promise<number> {
     if (saved === undefined) {
@@ -180,8 +185,8 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
 }
 
 /**
- * Parses the saved progress. Corrupt records are discarded, which only causes their passes to
- * restart.
+ * Parses the saved lifecycle progress. Corrupt records are discarded, which is harmless: the
+ * affected buckets are scanned again from the start.
  */
 function passesOf(text: string): Map<string, Pass> {
   const isWhole = ([, { dueMs, task, pages, after }]: [string, Pass]) =>

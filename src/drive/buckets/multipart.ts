@@ -39,8 +39,8 @@ import { type ListedObject, listedObject, lookUp, namesIn } from './entries.js'
 const ID = /^[0-9a-f]{32}$/
 const PARTS_MAX = 10_000
 /**
- * Maximum number of runs of equal part sizes to record. Beyond this limit, the object's details
- * omit the part sizes.
+ * Maximum number of `[size, count]` pairs in the run-length encoded part sizes. If an object needs
+ * more, its part sizes are not recorded.
  */
 const SIZES_MAX = 1000
 /**
@@ -66,8 +66,8 @@ export interface MultipartUpload {
 }
 
 /**
- * Callbacks that describe the data of an object or part. Both are called only after the last byte
- * has been read.
+ * Callbacks that supply the metadata and hash of an object or part. Both are called only after the
+ * last byte has been read.
  */
 export interface DescribedBytes {
   details: () => ObjectDetails

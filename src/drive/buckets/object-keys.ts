@@ -12,7 +12,7 @@ const LAST = '\u{10ffff}'
 export interface ObjectKeysOptions extends AbortOptions {
   /** The key at which the listing starts (inclusive). */
   from: string
-  /** Keys that start with this prefix are skipped. The consumer updates it while iterating. */
+  /** Prefix of the keys to skip. The consumer updates it while iterating. */
   skip: { prefix: string }
 }
 

@@ -192,9 +192,9 @@ export class PublicBuckets {
   }
 
   /**
-   * Returns the `publicMark` that gives an object the `public-read` ACL. The mark is valid only for
-   * this key, and only until {@link withdraw} is called. This ensures that a copy of the object
-   * made in the drive is private.
+   * Returns the `publicMark` that gives an object the `public-read` ACL. The marker is valid only
+   * for this key, so that a copy of the object made in the drive is private. {@link withdraw}
+   * invalidates it.
    */
   async markFor(bucket: string, key: string, options: CallOptions = {}): Promise<string> {
     const { metadata } = this.#components
@@ -228,9 +228,9 @@ export class PublicBuckets {
   }
 
   /**
-   * Returns how many more bytes can be uploaded anonymously to a key. This is stricter than for
-   * other writers: files, unfinished uploads and all earlier versions must fit within the quota
-   * together. Reads the local replica.
+   * Returns how many more bytes can be uploaded anonymously to a key. The limit is stricter than
+   * for authenticated clients: files, unfinished uploads and all earlier versions must together fit
+   * within the quota. Reads the local replica.
    *
    * @param options.beginsUpload true if the caller is about to start a multipart upload
    * @throws FAILED_PRECONDITION if no quota applies, or if a multipart upload is started while the

@@ -16,7 +16,7 @@ import { bucketIn } from './entries.js'
 export interface LifecycleRule {
   id: string
   isEnabled: boolean
-  /** The rule applies to all keys that start with this prefix. */
+  /** Key prefix that selects the objects to which the rule applies. */
   prefix: string
   /**
    * The form in which the client specified the prefix; undefined means inside `Filter`. It is
@@ -28,8 +28,8 @@ export interface LifecycleRule {
   /** Deletes all objects once this time is reached, in milliseconds since the epoch. */
   dateMs?: number
   /**
-   * Removes the delete markers of keys that never had a version. Other delete markers always expire
-   * together with the last version that precedes them.
+   * Whether to remove the delete markers of keys that never had a version. Other delete markers
+   * always expire together with the last version that precedes them.
    */
   dropsMarkers?: boolean
   /** Deletes noncurrent versions this many days after they were replaced or deleted. */

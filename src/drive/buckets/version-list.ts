@@ -94,7 +94,7 @@ export async function* allKeys(
 
 /**
  * Returns all versions and delete markers of a key, newest first. There is no default limit,
- * because enough new versions could then hide a locked one.
+ * because a client could then hide a locked version by creating enough newer ones.
  *
  * @param options.caller hides the versions that were replaced or deleted while the bucket had a
  *   name that this caller cannot access

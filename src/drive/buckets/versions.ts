@@ -273,8 +273,8 @@ export class ObjectVersions {
     const [current] = versions
     const near = versions.slice(Math.max(0, at - 1), at + 2)
     const next = versions[at + 1]
-    // When an object is deleted, the delete markers that follow it are stacked onto those that
-    // precede it.
+    // When an object is deleted, the delete markers after it are stacked onto the markers before
+    // it.
     const heir = object !== undefined && !isLatest ? next?.source?.number : next?.past
     const view = await metadata.read({ ...options, stale: true })
     const { names } = found(bucketIn(view, bucket), bucket)

@@ -4,18 +4,18 @@
  */
 import { DpsError, FairLimit, memoryBudget, type Party } from '../../base/index.js'
 
-/** Approximate memory per chunk, in bytes, across all the lists that a resumed upload keeps. */
+/** Approximate memory used per chunk, in bytes, summed over all chunk lists of a resumed upload. */
 const BYTES_PER_CHUNK = 512
 /**
- * Granularity at which chunks are counted. The first step is covered by the base memory allowance
- * of every upload.
+ * Number of chunks that are charged to the memory budget at a time. The first increment is covered
+ * by every upload's base memory allowance.
  */
 const STEP = 1024
 
 /**
- * Reports that the current call's lists hold at least `chunks` chunks.
+ * Callback through which an upload reports that its chunk lists hold at least `chunks` chunks.
  *
- * @throws TooManyChunks if that exceeds the caller's share of the memory
+ * @throws TooManyChunks if that exceeds the caller's share of the memory budget
  */
 export type CountChunks = (chunks: number) => void
 
@@ -24,7 +24,8 @@ export class ChunkLists {
   readonly #limit = new FairLimit(memoryBudget() / 2 / BYTES_PER_CHUNK)
 
   /**
-   * Runs `work` and charges the chunks that it reports to `party` until it finishes.
+   * Runs `work`, and charges the chunks that it reports to `party`'s share of the memory budget.
+   * The charge is released when `work` finishes.
    *
    * @param party the party to charge, or undefined for the node's owner, who has no limit
    */

@@ -36,8 +36,8 @@ const CHUNKS_MAX = 10_000
 const HASHED_UPLOADS_MAX = 1000
 
 /**
- * Hash algorithms that are computed for an upload. All of them are needed because the client
- * specifies its checksum type only at the end.
+ * Hash algorithms that are computed over an upload's data. All of them are needed because the
+ * client specifies its checksum type only at the end.
  */
 export const UPLOAD_HASH_TYPES = ['SHA256', 'SHA1', 'MD5']
 

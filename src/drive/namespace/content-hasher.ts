@@ -56,8 +56,8 @@ export class ContentHasher extends WorkerPart implements Part {
   /** The CIDs that are waiting to be hashed, ordered by the time at which they were added. */
   readonly #queue: ReturnType<typeof queueOf>
   /**
-   * The most recently processed key. Scans resume after it, because a scan from the start would
-   * have to skip over all the deleted keys.
+   * The most recently processed queue key. Scans resume after it, because a scan from the start
+   * would have to skip over all the deleted keys.
    */
   #after: Uint8Array | undefined
   protected readonly worker: PacedWorker

@@ -27,10 +27,10 @@ export interface CopyOptions extends AbortOptions, CallerOptions {
    */
   exactly?: boolean
   /**
-   * Version that the file being replaced must have; 0 means that the destination must not exist.
+   * Expected version of the file at the destination. 0 means that the destination must not exist.
    */
   versionTo?: number
-  /** Version that the source must have when the copy starts. */
+  /** Expected version of the source at the time the copy starts. */
   versionFrom?: number
 }
 

@@ -85,15 +85,15 @@ const MIB = 1024 * 1024
  */
 const WAITING_BYTES_MAX = 2 * MIB
 /**
- * Time after which progress is saved in small parts, so that an upload over a slow connection also
- * makes durable progress.
+ * Time after which an upload counts as slow and starts saving its progress in small parts, so that
+ * it still makes durable progress.
  */
 const SAVE_MS = 10_000
 /** Maximum number of parts in a draft. It bounds the memory needed to list them. */
 const PARTS_MAX = 100_000
 /**
- * Size up to which a part counts as tiny. If a file has more than two tiny parts, they are not
- * reused as its segments.
+ * Maximum size, in bytes, of a part that counts as tiny. If a file has more than two tiny parts,
+ * they are not reused as its segments.
  */
 const TINY_BYTES = MIB
 const TTL_MS = 7 * DAY_MS
@@ -119,8 +119,8 @@ export interface DraftName {
   /** Distinguishes between several senders that authenticate as the same caller. */
   name: string
   /**
-   * An existing file that the caller is allowed to read. Its chunks also count as already stored,
-   * because an earlier attempt may have committed it.
+   * CID of an existing file that the caller is allowed to read. Its chunks also count as already
+   * stored, because an earlier attempt may have committed the file.
    */
   file?: CID | undefined
 }
@@ -141,8 +141,8 @@ export interface DraftInit {
   /** True if the sender is this node, in which case each part fills a whole extent. */
   isLocal?: boolean
   /**
-   * Accounts for the memory of the chunk list. Chunks of the draft that exceed its limit are not
-   * reused.
+   * Callback that charges the chunk list to the memory budget. Draft chunks that exceed the budget
+   * are not reused.
    */
   count?: CountChunks
   signal: AbortSignal
@@ -160,8 +160,8 @@ export interface KeptChunk {
 interface Found {
   folder: ReturnType<typeof findPartFolder>
   /**
-   * All parts, including those that are currently unreadable. Each name starts with the file offset
-   * at which the part began.
+   * All parts of the draft, including any that are currently unreadable. Each name starts with the
+   * part's offset in the file.
    */
   parts: (WholeFile & { name: string })[]
   chunks: KeptChunk[]
@@ -293,7 +293,10 @@ interface OpenPart {
   beganAtMs: number
 }
 
-/** The write that commits the parts, and the remaining budget of bytes and parts. */
+/**
+ * State of a draft that is being saved: the write that commits its parts, and how many more bytes
+ * and parts it may hold.
+ */
 interface Saving {
   write: Write
   /** Resolves once the part folder exists. */
@@ -303,9 +306,9 @@ interface Saving {
 }
 
 /**
- * Receives the chunks of one upload attempt. Chunks are saved as parts for as long as the draft has
- * capacity. The rest go directly to the file's own write, so that existing drafts never cause a
- * quota to reject a file.
+ * Receives the chunks of one upload attempt, and saves them as parts of the draft until the draft
+ * is full. The remaining chunks go directly to the write that commits the file, so that existing
+ * drafts never cause a file to be rejected for exceeding a quota.
  */
 export class DraftWriter implements ChunkSink {
   readonly #components: DraftsComponents
@@ -585,8 +588,8 @@ export class DraftWriter implements ChunkSink {
   }
 
   /**
-   * Saves the progress of a failed attempt. Deletes parts from earlier attempts that this attempt
-   * has moved past without using. Never rejects.
+   * Saves the progress of a failed attempt. Deletes the parts from earlier attempts that lie before
+   * the current offset and were not reused. Never rejects.
    */
   async save(): Promise<void> {
     await this.#commitRest().catch(() => {})

@@ -18,8 +18,8 @@ import type { CallOptions } from '../../read/index.js'
 
 export interface FollowOptions extends CallOptions, ScopeOptions {
   /**
-   * Position of the last page that the client has processed. If it is omitted, the first page is a
-   * reset.
+   * Feed position of the last page that the client has processed. If it is omitted, the stream
+   * starts with a reset page.
    */
   since?: FeedPosition | undefined
 }
@@ -29,7 +29,7 @@ interface FollowComponents {
   metadata: Pick<MetadataClient, 'read'>
 }
 
-/** An epoch that no state has ever had, so a client that resumes from it gets a reset. */
+/** Placeholder that matches no real epoch, so a client that resumes from it gets a reset. */
 const UNKNOWN_EPOCH = '0'
 
 /**

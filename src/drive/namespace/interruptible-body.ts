@@ -1,8 +1,8 @@
 import { DpsError, withDeadline } from '../../base/index.js'
 
 /**
- * Idle timeout after which a request that delivers no new data is closed. If the client is still
- * there, it resumes with a new request.
+ * Idle timeout after which an upload request that delivers no new data is closed. A client that is
+ * still running can resume with a new request.
  */
 export const IDLE_TIMEOUT_MS = 60_000
 

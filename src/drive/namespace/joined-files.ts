@@ -52,18 +52,18 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   sha256?: Uint8Array | undefined
   sha1?: Uint8Array | undefined
   /**
-   * Gives the file the same CID that a regular put would produce. Requires `sha256`, and the chunks
-   * of the source files must together match the default chunking.
+   * Whether to give the file the same CID that a regular put would produce. This requires `sha256`,
+   * and the combined chunks of the source files must match the default chunking.
    */
   isOrdinary?: boolean
   /**
-   * Uses only this byte range of a single source file. The chunks that contain the start and end of
-   * the range have to be read.
+   * Byte range to take from a single source file, instead of the whole file. The chunks that
+   * contain the start and end of the range have to be read.
    */
   range?: { offset: number; length: number }
   /**
-   * Makes a retry idempotent. If the entry already has the resulting CID and a version later than
-   * this one, an earlier attempt has written it and it is left unchanged.
+   * Version threshold that makes a retry idempotent. If the entry already has the resulting CID and
+   * a later version, an earlier attempt has written it, and it is left unchanged.
    */
   repeatedSince?: number
   /** @default 'default' */

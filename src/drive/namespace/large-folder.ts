@@ -2,14 +2,14 @@ import type { AbortOptions } from '../../base/index.js'
 import { type DirectoryId, listEntries, type View } from '../../metadata/index.js'
 
 /**
- * Number of entries at which a folder counts as large. The state is sealed before a large folder is
- * removed.
+ * Minimum number of entries for a folder to count as large. A history block is sealed before a
+ * large folder is removed.
  */
 const LARGE_ENTRIES = 1000
 
 /**
- * Checks whether a folder contains so many entries, counted recursively, that a history block
- * should be sealed before it is removed.
+ * Checks whether a folder is large enough that a history block should be sealed before it is
+ * removed. Entries are counted recursively.
  */
 export async function isLargeFolder(
   view: View,

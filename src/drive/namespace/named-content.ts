@@ -63,7 +63,7 @@ export interface NameContentOptions extends CallerOptions {
   policy?: string
   /** Time to live of the new entry, in milliseconds. */
   ttlMs?: number
-  /** Version that the entry being replaced must have; 0 means that the path must not exist. */
+  /** Expected version of the entry being replaced. 0 means that the path must not exist. */
   version?: number
   signal: AbortSignal
 }
@@ -73,8 +73,8 @@ type FileAt = [cid: CID, sizeBytes: number, place: Place]
 /**
  * Stores the file or folder with the given CID at `path`. Fetches any data that is missing locally,
  * sends the files to their holders, and commits them in batches. If this fails partway through a
- * folder, the files committed so far remain. If the cluster already had a file but drops it before
- * the commit, the file is sent in a retry.
+ * folder, the files committed so far remain. If a file is skipped because the cluster already has
+ * it, but is deleted before the commit, it is sent in a retry.
  *
  * @throws NOT_FOUND if no peer has the CID
  */

@@ -112,7 +112,7 @@ import type {
 import { type UploadDraft, Uploads } from './uploads.js'
 
 /**
- * Number of slabs (4 MiB each) shared by all puts. They bound memory use regardless of how many
+ * Number of slabs (4 MiB buffers) shared by all puts. This bounds memory use regardless of how many
  * puts are running.
  */
 const SLABS = 8
@@ -172,7 +172,7 @@ export class Namespace {
   readonly uploads: Uploads
   /** Receives files that are uploaded as chunks with client-chosen names. */
   readonly chunked: ChunkedUploads
-  /** Receives uploads that can be resumed at the byte where they were interrupted. */
+  /** Receives uploads that can be resumed from the offset at which they were interrupted. */
   readonly resumable: ResumableUploads
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
@@ -721,7 +721,7 @@ export class Namespace {
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
 
-  /** Returns the paths that anyone can read because of their storage policy. */
+  /** Returns the paths whose storage policy makes them publicly readable. */
   async publicPaths(options: ReadPathOptions & ScopeOptions = {}): Promise<PublicPaths> {
     return publicPaths(await this.#read(options), options)
   }

@@ -27,8 +27,8 @@ import { folderOfPlace } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
 /**
- * Name of the file that describes an upload. An upload exists only if its folder contains this
- * file.
+ * Name of the file that describes an upload. A part folder without this file does not count as an
+ * upload.
  */
 const ABOUT = 'about'
 
@@ -56,8 +56,8 @@ interface NewPartFolder {
   /** Destination of the finished file. The parts count against the quotas that apply there. */
   file: Place
   /**
-   * Minimum number of bytes that the upload counts against the quotas, from the moment it is
-   * created.
+   * Number of bytes to reserve in the quotas when the upload is created. The upload always counts
+   * as at least this large.
    */
   reservedBytes?: number
   /**
@@ -74,7 +74,9 @@ export interface UploadedChunk extends WholeFile {
   name: string
 }
 
-/** Serializes the requests for each upload on this node, letting the newest request take over. */
+/**
+ * Serializes the requests for each upload on this node. A new request interrupts the previous one.
+ */
 export class LatestRequests {
   readonly #requests = new Map<string, { interrupt: AbortController; ended: Promise<unknown> }>()
 

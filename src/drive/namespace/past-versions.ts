@@ -368,22 +368,23 @@ export class PastVersions {
     return { items, index }
   }
 
-  /** Returns the files that sealed states would lose if the trash were emptied. */
+  /** Returns the files that emptying the trash would also remove from retained states. */
   async sealedInTrash(options: TrashSelection & CallOptions = {}): Promise<SealedFiles> {
     const view = await this.#components.metadata.read(options)
     return (await sealedAmong(view, await droppable(view, options), options)).lost
   }
 
   /**
-   * Permanently deletes the entries in the trash, except for those in a locked history block and
-   * the versions that a versioned bucket retains.
+   * Permanently deletes the entries in the trash. Skips entries that are in a locked history block,
+   * and versions that a versioned bucket retains.
    *
-   * @param options.sealed how to handle files that are part of sealed states. `drop` also removes
+   * @param options.sealed how to handle files that are part of retained states. `drop` also removes
    *   the files reported by {@link sealedInTrash} from those states. `keep` leaves them in the
    *   trash or, if a quota applies, only in the history, so that they free up trash space. If
-   *   omitted, sealed states must not lose any files
+   *   omitted, retained states must not lose any files
    * @returns the number of versions that were deleted
-   * @throws FAILED_PRECONDITION if sealed states would lose files, in which case nothing is deleted
+   * @throws FAILED_PRECONDITION if retained states would lose files, in which case nothing is
+   *   deleted
    */
   async empty({
     sealed: choice,
@@ -397,8 +398,8 @@ export class PastVersions {
       versions
         .filter(({ number, isHistoryOnly }) => !sealed.has(number) && !isHistoryOnly === isListed)
         .map(({ number }) => number)
-    // These versions are not in the trash and no sealed state needs them any more, so they are left
-    // out of the count.
+    // These versions are not in the trash and no retained state needs them any more, so they are
+    // left out of the count.
     await this.#drop(unsealed(false), false, options)
     const forced = choice === 'drop' ? [...losing] : []
     const dropped = await this.#drop([...unsealed(true), ...forced], false, options)
@@ -407,7 +408,7 @@ export class PastVersions {
       const left = (await droppable(after, options, isQuotaTrash)).map(({ number }) => number)
       return dropped + (await this.#drop(left, true, options))
     }
-    // Other files currently have the same data, but they may be removed before the sealed states
+    // Other files currently have the same data, but they may be removed before the retained states
     // expire, so keep these versions in the history.
     const copied = [...sealed].filter((number) => !losing.has(number))
     return dropped + (await this.#drop(copied, true, options))
@@ -462,15 +463,17 @@ export class PastVersions {
 
   /**
    * Sets how long past versions under a folder are kept. With a window of 0, files are permanently
-   * deleted as soon as they are replaced or removed, even from the sealed states that contain them.
+   * deleted as soon as they are replaced or removed, even from the retained states that contain
+   * them.
    *
    * @param windowMs the undo window in milliseconds, or undefined to inherit it from the parent
    *   folder
-   * @param options.force allows a window of 0 even if sealed states contain files from this folder
+   * @param options.force allows a window of 0 even if retained states contain files from this
+   *   folder
    * @param options.dryRun reports the effects without changing anything
-   * @returns `sealed`, the files that sealed states will lose once they are replaced or removed;
+   * @returns `sealed`, the files that retained states will lose once they are replaced or removed;
    *   and, in a dry run, `shortened`, the past versions that would expire sooner
-   * @throws FAILED_PRECONDITION if sealed states would lose files, or if a versioned bucket could
+   * @throws FAILED_PRECONDITION if retained states would lose files, or if a versioned bucket could
    *   no longer keep its versions
    */
   async setWindow(
@@ -518,7 +521,8 @@ interface PastItems {
 }
 
 /**
- * Maximum number of example paths, chosen so that they fit on one screen together with the prompt.
+ * Maximum number of example paths in a confirmation prompt, chosen so that the prompt fits on one
+ * screen.
  */
 const EXAMPLES_MAX = 20
 
@@ -559,16 +563,13 @@ export interface TrashSelection {
   /** Selects only entries that the trash lists at or under this path. */
   path?: string
   /**
-   * Set for a caller whose access is limited to certain folders. Such a caller can delete only
-   * versions that count against a quota.
+   * Permission check for a caller whose access is limited to certain folders. If it is set, only
+   * versions that count against a quota can be deleted.
    */
   mayUse?: PathRights['mayUse']
 }
 
-/**
- * Returns the selected past versions, oldest first, excluding those that no command is allowed to
- * delete.
- */
+/** Returns the selected past versions that are eligible for deletion, oldest first. */
 async function droppable(
   view: View,
   { all = false, path = '/', untilIndex, mayUse, signal }: TrashSelection & CallOptions,

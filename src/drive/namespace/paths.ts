@@ -31,8 +31,8 @@ import { hashOf } from './content-hasher.js'
 import type { FileHolders, PathInfo, PutAuthor } from './types.js'
 
 /**
- * Placeholder mode and owner for a folder that is only an ancestor of the caller's scope. Its real
- * attributes are other users' information.
+ * Placeholder mode and owner for a folder that is only an ancestor of the caller's scope. The real
+ * attributes are hidden because they could reveal information about other users.
  */
 const LEADING_FOLDER = { mode: 0o755, uid: 0, gid: 0 }
 
@@ -111,7 +111,7 @@ function checkNoBucket(view: View, path: string, scope?: Scope): void {
   if (entryIn(view, ROOT_DIRECTORY, s3BucketName(name))) throw bucketIsNotFolder('NOT_FOUND', name)
 }
 
-/** The location of a new entry: its parent directory and its name within that directory. */
+/** The location of a new entry, both as a place (parent directory and name) and as a full path. */
 export interface Destination {
   place: Place
   path: string

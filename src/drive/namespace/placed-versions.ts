@@ -19,9 +19,10 @@ const LISTED_MAX = 1000
 
 export interface PathRights {
   /**
-   * Checks whether the caller may access a path. Moving a file or folder into the caller's folders
-   * does not reveal its versions from elsewhere. If a file is moved out, the caller keeps access to
-   * its earlier versions, whereas a folder takes its versions with it.
+   * Checks whether the caller may access a path. A file or folder that is moved into the caller's
+   * folders does not reveal the versions from its previous location. If a file is moved out, the
+   * caller keeps access to its earlier versions. If a folder is moved out, the caller loses that
+   * access.
    *
    * @default true
    */

@@ -15,8 +15,8 @@ import { allowanceAt, checkQuota } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
 /**
- * Maximum size, in bytes, of an object that takes the batched path. Up to this size, the overhead
- * of a write and a command far exceeds the cost of the data.
+ * Maximum size, in bytes, of an object that is written in a batch with others. Up to this size, the
+ * overhead of a separate write and command far exceeds the cost of storing the data.
  */
 const SMALL_BYTES_MAX = 64 * 1024
 
@@ -100,7 +100,7 @@ function unlessRefused<T>(decide: () => T): T | undefined {
 }
 
 /**
- * Buffers a stream if it is small enough for the batched path.
+ * Reads a stream into memory if it is small enough to be written in a batch.
  *
  * @returns all the data if the stream is small, or otherwise a stream that yields all the data from
  *   the start

@@ -60,7 +60,10 @@ import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
 import { type OwnEntry, planAttempt } from './repeated-put.js'
 import type { ExpectedVersion, PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
 
-/** Maximum number of entries whose events are still waiting to be delivered to the consumer. */
+/**
+ * Maximum number of entries with undelivered events. At this limit, the folder walk waits for the
+ * consumer.
+ */
 const REPORTS_AHEAD_MAX = 8192
 
 /**
@@ -82,7 +85,7 @@ export interface PutRunComponents {
 export interface PutRunInit {
   options: PutOptions
   view: View
-  /** The log index before the first attempt. Set only for a retry. */
+  /** Log index from just before the put's first attempt. Set only for a retry. */
   since: number | undefined
   chunking: Chunking
   /** The redundancy that the storage policy requires for each file. */

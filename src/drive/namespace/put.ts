@@ -122,9 +122,9 @@ export function putStream(
 }
 
 /**
- * Stores a file from a sender that can reread it, saving the progress in a draft, and yields the
- * same events as {@link putStream}. The file gets the same CID no matter how often the upload was
- * interrupted, provided that all chunks fit into the draft.
+ * Stores a file from a resumable upload, saving the progress in a draft, and yields the same events
+ * as {@link putStream}. The sender must be able to reread the file. The file gets the same CID no
+ * matter how often the upload was interrupted, provided that all chunks fit into the draft.
  *
  * @throws the same errors as {@link Uploads.receive}
  */

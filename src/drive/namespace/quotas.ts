@@ -49,8 +49,8 @@ import type { Uncollected } from '../../store/index.js'
 import type { ExpectedVersion, LinkLimit } from './types.js'
 
 /**
- * Suffix of a part folder that holds only the result of a finished upload, for a client that did
- * not receive the response.
+ * Name suffix of a part folder that holds only the result of a finished upload. The result is kept
+ * in case the client missed the response.
  */
 export const ENDED = '.ended'
 
@@ -61,16 +61,17 @@ export const ENDED = '.ended'
 export interface QuotaState {
   path: string
   /**
-   * Limit, in bytes, for the current files. Unfinished uploads may use the same amount in addition.
+   * Maximum total size, in bytes, of the current files. Unfinished uploads have a separate budget
+   * of the same size.
    */
   limitBytes: number
   usedBytes: number
   uploadBytes: number
   /** Size, in bytes, of the trash and earlier versions. */
   pastBytes: number
-  /** Maximum that `pastBytes` may reach, given the size of the current files. */
+  /** Upper limit for `pastBytes`. It depends on the size of the current files. */
   pastLimitBytes: number
-  /** Size, in bytes, of the files that are retained only for sealed states. */
+  /** Size, in bytes, of the files that exist only in retained states. */
   historyBytes: number
   /** Number of current files, folders and symbolic links. */
   entries: number
@@ -198,8 +199,8 @@ function stateOf({ path, limitBytes, usage }: QuotaInfo): QuotaState {
 }
 
 /**
- * The space that quotas leave for a new file. The command that commits the file checks the quotas
- * again.
+ * The space that is available for a new file under the applicable quotas. It is only advisory,
+ * because the commit checks the quotas again.
  */
 export interface QuotaAllowance extends ScopeOptions {
   /** Maximum size of the file in bytes, or `Infinity` if no quota applies. */
@@ -211,8 +212,8 @@ export interface QuotaAllowance extends ScopeOptions {
 }
 
 /**
- * Returns the nearest existing ancestor folder of a place, which is the folder that a file there is
- * charged to.
+ * Returns the nearest existing ancestor folder of `place`. A file stored at `place` is charged to
+ * this folder.
  */
 export function folderOfPlace(view: View, place: Place): DirectoryId {
   const above = { ...place, names: place.names.slice(0, -1) }
@@ -314,11 +315,12 @@ export async function* withSizeCheck(
 }
 
 /**
- * Multiple of its limit that a folder or link may write between garbage collections. This is far
- * above normal use, because garbage collection runs every few minutes while files are changing.
+ * Amount of data that may be written through a folder or link between two garbage collections, as a
+ * multiple of its size limit. This is far above normal use, because garbage collection runs every
+ * few minutes while files are changing.
  */
 const GARBAGE_FACTOR = 10
-/** Lower bound, in bytes, for the limit from which a garbage budget is computed. */
+/** Minimum size limit, in bytes, that is assumed when computing a garbage budget. */
 const GARBAGE_LIMIT_BYTES_MIN = 1024 * 1024
 /**
  * Minimum number of bytes charged per write, to account for the manifest and records that even the
@@ -386,11 +388,11 @@ interface GarbageBudgetLimits extends Pick<QuotaAllowance, 'quotas'> {
 const sendFewer = () => 'upload fewer files at a time'
 
 /**
- * Tracks the bytes of the puts that are in progress on this node, because the replicated state
- * counts them only once they are committed.
+ * Tracks the size of the puts in progress on this node, because the replicated state counts their
+ * data against quotas only after the commit.
  */
 export class RunningPuts {
-  /** Bytes in progress, by the ID of the folder that has the quota. */
+  /** Total size, in bytes, of the running puts under each quota, keyed by the quota's folder ID. */
   readonly #bytes = new Map<DirectoryId, number>()
 
   /**

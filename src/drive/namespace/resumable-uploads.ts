@@ -1,5 +1,5 @@
 /**
- * Uploads that resume at the byte where they were interrupted, as in tus 1.0
+ * Uploads that resume from the offset at which they were interrupted, as in tus 1.0
  * (https://tus.io/protocols/resumable-upload).
  *
  * The data is stored as parts in a part folder, each named after its offset. A part is committed
@@ -57,15 +57,15 @@ import { checkReservation, ENDED } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
 /**
- * Size of a part in bytes, and thus the most that has to be resent after a crash. The default chunk
+ * Size of a part in bytes. At most this much data has to be resent after a crash. The default chunk
  * size changes only at multiples of this size.
  */
 const PART_BYTES = EXTENT_BYTES
 /** Maximum number of parts per upload. It bounds the memory needed to join them. */
 const PARTS_MAX = 100_000
 /**
- * Time to live of an upload. An upload can be resumed for a day, and the extra hour means that few
- * parts have to renew the expiry.
+ * Time to live of an upload. An upload can be resumed for a day, and the extra hour avoids having
+ * to extend the expiry for every part.
  */
 const TTL_MS = DAY_MS + HOUR_MS
 

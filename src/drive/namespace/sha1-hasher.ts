@@ -17,7 +17,7 @@ import {
 import type { FilesService } from '../../sharing/index.js'
 import type { ListPathOptions, PathInfo } from './types.js'
 
-/** Number of files that are read concurrently for each user. */
+/** Maximum number of files that are hashed concurrently for each user. */
 const FILES_AT_ONCE = 2
 /**
  * Number of bytes to hash before committing the results, so that little work is repeated after a

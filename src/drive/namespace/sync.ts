@@ -80,12 +80,15 @@ import type {
 import type { StoredParts, UploadDraft, Uploads } from './uploads.js'
 
 /**
- * Limits for one call: the maximum number of changes or files, and the maximum total size of their
- * data in bytes.
+ * Maximum number of changes or files in one call. `DATA_BYTES_MAX` limits the total size of their
+ * data.
  */
 const ITEMS_MAX = 1000
 const DATA_BYTES_MAX = 4 * 1024 * 1024
-/** Maximum size, in bytes, of a file that is stored as a single chunk, the same as in a put. */
+/**
+ * Maximum size, in bytes, of a file that is stored as a single chunk. A put uses the same
+ * threshold.
+ */
 const ONE_CHUNK_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 const PASS_CHARS_MAX = 128
 /**
@@ -94,13 +97,13 @@ const PASS_CHARS_MAX = 128
  */
 const PASSES_MAX = 10_000
 /**
- * Number of commands from one call that run concurrently, so that they can share a log write. Each
- * move, removal and attribute change is one command.
+ * Maximum number of commands from one call that run concurrently. Concurrent commands can share a
+ * log write. Each move, removal and attribute change is one command.
  */
 const COMMANDS_AT_ONCE = 128
 /**
- * Timeout for reading a file whose holders are not responding, which limits how long it delays the
- * other files in the call.
+ * Timeout for reading a file whose holders are not responding. It limits how long one file can
+ * delay the other files in the call.
  */
 const READ_TIMEOUT_MS = 5000
 const CHUNKS_PAGE = 4096
@@ -482,8 +485,8 @@ export class Sync {
   }
 
   /**
-   * Returns the signal for a call, with its listener limit removed because every change or file in
-   * the call listens to it.
+   * Returns the abort signal for a call. Removes the signal's listener limit, because every change
+   * or file in the call adds a listener.
    */
   #signalWith(signal = this.#components.running.signal): AbortSignal {
     setMaxListeners(0, signal)

@@ -73,7 +73,7 @@ export interface FileHolders {
   vault?: string
 }
 
-/** Who wrote a file's content, as far as that is known. */
+/** Identifies who wrote a file's content, if that was recorded. */
 export interface PutAuthor {
   /** The author of the write: a node's peer ID, `device <id>` or `user <id>`. */
   putBy?: string
@@ -82,7 +82,7 @@ export interface PutAuthor {
 }
 
 export interface PathStat extends PathInfo, FileHolders, PutAuthor {
-  /** The storage policy of the file or, for a folder, the policy that new files in it get. */
+  /** The storage policy of the file. For a folder, the policy that its new files inherit. */
   policy: string
   /**
    * Path on which the policy was set, which is either the file itself or a folder. Undefined if no
@@ -113,8 +113,8 @@ export interface ReadPathOptions extends CallOptions {
 
 export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
   /**
-   * ID that the listed entry must have throughout the listing. Otherwise the listing fails with
-   * ABORTED.
+   * Expected ID of the listed entry. The listing fails with ABORTED if the entry has a different ID
+   * at any point.
    */
   id?: number
   /** Lists only entries whose names sort after this one. */
@@ -142,7 +142,7 @@ export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
 }
 
 /**
- * Precondition for a write: the version that the entry must have, where 0 means that the path must
+ * Precondition for a write: the expected version of the entry. Version 0 means that the path must
  * not exist.
  */
 export interface ExpectedVersion {
@@ -191,8 +191,8 @@ export interface PutFileOptions extends PutOptions {
    */
   exactly?: boolean
   /**
-   * Set if the caller has just made a linearizable read, so that the local replica is recent enough
-   * and another one can be skipped.
+   * Whether to skip the linearizable read. Set it if the caller has just made one, so that the
+   * local replica is recent enough.
    */
   hasRead?: boolean
   /** Creates any missing parent folders. Requires `exactly`. */
@@ -243,7 +243,7 @@ export interface PutAdded {
   /** True if the entry already had this content and these attributes. */
   unchanged?: boolean
   /**
-   * True if only the file's modification time, policy or expiry changed. Such an update cannot be
+   * True if only the file's modification time, policy or expiry changed. These updates cannot be
    * undone.
    */
   updated?: boolean
@@ -264,7 +264,7 @@ export interface PutSummary {
   failed: number
   /**
    * Number of nodes that would have to fail to make a file unreadable: its number of copies, or its
-   * number of redundant slices plus 1. If the files differ, this is the minimum.
+   * number of redundant slices plus 1. For several files, this is the lowest value among them.
    */
   copies: number
   /** The value that `copies` will reach once all holders have received their data. */
@@ -326,7 +326,7 @@ export interface UndoneEntry {
   error?: DpsError
 }
 
-/** A read handle on the version of a file that was at the path when it was opened. */
+/** A read handle on a file. It keeps reading the version that was current when it was opened. */
 export type OpenPath = ContentHandle & { info: PathInfo & { cid: CID } }
 
 /** A position in the log of a specific cluster. */
@@ -337,7 +337,7 @@ export interface LogPosition extends EpochPosition {
 /** Identifies the sync pass that a request belongs to. It is sent with every change. */
 export interface SyncPass {
   /**
-   * Name of the pass. All changes that a caller makes under the same name form one change for
+   * Name of the sync pass. All changes that a caller makes under the same name form one change for
    * `undo`. If the name is empty, each call is a separate change.
    */
   pass: string
@@ -378,7 +378,9 @@ export interface AppliedChanges {
   outcomes: (SyncOutcome | DpsError)[]
   /** A log position that includes these changes. */
   position: LogPosition
-  /** The change number with which the pass can be undone, or 0 if it does not have one yet. */
+  /**
+   * The change number with which the sync pass can be undone, or 0 if none has been assigned yet.
+   */
   change: number
 }
 

@@ -52,11 +52,11 @@ const STEPS_MAX = 1_000_000
 const VERSIONS_MAX = 100
 
 interface Condition {
-  /** Version that the entry must still have. If a later change has replaced it, the step fails. */
+  /** Expected version of the entry. The step fails if a later change has replaced the entry. */
   expected: Expected
   /**
-   * Set if an earlier step puts the entry in place. The version produced by that step is then
-   * expected, and `expected` applies only if that step failed.
+   * True if an earlier undo step puts the entry in place. This step then expects the version that
+   * the earlier step produced, and falls back to `expected` only if that step failed.
    */
   follows?: boolean
 }
@@ -105,9 +105,9 @@ interface PlannedChange {
 }
 
 /**
- * Plans the undo of a single change: the change with the given number, otherwise the given author's
- * most recent change, otherwise the most recent change overall. Changes that have already been
- * undone are skipped, so repeated calls step back through the history.
+ * Plans the undo of a single change. It selects the change with the given number if there is one,
+ * or else the most recent change, optionally limited to the given author. Changes that have already
+ * been undone are skipped, so repeated calls step back through the history.
  *
  * @throws NOT_FOUND if there is no such change; FAILED_PRECONDITION if the author has made a later
  *   change that cannot be undone, unless `below` specifies a path
@@ -226,7 +226,7 @@ function isBelow(path: string | undefined, folder: string): boolean {
 }
 
 /**
- * Returns the time at which an entry's content was written, or 0 if that is unknown, as it is for
+ * Returns the time at which an entry's content was written, or 0 if it is unknown. Always 0 for
  * folders.
  */
 function beganAtMs(entry: NumberedVersion['entry']): number {
@@ -263,13 +263,13 @@ class Plan {
    */
   readonly #latest = new Map<string, number>()
   /**
-   * Whether a slot is occupied after the steps that can no longer be superseded. Slots that are not
-   * listed are as in the view.
+   * Whether each slot is occupied once the finalized steps have run. For slots that are not listed,
+   * the view applies.
    */
   readonly #settled = new Map<string, boolean>()
   /**
-   * The entry that the steps planned so far leave in each slot. Used when undoing a single change,
-   * which may touch a slot several times.
+   * The entry that each slot will hold after the steps planned so far. Used when undoing a single
+   * change, which may touch a slot several times.
    */
   readonly #planned = new Map<string, { slot: Slot; entry: EntryInfo | undefined }>()
   readonly #folderPaths = new Map<DirectoryId, string | undefined>([[ROOT_DIRECTORY, '/']])
@@ -279,8 +279,8 @@ class Plan {
    */
   readonly #removed = new Map<DirectoryId, number>()
   /**
-   * Folders that were moved into the caller's paths. The caller must not undo what happened in them
-   * before the move.
+   * Folders that were moved into the caller's scope. The caller must not undo changes that were
+   * made in them before the move.
    */
   readonly #movedIn = new Set<DirectoryId>()
 
@@ -291,8 +291,8 @@ class Plan {
   }
 
   /**
-   * Tracks folders that were moved into the caller's paths. Must be called for every event,
-   * including those that are not undone.
+   * Tracks folders that were moved into the caller's scope. Must be called for every event, even if
+   * the event is not undone.
    */
   pass(note: ChangeNote | undefined): void {
     if (note?.movedFrom === undefined || this.#wasOwn(note.movedFrom)) return
@@ -366,8 +366,8 @@ class Plan {
   }
 
   /**
-   * Checks whether a noted entry was replaced by another change, as opposed to being removed before
-   * the current entry was added.
+   * Checks whether the entry in a change note was replaced by another change, as opposed to being
+   * removed before the current entry was added.
    */
   async #wasReplaced(noted: NotedEntry, abort: AbortOptions): Promise<boolean> {
     if (pathAt(this.#view, placeAt(noted)) === undefined) return false
@@ -433,7 +433,7 @@ class Plan {
     }
   }
 
-  /** Plans the step that rewinds an entry to before it was replaced or removed. */
+  /** Plans the step that restores an entry to its state before it was replaced or removed. */
   rewindEnd(past: NumberedVersion): void {
     const { entry } = past
     const path = this.#endedAt(past)
@@ -490,8 +490,8 @@ class Plan {
   }
 
   /**
-   * Returns the final list of steps. A removed folder takes its entries with it as a single past
-   * version, so their own steps are dropped.
+   * Returns the final list of steps. Removing a folder turns it and its entries into a single past
+   * version, so the steps for those entries are dropped.
    *
    * @param isCareful keeps folders that contain entries from other changes
    */

@@ -104,7 +104,7 @@ export interface UploadDraft {
         mtimeNs?: bigint | undefined
       }
     | undefined
-  /** The party whose memory share the upload is charged to, or undefined for no limit. */
+  /** The party whose memory budget the upload counts against, or undefined for no limit. */
   party?: Party | undefined
 }
 
@@ -118,8 +118,8 @@ export interface UploadInit
   /** The file being replaced, if the upload may refer to ranges of it. */
   base?: { cid: CID; sizeBytes: number } | undefined
   /**
-   * Reads back the chunks of a resumed upload to compute its hash, so that the result is an
-   * ordinary file instead of a composed one. This is skipped if any chunks are in cold storage.
+   * Whether to read back the chunks of a resumed upload to compute its hash, so that the result is
+   * an ordinary file instead of a composed one. Ignored if any chunks are in cold storage.
    */
   isOrdinary?: boolean
   /** Progress callback, called with the number of bytes that were just received or reused. */
@@ -318,10 +318,11 @@ class Upload {
   }
 
   /**
-   * Stores a run of new bytes, up to the next shared chunk. If `pieces` throws, the complete chunks
-   * received so far are stored before the error is rethrown.
+   * Stores consecutive new bytes, up to the next shared chunk. If `pieces` throws, the complete
+   * chunks received so far are stored before the error is rethrown.
    *
-   * @returns the next piece, and the `sha256` of the run if it starts at the beginning of the file
+   * @returns the next piece, and the `sha256` of the stored bytes if they start at the beginning of
+   *   the file
    */
   async #storeRun(first: Uint8Array, pieces: AsyncIterator<Piece, undefined>) {
     const { chunking, draft } = this.#init

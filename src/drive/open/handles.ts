@@ -20,10 +20,7 @@ export interface Handle {
   /** Whether every write goes to the end of the file, as with `O_APPEND`. */
   readonly appends: boolean
   readonly client: Client
-  /**
-   * Whether the client has made changes through this handle that it has not yet finished with a
-   * close or sync.
-   */
+  /** Whether the client has made changes through this handle since it last synced the file. */
   isWriting: boolean
 }
 
@@ -55,8 +52,8 @@ export interface HandleOwner {
 }
 
 /**
- * The table of open file handles and their clients. It shares the limits on both fairly among
- * parties.
+ * The table of open file handles and their clients. The limits on handles and clients are shared
+ * fairly among parties.
  */
 export class Handles {
   readonly #clientsLimit = new FairLimit(CLIENTS_MAX)

@@ -15,8 +15,8 @@ export interface FileRange {
   readonly cid?: CID
   readonly cidOffset?: number
   /**
-   * A file in the cluster whose holders have the chunks of `cid` that this node is missing. Unset
-   * if none are missing.
+   * The base: a file in the cluster whose holders can supply the chunks of `cid` that this node is
+   * missing. Unset if no chunks are missing.
    */
   readonly base?: CID
   /**
@@ -116,8 +116,8 @@ export class FileLayout {
   }
 
   /**
-   * Takes a snapshot of the current pieces. Once it has been stored, {@link settle} can replace
-   * them.
+   * Takes a snapshot of the current pieces. Once the snapshot has been stored, {@link settle} can
+   * replace its pieces with references to the stored object.
    */
   snapshot(): { id: number; pieces: readonly FileRange[] } {
     const id = ++snapshots
@@ -173,8 +173,8 @@ export class FileLayout {
 }
 
 /**
- * Returns the pieces, with those that belong to snapshot `id` replaced by ranges of the stored
- * object that was built from that snapshot.
+ * Returns a copy of `pieces` in which the pieces of snapshot `id` are replaced by ranges of the
+ * stored object that was built from that snapshot.
  */
 export function settled(
   pieces: readonly FileRange[],

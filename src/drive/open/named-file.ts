@@ -52,20 +52,20 @@ export interface NamedFile {
    */
   userAttributes?: Attributes['user'] | undefined
   /**
-   * True if the file was opened with an expected version. It then has a single handle, and commits
-   * only on top of the version that it knows.
+   * True if the file was opened with an expected version. It then has a single handle, and a commit
+   * succeeds only if nobody else has changed the entry.
    */
   readonly isConditional?: boolean
   /** The name under which the file is locked if it has never had a namespace entry. */
   lockName?: string
   /**
-   * Set while a client of this node may memory-map the file. `isLost` means that another machine
-   * may have held the claim in the meantime.
+   * The mapping claim, which is set while a client of this node may memory-map the file. `isLost`
+   * means that another machine may have held the claim in the meantime.
    */
   claim?: { handle: number; caller: Caller | undefined; isLost?: boolean } | undefined
   /**
-   * Set if a lock or some writes were lost. The file must then be reopened, because its content may
-   * be inconsistent.
+   * What the file has lost, if anything: a lock or some writes. The file must then be reopened,
+   * because its content may be inconsistent.
    */
   lost?: 'lock' | 'writes'
 }

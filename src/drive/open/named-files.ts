@@ -52,8 +52,8 @@ export class NamedFiles {
   }
 
   /**
-   * Returns the number of bytes that the open files other than `except` will add to a folder's
-   * quota when they are committed.
+   * Returns the number of bytes by which a folder's quota usage will grow when all open files other
+   * than `except` are committed.
    */
   growthOf(quotaFolder: DirectoryId, except: NamedFile): number {
     return this.all()

@@ -73,18 +73,18 @@ import type { Staging } from './staging.js'
 /** Maximum length of one read, in bytes, so that the response fits into memory. */
 const READ_BYTES_MAX = 8 * 1024 * 1024
 /**
- * Number of bytes in memory at which a file is flushed to the store. At twice this amount, writers
- * must wait for the flush.
+ * Number of bytes buffered in memory that triggers a flush to the store. At twice this amount,
+ * writers must wait for the flush.
  */
 const MEMORY_BYTES = 16 * 1024 * 1024
 /**
- * Number of pieces at which a file is flushed to the store, because every change gets slower as the
- * piece table grows.
+ * Number of pieces that triggers a flush to the store. The limit exists because every change gets
+ * slower as the piece table grows.
  */
 const PIECES_MAX = 8192
 /**
- * Minimum number of staged bytes for which a file is moved into the cluster. Moving less would free
- * too little disk space.
+ * Minimum number of bytes that a file must have staged before it is moved into the cluster. Moving
+ * less would free too little disk space.
  */
 const MOVED_BYTES_MIN = 1024 * 1024
 
@@ -131,8 +131,8 @@ export interface FlushedFile extends StoredContent {
 }
 
 /**
- * The result of storing a snapshot. `bases` are the files in the cluster that have the blocks which
- * are missing locally.
+ * The result of storing a snapshot. `bases` lists the files in the cluster that can supply the
+ * blocks missing from the local disk.
  */
 type ComposedFile = Omit<FlushedFile, 'sizeBytes' | 'base'> & { bases: readonly CID[] }
 
@@ -180,7 +180,7 @@ export class OpenFile {
   committed: CommittedFile
   attributes: Attributes
   /**
-   * True if the file has a base only because its own data was moved into the cluster since the last
+   * True if the file's base is its own staged data, which was moved into the cluster since the last
    * commit.
    */
   isOwnBase = false
@@ -249,8 +249,8 @@ export class OpenFile {
   }
 
   /**
-   * Whether the file has changes that are not part of a finished state, and so must not be visible
-   * to others yet.
+   * Whether the file has changed since the last call to {@link finish}. These changes must not be
+   * visible to other nodes yet.
    */
   get isUnfinished(): boolean {
     const finished = this.#finished?.content?.revision ?? this.#committedRevision
@@ -374,16 +374,16 @@ export class OpenFile {
   }
 
   /**
-   * Returns a base that the cluster still has. A base may be freed as soon as a commit replaces it,
-   * but the committed file then has the same chunks.
+   * Returns `base` if the cluster still has it, or otherwise the committed file. A base may be
+   * freed as soon as a commit replaces it, but the committed file then has the same chunks.
    */
   #keptBase(view: View, base: CID): CID {
     return contentOf(view, base.bytes) === undefined ? (this.committed.cid ?? base) : base
   }
 
   /**
-   * Returns the committed file as the base for a later flushed state. The two share chunks, which
-   * this node may have freed if it is not their holder.
+   * Returns the committed file as the base for a state that was flushed after it. The two share
+   * chunks, which this node may have freed if it is not one of their holders.
    */
   #baseOfOwn(cid: CID): CID | undefined {
     const { cid: committed } = this.committed
@@ -572,8 +572,7 @@ export class OpenFile {
 
   /**
    * Moves a flushed state into the cluster if the staging space is full. If the cluster cannot
-   * accept it now, the state stays on the local disk, and writes continue for as long as that has
-   * free space.
+   * accept it now, the state stays on the local disk, and writes continue until that disk is full.
    */
   async #moveIfFull(
     cid: CID,
@@ -604,8 +603,8 @@ export class OpenFile {
   }
 
   /**
-   * Returns the files in the cluster that have those blocks of a state that are missing from the
-   * local disk.
+   * Returns the files in the cluster that can supply the blocks missing from the local disk: the
+   * given bases, and the committed file unless a base already covers it.
    */
   sourcesWith(bases: readonly CID[]): CID[] {
     const { cid } = this.committed

@@ -85,7 +85,7 @@ import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './wr
 
 /** Idle time after which a client's lease expires and its handles are closed. */
 const LEASE_MS = 60_000
-/** Interval between attempts to commit files that have been closed. */
+/** Interval between retries of the failed commits of closed files. */
 const RETRY_MS = 5_000
 /**
  * Maximum time to wait for pending commits when the node stops. The wait is limited because nothing
@@ -93,14 +93,14 @@ const RETRY_MS = 5_000
  */
 const STOP_MS = 4_000
 /**
- * Maximum number of byte ranges that all users together can lock through this node. Every member
- * has to store them.
+ * Maximum number of byte ranges that can be locked through this node, across all users. It is
+ * limited because every member has to store the locks.
  */
 const LOCKED_RANGES_MAX = 65_536
 const FILE_LOCK_KINDS = ['flock', 'range', 'mapping'] as const
-/** Error codes of a commit that found a different entry than it expected. */
+/** Error codes that indicate that a commit conflicted with another change to the entry. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ABORTED', 'ALREADY_EXISTS', 'NOT_FOUND'])
-/** Error codes of a commit whose caller no longer has permission to write. */
+/** Error codes that indicate that a commit's caller has lost write permission. */
 const REFUSALS: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNAUTHENTICATED'])
 /**
  * Per-node budget for uncommitted changes under a quota. It is twice the quota, because programs
@@ -352,8 +352,8 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Rethrows a commit error, first discarding the changes if they can never be committed. Otherwise
-   * another caller's next commit would include them.
+   * Rethrows a commit error. If the changes can never be committed, discards them first, because
+   * another caller's next commit would otherwise include them.
    */
   #failed(named: NamedFile, error: unknown): never {
     const { code } = toDpsError(error)
@@ -492,8 +492,8 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Returns the identity under which a file is locked. A new file is committed first, because other
-   * nodes cannot know about it until then.
+   * Returns the lock target for an open file. A new file is committed first, because other nodes
+   * cannot know about it until then.
    */
   async #lockedFile(named: NamedFile, kind: LockKind): Promise<LockedFile> {
     const { file } = named
@@ -662,8 +662,8 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Checks whether the entry at a path is locked, open on this node, or not a file. A new file must
-   * not take over such an entry's ID, because it would share its locks.
+   * Checks whether the entry at a path is locked, open on this node, or not a file. If so, a new
+   * file must not take over the entry's ID, because the two would share their locks.
    */
   #isInUse(view: View, path: string): boolean {
     const place = entryPlaceOf(view, path)

@@ -29,7 +29,10 @@ import {
 } from '../../metadata/index.js'
 import { NodeLocks, type NodeLocksComponents, type WantedLock } from './node-locks.js'
 
-/** Maximum number of locks that one node maintains in total, and for each user. */
+/**
+ * Maximum number of WebDAV locks that one node maintains. `LOCKS_OF_USER_MAX` is the limit per
+ * user.
+ */
 const LOCKS_MAX = 4096
 const LOCKS_OF_USER_MAX = 1024
 /** Interval at which the lock holders' permissions are checked while any locks exist. */

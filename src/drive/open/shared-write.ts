@@ -63,8 +63,8 @@ export class SharedWrite {
   }
 
   /**
-   * Finishes the write as soon as its current users are done. Waits for that only if there are no
-   * current users. Never rejects.
+   * Retires the write, so that it finishes as soon as its current users are done. Waits for the
+   * write to finish only if it is not in use. Never rejects.
    */
   async retire(): Promise<void> {
     this.#isRetired = true

@@ -13,8 +13,8 @@ import { SharedLease } from './shared-lease.js'
 /** Maximum total size, in bytes, of the files in one batched write. */
 const BYTES_MAX = 4 * 1024 * 1024
 /**
- * Time after which an unused lease expires. An open file uses its lease every time it writes to the
- * store.
+ * Time after which an unused chunk lease expires. An open file uses its lease every time it writes
+ * to the store.
  */
 export const LEASE_TTL_MS = 7 * 24 * 3600 * 1000
 

@@ -48,8 +48,8 @@ export interface StagingComponents extends PartFolderComponents {
 }
 
 /**
- * A state of an open file to move into the cluster. Each of its blocks is either on the local disk
- * or in one of `sources`.
+ * A flushed version of an open file that is to be moved into the cluster. Each of its blocks is
+ * either on the local disk or in one of `sources`.
  */
 export interface StagedState {
   cid: CID
@@ -96,8 +96,8 @@ export class Staging {
   }
 
   /**
-   * Stores a state in the cluster as a hidden file. The cluster keeps it until the returned lease
-   * is released, but for no longer than a week.
+   * Stores a flushed version of an open file in the cluster as a hidden file. The cluster keeps it
+   * until the returned lease is released, but for no longer than a week.
    *
    * @throws any error from the write
    */

@@ -23,8 +23,8 @@ import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
 import { SharedWrite } from './shared-write.js'
 
 /**
- * Time after which a shared write is retired. It is short because all changes in one shared write
- * are undone together.
+ * Time after which a shared write stops accepting more files. It is short because all changes in
+ * one shared write are undone together.
  */
 const SHARED_MS = 2_000
 /**
@@ -266,9 +266,9 @@ export class WriteBack {
 }
 
 /**
- * Checks whether another node has removed the file. If the file was replaced instead, the later
- * commit wins, unless this file holds locks, in which case committing would bypass the locks of the
- * replacement.
+ * Checks whether another node has removed the file. A replaced file normally does not count as
+ * removed, because the later commit wins. The exception is a file that holds locks, whose commit
+ * would bypass the locks on the replacement.
  */
 function isGone(
   { file, isConditional, locks, claim }: NamedFile,

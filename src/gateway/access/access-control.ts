@@ -37,8 +37,8 @@ export interface AccessControlInit {
   /** Address that the API listens on. It is also accepted in the `Host` header. */
   host: string
   /**
-   * Returns whether the API is currently listening on all addresses, even though `host` is a single
-   * address.
+   * Returns whether LAN access is on, in which case the API listens on all addresses regardless of
+   * `host`.
    *
    * @default never
    */

@@ -33,8 +33,8 @@ interface Ticket extends AppLoginRequest {
 }
 
 /**
- * Returns the login name of an account. Apps require one, so the node's owner, who has no user
- * name, is called `owner`.
+ * Returns the login name of an account. The node's owner has no user name, but apps require one, so
+ * the owner is called `owner`.
  */
 export function loginNameOf(user: string | undefined): string {
   return user || 'owner'
@@ -106,8 +106,8 @@ export class AppLogins {
   }
 
   /**
-   * Returns the invitation for the app that has this secret, if its login was approved. The cluster
-   * decides whether the invitation is still valid.
+   * Returns the invitation for the app login with this secret, if the user has approved it. The
+   * cluster decides whether the invitation is still valid.
    */
   invitationOf(secret: string): Invitation | undefined {
     return this.#grants.get(this.#sign('secret', secret))?.invitation

@@ -1,8 +1,8 @@
 /** Derives a display name for a browser, so that users can recognize it in a list of sessions. */
 
 /**
- * User agent substrings and their browsers. The first match wins, because user agents also mention
- * the browsers they derive from.
+ * Maps user agent substrings to browser names. The first match wins, because a user agent also
+ * mentions the browsers it is derived from.
  */
 const BROWSERS = [
   ['Edg', 'Edge'],

@@ -48,11 +48,13 @@ export const SESSION_MS = 90 * DAY_MS
  */
 const LISTING_MS = 2_000
 /**
- * Minimum delay before a failed attempt to register a session with the cluster is retried, on the
- * session's next use.
+ * Minimum delay before retrying a failed attempt to register a session with the cluster. The retry
+ * happens when the session is next used.
  */
 const LISTING_RETRY_MS = MINUTE_MS
-/** Minimum interval between saves of the last-used times, which change with every request. */
+/**
+ * Minimum interval between saves of the sessions' last-used times, which change with every request.
+ */
 const SAVE_MS = DAY_MS
 
 const KEY = 'sessions'
@@ -269,8 +271,8 @@ export class BrowserSessions {
   }
 
   /**
-   * Returns the active session that has this secret and resets its idle timeout. Returns undefined
-   * if there is none.
+   * Looks up an active session by its secret and resets its idle timeout. Returns undefined if
+   * there is no match.
    */
   use(secret: string): ActiveSession | undefined {
     const key = hash(secret)

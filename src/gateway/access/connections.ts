@@ -9,11 +9,14 @@ import { unmapped } from '../http/addresses.js'
 import type { HttpResponse } from '../http/http.js'
 import { type Principal, partyOf, STRANGER } from './principal.js'
 
-/** Maximum number of open connections. One with TLS and a pending read uses up to about 200 KiB. */
+/**
+ * Maximum number of open connections. A TLS connection with a pending read uses up to about 200
+ * KiB.
+ */
 const CONNECTIONS_MAX = 512
 /**
- * Maximum number of open responses. It includes rejections, which stay open if the client doesn't
- * read them, and it exceeds the limit on concurrent calls.
+ * Maximum number of open HTTP responses. Error responses count too, because they stay open if the
+ * client doesn't read them. This is higher than the limit on concurrent calls.
  */
 const RESPONSES_MAX = 4096
 /**
@@ -22,9 +25,7 @@ const RESPONSES_MAX = 4096
  */
 const ENDED_GRACE_MS = 2_000
 
-/**
- * The fields that identify a connection. The object in which HTTP/2 wraps the socket also has them.
- */
+/** The socket fields that identify a connection. HTTP/2's socket proxy also exposes them. */
 type Ends = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localPort'>
 
 export interface CountedConnection {
@@ -41,13 +42,13 @@ export interface CountedConnection {
   isHttp: boolean
   readonly key: string
   readonly socket: Socket
-  /** Open responses on this connection, each with the principal it is for. */
+  /** Open responses on this connection, mapped to the principal that made each request. */
   readonly responses: Map<HttpResponse, Principal>
 }
 
 /**
- * Enforces the limits on open connections and responses by evicting a connection of the heaviest
- * party.
+ * Enforces the limits on open connections and responses by evicting a connection from the party
+ * (such as a user or token) that has the most.
  */
 export class Connections {
   readonly #max: number
@@ -112,11 +113,11 @@ export class Connections {
   }
 
   /**
-   * Closes the connections of principals whose access was revoked, after a grace period. Spares
-   * connections that other principals have used in the meantime.
+   * Closes the connections of principals whose access was revoked, after a grace period.
+   * Connections that other principals have used in the meantime stay open.
    *
-   * @param awaitsAnswer returns whether the principal has a call that still has to respond, in
-   *   which case its connections are closed after that call
+   * @param awaitsAnswer returns whether the principal is still waiting for a response, in which
+   *   case its connections are closed after that call
    */
   closeForPrincipals(
     ended: Pick<ReadonlySet<Principal>, 'has'>,
@@ -146,8 +147,8 @@ export class Connections {
   }
 
   /**
-   * Evicts a connection of the heaviest party, preferably an idle one, which a proxy simply
-   * reopens. The owner's connections are evicted only if they are idle.
+   * Evicts a connection from the party with the highest total weight. Prefers an idle connection,
+   * which a proxy simply reopens. The owner's connections are evicted only if they are idle.
    */
   #closeOne(weightOf: (connection: CountedConnection) => number): void {
     const closable = [...this.#open.values()].filter(

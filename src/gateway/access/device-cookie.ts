@@ -12,7 +12,7 @@ import { cookieOf, setCookie } from './session-cookie.js'
 
 const NAME = 'dps-device'
 const ID_BYTES = 16
-/** Lifetime of the device cookie. This is the longest that browsers allow. */
+/** Lifetime of the device cookie, set to the maximum that browsers allow. */
 const LIFETIME_MS = 400 * DAY_MS
 
 /**

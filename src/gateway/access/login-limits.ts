@@ -57,7 +57,7 @@ export class LoginLimits {
     maxSize: SUBJECTS_MAX,
     sizeCalculation: () => 1,
   })
-  /** Pairs of user and network from which a login has succeeded. */
+  /** The (user, network) pairs that have had a successful login. */
   readonly #trusted = new LRUCache<string, true>({ max: CLIENTS_MAX })
 
   constructor(clock: MonotonicClock) {

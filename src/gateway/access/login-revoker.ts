@@ -15,7 +15,10 @@ export interface LoginRevokerComponents {
   log: Log
 }
 
-/** Table key for the number of lost nodes that the stored sessions already account for. */
+/**
+ * Database key for the cluster's count of lost nodes at the time this node last revoked its
+ * sessions.
+ */
 const KEY = 'lost-nodes'
 
 /** Watches the cluster's count of lost nodes and revokes all browser sessions when it changes. */

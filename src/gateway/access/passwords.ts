@@ -10,8 +10,8 @@ const SALT_BYTES = 16
 const HASH_BYTES = 32
 const CHARACTERS_MIN = 8
 /**
- * Maximum password length. It only limits the size of requests, since longer passwords don't take
- * longer to hash.
+ * Maximum password length, in characters. It exists only to limit the size of requests, since
+ * longer passwords don't take longer to hash.
  */
 export const PASSWORD_CHARACTERS_MAX = 256
 

@@ -43,8 +43,8 @@ export interface Principal extends Folders {
   /** Name shown in log lines and the audit log: `owner`, or the name of a user or token. */
   readonly name: string
   /**
-   * The party that its connections, calls and memory are charged to. If undefined, it counts as a
-   * stranger; see {@link partyOf}.
+   * The party that the principal's connections, calls and memory are charged to. If undefined, the
+   * principal counts as an unauthenticated caller; see {@link partyOf}.
    */
   readonly party?: Party | undefined
   /** The kinds of calls that the principal may make. */
@@ -60,8 +60,8 @@ export interface Principal extends Folders {
   /** Time at which the principal's access expires, in milliseconds since the epoch. */
   readonly expiresAtMs?: number | undefined
   /**
-   * The cluster record that grants the principal's rights, which every commit checks again.
-   * Undefined if the rights don't come from the cluster.
+   * The cluster record that grants the principal's rights. Every commit checks it again. Undefined
+   * if the rights don't come from the cluster.
    */
   readonly credential?: Credential | undefined
 }
@@ -100,12 +100,11 @@ export const NOBODY: Principal = { name: 'nobody', verbs: verbs(), paths: [] }
 /** A caller that presented a token that is not valid on this node. */
 export const STRANGER: Principal = { name: 'stranger', verbs: verbs(), paths: [] }
 
-/** Any client that reads from the IPFS gateway. */
+/** Principal for all clients of the IPFS gateway. */
 export const IPFS_READER: Principal = { ...NOBODY, name: 'IPFS programs' }
 
 /**
- * Any client that sends an unsigned S3 request. It has no paths, so it can only do what public
- * buckets allow.
+ * Principal for unsigned S3 requests. It has no paths, so it can only do what public buckets allow.
  */
 export const ANONYMOUS_READER: Principal = {
   name: 'anonymous',
@@ -154,14 +153,14 @@ export function principalOfKey(
 }
 
 /**
- * Returns whether the principal can have any rights, which means that it is either authenticated or
- * an anonymous S3 client.
+ * Returns whether the principal is authenticated or is an anonymous S3 client. No other principal
+ * can have any rights.
  */
 export function isKnown(principal: Principal): boolean {
   return principal !== NOBODY && principal !== STRANGER && principal !== IPFS_READER
 }
 
-/** Returns the most powerful role whose rights the principal has. */
+/** Returns the highest role that the principal's rights cover. */
 export function roleOf({ verbs }: Pick<Principal, 'verbs'>): UserRole {
   if (verbs.has('manage')) return 'admin'
   return verbs.has('write') ? 'writer' : 'reader'
@@ -195,7 +194,7 @@ export interface Action extends PathUse {
    * affects everything.
    */
   readonly paths: readonly string[]
-  /** Whether a bucket allows this action for everyone. */
+  /** Whether a public bucket allows this action for everyone. */
   readonly isPublic?: boolean | undefined
 }
 
@@ -257,8 +256,8 @@ function checkWritable(principal: Principal, { paths, isRecursive }: Action): vo
 }
 
 /**
- * Returns the caller to record in the commands of this action, or undefined if the principal has no
- * cluster credential.
+ * Returns the caller identity to attach to the metadata commands of this action, or undefined if
+ * the principal has no cluster credential.
  */
 export function callerOf(
   { credential }: Principal,

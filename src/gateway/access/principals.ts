@@ -163,7 +163,7 @@ export class Principals {
   }
 
   /**
-   * Returns the id of the root of the token's parent chain, which may be the token itself. Returns
+   * Returns the id of the token's root ancestor, or its own id if it has no parent. Returns
    * undefined if an ancestor was revoked.
    */
   #firstOf(token: AccessToken): string | undefined {

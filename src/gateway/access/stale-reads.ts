@@ -31,7 +31,9 @@ const STRANGERS_EVERY_MS = 200
 export class StaleReads {
   readonly #contact: QuorumFacts
   readonly #limits: StaleReadLimits
-  /** The pending quorum check that unauthenticated callers share, until it is sent. */
+  /**
+   * The next quorum check, shared by all unauthenticated callers. Cleared when the check starts.
+   */
   #next: Promise<void> | undefined
 
   constructor(contact: QuorumFacts, limits: StaleReadLimits) {

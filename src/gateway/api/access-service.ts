@@ -334,8 +334,8 @@ export async function checkTokenLimit(
 }
 
 /**
- * Returns the lifetime of a new token in milliseconds, capped so that it doesn't outlive the token
- * that creates it. 0 means no expiry.
+ * Returns the lifetime of a new token in milliseconds, capped so that it doesn't outlive the
+ * caller's own token. 0 means no expiry.
  */
 export function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock: Clock): number {
   if (expiresAtMs === undefined) return wantedMs

@@ -1,4 +1,4 @@
-/** API methods with which users manage their own password, passkeys and sessions. */
+/** API methods that let users manage their own password, passkeys and sessions. */
 
 import { DpsError } from '../../base/index.js'
 import type { AccessService } from '../../contract/index.js'

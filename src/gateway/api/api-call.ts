@@ -160,8 +160,8 @@ export class ApiCall {
   /** Id of the client's parent span, if the client sent one. */
   readonly callersSpan: string | undefined
   /**
-   * Set by a call that may revoke its own caller's rights, so that it is not aborted before it can
-   * respond.
+   * Whether the call keeps running after its caller's rights are revoked. A call that may itself
+   * revoke them sets this, so that it can still respond.
    */
   outlivesRights = false
   /** Whether the call has finished, after which it can't be cancelled. Set by the runner. */
@@ -230,7 +230,7 @@ export class ApiCall {
     return this.options.caller && this.memory.party
   }
 
-  /** Whether the call is allowed because a bucket makes its paths public. */
+  /** Whether the call is allowed because a public bucket grants everyone access to its paths. */
   get isPublic(): boolean {
     return this.#isPublic
   }
@@ -249,8 +249,8 @@ export class ApiCall {
   }
 
   /**
-   * Sets the call's paths like {@link usePaths}, for paths on which a bucket allows this call for
-   * everyone.
+   * Sets the call's paths like {@link usePaths}, but skips the path check. Use this if a public
+   * bucket allows the call for everyone.
    */
   usePublicPaths(paths: readonly string[]): void {
     this.#paths = paths
@@ -259,8 +259,8 @@ export class ApiCall {
   }
 
   /**
-   * Checks the principal's rights, and records the caller so that each of the call's commands
-   * checks them again.
+   * Checks the principal's rights, and stores the caller in the options so that the rights are
+   * checked again when each metadata command commits.
    *
    * @throws the same errors as {@link authorise}
    */

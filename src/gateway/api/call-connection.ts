@@ -105,7 +105,7 @@ export class CallConnection {
   #token = ''
   #acceptsStale = false
   #wasIdle = false
-  /** Number of idle checks since the last call that found a message still in transit. */
+  /** Number of idle checks, since the last call, at which a message was still in transit. */
   #slowChecks = 0
   #saidGoodbye = false
   #isClosing = false

@@ -18,8 +18,8 @@ import type { CallRecorder } from './call-recorder.js'
 import { visibleError } from './visible-errors.js'
 
 /**
- * Turns a disk-full error into an explanation for the caller. `isLimited` means that it must not
- * reveal other users' files.
+ * Turns a disk-full error into an explanation for the caller. If `isLimited` is set, the
+ * explanation must not reveal other users' files.
  */
 export type ExplainFull = (
   error: DiskFullError,
@@ -174,8 +174,8 @@ export class CallRunner {
   }
 
   /**
-   * Charges memory to a party, or rejects the call if it doesn't fit. Calls are not queued, because
-   * a waiting call would use this memory too.
+   * Charges memory to a party, or rejects the call if the budget is exhausted. Calls are not
+   * queued, because a waiting call would use this memory too.
    */
   #take(party: Party, bytes: number): void {
     const { calls } = this.#budget

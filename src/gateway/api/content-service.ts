@@ -48,7 +48,7 @@ export interface ContentServiceComponents {
   pins: PinControl
   keptFolders: KeptFolderControl
   copies: Pick<CopiesControl, 'failuresToleratedBy'>
-  /** Undefined if this node has nothing public. */
+  /** Control of IPFS publishing. Undefined if this node does not serve public content. */
   ipfs?: IpfsControl | undefined
 }
 

@@ -424,8 +424,8 @@ function lastPathOf({ named }: Handle): string {
 }
 
 /**
- * Returns the caller with write access required. Closing a file needs only read access, but its
- * final changes need more.
+ * Returns the call's caller identity, marked as requiring write access. Closing a file needs only
+ * read access, but committing its final changes needs write access.
  */
 function writerOf({ options: { caller } }: ApiCall): Caller | undefined {
   return caller && { ...caller, needs: 'write' }

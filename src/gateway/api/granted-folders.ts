@@ -16,12 +16,15 @@ export interface FolderSurvey {
    * existing folder.
    */
   missing: string[]
-  /** Paths that can't be folders, because they are a file or symlink or lie below one. */
+  /**
+   * Paths that can't be created as folders, because the path or one of its ancestors is a file or
+   * symlink.
+   */
   blocked: string[]
 }
 
 /**
- * Finds out which of the paths are missing, and which are blocked by a file or symlink.
+ * Determines which paths are missing, and which are blocked by a file or symlink.
  *
  * @throws INVALID_ARGUMENT if a path is not a valid folder path
  */

@@ -47,8 +47,8 @@ interface MethodRecord<M extends DescMethod> {
    */
   readonly sources?: (request: Plain<M['input']>) => readonly string[]
   /**
-   * Whether the method changes everything below its paths without a commit that checks the caller's
-   * rights for each entry.
+   * Whether the method affects everything below its paths. Set this if no commit checks the
+   * caller's rights for each entry.
    */
   readonly isRecursive?: true
   /**
@@ -216,8 +216,8 @@ export class ApiMethod {
 }
 
 /**
- * Request fields that identify what a method changes, if that isn't a path. None of these names is
- * used for a secret.
+ * Names of the request fields that identify the resource that a method changes, if it isn't a path.
+ * None of these fields ever holds a secret.
  */
 const SUBJECT_FIELDS = ['name', 'node', 'peer', 'id', 'disk', 'cid', 'addr']
 

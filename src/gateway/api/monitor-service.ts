@@ -1,4 +1,4 @@
-/** API methods that provide a dashboard with a view of the whole cluster. */
+/** API methods that provide cluster-wide monitoring data for dashboards. */
 
 import { DpsError } from '../../base/index.js'
 import type { MonitorService } from '../../contract/index.js'

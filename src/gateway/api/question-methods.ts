@@ -1,6 +1,6 @@
 /**
- * The `DeviceService` methods with which a sync pair asks for confirmation of a mass change, and a
- * user answers for all computers.
+ * The `DeviceService` methods for confirming mass changes: a sync pair asks a question, and a user
+ * answers it once for all computers.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -25,7 +25,10 @@ type QuestionMethods = Pick<
   'askQuestion' | 'listQuestions' | 'answerQuestion' | 'readAnswers'
 >
 
-/** Maximum size, in bytes, of a question: enough for the fingerprints and a hundred long paths. */
+/**
+ * Maximum size, in bytes, of a request to confirm a mass change. This is enough for the
+ * fingerprints and a hundred long paths.
+ */
 const QUESTION_BYTES_MAX = 320 * KIB
 
 /**

@@ -82,8 +82,8 @@ export function s3Service(
 }
 
 /**
- * Rejects an S3 key whose path the user can't access. An unknown user is left for the commit to
- * report.
+ * Rejects an S3 key whose path the user can't access. Unknown users are not rejected here, because
+ * the commit reports them.
  *
  * @throws INVALID_ARGUMENT if the key could not access anything
  */

@@ -54,9 +54,7 @@ export function checkItems(message: Uint8Array, { itemsMax }: MethodSize): void 
   if (items > itemsMax) throw tooManyItems(itemsMax)
 }
 
-/**
- * The characters that can start an item in JSON. Counting them approximates the number of values.
- */
+/** Characters that can precede a value in JSON. Counting them approximates the number of values. */
 const JSON_MARKS = Buffer.from('{[,')
 const FIELDS_OF_ITEM = 10
 

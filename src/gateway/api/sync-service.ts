@@ -227,8 +227,9 @@ export async function appliedToWire(
 }
 
 /**
- * Returns a function that converts an item's error in the same way as the error of a whole call.
- * Results are cached, because all files of a write may share one error.
+ * Returns a function that converts the error of one batch item to its API message, with the same
+ * redaction and explanation as for a failed call. Results are cached, because all files of a write
+ * may share one error.
  */
 function failuresToWire(call: ApiCall) {
   const explained = new Map<DpsError, unknown>()

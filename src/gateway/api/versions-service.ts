@@ -69,7 +69,7 @@ export function versionsService(
       },
     },
     emptyTrash: {
-      // The handler applies further checks: only admins may drop files from sealed states, and
+      // The handler applies further checks: only admins may drop files from retained states, and
       // users limited to certain folders may empty the trash only under a quota.
       verb: 'write',
       paths: ({ path }) => [path || '/'],
@@ -98,7 +98,7 @@ export function versionsService(
         const keepsSealed = keepHistory || !mayForce
         if (dryRun) {
           const plan = { mayForce, ...(await past.planEmpty({ ...selection, keepsSealed })) }
-          // Hide the effect on sealed states from limited callers, because it depends on whether
+          // Hide the effect on retained states from limited callers, because it depends on whether
           // other folders have identical files.
           return isLimited ? plan : { ...plan, sealed: await past.sealedInTrash(selection) }
         }

@@ -1,13 +1,14 @@
 /**
- * Redacts errors for callers with limited rights, removing paths and numbers that they may not see.
+ * Redacts errors for callers with limited rights, removing paths and disk usage figures that they
+ * may not see.
  */
 import { DpsError, type ErrorCode } from '../../base/index.js'
 import { isAnonymous } from '../access/principal.js'
 import type { ApiCall } from './api-call.js'
 
 /**
- * Generic messages for guests. They replace messages that could mention the shared folder or one of
- * its ancestors.
+ * Generic error messages for guests of a share link. They replace messages that could mention the
+ * shared folder or one of its ancestors.
  */
 const FOR_GUESTS: Partial<Record<ErrorCode, string>> = {
   ABORTED: 'the file was changed in the meantime',

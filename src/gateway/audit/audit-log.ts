@@ -26,8 +26,8 @@ const REFUSED_BYTES_MAX = 8 * 1024 * 1024
 /** Time window within which identical denied requests are aggregated into a count. */
 const COUNTED_MS = 60_000
 /**
- * Maximum number of distinct denied requests to aggregate at a time. Additional ones are lumped
- * together without their sender.
+ * Maximum number of distinct denied requests to aggregate at a time. Beyond this, denied requests
+ * are counted together without recording their sender.
  */
 const ATTEMPTS_MAX = 1000
 const TEXT_CHARACTERS_MAX = 1024
@@ -47,8 +47,8 @@ export interface AuditedCall {
   code: 'OK' | ErrorCode
   requestId: string
   /**
-   * Set if the cluster's audit log records the same change. This entry is then listed only once the
-   * cluster's entry has been evicted.
+   * Id of the call in the cluster's audit log, if that log records the same change. In that case,
+   * this entry is listed only after the cluster's entry has been evicted.
    */
   callId?: string | undefined
 }
@@ -57,8 +57,8 @@ export interface AuditEntry extends AuditedCall {
   /** Time of the entry in microseconds since the epoch. It is unique on this node. */
   timeUs: number
   /**
-   * Number of additional identical requests that were denied, or of additional parts that a change
-   * had.
+   * For a denied request, the number of times it was repeated. For a change, the number of
+   * additional parts it had.
    */
   count?: number
   /**
@@ -103,7 +103,7 @@ export class AuditLog {
   readonly #changes: BoundedLog
   readonly #anonymous: BoundedLog
   readonly #refused: BoundedLog
-  /** Denied requests from the last minute, each with the number of times that it was repeated. */
+  /** Denied requests from the last minute, each with its repeat count. */
   readonly #attempts = new Map<string, { call: AuditedCall; untilMs: number; more: number }>()
   #lastUs = 0
 

@@ -19,13 +19,13 @@ export interface BoundedLogInit {
 
 const FILES = 8
 /**
- * Maximum number of characters waiting to be written. If the disk falls further behind, new lines
- * are dropped.
+ * Maximum number of characters queued for writing. If the disk falls further behind, new lines are
+ * dropped.
  */
 const WAITING_CHARACTERS_MAX = 4 * 1024 * 1024
 /**
- * Minimum interval between writes, because each write opens the file. A crash may lose the lines
- * from this interval.
+ * Minimum interval between writes. Lines are batched because each write reopens the file. A crash
+ * may lose the lines queued during this interval.
  */
 const PAUSE_MS = 100
 const NAME = /^\d{10}\.jsonl$/

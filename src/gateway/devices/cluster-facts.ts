@@ -61,8 +61,8 @@ export class ClusterFacts {
 }
 
 /**
- * Returns the TCP addresses, with the most widely reachable first, because an invitation can hold
- * only a few.
+ * Returns the TCP addresses, most widely reachable first. The order matters because an invitation
+ * can hold only a few.
  */
 function usableAddrs(addrs: readonly string[]): string[] {
   const plain = addrs.map((addr) => addr.replace(/\/p2p\/[^/]+$/, ''))

@@ -42,13 +42,13 @@ const HELLO_BYTES_MAX = 1024
 /** Timeout for receiving a device's request and committing it in the cluster. */
 const REQUEST_TIMEOUT_MS = 20_000
 /**
- * How long an invitation grants access to the relay. This must outlast the join, which consumes the
- * invitation.
+ * How long a device that has only an invitation may use the relay. This must outlast the join,
+ * which consumes the invitation.
  */
 const INVITED_MS = 60_000
 /**
- * Maximum number of sessions (one per process) for a device. A new session evicts the oldest, which
- * may be left over from another network.
+ * Maximum number of sessions per device (each process opens one). Beyond this, a new session evicts
+ * the oldest, which may be left over from a previous network.
  */
 const SESSIONS_MAX = 32
 /**

@@ -60,8 +60,8 @@ export class ResponseWriter {
   readonly #response: HttpResponse
   readonly #memory: CallMemory
   /**
-   * Whether a write callback means that the buffer is free. Other transports may report a write
-   * while its bytes are still queued.
+   * Whether a buffer can be reused once its write callback has run. False for transports that may
+   * report a write while its bytes are still queued.
    */
   readonly #ownsSocket: boolean
   #unsentBytes = 0

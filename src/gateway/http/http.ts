@@ -99,7 +99,10 @@ export function sendError(
  */
 export const SANDBOXED = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:"
 
-/** Headers that describe a file, and must be removed when an error is sent instead. */
+/**
+ * Response headers that describe a file. They must be removed when an error is sent instead of the
+ * file.
+ */
 const CONTENT_HEADERS = [
   'etag',
   'accept-ranges',

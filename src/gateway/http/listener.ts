@@ -95,7 +95,9 @@ export class ApiListener {
   /** Server that redirects plain HTTP requests to the same URL with HTTPS. */
   readonly #redirects: Server
   #tls: TlsServer | undefined
-  /** Continuations of the TLS handshakes in progress, keyed by remote address and port. */
+  /**
+   * Callbacks to run when each pending TLS handshake completes, keyed by remote address and port.
+   */
   readonly #securing = new Map<string, (socket: Socket) => void>()
   readonly #http2
   readonly #sockets = new Set<Socket>()
@@ -280,8 +282,8 @@ export class ApiListener {
   }
 
   /**
-   * Rebinds the listener to another address on the same port, keeping open connections. If this
-   * fails, it is no longer listening at all.
+   * Rebinds the listener to another address on the same port, without closing existing connections.
+   * If this fails, the listener is left unbound.
    */
   async moveTo(host: string): Promise<void> {
     // Close first, because Linux can't bind the wildcard address while a specific one is bound. Use
@@ -420,9 +422,9 @@ function redirectToTls(request: IncomingMessage, response: ServerResponse): void
 }
 
 /**
- * Works around missing backpressure in Node.js. It pauses a socket while a request's buffer is
- * full. But if the first bytes of the connection already filled that buffer, the socket starts
- * flowing after they were handled, and the whole body would be read into memory.
+ * Works around missing backpressure in Node.js. Node.js pauses a socket while a request's buffer is
+ * full, but if the connection's first bytes already fill that buffer, the socket resumes once they
+ * have been handled. The whole body would then be read into memory.
  */
 function keepPaused(socket: Socket): void {
   socket.on('resume', () => {

@@ -3,10 +3,7 @@
  * `application/octet-stream`, which browsers download.
  */
 
-/**
- * Media types by the ending of a file's name: the types that browsers can show. All other files are
- * `application/octet-stream`, which browsers save.
- */
+/** Space-separated file extensions for each media type that browsers can display. */
 const TYPES: Readonly<Record<string, string>> = {
   'application/pdf': 'pdf',
   'audio/aac': 'aac',

@@ -42,8 +42,8 @@ export class Senders {
   readonly #publicUrl: URL | undefined
   readonly #proxies: Networks
   /**
-   * Cached network lookups per socket. They are the most expensive step, and their result is the
-   * same for the whole connection.
+   * Cached address checks (trusted proxy, local machine) per socket. They are the most expensive
+   * step in identifying a sender, and their result is the same for the whole connection.
    */
   readonly #peers = new WeakMap<object, { peer: string; isTrusted: boolean; isHere: boolean }>()
   #hasWarned = false

@@ -9,7 +9,9 @@ const MAX_U16 = 0xffff
 const MAX_U32 = 0xffff_ffff
 /** Header flag that marks the file name as UTF-8. */
 const FLAG_UTF8 = 0x0800
-/** Header flag that says the checksum and sizes follow the file data, in a data descriptor. */
+/**
+ * Header flag indicating that the checksum and sizes follow the file data, in a data descriptor.
+ */
 const FLAG_DESCRIPTOR = 0x0008
 const MADE_ON_UNIX = 3 << 8
 const VERSION = 20

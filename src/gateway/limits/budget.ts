@@ -41,11 +41,14 @@ export function xmlBytes(bodyBytes: number): number {
  */
 export const STALL_MS = 15_000
 /**
- * How many idle timeouts one message may take to transfer. This allows an hour, or 4 MiB at 10
- * kbit/s.
+ * Maximum time that one message may take to transfer, as a multiple of the idle timeout. This
+ * allows an hour, or 4 MiB at 10 kbit/s.
  */
 export const SLOW_MESSAGE_FACTOR = 60
-/** Responses up to this size are not counted, because they cost no more than their connection. */
+/**
+ * Size, in bytes, up to which a response is not charged to the memory budget, because it costs no
+ * more than its connection.
+ */
 const SMALL_ANSWER_BYTES = 16 * KIB
 
 /**
@@ -112,7 +115,8 @@ export class MemoryBudget {
 }
 
 /**
- * The client of a call, with the operations needed to detect and end a stall that ties up memory.
+ * Handle to a call's client, used to detect and disconnect a stalled client that is tying up
+ * memory.
  */
 export interface AwaitedClient {
   /** Returns whether the call is blocked until the client sends or reads data. */
@@ -145,8 +149,8 @@ export class CallMemory {
   }
 
   /**
-   * Whether enough memory is free for responses to queue more than one buffer, which makes them
-   * faster.
+   * Whether enough memory is free to let a response queue more than one buffer, which improves
+   * throughput.
    */
   get hasPlenty(): boolean {
     const { answers } = this.#budget

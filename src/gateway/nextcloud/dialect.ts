@@ -47,10 +47,7 @@ interface Viewer extends Pick<DialectComponents, 'filePaths'> {
   setBackId: string
   /** Identifies the state of the drive. It changes when the drive is replaced or rolled back. */
   fingerprint: string
-  /**
-   * IDs of the entries that the caller has starred. They are only loaded if the request asks for
-   * them.
-   */
+  /** IDs of the entries that the caller has starred. Loaded only if the request asks for them. */
   favorites?: ReadonlySet<number>
 }
 

@@ -13,9 +13,7 @@ import { statOf } from '../webdav/request.js'
  */
 const CACHE_BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 100
-/**
- * Maximum number of entries in the same folder whose paths are cached after a search for a file.
- */
+/** Maximum number of sibling entries whose paths are also cached after a search finds a file. */
 const NEIGHBOURS_MAX = 10_000
 
 /**

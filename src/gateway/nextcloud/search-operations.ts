@@ -16,7 +16,8 @@ import type { FilePaths } from './file-ids.js'
 import { type Candidate, queryIn, type SearchQuery } from './search-query.js'
 
 /**
- * Maximum number of results that one scan returns. A scan keeps at most twice as many in memory.
+ * Maximum number of search results that one scan of the namespace returns. A scan keeps at most
+ * twice as many in memory.
  */
 const RESULTS_PER_SCAN = 4000
 

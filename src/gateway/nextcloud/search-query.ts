@@ -34,11 +34,11 @@ export interface SearchQuery {
   /** Orders the results. The order is total: two different entries never compare as equal. */
   compare(a: Candidate, b: Candidate): number
   limit: number
-  /** Set if the query only asks for the entry with this `oc:fileid`. */
+  /** The `oc:fileid` to look up. Set only if that is the query's sole condition. */
   fileId?: number
 }
 
-/** The information about the caller that is needed to evaluate a query. */
+/** Information about the caller that is needed to evaluate a query. */
 export interface Searcher {
   name: string
   favorites: ReadonlySet<number>

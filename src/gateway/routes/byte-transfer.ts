@@ -252,7 +252,7 @@ export function positionOf({ query }: HttpCall) {
 
 /**
  * Decodes a request body into upload parts, and transfers ownership of their buffers to the caller.
- * If the upload has a draft, iteration throws DEADLINE_EXCEEDED when the client is idle for too
+ * For a resumable (draft) upload, iteration throws DEADLINE_EXCEEDED if the client is idle for too
  * long.
  */
 export function partsOf(

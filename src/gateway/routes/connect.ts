@@ -29,7 +29,7 @@ export interface ConnectInit {
    * Time limit for receiving a small request message, and idle timeout while receiving a large one.
    */
   requestTimeoutMs: number
-  /** Global cap, in bytes, on the request size limit of each method. */
+  /** Upper bound, in bytes, on the size of a request, regardless of the method's own limit. */
   requestBytesMax: number
 }
 

@@ -4,7 +4,7 @@ import { checkLinkQuota, linkQuota } from '../../metadata/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { NamespaceFiles, UserControl } from '../services.js'
 
-/** Error codes which guarantee that a failed put has not created the file. */
+/** Error codes that guarantee a failed upload did not create the file. */
 const REFUSALS: ReadonlySet<string> = new Set([
   'ALREADY_EXISTS',
   'NOT_FOUND',

@@ -48,7 +48,7 @@ export interface GuestRoutesComponents {
   sendThumbnail: Route['handler']
 }
 
-/** Returns the routes with which guests list, unlock, download from and upload to a share link. */
+/** Returns the guest routes of a share link: listing, unlocking, downloading and uploading. */
 export function guestRoutes(components: GuestRoutesComponents): Route[] {
   const { principals, people, passwords, namespace, transfer } = components
   const files = new GuestFiles(components)

@@ -249,7 +249,7 @@ const PUT_PARAMETERS = [
   'draft',
   'kept',
 ]
-/** Query parameters that are allowed in a PUT with a draft, which may be a retry. */
+/** Query parameters allowed in a resumable (draft) PUT, which may be a retry. */
 const REPEATED_PARAMETERS = [...PUT_PARAMETERS, 'clusterId', 'index', 'epoch']
 
 function putOptions(query: URLSearchParams): PutOptions {

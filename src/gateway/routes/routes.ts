@@ -20,7 +20,7 @@ export interface Route {
    * client sends the body.
    */
   readonly asksForBody?: boolean
-  /** True if the handler reads a small body before it waits for anything. */
+  /** Whether the handler reads a small request body immediately, before awaiting anything else. */
   readonly readsBodyAtOnce?: boolean
   /**
    * Returns the memory, in bytes, needed to receive and process a body of at most `bodyBytes`. The
@@ -92,8 +92,8 @@ export interface ProtocolRoutes {
  */
 export class Routes {
   /**
-   * Every route that `find` can return, except those of the protocol. The non-interference test
-   * calls each of them.
+   * Every route that `find` can return, except the routes of the header-based protocol
+   * ({@link ProtocolRoutes}). The non-interference test calls each of them.
    */
   readonly all: readonly Route[]
   readonly #exact = new Map<string, Route[]>()

@@ -73,8 +73,8 @@ export function webAppRoute(
 }
 
 /**
- * Returns the route that tells the web app how to spell CLI commands for this node. It requires no
- * authentication, because the login page shows a command too.
+ * Returns the route that tells the web app which program name and flags to show in CLI commands for
+ * this node. It requires no authentication, because the login page shows a command too.
  */
 export function commandFormRoute(form = PLAIN_FORM): Route {
   return {
@@ -90,9 +90,7 @@ export function commandFormRoute(form = PLAIN_FORM): Route {
   }
 }
 
-/**
- * Removes local paths from a command form, because they may reveal the name of the machine's user.
- */
+/** Removes local paths from a command form, because they may reveal the user's account name. */
 function withoutPaths({ program, nodeFlag, executable }: CommandForm): CommandForm {
   const isGeneral = /^(npx dps-node|(node |\.\/)?bin[/\\]dps-node\.cjs)$/.test(program)
   return {

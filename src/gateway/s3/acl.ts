@@ -11,16 +11,16 @@ import { headerOf, type S3Request } from './request.js'
 export const PUBLIC_READ = 'public-read'
 
 /**
- * Checks whether the request's access key can write to all buckets and doesn't belong to a user.
- * Only the owner of a node can create such a key.
+ * Checks whether the request uses an admin key, meaning an access key that can write to all buckets
+ * and doesn't belong to a user. Only the owner of a node can create admin keys.
  */
 export function isAdmin({ call: { principal } }: S3Request): boolean {
   return principal.user === undefined && seesEverything(principal) && principal.verbs.has('write')
 }
 
 /**
- * Requires an access key that passes {@link isAdmin}. `what` names the action in the error message,
- * and `instead` is appended to it.
+ * Requires an admin key (see {@link isAdmin}). In the error message, `what` names the action and
+ * `instead` suggests an alternative.
  * @throws S3Error AccessDenied for any other key
  */
 export function checkAdmin(request: S3Request, what: string, instead = ''): void {

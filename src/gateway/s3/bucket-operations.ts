@@ -21,7 +21,7 @@ export function ownerOf({ signing }: S3Request): { ID: string; DisplayName: stri
 
 /**
  * Checks the request's expected-bucket-owner headers.
- * @throws S3Error if the client expects a different owner than {@link ownerOf} returns
+ * @throws S3Error if the expected owner differs from the one that {@link ownerOf} returns
  */
 export function checkOwner(request: S3Request): void {
   for (const name of ['x-amz-expected-bucket-owner', 'x-amz-source-expected-bucket-owner']) {

@@ -14,13 +14,14 @@ export interface ChunkSigning {
 
 const EMPTY_SHA256 = createHash('sha256').digest('hex')
 /**
- * Maximum length of a line between chunks, which holds a size, a signature or a trailing header.
+ * Maximum length, in bytes, of a line between chunks. These lines hold a size, a signature or a
+ * trailing header.
  */
 const LINE_BYTES_MAX = 4096
 /**
- * Minimum size of every signed chunk except the last, because each chunk costs two hashes and a
- * signature. Unlike on AWS, unsigned chunks may be smaller, since the SDK for JavaScript sends each
- * piece of a stream as it arrives.
+ * Minimum size, in bytes, of every signed chunk except the last, because each chunk costs two
+ * hashes and a signature. Unlike on AWS, unsigned chunks may be smaller, since the SDK for
+ * JavaScript sends each piece of a stream as it arrives.
  */
 const CHUNK_BYTES_MIN = 8192
 

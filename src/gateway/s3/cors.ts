@@ -1,6 +1,5 @@
 /**
- * CORS for buckets: the rules with which a bucket's owner controls which web pages may access its
- * objects.
+ * CORS for buckets: rules that let a bucket's owner control which web pages may access its objects.
  */
 import { DpsError } from '../../base/index.js'
 import type { BucketSettings } from '../../drive/index.js'

@@ -9,7 +9,10 @@ import { S3Error } from './errors.js'
 /** Maximum total size, in bytes, of the fields before the file. */
 const FIELDS_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 100
-/** Maximum number of bytes outside the file data that are read, both before and after the file. */
+/**
+ * Maximum number of bytes to read outside the file data. The limit applies separately before and
+ * after the file.
+ */
 const OTHER_BYTES_MAX = 2 * FIELDS_BYTES_MAX
 
 export interface FormStart {

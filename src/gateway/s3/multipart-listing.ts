@@ -44,8 +44,8 @@ export async function listParts(request: S3Request): Promise<void> {
 }
 
 /**
- * Implements ListMultipartUploads, which returns one page of a bucket's incomplete uploads. Public
- * access shows only uploads to keys that the bucket policy allows writing.
+ * Implements ListMultipartUploads, which returns one page of a bucket's incomplete uploads. A
+ * caller with public access sees only uploads to keys that the bucket policy makes writable.
  */
 export async function listMultipartUploads(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request

@@ -94,9 +94,9 @@ export async function uploadOf(request: S3Request): Promise<MultipartUpload> {
 }
 
 /**
- * Checks whether an anonymous client could have started this upload, meaning that it has no public
- * ACL, tags or lock. Public access is limited to such uploads, because anonymous parts would
- * otherwise inherit those settings.
+ * Checks whether an upload has no public ACL, tags or lock, so that an anonymous client could have
+ * started it. Public access is limited to these uploads, because anonymous parts would otherwise
+ * inherit those settings.
  */
 export function isPlain({ details: { publicMark, tags, lock } }: MultipartUpload): boolean {
   return publicMark === undefined && tags.size === 0 && !lock?.untilMs && !lock?.hasHold

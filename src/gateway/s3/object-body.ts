@@ -22,8 +22,8 @@ type Headers = Readonly<Record<string, string | string[] | undefined>>
 
 const SHA256 = /^[0-9a-f]{64}$/
 /**
- * The `x-amz-content-sha256` values that indicate a chunked body, and whether each is signed and
- * has a trailer.
+ * Maps the `x-amz-content-sha256` values that indicate a chunked body to whether that body is
+ * signed and has a trailer.
  */
 const STREAMING = {
   'STREAMING-AWS4-HMAC-SHA256-PAYLOAD': { isSigned: true, hasTrailer: false },

@@ -69,7 +69,7 @@ const IF_SIZE = 'x-amz-if-match-size'
 const IF_TIME = 'x-amz-if-match-last-modified-time'
 const CONDITIONS = ['if-match', 'if-none-match', IF_SIZE, IF_TIME]
 /**
- * Headers that change something about an object, and therefore allow it to be copied onto itself.
+ * Request headers that modify an object. Any of them makes it valid to copy an object onto itself.
  */
 const CHANGING = ['x-amz-object-lock-mode', 'x-amz-checksum-algorithm', STORAGE_CLASS, REDIRECT]
 /** Maximum size, in bytes, of an object that is uploaded in a single request. */
@@ -128,9 +128,9 @@ export function checkKey(key: string): void {
 }
 
 /**
- * Checks whether the key, interpreted as a path, resolves to something that is not inside its
- * bucket. A client that copies the bucket to a local folder would write such an object elsewhere.
- * The key `/` is allowed, because s3fs stores the bucket's attributes there.
+ * Checks whether the key, interpreted as a path, escapes its bucket. A client that copies the
+ * bucket to a local folder would write that object outside the folder. The key `/` is allowed,
+ * because s3fs stores the bucket's attributes there.
  */
 function isOutside(key: string): boolean {
   return key !== '/' && /^\.\.?(\/|$)/.test(posix.normalize(`./${key}`))
@@ -314,8 +314,8 @@ async function checkPublicRead(request: S3Request, object: StoredObject): Promis
 }
 
 /**
- * Parses a `Range` header the way S3 does. Returns undefined where S3 sends the whole object: for
- * multiple ranges, and for a suffix range of an empty object.
+ * Parses a `Range` header the way S3 does. Returns undefined in the cases where S3 sends the whole
+ * object: multiple ranges, and a suffix range of an empty object.
  */
 function rangesOf(header: string, sizeBytes: number): ReturnType<typeof parseRanges> {
   const isOne = /^bytes=\d*-\d*$/.test(header)
@@ -509,9 +509,9 @@ function copiedHeaders(
 }
 
 /**
- * Computes a new checksum for a copy if the request asks for one that the source doesn't have,
- * which requires reading the data once. Otherwise returns an empty object, so that the copy keeps
- * the source's checksum.
+ * Computes a new checksum for a copy if the request asks for a checksum that the source doesn't
+ * have. This reads the data once. Otherwise returns an empty object, so that the copy keeps the
+ * source's checksum.
  * @param open opens the source, which must not have changed since it was looked up
  */
 async function checksumOfCopy(

@@ -17,8 +17,8 @@ interface Part {
 }
 
 /**
- * Combines the checksums of the parts into a checksum of the object. Returns undefined if the
- * parts' checksums don't allow that.
+ * Combines the checksums of the parts into a checksum of the object. Returns undefined if they
+ * can't be combined.
  * @param isComposite whether to compute a checksum of the part checksums instead of the full data.
  *   For algorithms other than CRCs, this is the only option
  */

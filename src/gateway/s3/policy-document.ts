@@ -12,11 +12,11 @@ import {
 } from '../../metadata/index.js'
 import { S3Error } from './errors.js'
 
-/** Maximum size of a policy document, the same as on AWS. */
+/** Maximum size, in bytes, of a policy document. It matches the AWS limit. */
 const POLICY_BYTES_MAX = 20 * 1024
 /**
- * Maximum total size of all key patterns. A resource counts once for each action that it is
- * combined with.
+ * Maximum total size, in bytes, of all key patterns in a policy. A resource counts once for each
+ * action that it is combined with.
  */
 const PATTERNS_BYTES_MAX = 128 * 1024
 const ON_BUCKET: readonly PublicAction[] = [
@@ -85,8 +85,8 @@ export function grantsOfPolicy(text: string, bucket: string): PublicGrant[] {
 }
 
 /**
- * Checks whether a validation issue is an unknown field. These are reported first, because an
- * unsupported `NotPrincipal` explains more than the missing `Principal` does.
+ * Checks whether a validation issue is an unknown field. These are reported first, because
+ * "unsupported `NotPrincipal`" is more helpful than "missing `Principal`".
  */
 function isUnknownField({ code }: z.core.$ZodIssue): boolean {
   return code === 'unrecognized_keys'

@@ -10,8 +10,8 @@ import { readText, type S3Operation, type S3Request, sendEmpty, sendXml } from '
 
 const ON_POLICY = { on: 'bucket', selector: 'policy' } as const
 /**
- * Matches the grants that are written to the audit log. The other actions only accompany these, and
- * would make the log lines too long.
+ * Matches the grants that are written to the audit log. Grants of other actions are omitted,
+ * because they only accompany these and would make the log lines too long.
  */
 const AUDITED = /^(\w+Object|ListBucket) /
 

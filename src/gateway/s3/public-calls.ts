@@ -49,8 +49,8 @@ export interface Wanted extends Omit<PathUse, 'isScoped'> {
 /** Maximum number of changes per minute that one network address may make through public access. */
 const CHANGES_MAX = 1200
 /**
- * Maximum depth of the key of a public upload. In a bucket that is a folder, each level of a key
- * creates an entry.
+ * Maximum number of path segments in the key of a public upload. If the bucket is a folder, each
+ * segment creates an entry.
  */
 const KEY_LEVELS_MAX = 32
 const ADDRESSES_MAX = 10_000
@@ -143,8 +143,8 @@ export class PublicCalls {
   }
 
   /**
-   * Wraps the data of a public upload so that it throws as soon as this upload and the concurrent
-   * ones together exceed the available space. Other calls get `source` unchanged.
+   * Wraps the data of a public upload so that reading it throws as soon as all concurrent public
+   * uploads together exceed the available space. For other calls, returns `source` unchanged.
    */
   limitUpload(call: ApiCall, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     const upload = this.#running.get(call)?.upload

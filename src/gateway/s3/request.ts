@@ -20,8 +20,8 @@ import type { PublicCalls } from './public-calls.js'
 const NAMESPACE = 'http://s3.amazonaws.com/doc/2006-03-01/'
 const GRANTEE = '<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type='
 /**
- * Maximum size of an XML request body. It is enough to delete 1,000 objects with keys of maximum
- * length.
+ * Maximum size, in bytes, of an XML request body. This is enough to delete 1,000 objects with keys
+ * of maximum length.
  */
 const XML_BYTES_MAX = 4 * 1024 * 1024
 

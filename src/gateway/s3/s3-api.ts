@@ -93,8 +93,8 @@ export interface S3ApiInit extends VirtualHostsInit {
 }
 
 /**
- * Minimum length of a secret that is considered unguessable. The key in the settings may have a
- * shorter secret, which was probably chosen by hand.
+ * Minimum length, in characters, at which an S3 secret is considered unguessable. The access key in
+ * the settings may have a shorter secret, which was probably chosen by hand.
  */
 const UNGUESSABLE_CHARACTERS = 24
 

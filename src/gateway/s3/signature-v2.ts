@@ -15,8 +15,8 @@ export interface ClaimV2 {
   /** The signature in base64. */
   signature: string
   /**
-   * Expiry time of a presigned URL in seconds since the epoch, exactly as it was sent. Other
-   * requests don't have one.
+   * Expiry time of a presigned URL in seconds since the epoch, exactly as it was sent. Undefined
+   * for other requests.
    */
   expires?: string
 }

@@ -33,7 +33,9 @@ export interface Claim {
 export const ALGORITHM = 'AWS4-HMAC-SHA256'
 export const TIME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
 export const UNSIGNED = 'UNSIGNED-PAYLOAD'
-/** Matches a path that contains only characters that no client percent-encodes. */
+/**
+ * Matches a path that consists only of unreserved characters, which clients never percent-encode.
+ */
 const UNRESERVED = /^[\w/.~-]*$/
 /** Maximum allowed clock skew between a client and the cluster. */
 const SKEW_MS = 15 * 60_000

@@ -9,7 +9,7 @@ import { headerOf, type S3Request } from './request.js'
 
 export const STORAGE_CLASS = 'x-amz-storage-class'
 const STANDARD = 'STANDARD'
-/** Storage classes whose objects must be restored before they can be read on AWS. */
+/** Archive storage classes. On AWS, their objects must be restored before they can be read. */
 export const ARCHIVE_CLASSES = ['GLACIER', 'DEEP_ARCHIVE']
 const CLASSES = [
   STANDARD,

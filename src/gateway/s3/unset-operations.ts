@@ -1,14 +1,11 @@
-/**
- * Handles requests for bucket settings that are not supported here, by telling clients that they
- * are not set.
- */
+/** Handles requests for unsupported bucket settings by reporting that they are not configured. */
 import { bucketOf } from './bucket-operations.js'
 import { S3Error, type S3ErrorCode } from './errors.js'
 import type { S3Operation, S3Request } from './request.js'
 
 /**
- * For each setting: the operation, its query parameter, and the error with which S3 reports that it
- * is not set.
+ * The unsupported bucket settings. Each entry has the operation, its query parameter, and the error
+ * that S3 returns if the setting is not configured.
  */
 const UNSET: readonly [name: string, selector: string, error: S3ErrorCode][] = [
   ['GetBucketEncryption', 'encryption', 'ServerSideEncryptionConfigurationNotFoundError'],

@@ -37,8 +37,8 @@ interface Demand {
   /** The operations that support this feature. */
   operations?: readonly string[]
   /**
-   * Header values that are accepted by every operation, because they need no feature that is
-   * missing here.
+   * Header values that every operation accepts, because they don't depend on an unsupported
+   * feature.
    */
   values?: readonly string[]
   hint: string
@@ -110,8 +110,8 @@ const DEMANDS: readonly Demand[] = [
 ]
 
 /**
- * Matches the headers of all entries in `DEMANDS`. It is a fast path, since most requests have none
- * of them.
+ * Matches the headers of all entries in `DEMANDS`. Used as a fast path, since most requests have
+ * none of them.
  */
 const DEMANDING = new RegExp(DEMANDS.map(({ headers }) => headers.source).join('|'))
 

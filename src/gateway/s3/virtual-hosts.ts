@@ -1,7 +1,7 @@
 /**
  * Handles virtual-hosted-style URLs, which put the bucket in the host name:
- * `photos.s3.example.org/cat.jpg`. If such a request were read as path-style, it would change an
- * object in a different bucket. It is therefore rejected if its domain is not configured.
+ * `photos.s3.example.org/cat.jpg`. These requests are rejected if their domain is not configured,
+ * because treating them as path-style would change an object in a different bucket.
  */
 import { isIPv4 } from 'node:net'
 import { LRUCache } from 'lru-cache'

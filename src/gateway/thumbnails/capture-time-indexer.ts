@@ -17,10 +17,11 @@ import { isMediaName } from './media-file.js'
 import type { ThumbnailTable } from './picture-cache.js'
 
 /**
- * Cache key under which the indexer saves the feed position up to which all changes are indexed.
+ * Cache key for the indexer's progress: the change feed position up to which all changes are
+ * indexed.
  */
 const POSITION_KEY = '~indexed'
-/** Time for which changes are batched, so that one step handles many of them. */
+/** Delay before changes are indexed, so that one worker step handles many of them in a batch. */
 const DELAY_MS = 1_000
 const FOLLOW_RETRY_MS = 10_000
 const FULL_DISK_RETRY_MS = 600_000
@@ -29,11 +30,14 @@ const FULL_DISK_RETRY_MS = 600_000
  * by a rescan.
  */
 const WAITING_MAX = 10_000
-/** Maximum number of entries that one step processes. A step never covers more than one folder. */
+/**
+ * Maximum number of entries that one worker step processes. A step never covers more than one
+ * folder.
+ */
 const ENTRIES_PER_STEP = 64
 /**
- * Read limits for one step. The time is long enough for every file in the step to reach the
- * decoder's own timeout.
+ * Time budget and concurrency for reading files in one worker step. The budget is long enough for
+ * every file in the step to reach the decoder's own timeout.
  */
 const READING = { readingMs: 600_000, filesAtOnce: 4 }
 /**
@@ -202,7 +206,7 @@ export class CaptureTimeIndexer extends WorkerPart {
   }
 
   /**
-   * Yields the changed entries at a path in batches of one step each, followed by an empty batch.
+   * Yields the changed entries at a path, one batch per worker step, followed by an empty batch.
    */
   async *#entriesIn(
     path: string,
@@ -231,8 +235,8 @@ export class CaptureTimeIndexer extends WorkerPart {
 }
 
 /**
- * Ignores an error that means that the path has since been moved or removed, and rethrows any
- * other. The feed will report the new location.
+ * Ignores an error caused by the path having been moved or removed, and rethrows all other errors.
+ * The change feed will report the new location.
  */
 function ignoreIfGone(error: unknown): undefined {
   const isGone =

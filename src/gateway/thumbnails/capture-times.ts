@@ -10,7 +10,7 @@ import { PictureCache, type PictureCacheInit } from './picture-cache.js'
 
 /** Number of bytes at each end of an image that are searched for EXIF data. */
 const SEARCHED_BYTES = 256 * 1024
-/** Maximum size of an EXIF block, which is the size limit of a JPEG segment. */
+/** Maximum size, in bytes, of an EXIF block. It equals the size limit of a JPEG segment. */
 const BLOCK_BYTES_MAX = 64 * 1024
 const TIMEOUT_MS = 5_000
 const MEMORY_BYTES = 160 * 2 ** 20
@@ -49,8 +49,8 @@ export class CaptureTimes {
   readonly #cache: PictureCache
   readonly #decoders: DecoderFiles
   /**
-   * The decoder process. It is separate from the one for thumbnails, so that sorting a folder
-   * doesn't have to wait for them.
+   * The decoder process. It is separate from the thumbnail decoder, so that sorting a folder by
+   * capture time doesn't wait for thumbnails.
    */
   readonly #process: DecoderProcess
   readonly #parsing = new RoundRobinQueue()

@@ -19,13 +19,13 @@ import { type MediaFile, readRange } from './media-file.js'
 /** Idle time after which the process is terminated. Restarting it takes about a second. */
 const IDLE_MS = 10_000
 /**
- * Maximum resident memory of a process that is reused for another job. WebAssembly never releases
- * memory, so a larger process is replaced.
+ * Maximum resident memory, in bytes, at which a decoder process is still reused for another job.
+ * WebAssembly never releases memory, so a larger process is replaced.
  */
 export const KEPT_BYTES_MAX = 280 * 2 ** 20
 
 export interface DecoderRunOptions extends AbortOptions {
-  /** The process is killed if it uses more memory than this. */
+  /** Memory limit, in bytes. The process is killed if it exceeds the limit. */
   memoryBytes: number
   /** The file from which the job may request byte ranges. */
   file?: MediaFile

@@ -1,7 +1,7 @@
 /** The messages between the node and its decoder process. */
 import type { ByteRange } from '../http/ranges.js'
 
-/** A job that renders a JPEG that fits into a square of `side` pixels. */
+/** A job that renders a JPEG thumbnail of at most `side` by `side` pixels. */
 export interface ThumbnailJob {
   type: 'thumbnail'
   bytes: Uint8Array

@@ -1,4 +1,7 @@
-/** Looks up the capture times of files on the drive, and reads the ones that are not cached. */
+/**
+ * Looks up the capture times of files on the drive, reading them from the files if they are not
+ * cached.
+ */
 import { childController, DpsError, forEachConcurrently } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PathInfo } from '../../drive/index.js'

@@ -30,8 +30,8 @@ type Kind = keyof typeof BYTES_MAX
 
 const keyOf = (kind: string, cid: string) => (kind === 'thumbnail' ? cid : `${cid}/${kind}`)
 /**
- * Returns the key of an entry in the eviction queue of a kind. A record's place in the queue is the
- * total size of all records added before it.
+ * Returns the key of an entry in the eviction queue for one kind of record. A record's position in
+ * the queue is the total size of all records added before it.
  */
 const placeKey = (kind: Kind, place: number) => `~${kind}/${place.toString(16).padStart(14, '0')}`
 /** Returns the key under which the queue position for the next record is stored. */
@@ -72,8 +72,8 @@ export class PictureCache {
   readonly #init: PictureCacheInit
   readonly #adding = new SerialQueue()
   /**
-   * For each kind, a lower bound on the queue position of its oldest record. It saves eviction from
-   * skipping over deleted keys again.
+   * For each kind of record, a lower bound on the queue position of the oldest one. Eviction starts
+   * there, so that it doesn't rescan deleted keys.
    */
   readonly #firsts = { thumbnail: 0, preview: 0, taken: 0 }
   readonly #failures = new LRUCache<string, Uint8Array>({

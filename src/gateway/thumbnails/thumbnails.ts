@@ -79,11 +79,14 @@ export interface ThumbnailOptions extends AbortOptions {
    * order.
    */
   party?: string
-  /** Called if the only reason that there is no thumbnail is that this decoder is not installed. */
+  /**
+   * Called with the name of a missing decoder, if that is the only reason why there is no
+   * thumbnail.
+   */
   onMissing?(decoder: DecoderName): void
   /**
-   * Called and awaited if the thumbnail was not cached, so that the image has just been read.
-   * Errors from it are ignored.
+   * Called and awaited after a thumbnail has been generated rather than served from the cache,
+   * which means that the image has just been read. Its errors are ignored.
    */
   onMade?(): Promise<unknown>
 }

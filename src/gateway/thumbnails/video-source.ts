@@ -21,8 +21,8 @@ import { type MediaFile, readRange } from './media-file.js'
  */
 const READ_BYTES_MAX = 96 * 2 ** 20
 /**
- * Size of each read. ffmpeg requests the entire rest of the file and disconnects once it has
- * enough, so reading far ahead would be wasted.
+ * Size, in bytes, of each read. ffmpeg requests the entire rest of the file and disconnects once it
+ * has enough, so reading far ahead would be wasteful.
  */
 const PIECE_BYTES = 2 ** 20
 

@@ -43,8 +43,8 @@ const NODE_MS = 90 * DAY_MS
 /** How long before its expiry a certificate is renewed. */
 const RENEWAL_MS = 14 * DAY_MS
 /**
- * Maximum backdating when the time is uncertain. Apple's systems reject certificates that are valid
- * for more than 825 days.
+ * Maximum amount by which a certificate is backdated when the clocks disagree. Apple's systems
+ * reject certificates that are valid for more than 825 days.
  */
 const DOUBT_MS_MAX = 700 * DAY_MS
 /**
@@ -141,8 +141,8 @@ export class Certificates extends WorkerPart {
   }
 
   /**
-   * The authority's certificate in PEM, for users to install on their devices, and its fingerprint.
-   * Undefined if the user supplied a certificate.
+   * The certificate authority's PEM certificate, which users install on their devices, and its
+   * fingerprint. Undefined if the user supplied a certificate.
    */
   get authority(): { pem: string; fingerprint: string } | undefined {
     if (this.#authority === undefined) return undefined

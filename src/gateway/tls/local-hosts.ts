@@ -3,8 +3,8 @@ import { isIP } from 'node:net'
 import ipaddr from 'ipaddr.js'
 
 /**
- * Local domains that the authority may sign for. The restriction keeps a stolen key from
- * impersonating public websites.
+ * Local domains that the cluster's certificate authority may sign for. The restriction keeps a
+ * stolen key from being used to impersonate public websites.
  */
 export const LOCAL_DOMAINS = ['localhost', 'local', 'lan', 'home', 'internal', 'home.arpa']
 export const LOCAL_NETWORKS = [
@@ -20,8 +20,8 @@ export const LOCAL_NETWORKS = [
 ]
 
 /**
- * Returns whether the authority may sign for a host: a local IP address, or a name within a local
- * domain or one of `names`.
+ * Returns whether the certificate authority may sign for a host. The host must be a local IP
+ * address, or a name within a local domain or one of `names`.
  */
 export function isLocalHost(host: string, names: readonly string[]): boolean {
   if (isIp(host)) return LOCAL_NETWORKS.some((network) => isInNetwork(host, network))
@@ -35,7 +35,8 @@ function isInNetwork(address: string, network: string): boolean {
 }
 
 /**
- * Returns whether a host is an IP address without a zone id, which certificates can't represent.
+ * Returns whether a host is an IP address. Addresses with a zone id don't count, because
+ * certificates can't represent them.
  */
 export function isIp(host: string): boolean {
   return isIP(host) !== 0 && !host.includes('%')

@@ -27,7 +27,7 @@ export interface NodeCertificate {
   untilMs: number
 }
 
-/** Stores the node's certificate, private key and hosts, replacing any stored earlier. */
+/** Stores the node's certificate, private key and hosts, replacing the previous ones. */
 export function saveCertificate(table: CertificateTable, own: NodeCertificate): Promise<void> {
   const { cert, key, hosts } = own
   return table.put(KEY, Buffer.from(JSON.stringify({ cert, key, hosts })))
@@ -65,7 +65,8 @@ export async function loadCertificate(
 }
 
 /**
- * Returns whether a certificate issued for `signed` still covers a machine with these hosts.
+ * Returns whether a certificate issued for the hosts in `signed` still covers the machine's current
+ * `hosts`.
  *
  * The host names must match exactly. Addresses may disappear, and a new address matters only if it
  * is `required` or is in a new IPv6 subnet. Container networks and temporary IPv6 addresses (RFC

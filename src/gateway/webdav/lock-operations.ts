@@ -23,8 +23,8 @@ const TTL_MS = 10 * 60_000
 const NOTE_CHARACTERS_MAX = 2048
 
 /**
- * Handles LOCK. A request with a body acquires a lock, creating an empty file if the path doesn't
- * exist, and one without a body refreshes an existing lock.
+ * Handles LOCK. With a body, it acquires a lock and creates an empty file if the path doesn't
+ * exist. Without a body, it refreshes an existing lock.
  */
 export async function lock(request: DavRequest): Promise<void> {
   const { locks, call, path, http } = request

@@ -51,7 +51,8 @@ const XML_TYPE = 'application/xml; charset=utf-8'
 const WRITTEN_CHARACTERS = 64 * 1024
 
 /**
- * A check that throws if an entry must not be sent in its current state, which aborts the response.
+ * A callback that is run on each listed entry. It aborts the response by throwing if the entry must
+ * not be sent in its current state.
  */
 export type EntryCheck = (info: PathInfo) => void
 
@@ -193,8 +194,8 @@ interface Change {
 }
 
 /**
- * Serialises property updates. All properties of a resource share one attribute, so concurrent
- * updates would overwrite each other.
+ * Serialises property updates. All properties of a resource are stored in one extended attribute,
+ * so concurrent updates would overwrite each other.
  */
 const changing = new SerialQueue()
 

@@ -19,7 +19,7 @@ import { DavError } from './errors.js'
 import { parseDocument, type XmlName, type XmlNode } from './xml.js'
 
 export const PREFIX = '/dav'
-/** Maximum size of an XML request body, which is enough for a thousand property names. */
+/** Maximum size, in bytes, of an XML request body. This is enough for a thousand property names. */
 export const XML_BYTES_MAX = 256 * 1024
 
 export interface DavComponents {
@@ -66,7 +66,8 @@ export interface Dialect {
      */
     contentOf(property: XmlName, info: PathInfo): string | undefined
     /**
-     * Adds the information that is slow to read to an entry. It must be called before `contentOf`.
+     * Returns the entry with the information that is slow to read filled in. It must be called
+     * before `contentOf`.
      */
     complete(info: PathInfo, wanted: readonly XmlName[]): Promise<PathInfo>
     /**

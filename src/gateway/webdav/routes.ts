@@ -127,9 +127,9 @@ function destinationIn(http: HttpCall): string | undefined {
 }
 
 /**
- * Translates errors to WebDAV statuses: a lost race on a precondition becomes 412, and
- * RESOURCE_EXHAUSTED becomes 507. The latter means that the disks are full or an entry has too many
- * properties, because other limits reject a request before it gets here.
+ * Translates errors to WebDAV statuses. A precondition that no longer holds at commit time becomes
+ * 412. RESOURCE_EXHAUSTED becomes 507, because at this point it can only mean that the disks are
+ * full or an entry has too many properties; other limits reject a request earlier.
  */
 function explained(request: DavRequest, error: DpsError): DpsError {
   if (lostPreconditionRace(request, error))

@@ -17,7 +17,7 @@ export const RANGES_MAX = 64
 export const READ_BACK_MAX = 256
 const DRIVES_MAX = 256
 
-/** Result of checking one node's copies, as numbers of chunks. */
+/** Chunk counts from a check of one node's copies. */
 export interface CheckCounts {
   checked: number
   missing: number
@@ -98,7 +98,7 @@ export function encodeReadBack(cids: readonly CID[]): Uint8Array {
 }
 
 /**
- * Decodes the CIDs of a read-back request, which may list at most {@link READ_BACK_MAX} of them.
+ * Decodes the CIDs in a read-back request. A request may list at most {@link READ_BACK_MAX} CIDs.
  */
 export function decodeReadBack(bytes: Uint8Array): CID[] {
   const limits = { cids: READ_BACK_MAX }

@@ -82,14 +82,14 @@ const KEY = 'daily-check'
 const AFTER_KEY = 'daily-check-after'
 const LOOKUPS_KEY = 'daily-check-lookups'
 /**
- * Fraction of a full cycle's expected chunk lookups that one daily check performs.
- * `DAILY_CHUNKS_MIN` is the lower bound.
+ * Fraction of the chunk lookups expected for a full cycle that each daily check performs, subject
+ * to a minimum of `DAILY_CHUNKS_MIN` lookups.
  */
 const DAILY_SHARE = 1 / 30
 const DAILY_CHUNKS_MIN = 100_000
 /**
- * Catch-up rate for a cycle that needs more lookups than expected: each daily check performs at
- * least this fraction of the excess so far.
+ * Catch-up rate for when a cycle of daily checks takes more chunk lookups than expected. Each daily
+ * check performs at least this fraction of the excess lookups so far.
  */
 const OVERRUN_SHARE = 1 / 5
 const CHECK_TIMEOUT_MS = 10 * 60_000
@@ -183,8 +183,8 @@ export class CopiesCheck implements Part {
   }
 
   /**
-   * Asks the holders of the given files to read back their copies. Returns one result per file, as
-   * described in {@link proveCopies}.
+   * Asks the holders of the given files to read back and verify their copies. Returns one result
+   * per file, as described in {@link proveCopies}.
    */
   async readBack(
     files: readonly CID[],

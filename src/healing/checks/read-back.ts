@@ -42,16 +42,19 @@ interface Copy {
   slice: number | undefined
 }
 
-/** A file or one of its segments. Reading it takes one full copy or `needed` distinct slices. */
+/**
+ * A file or one of its segments. It is readable from one full copy or from `needed` distinct
+ * slices.
+ */
 interface Part {
   copies: Copy[]
   needed: number
 }
 
 /**
- * Returns, for each file, whether its holders have just read back enough data for it to survive the
- * loss of any single drive. A file is not read at all if its copies would be insufficient even when
- * intact. The result is always false for cold and unknown files.
+ * Has the holders of each file read back their copies, and returns whether the verified copies
+ * would survive the loss of any single physical drive. A file is not read at all if its copies
+ * would be insufficient even when intact. The result is always false for cold and unknown files.
  */
 export async function proveCopies(
   view: Getter,

@@ -12,15 +12,15 @@ export interface RefetchComponents {
   repairSlice(root: CID, options: AbortOptions): Promise<boolean>
   fetch(cid: CID, options: FetchOptions): Promise<void>
   /**
-   * Finds the members that have an object. Undefined if this node runs without a network, in which
-   * case a fetch never waits for peers anyway.
+   * Network used to find the members that have an object. Undefined if this node runs without a
+   * network, in which case a fetch never waits for peers anyway.
    */
   network: Pick<FilesNetwork, 'membersWith'> | undefined
   /** Returns whether any peer is connected, including peers outside the cluster. */
   hasPeers(): boolean
   /**
-   * Returns whether some member is not connected yet but is not considered offline either, as
-   * happens right after startup.
+   * Checks whether a member is still expected to connect, because it is neither connected nor
+   * considered offline. This is common right after startup.
    */
   expectsMember(): boolean
 }

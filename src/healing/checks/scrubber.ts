@@ -28,21 +28,21 @@ import type { Verifier, VerifyEvent } from './verifier.js'
 export interface ScrubberComponents extends WorkerComponents {
   store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'>
   verifier: Pick<Verifier, 'verify' | 'repairDamaged'>
-  /** Checks the chunks that were just read for garbage. */
+  /** Checks whether any of the given chunks, which the scrubber has just read, are garbage. */
   findGarbage?(digests: readonly Digest[]): Promise<void>
-  /** Recomputes the counters at the end of each pass. */
+  /** Recomputes the store's counters at the end of each scrub pass. */
   recount?(options: AbortOptions): Promise<void>
   /** Verifies the metadata at the end of a manual `run`. */
   checkMetadata?(options: AbortOptions): Promise<void>
-  /** Persists the progress of the current pass. */
+  /** Table in which the progress of the current scrub pass is persisted. */
   table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
 export interface ScrubberInit {
   /**
-   * Time in which a background pass reads every chunk once. If 0, chunks are only read by an
-   * explicit `run`.
+   * Duration, in milliseconds, of one background scrub pass over all chunks. If 0, chunks are read
+   * only by an explicit `run`.
    */
   periodMs: number
 }
@@ -51,14 +51,16 @@ export interface ScrubStatus {
   /** State of background scrubbing. `off` means that it is disabled in the settings. */
   state: 'on' | 'paused' | 'off'
   periodMs: number
-  /** Start time of the current pass, in milliseconds since the Unix epoch. */
+  /** Start time of the current scrub pass, in milliseconds since the Unix epoch. */
   startedMs: number
-  /** Completed fraction of the current pass, from 0 to 1. */
+  /** Completed fraction of the current scrub pass, from 0 to 1. */
   done: number
   checked: number
-  /** Number of corrupt chunks found in this pass. They may have been repaired since. */
+  /**
+   * Number of corrupt chunks found in the current scrub pass. They may have been repaired since.
+   */
   damaged: number
-  /** Time at which the last complete pass ended, or undefined if no pass has completed yet. */
+  /** Time at which the last complete scrub pass ended, or undefined if none has completed yet. */
   lastEndedMs: number | undefined
 }
 
@@ -73,18 +75,19 @@ interface Progress {
 }
 
 const KEY = 'scrub'
-/** Minimum number of bursts per pass, which matters only if the period is short. */
+/** Minimum number of read bursts per scrub pass. It matters only if the scrub period is short. */
 const BURSTS_MIN = 4
 /**
- * Delay before the first burst, so that scrubbing does not compete with the first requests after
- * startup.
+ * Delay before the scrubber's first burst of reads, so that it does not compete with the first
+ * requests after startup.
  */
 const FIRST_BURST_MS = 60_000
 const RETRY_MS = 10 * 60_000
-/** Number of bytes after which the worker pauses, so that user requests stay fast. */
+/** Number of bytes that the scrubber reads before it pauses, so that user requests stay fast. */
 const STEP_BYTES = 64 * 1024 * 1024
 /**
- * Number of chunks after which the worker pauses, even if they are too small to reach `STEP_BYTES`.
+ * Number of chunks that the scrubber reads before it pauses, even if they add up to less than
+ * `STEP_BYTES`.
  */
 const STEP_CHUNKS = 8192
 const SHARE = 0.1

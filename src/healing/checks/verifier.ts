@@ -73,10 +73,7 @@ export interface VerifierComponents {
   references: Pick<References, 'keptRoots' | 'keptAmong' | 'areReferenced' | 'settle' | 'arePublic'>
   /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
   refetch?(cid: CID, options: RefetchOptions): Promise<void>
-  /**
-   * Called with the roots that the cluster has placed on this node and that are still missing
-   * chunks after a repair.
-   */
+  /** Called with the roots placed on this node that are still missing chunks after a repair. */
   onLost?(roots: readonly CID[], options: AbortOptions): Promise<void>
   /**
    * Returns the paths in the cluster's namespace that refer to the given CIDs, keyed by formatted
@@ -123,8 +120,8 @@ const FILES_MAX = 10
  */
 const ROOTS_MAX = 3
 /**
- * Distance in the chunk log within which a file's root manifest is usually stored from its chunks.
- * It equals the size of an extent.
+ * Typical maximum distance, in bytes, between a file's chunks and its root manifest in the chunk
+ * log. It equals the size of an extent.
  */
 const NEAR_BYTES = 64 * 1024 * 1024
 const MISSING = 'it is not stored here'
@@ -141,7 +138,8 @@ interface Damage {
   roots: KeptRoot[]
   repaired: boolean
   /**
-   * Fetch attempts that have already failed, recorded so that the run does not wait for them again.
+   * Fetch attempts that have already failed, recorded so that this verification does not repeat
+   * them.
    */
   failed?: string[] | undefined
 }
@@ -192,8 +190,8 @@ export class Verifier {
   }
 
   /**
-   * Returns the roots that reference a chunk which an earlier read found to be corrupt. The result
-   * is cached, so all manifests are scanned only when another referenced chunk has become corrupt.
+   * Returns the roots that reference chunks known to be corrupt. The result is cached, so the
+   * manifests are scanned again only when another referenced chunk becomes corrupt.
    */
   async damagedRoots(options: AbortOptions = {}): Promise<CID[]> {
     const keys = (await this.#neededDamage(options)).map(({ digest }) => digestKey(digest))
@@ -217,8 +215,9 @@ export class Verifier {
   }
 
   /**
-   * Repairs the chunks that earlier reads found to be corrupt. It first searches for their files
-   * among those stored at about the same time, and scans all files only if that repair fails.
+   * Repairs the chunks that earlier reads found to be corrupt. To find the affected files, it first
+   * searches the files that were stored at about the same time, and scans all files only if that
+   * repair fails.
    */
   async repairDamaged(options: AbortOptions = {}): Promise<VerifySummary> {
     const { references } = this.#components
@@ -326,8 +325,7 @@ class VerifyRun {
 
   /**
    * Performs the verification and yields its events, ending with a summary.
-   * @param roots the roots to walk
-   * @default all kept roots
+   * @param roots the roots to walk. Defaults to all kept roots.
    */
   async *run(roots?: Roots, { withKnownDamage = true } = {}): AsyncGenerator<VerifyEvent> {
     if (this.#asked !== undefined) yield* this.#checkTree(this.#asked)

@@ -27,14 +27,14 @@ import type { PlanningInput } from './next-extents.js'
  */
 export const TOLERANCE = 0.1
 /**
- * Maximum number of bytes and of extents being moved at one time. Higher limits would slow down
- * user requests.
+ * Maximum number of bytes and maximum number of extents in transit at a time during rebalancing.
+ * Higher limits would slow down user requests.
  */
 const MOVING_BYTES_MAX = 256 * 1024 * 1024
 const MOVING_EXTENTS_MAX = 16
 /**
- * Number of emptiest nodes that are considered as destinations, which bounds the work in large
- * clusters.
+ * Maximum number of candidate destinations for a move, taken from the emptiest nodes. The limit
+ * bounds the planning work in large clusters.
  */
 const RECEIVERS_MAX = 32
 
@@ -77,8 +77,8 @@ export class Loads {
   }
 
   /**
-   * Returns the total number of bytes by which nodes exceed the average load plus half the
-   * tolerance.
+   * Returns the total number of excess bytes on overloaded nodes. A node is overloaded if its load
+   * exceeds the average by more than half of `tolerance`.
    */
   unbalancedBytes(tolerance: number): number {
     const open = [...this.#members.values()].filter(({ takes }) => takes)

@@ -33,7 +33,7 @@ export interface BalanceStatus {
   nodes: { peerId: string; load: number }[]
 }
 
-/** Load difference between nodes, as a fraction of capacity, at which a manual `run` stops. */
+/** Load difference between nodes, as a fraction of capacity, at which manual rebalancing stops. */
 const FINE_TOLERANCE = 0.02
 const LOOK_MS = 1_000
 /**

@@ -1,4 +1,4 @@
-/** Drains nodes, which moves all files that the cluster has placed on a node to other nodes. */
+/** Drains nodes. Draining a node moves all files that are placed on it to other nodes. */
 import { type AbortOptions, DpsError, delay, type MonotonicClock } from '../../base/index.js'
 import {
   type ClusterMembers,
@@ -24,8 +24,8 @@ export interface DrainProgress {
   /** True once the node no longer holds any of the cluster's files. */
   isEmpty: boolean
   /**
-   * Names of the vaults that are local folders on the node. Draining does not move them or their
-   * cold files.
+   * Names of the vaults that are local folders on the node. Draining moves neither these vaults nor
+   * the cold files in them.
    */
   folderVaults?: readonly string[]
   /** True if the node was already draining before this call. */

@@ -73,19 +73,20 @@ export type UnreadableContent = Pick<EndangeredFile, 'away'> & { error: DpsError
 export interface EndangeredInput {
   view: View
   /**
-   * View of the state that reflects which members are offline even while there is no leader.
+   * View of the replicated state that shows which members are offline, even while there is no
+   * leader.
    * @default view
    */
   observed?: Getter
   members: ReadonlyMap<string, CopyMember>
   /**
-   * Files that their last holder has reported as lost, even though the replicated state says that
-   * it has them.
+   * Files whose last holder has reported losing them, although the replicated state still lists
+   * that copy.
    */
   lost: readonly FileId[]
   rebuild?: UnfinishedRebuild | undefined
   /**
-   * Names of the members that have a damaged or missing disk. While there are any, files are
+   * Names of the members that have a damaged or missing disk. If the list is not empty, files are
    * reported as unavailable rather than lost.
    */
   withBadDisk?: readonly string[]

@@ -21,7 +21,7 @@ import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from 
 
 export interface FilesHealth {
   /**
-   * Number of node failures after which every file is still readable. -1 if some file is already
+   * Number of nodes that can fail without making any file unreadable, or -1 if a file is already
    * unreadable.
    */
   failuresTolerated: number
@@ -36,8 +36,8 @@ export interface FilesHealth {
    */
   survivesMachine?: boolean
   /**
-   * Human-readable summary, shown as the first line of `status`. It also takes into account the
-   * quorum that writes need.
+   * Human-readable summary, shown as the first line of `status`. Unlike `failuresTolerated`, it
+   * also considers the quorum needed for writes.
    */
   summary: string
   extents: number
@@ -72,7 +72,7 @@ export interface FilesHealth {
   /** Hint that tells the user how to complete an unfinished rebuild. */
   rebuildHint?: string
   /**
-   * Set if deleted files or earlier versions are unreadable. They are then excluded from
+   * Set if any deleted files or earlier versions are unreadable. Those files do not affect
    * `failuresTolerated`.
    */
   isPastUnreadable?: true
@@ -101,16 +101,16 @@ export interface HealthInput {
   /** True if some member has a damaged or missing disk. */
   hasBadDisk?: boolean
   /**
-   * The groups that contain only deleted files and earlier versions, even though their policies do
-   * not show this.
+   * Extent groups known to contain only deleted files and earlier versions, although their policies
+   * do not indicate this.
    */
   pastGroups?: ReadonlySet<object>
   rebuild?: UnfinishedRebuild | undefined
 }
 
 /**
- * Copy rate that is assumed until a real one has been measured. It is typical of an old disk or a
- * busy network.
+ * Copy rate, in bytes per second, that is assumed until the actual rate has been measured. It is
+ * typical of an old disk or a busy network.
  */
 const SLOW_BYTES_PER_SECOND = 20e6
 
@@ -141,7 +141,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const health = { extents: 0, underReplicated: 0, leftBytes: 0 }
   let waitMs = 0
   /**
-   * Extent groups that cannot get all their copies, with the number of nodes that each one needs.
+   * Extent groups that cannot reach their full number of copies, each with the number of nodes it
+   * needs.
    */
   const short: { group: Group; nodes: number }[] = []
   let lacksRoom = false

@@ -12,7 +12,7 @@ export interface NodeOverview {
   role: ClusterMember['role']
   kind: NodeKind
   /**
-   * Peer id of the host of a disk member's machine. Like `diskPath`, the folder of its disk, it is
+   * Peer id of the host node on the same machine. This field and `diskPath`, the disk's folder, are
    * set only for disk members.
    */
   machine?: string | undefined
@@ -31,8 +31,8 @@ export interface NodeOverview {
    */
   servedBytes: number | undefined
   /**
-   * Total number of file ranges for which the node has given storage proofs. Undefined until it has
-   * sent a report.
+   * Total number of byte ranges for which the node has provided storage proofs. Undefined until it
+   * has sent a report.
    */
   provenRanges: number | undefined
   /** Total size of the cluster's files that are placed on the node. */

@@ -14,8 +14,8 @@ export interface CopyMember {
   /** Failure domain of the member, as computed by `failureDomainsOf`. */
   zone: string
   /**
-   * Peer id of the host on this member's machine. Set for every member of a machine that has disk
-   * members.
+   * Peer id of the host node on this member's machine. Set only if the machine runs disk members,
+   * and then also for the host itself.
    */
   machine?: string
   /**
@@ -29,8 +29,8 @@ export interface CopyMember {
    */
   kind: NodeKind
   /**
-   * True if the member is responding to the leader, which means that other members can read its
-   * copies.
+   * True if the member is responding to the leader, and its copies are therefore available to other
+   * members.
    */
   answers: boolean
   /**
@@ -95,7 +95,7 @@ export function needsRepair({ state }: { state: string }): boolean {
 }
 
 /**
- * Returns the members whose copies count towards redundancy, which is all except the part-time
+ * Returns the members whose copies count towards redundancy, that is, all members except part-time
  * nodes.
  */
 export function countedMembers(members: ReadonlyMap<string, CopyMember>): Map<string, CopyMember> {

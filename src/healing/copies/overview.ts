@@ -38,22 +38,23 @@ const READ_KEY = 'extents-read'
  */
 const CHECK_FIRST_MS = 10 * 60_000
 /**
- * An index with up to this many extents is not saved, because reading the extents is as fast as
- * loading a saved index.
+ * Maximum number of extents for which the index is not saved to disk. Up to this size, rebuilding
+ * the index is as fast as loading it.
  */
 const UNSAVED_EXTENTS_MAX = 256
 /**
- * Bytes of index per page of ledger changes between two saves. A larger index is saved less often,
- * which keeps the amortized cost per change constant.
+ * Controls how often the extent index is saved: the interval between saves is one ledger page for
+ * every this many bytes of index. A larger index is thus saved less often, which keeps the
+ * amortized cost per change constant.
  */
 const BYTES_PER_PAGE = 32 * 1024
 /**
- * Lower and upper bounds on the number of ledger pages between two saves. The state retains 2,048
- * pages.
+ * Lower and upper bounds on the number of ledger pages between saves of the extent index. The
+ * replicated state retains 2,048 pages.
  */
 const PAGES_MIN = 8
 const PAGES_MAX = 1024
-/** Delay before saving, so that a burst of changes results in one write. */
+/** Delay before the extent index is saved, so that a burst of changes results in one write. */
 const SAVE_DELAY_MS = 2_000
 
 /**
@@ -68,8 +69,8 @@ export class ExtentOverview extends WorkerPart implements Part {
   /** The replacement index while it is being loaded. It also receives state updates. */
   #loading: ExtentIndex | undefined
   /**
-   * Number of times that the whole state has been replaced, which is used to discard a load that
-   * has become stale.
+   * Number of times the whole replicated state has been replaced. Used to discard an index that
+   * became stale while it was loading.
    */
   #replacements = 0
   /** Ledger page that ends with the latest extent change applied to the index. */

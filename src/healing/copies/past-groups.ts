@@ -31,7 +31,10 @@ interface Finding {
   isOnlyPast: boolean
   /** Number of extents in the group when it was examined. */
   extents: number
-  /** Keys of the records that the result depends on. A change to any of them invalidates it. */
+  /**
+   * Keys of the records that `isOnlyPast` depends on. A change to any of these records invalidates
+   * the finding.
+   */
   keys: Set<KeyText>
 }
 
@@ -54,8 +57,8 @@ export class HistoryOnlyGroups {
   }
 
   /**
-   * Returns the given groups that are known to contain no current files, and starts examining the
-   * unknown ones in the background.
+   * Filters the given extent groups down to those known to contain no current files. Groups that
+   * have not been examined yet are examined in the background.
    */
   among(groups: readonly ExtentGroup[]): Set<ExtentGroup> {
     const asked = new Set(groups)

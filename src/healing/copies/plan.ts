@@ -23,7 +23,7 @@ export interface CopiesInput extends SparesInput {
 }
 
 /**
- * Returns the number of node failures after which an extent is still readable, or -1 if it is
+ * Returns the number of nodes that can fail without making an extent unreadable, or -1 if it is
  * already unreadable.
  */
 export function failuresToleratedBy(

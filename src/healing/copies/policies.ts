@@ -58,8 +58,8 @@ export interface PolicyInfo extends Policy {
   /** Total size of the additional files that the nodes can store under this policy. */
   usableBytes: number
   /**
-   * Whether more than `usableBytes` currently fits, because files with this policy move to the
-   * overflow vault. The additional amount is unknown.
+   * True if more than `usableBytes` can currently be stored, because files with this policy can
+   * move to the overflow vault. The additional capacity is unknown.
    */
   overflows: boolean
 }
@@ -208,7 +208,7 @@ export class Policies {
   }
 
   /**
-   * Checks that the additional space which the files need under the new policy is available. With
+   * Throws if there is not enough free space to store the files under the new policy. If there is
    * an overflow vault, only files that must stay on the nodes have to fit.
    */
   #checkRoom(view: View, place: Place, policy: PolicyInfo): void {

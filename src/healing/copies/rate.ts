@@ -7,8 +7,8 @@ const AVERAGE_MS = 60_000
 /** Minimum measuring time before a rate is reported, because shorter samples are unreliable. */
 const ENOUGH_MS = 2_000
 /**
- * Minimum number of bytes before a rate is reported. A few small files only show how little there
- * was to copy, not how fast copying is.
+ * Minimum number of bytes that must be copied before a rate is reported. A few small files would
+ * say little about the actual throughput.
  */
 const ENOUGH_BYTES = 1024 * 1024
 

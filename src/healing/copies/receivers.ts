@@ -11,8 +11,8 @@ import type { CopyMember } from './members.js'
 const PENDING_BYTES_MAX = 512 * 1024 * 1024
 const PENDING_EXTENTS_MAX = 256
 /**
- * Free space that a node keeps for writing slices. It is the smaller of this many bytes and
- * `HEADROOM_SHARE` of the node's capacity.
+ * Free space, in bytes, that a node reserves for writing erasure-coded slices. The reserve is
+ * capped at `HEADROOM_SHARE` of the node's capacity.
  */
 const HEADROOM_BYTES = 2 ** 30
 const HEADROOM_SHARE = 0.1

@@ -59,8 +59,8 @@ export interface CopiesServiceComponents {
   records(): readonly NodeRecord[]
   reportOf(peerId: string): NodeReport | undefined
   /**
-   * Returns whether this node is restoring files after a rebuild. This is asked directly because
-   * the node's last report may predate the rebuild.
+   * Checks whether this node is restoring files after a rebuild. The node's last report cannot be
+   * used for this, because it may predate the rebuild.
    */
   isRestoring(): boolean
   /** Requests fresh reports from the members that have reported losses. */
@@ -71,8 +71,8 @@ export interface CopiesServiceComponents {
 export interface EndangeredPage {
   files: EndangeredFile[]
   /**
-   * Number of additional files that each member has lost, anywhere in the namespace, beyond those
-   * it could list in its report.
+   * For each member, the number of lost files that did not fit in its report. These files may be
+   * anywhere in the namespace.
    */
   unlisted: { node: string; files: number }[]
 }
@@ -289,7 +289,7 @@ export class CopiesService {
   }
 
   /**
-   * Returns the number of node failures after which the given file is still readable, or -1 if it
+   * Returns the number of nodes that can fail without making the given file unreadable, or -1 if it
    * is already unreadable. Returns undefined if the file is not in any extent, for example because
    * the cluster doesn't have it.
    */

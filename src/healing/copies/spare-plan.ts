@@ -19,10 +19,11 @@ export interface SparesInput {
 
 export interface SpareTaker {
   peerId: string
-  /** True if the spare has enough free space for everything that it is missing. */
+  /** True if the spare has enough free space for all the extents it is missing. */
   takesAll: boolean
   /**
-   * Bytes still available on the spare, after the extents that it already has or is due to fetch.
+   * Number of bytes still available on the spare, allowing for the extents it already has or is due
+   * to fetch.
    */
   roomBytes: number
 }
@@ -49,7 +50,7 @@ export function bytesMissingOn(groups: readonly ExtentGroup[], peerId: string): 
   return sizeOf(groups.filter((each) => !isCompleteOn(each, peerId)))
 }
 
-/** Returns the spares that can accept new extents, the most complete one first. */
+/** Returns the spares that can accept new extents, ordered from most to least complete. */
 export function spareTakers(
   groups: readonly ExtentGroup[],
   members: SparesInput['members'],

@@ -63,21 +63,21 @@ export interface SparesComponents extends WorkerComponents {
 /** Minimum feature level that supports the `noteSpareCopy` command. */
 const LEVEL = 2
 /**
- * Key prefixes whose changes make a spare refresh its completeness timestamp. Writing the timestamp
- * touches none of them.
+ * Prefixes of the state keys whose changes make a spare refresh its completeness timestamp. The
+ * timestamp itself is not stored under any of them.
  */
 const CONTENT_PREFIXES = [PREFIX.entries, PREFIX.extents, PREFIX.users, PREFIX.tokens]
 const CHECK_MS = 1_000
 /** Minimum interval between two updates of the completeness timestamp. */
 const NOTE_MS = 3_000
 /**
- * Maximum number of missing extents that a spare tracks. If more are missing, it catches up before
- * it takes a timestamp.
+ * Maximum number of missing extents that a spare tracks. A spare that is missing more extents
+ * catches up before it takes a completeness timestamp.
  */
 const AWAITED_MAX = 1024
 /**
- * Time after which an online but incomplete spare is reported by what it is missing, rather than by
- * when it was last complete.
+ * How long an online spare may be incomplete before its status shows the missing data instead of
+ * the time it was last complete.
  */
 const BEHIND_MS = 60_000
 /** Maximum fraction of time spent on counting missing files, which requires reading all entries. */
@@ -95,7 +95,10 @@ export class Spares extends WorkerPart implements Part {
   #hasChanged = true
   #hasLoss = false
   #nextNoteMs = 0
-  /** The timestamp to record once this node has all the listed extents. */
+  /**
+   * The pending completeness timestamp, which is recorded once this node has all the listed
+   * extents.
+   */
   #awaited: { atMs: number; extents: ExtentNumber[] } | undefined
   /**
    * Cached number of missing files per spare, with the number of bytes that were missing at the
@@ -205,8 +208,9 @@ export class Spares extends WorkerPart implements Part {
   }
 
   /**
-   * Returns a hint to make spares full-time if the drive has at least three machines but would
-   * still stop when one of them fails. Otherwise returns an empty string.
+   * Returns a hint that suggests making spares full-time nodes, or an empty string if it does not
+   * apply. It applies if the drive has at least three machines but would still stop when one of
+   * them fails.
    */
   suggestion(): string {
     const members = this.#components.records().filter(({ state }) => state !== 'removed')

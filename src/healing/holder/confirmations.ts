@@ -38,8 +38,8 @@ export interface ConfirmationsComponents {
 }
 
 /**
- * Approximate maximum number of bytes that one call of `send` reads. It then returns, so that its
- * progress is recorded and fetches can run.
+ * Approximate limit on the bytes read by one call to `send`. At the limit, the call returns, so
+ * that its progress is recorded and fetches can run.
  */
 const READ_BYTES_MAX = 2 ** 30
 
@@ -53,9 +53,9 @@ export class Confirmations {
   /** Extents that may be complete now and need to be checked. */
   readonly #extents = new Set<ExtentNumber>()
   /**
-   * Extents that were incomplete at their last check, each mapped to the missing object that will
-   * be fetched last. Because a check reads all objects of the extent, the next check waits for that
-   * object.
+   * Maps each extent that was incomplete at its last check to the last missing object in fetch
+   * order. The extent is not checked again until that object arrives, because a check reads all of
+   * its objects.
    */
   readonly #lacking = new Map<ExtentNumber, FileId>()
   #isFirst = true
@@ -226,8 +226,8 @@ function ownOf(record: ExtentRecord, peerId: string, fileId: Uint8Array): Holder
 }
 
 /**
- * Checks whether this confirmation would allow another member to delete its copy. If so, the index
- * is not sufficient proof and the chunks have to be read.
+ * Checks whether confirming an extent would allow another member to delete its copy. If so, the
+ * chunks must be read first, because their presence in the chunk index is not sufficient proof.
  */
 function releasesCopy(view: View, { holders }: ExtentRecord): boolean {
   return holders.some(

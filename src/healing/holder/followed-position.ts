@@ -19,22 +19,22 @@ import {
 
 const KEY = 'position'
 /**
- * Number of ledger pages after which the position is saved even if their changes affected only
- * other nodes.
+ * Number of ledger pages after which the ledger position is saved, even if the changes in them
+ * affected only other nodes.
  */
 const UNSAVED_PAGES_MAX = 16
 
 interface Saved {
-  /** Position before which all changes have been processed. */
+  /** Ledger position before which all changes have been processed. */
   followed?: LedgerPosition
   /**
-   * Position of the latest change that may have caused an object to be dropped. A state that has
-   * not reached this position may still place such an object on this node.
+   * Ledger position of the latest change that may have caused an object to be dropped. A replicated
+   * state that has not reached this position may still place the dropped object on this node.
    */
   seen?: LedgerPosition
   /**
-   * Set instead of both positions when the state was rolled back, until the placements have been
-   * compared with it.
+   * True if the replicated state was rolled back and the placements have not been compared with it
+   * yet. In that case, `followed` and `seen` are unset.
    */
   isAhead?: boolean
 }
@@ -54,7 +54,9 @@ export class FollowedPosition {
    * state was replaced.
    */
   #followed: LedgerPage | undefined
-  /** The holds that keep the position from advancing, oldest first. */
+  /**
+   * Active holds (see {@link hold}), which keep the ledger position from advancing, oldest first.
+   */
   readonly #holds = new Set<Hold>()
   #saved: Saved | undefined
 
@@ -62,7 +64,10 @@ export class FollowedPosition {
     this.#table = table
   }
 
-  /** Whether the position has fallen so far behind that a step should run just to save it. */
+  /**
+   * Whether the ledger position has fallen so far behind that a sync step should run just to save
+   * it.
+   */
   get isBehind(): boolean {
     const since = this.#followed?.number ?? Number.POSITIVE_INFINITY
     return (this.#heard?.number ?? 0) - since >= UNSAVED_PAGES_MAX
@@ -159,8 +164,8 @@ export class FollowedPosition {
   }
 
   /**
-   * Saves the position without syncing it to disk. Errors are ignored, because they only make the
-   * next startup read more.
+   * Saves the ledger position without an fsync. Errors are ignored, because a failed save only
+   * means that the next startup reads more changes.
    */
   async save(): Promise<void> {
     const [oldest] = this.#holds

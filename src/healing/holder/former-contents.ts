@@ -47,7 +47,8 @@ export async function claimFormerContents(
 }
 
 /**
- * Makes this node a holder of the given objects, which it has on disk, if they have too few copies.
+ * Registers this node as a holder of any of the given objects that have too few copies. The objects
+ * must already be on this node's disk.
  */
 export async function claimContents(
   metadata: Pick<MetadataClient, 'execute'>,
@@ -64,7 +65,7 @@ export async function claimContents(
 }
 
 /**
- * Claims those of the given objects that the cluster knows and that are complete on this node.
+ * Claims each of the given objects that is known to the cluster and complete on this node.
  * @returns the objects that the current cluster manages from now on
  */
 async function claim(
@@ -94,8 +95,8 @@ async function claim(
 }
 
 /**
- * Checks whether an object is a slice whose holder has not fetched it yet. This node keeps such a
- * slice.
+ * Checks whether an object is a slice that its assigned holder has not fetched yet, in which case
+ * this node must keep it.
  */
 function isAwaitedSlice(view: View, { bytes }: CID): boolean {
   const extent = extentWith(view, bytes)

@@ -357,7 +357,7 @@ function markOf(clusterId: string, { id, slice }: SliceName): NewChunk {
   return { digest: sha256(bytes), kind: 'chunk', bytes }
 }
 
-/** Checks whether an extent contains all blocks of the given object and nothing else. */
+/** Checks whether an extent consists of exactly the blocks of the given object. */
 async function isAllOf(
   extent: SlicedExtent,
   cid: CID,
@@ -378,7 +378,7 @@ async function isAllOf(
   }
 }
 
-/** Checks whether the cluster lists a file that is neither on a node nor in a vault. */
+/** Checks whether a file is known to the cluster but is stored neither on a node nor in a vault. */
 function isMissing(view: View, { bytes }: CID): boolean {
   const content = contentOf(view, bytes)
   return content !== undefined && content.vault === undefined && copiesCount(view, bytes) === 0

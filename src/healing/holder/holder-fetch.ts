@@ -78,8 +78,8 @@ const CONTENTS_AT_ONCE = 8
  */
 const LOOKUPS_AT_ONCE = 64
 /**
- * Memory budget for large files, as a number of 4 MiB slabs. The pool is separate so that user
- * downloads never wait for it.
+ * Memory budget for fetching large files, as a number of 4 MiB slabs. This worker has its own pool,
+ * so that it never delays user downloads.
  */
 const SLABS = 6
 /**
@@ -95,8 +95,8 @@ const CONFIRM_AGAIN_MS = 1_000
 /** Interval between checks for corrupt chunks and for extents that have become complete. */
 const CHECK_MS = 60_000
 /**
- * Maximum number of objects whose failed fetches are remembered. Any others are retried at every
- * step, without backoff.
+ * Maximum number of objects whose failed fetches are remembered. Objects beyond this limit are
+ * retried on every worker step, without backoff.
  */
 const FAILURES_MAX = 10_000
 
@@ -126,8 +126,8 @@ export interface HolderFetchComponents {
 /** Maximum number of incomplete files that are reported individually. */
 const NAMED_MAX = 3
 /**
- * Maximum number of files in a namespace for which paths are looked up. In a larger one, incomplete
- * files are reported by CID, because finding a path reads all entries.
+ * Maximum namespace size, in files, for which the paths of incomplete files are looked up. Above
+ * it, they are reported by CID, because finding a path requires reading all entries.
  */
 const SEARCHED_FILES_MAX = 20_000
 
@@ -145,7 +145,7 @@ interface Failure extends Incomplete {
   /** True if the paths were not looked up because the namespace is too large. */
   isUnsearched?: boolean
   attempts: number
-  /** Monotonic time of the next retry. The retry comes earlier if a member connects. */
+  /** Monotonic time of the next retry. The fetch is retried earlier if a member connects. */
   againAtMs: number
 }
 
@@ -231,8 +231,8 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * Sets the listener that is called when no member has had a replacement for a corrupt chunk for a
-   * minute. It is called at most once per chunk.
+   * Sets the listener that is called, at most once per chunk, when a corrupt chunk has been
+   * unavailable from all members for a minute.
    */
   onUnreplaced(listener: () => void): void {
     this.#onUnreplaced = listener
@@ -334,8 +334,8 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * Retries the failed objects whose records have changed. Such an object may have been stored
-   * again on another node, which will not keep its chunks for long.
+   * Retries the failed fetches of objects whose records have changed. The object may have been
+   * stored again on another node, which will not keep its chunks for long.
    */
   #retryChanged(keys: readonly KeyText[]): void {
     for (const key of keys) {
@@ -471,8 +471,8 @@ export class HolderFetch implements Part {
   }
 
   /**
-   * Reconstructs a slice that no node can send. Returns false if that fails or the object is not a
-   * slice.
+   * Reconstructs a slice that cannot be fetched from any node. Returns false if reconstruction
+   * fails or the object is not a slice.
    */
   async #rebuild(cid: CID, { view, lease, signal }: Page): Promise<boolean> {
     try {
@@ -590,9 +590,9 @@ function sourcesOf(view: View, { bytes }: CID, members: string[]): string[] {
 }
 
 /**
- * Wraps the store so that each put pauses while user requests are slow. The worker stores each
- * piece before fetching more, so this throttles all of its work. The puts don't wait for a vault to
- * free up space, because the worker's lease would protect the data that has moved there.
+ * Wraps the store so that each put pauses while user requests are slow. This throttles the whole
+ * worker, because it stores each piece before fetching more. The puts don't wait for offloading to
+ * free up space, because the worker's lease would keep the offloaded data from being collected.
  */
 function restingStore({
   store,

@@ -95,8 +95,8 @@ interface SavedScan {
   /** Time of the scan, in milliseconds since the Unix epoch. */
   atMs: number
   /**
-   * Log position of the state when the scan started. `id` and `version` are those of the folder at
-   * that time, or 0 if it did not exist.
+   * Log position at which the scan started. The fields `id` and `version` describe the folder at
+   * that position, and are 0 if it did not exist.
    */
   position: EpochPosition
   id: number
@@ -120,17 +120,22 @@ const FILES_AT_ONCE = 8
 const STALL_MS = 15_000
 const LEASE_TTL_MS = 3600_000
 const RETRY_MS = 30_000
-/** Delay after a change, so that several changes are processed together. */
+/**
+ * Delay before a change to a kept folder is processed, so that several changes are handled
+ * together.
+ */
 const QUIET_MS = 200
 /** Maximum fraction of time spent on full scans. Between them, only changed paths are checked. */
 const SHARE = 0.01
-/** Total number of files up to which the kept folders are fully rescanned after every change. */
+/**
+ * Maximum total number of files for which the kept folders are fully rescanned after every change.
+ */
 const SMALL_FILES_MAX = 2_000
 /** Number of changed paths above which a full scan replaces the incremental update. */
 const CHANGED_MAX = 10_000
 /**
- * Delay before a full scan of saved folders that have changed, so that the scan does not slow down
- * startup.
+ * Delay before the full scan of folders that have changed since their saved scan, so that it does
+ * not slow down startup.
  */
 const LOOK_FIRST_MS = 10 * 60_000
 /** Age after which a saved scan is repeated as a check, even if the folder has not changed. */
@@ -155,10 +160,11 @@ export class KeptFolders implements Part {
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
   #waiting: (() => void)[] = []
-  /** Paths that have changed since the last step. */
+  /** Paths that have changed since the worker last ran. */
   #changed = new Set<string>()
   /**
-   * True if changes may have been missed because they happened before the feed was being followed.
+   * True if changes may have been missed because they happened before this service subscribed to
+   * the change feed.
    */
   #hasGap = true
   /**
@@ -192,8 +198,8 @@ export class KeptFolders implements Part {
   }
 
   /**
-   * Starts the change feed and the worker. It is called only once a folder is kept, so nothing runs
-   * on other nodes.
+   * Starts following the change feed and starts the worker. It is not called until a folder is
+   * kept, so nodes without kept folders do no background work.
    */
   #begin(lookAtMs = 0): void {
     this.#following ??= this.#follow(this.#stopping.signal).catch((err) => {
@@ -491,8 +497,8 @@ export class KeptFolders implements Part {
   }
 
   /**
-   * Saves the results of a full scan. Errors are ignored, because they only make the next startup
-   * read more.
+   * Saves the results of a full scan. Errors are ignored, because a failed save only means more
+   * reading at the next startup.
    */
   async #saveLooks(looks: ReadonlyMap<string, SavedScan>): Promise<void> {
     const save = async () => {
@@ -583,8 +589,8 @@ function lookOf(value: Uint8Array): SavedScan | undefined {
 }
 
 /**
- * Returns the entry at a path, or undefined if it was deleted or renamed. If something appears at
- * the path again, it will be kept.
+ * Returns the entry at a path, or undefined if it was deleted or renamed. The path remains kept, in
+ * case an entry appears there again.
  */
 function entryAt(view: View, path: string): EntryInfo | undefined {
   try {

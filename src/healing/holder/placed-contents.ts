@@ -87,9 +87,9 @@ export class PlacedContents {
   }
 
   /**
-   * Notifies the listeners about complete objects that were already placed on this node. An object
-   * can be placed again, for example when this node stores identical data, and the cluster then
-   * waits for another confirmation.
+   * Notifies the listeners about complete objects that were already placed on this node. This is
+   * needed because an object can be placed again, for example when this node stores identical data,
+   * and the cluster then waits for another confirmation.
    */
   async #report(view: View, cids: readonly CID[]): Promise<void> {
     const isIncomplete = await this.#components.references.incomplete.includes(cids)
@@ -143,8 +143,8 @@ export class PlacedContents {
 
   /**
    * Records placements with the given visibility. Public objects are announced once they are
-   * complete, regardless of which node stored them. Objects that have become private are no longer
-   * announced.
+   * complete, regardless of which node stored them. Announcements stop for objects that have become
+   * private.
    */
   async #recordAs(
     cids: readonly CID[],

@@ -1,7 +1,7 @@
 /**
  * Checks all placements on this node a few at a time, much as the scrubber checks chunks. It finds
- * inconsistencies that following the changes cannot: a row that the node's database has lost, or a
- * stale row left behind by a crash.
+ * inconsistencies that incremental updates cannot detect, such as a row that the node's database
+ * has lost, or a stale row left behind by a crash.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, type Table, yieldEvery } from '../../base/index.js'
@@ -16,7 +16,10 @@ import {
 } from '../../metadata/index.js'
 import type { References } from '../../store/index.js'
 
-/** Number of objects checked per call in each of the three lists. */
+/**
+ * Number of objects checked per call in each of the three lists (extents, placements and incomplete
+ * objects).
+ */
 const PAGE = 256
 /**
  * Number of objects checked before yielding to the event loop. Each may need a blocking disk read.
@@ -46,7 +49,9 @@ interface Cursors {
 export class PlacementCheck {
   readonly #components: PlacementCheckComponents
   readonly #peerId: string
-  /** Cursors from the last call as JSON, kept even if they could not be saved. */
+  /**
+   * The JSON-encoded cursors from the last call, kept in memory even if they could not be saved.
+   */
   #text: string | undefined
 
   constructor(components: PlacementCheckComponents, peerId: string) {

@@ -61,13 +61,13 @@ import { PlacementCheck } from './placement-check.js'
 /** Maximum number of objects recorded in one synced write. */
 const BATCH = 512
 /**
- * Delay for batching changes, skipped if a caller is waiting for them. Leases protect the affected
- * chunks in the meantime.
+ * Delay for batching placement changes, which is skipped if a caller is waiting for them. Leases
+ * protect the affected chunks in the meantime.
  */
 const GATHER_MS = 100
 /**
- * Number of changes per step at which they count as a stream. Each step ends with a synced write,
- * so during a stream the batching delay doubles, up to `GATHER_MS_MAX`.
+ * Minimum number of changes per sync step that counts as a continuous stream. During a stream, the
+ * batching delay doubles up to `GATHER_MS_MAX`, because each step ends with a synced write.
  */
 const STREAM_CHANGES = 4
 const GATHER_MS_MAX = 800
@@ -76,14 +76,14 @@ const RETRY_MS_MAX = 10_000
 /** Interval at which a running import is polled for completion. */
 const IMPORT_POLL_MS = 500
 /**
- * Number of background check steps each time the disks wake up. At this rate, a round over a
- * million files takes ten days.
+ * Number of batches that the background placement check processes each time the disks wake up. At
+ * this rate, checking a million files takes ten days.
  */
 const CHECK_STEPS = 100
 const CHECK_SHARE = 0.05
 /**
- * Number of objects up to which the first step of the background check runs during startup, because
- * it costs almost nothing.
+ * Maximum number of objects in the cluster for which the first batch of the background check runs
+ * during startup. At this size, it costs almost nothing.
  */
 const CHECKED_AT_START_MAX = 100
 /** Delay before the background check begins, so that it does not slow down startup. */
@@ -94,8 +94,8 @@ export interface PlacementSyncComponents extends PlacedContentsComponents {
   references: PlacedContentsComponents['references'] &
     Pick<References, 'placed' | 'placedBy' | 'setPlacedBy' | 'releaseFormer' | 'keepEverything'>
   /**
-   * Persists how far the state has been followed and checked. It must be in the same database as
-   * the references.
+   * Table that persists the progress of placement sync and of the background check. It must be in
+   * the same database as the references.
    */
   table: Pick<Table, 'get' | 'put' | 'del'>
   /**
@@ -137,7 +137,10 @@ export class PlacementSync implements Part, LocalPlacements {
   readonly #changes: PlacementChanges
   readonly #position: FollowedPosition
   readonly #check: PlacementCheck
-  /** True if changes to the state may have been missed, so that a comparison is needed. */
+  /**
+   * True if changes to the replicated state may have been missed, in which case the disk must be
+   * compared with it.
+   */
   #compare = true
   #allowFreeing: (() => void) | undefined
   #ended: EndedWrite[] = []
@@ -155,11 +158,11 @@ export class PlacementSync implements Part, LocalPlacements {
    * been looked up.
    */
   #oldTransactions: number[] | undefined
-  /** True while a step is processing work that it has already taken from the fields above. */
+  /** True while a sync step is processing work that it has already removed from the queues. */
   #busy = true
   /**
-   * Number of steps started so far. `#followedStep` is the number of the last step that processed
-   * all changes.
+   * Number of sync steps started so far. `#followedStep` is the number of the last step that
+   * processed all changes.
    */
   #steps = 0
   #followedStep = 0
@@ -200,8 +203,8 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * True until the disk has been compared with the state, after startup or after joining a new
-   * cluster.
+   * True after startup or after joining a new cluster, until the disk has been compared with the
+   * replicated state.
    */
   get isComparing(): boolean {
     return !this.#lazy && this.#allowFreeing !== undefined
@@ -236,14 +239,14 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Resolves once a put may open a transaction without it being mistaken for one left by an earlier
-   * process.
+   * Resolves once it is safe for a put to open a transaction. Before that, the transaction could be
+   * mistaken for one left open by an earlier process.
    */
   ready(options: AbortOptions = {}): Promise<void> {
     return this.#until(() => this.#oldTransactions !== undefined, options)
   }
 
-  /** Resolves once this node keeps exactly the objects that the state places on it. */
+  /** Resolves once the local placements match the placements in the replicated state. */
   settled(options: AbortOptions = {}): Promise<void> {
     return this.#until(() => this.#isIdle(), options)
   }
@@ -312,8 +315,8 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Queues complete objects to be recorded as by {@link place}, shortly and in one batch with
-   * others.
+   * Like {@link place}, but queues the complete objects so that they are recorded shortly
+   * afterwards, batched with others.
    */
   placeSoon(cids: readonly CID[], lease: Lease, index: number): void {
     if (cids.length === 0) return
@@ -323,8 +326,8 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Releases the lease of a finished write as soon as its committed objects are protected without
-   * it.
+   * Releases the lease of a finished write as soon as its committed objects no longer depend on the
+   * lease for protection.
    *
    * @param transaction the write's transaction, which is closed first
    */
@@ -458,7 +461,10 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#oldTransactions = []
   }
 
-  /** Catches up with the changes that were made while the state was not being followed. */
+  /**
+   * Catches up with the changes that were made while this service was not following the replicated
+   * state.
+   */
   async #catchUp(options: { signal: AbortSignal }): Promise<void> {
     const { metadata, references } = this.#components
     // The flag is reset before the state is read, so that a later replacement triggers another
@@ -547,9 +553,9 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Records that all current placements were made by this cluster. If this node was a member before
-   * and left, the placements that it kept from that time are released, because the cluster manages
-   * them again.
+   * Records that all current placements belong to this cluster. If this node is rejoining the
+   * cluster, the placements left over from its earlier membership are released, because the cluster
+   * manages them again.
    */
   async #adoptPlacements(view: View, clusterId: string, options: AbortOptions): Promise<void> {
     const { references } = this.#components
@@ -625,9 +631,10 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Drops the given objects, except those that a fresh linearizable read still places on this node.
+   * Removes the local placements of the given objects, unless a fresh linearizable read shows that
+   * they are still placed on this node.
    *
-   * @param options.keeps retains their chunks, in the same way as those from a former cluster
+   * @param options.keeps retains their chunks, as if they had been placed by a former cluster
    */
   async #drop(
     cids: readonly CID[],

@@ -11,7 +11,10 @@ import { type ExtentNumber, extentsPlacedOn, type View } from '../../metadata/in
 import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 
-/** Maximum number of extents per check. The manifests of their slices have to be read from disk. */
+/**
+ * Maximum number of extents per check. The limit exists because the manifests of their slices have
+ * to be read from disk.
+ */
 const EXTENTS_MAX = 1_000
 
 export interface SliceCheckComponents {

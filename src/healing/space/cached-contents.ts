@@ -47,19 +47,17 @@ export interface CachedContentsComponents {
 /** Tests a chunk for some property, for example whether it belongs to the cache. */
 export type ChunkPredicate = (chunk: ChunkInfo) => boolean
 
-/**
- * Key of the row that holds the store's sequence number at the time when record keeping started.
- */
+/** Key of the row that holds the store's sequence number from when cache tracking started. */
 const SINCE = 'since'
 /**
- * Key prefixes, each followed by a CID. In both kinds of row, the value is 1 if the object belongs
- * to the cluster and 0 otherwise.
+ * Key prefixes for the rows of cached objects and pending objects. Each prefix is followed by a
+ * CID. The row's value is 1 if the object belongs to the cluster, and 0 otherwise.
  */
 const CONTENT = 'content '
 const PENDING = 'pending '
 /**
- * How long an object counts as being fetched. It stays pending for at least half this time after
- * the last call of `note`, because its chunks arrive later.
+ * How long an object is assumed to be still being fetched after it was recorded. It stays pending
+ * for at least half this time after the last call to `note`, because its chunks arrive later.
  */
 const ACTIVE_MS = 2 * 60_000
 const PAGE_ROWS = 256
@@ -74,7 +72,7 @@ export class CachedContents implements Part {
   #since = 0
   /** Time at which each object that is being fetched was recorded, keyed by CID, oldest first. */
   readonly #active = new Map<string, number>()
-  /** False while the table lists no objects, which is usual on a node that stores all files. */
+  /** False if no cached objects are recorded, which is usual on a node that stores all files. */
   #hasAny = false
   /** Queue for looking up the objects that the cluster has deleted. */
   readonly #deletions = new SerialQueue()
@@ -85,7 +83,7 @@ export class CachedContents implements Part {
   }
 
   /**
-   * Subscribes to shares and deletions, and loads the sequence number at which record keeping
+   * Subscribes to shares and deletions, and loads the sequence number at which cache tracking
    * started.
    */
   async start(): Promise<void> {
@@ -167,10 +165,7 @@ export class CachedContents implements Part {
     return view !== undefined && contentOf(view, cid.bytes) !== undefined
   }
 
-  /**
-   * Returns a predicate that tests whether a chunk that has not been sorted into a group yet
-   * belongs to the cache.
-   */
+  /** Returns a predicate that tests whether an unclassified chunk belongs to the cache. */
   async find(options: AbortOptions = {}): Promise<ChunkPredicate> {
     const found = new Set<number>()
     for await (const rows of this.#rows(PENDING, options)) {
@@ -181,8 +176,8 @@ export class CachedContents implements Part {
   }
 
   /**
-   * Passes to `apply` the blocks of all pending objects that are no longer being fetched or that
-   * the cluster has deleted. Those objects are then no longer pending.
+   * Calls `apply` with the blocks of all pending objects that have finished fetching or that the
+   * cluster has deleted, and then clears their pending state.
    */
   async takeChanges(
     apply: (digests: AsyncIterable<Digest>, isCached: boolean) => Promise<void>,
@@ -209,8 +204,8 @@ export class CachedContents implements Part {
   }
 
   /**
-   * Lists the blocks of the cached objects whose roots are among the given chunks, as far as their
-   * manifests are stored.
+   * Lists the blocks of the cached objects whose roots are among the given chunks. Blocks below a
+   * missing manifest are omitted.
    */
   async *blocksBelow(chunks: readonly ChunkInfo[], options: AbortOptions): AsyncGenerator<Digest> {
     const manifests = chunks.filter(({ kind }) => kind === 'manifest')
@@ -264,8 +259,8 @@ export class CachedContents implements Part {
   }
 
   /**
-   * Returns a predicate that tests whether a chunk belongs to any of the given objects, as far as
-   * their manifests are stored.
+   * Returns a predicate that tests whether a chunk belongs to any of the given objects. Chunks
+   * below a missing manifest do not match.
    */
   async chunksOf(
     cids: AsyncIterable<CID> | Iterable<CID>,
@@ -277,7 +272,7 @@ export class CachedContents implements Part {
   }
 
   /**
-   * Lists the blocks of the given objects, as far as their manifests are stored. Blocks already in
+   * Lists the blocks of the given objects, omitting any below a missing manifest. Blocks already in
    * `found` are skipped, and new ones are added to it.
    */
   async *#blocks(
@@ -311,8 +306,8 @@ function rangeOf(prefix: string): { gte: string; lt: string } {
 }
 
 /**
- * Shortens a digest to six bytes to save memory. A collision only means that a garbage chunk is
- * kept as long as the cache.
+ * Shortens a digest to six bytes to save memory. A collision only causes a garbage chunk to be
+ * treated as cached.
  */
 function prefixOf(digest: Digest): number {
   return Buffer.from(digest.buffer, digest.byteOffset, 6).readUIntBE(0, 6)

@@ -56,8 +56,8 @@ import {
 /**
  * An event emitted during garbage collection. In progress events, `checked` and `total` are numbers
  * of chunks, and `total` is only an upper bound until the end. In the summary, `chunks` and `bytes`
- * are what was freed, or would be in a dry run, and `reclaimedBytes` is the space returned to the
- * file system.
+ * count the data that was freed (or would be, in a dry run), and `reclaimedBytes` is the space
+ * returned to the file system.
  */
 export type CollectEvent =
   | { type: 'progress'; checked: number; total: number }
@@ -121,8 +121,8 @@ export interface CollectorComponents extends GarbageComponents {
    */
   check?: (options: AbortOptions) => Promise<void>
   /**
-   * Returns a counter that changes whenever there may be new garbage, which brings the next
-   * background run forward.
+   * Returns a counter that changes whenever there may be new garbage. A change causes the next
+   * background collection to run sooner.
    */
   changes?: () => number
   /**
@@ -134,16 +134,19 @@ export interface CollectorComponents extends GarbageComponents {
   /** Returns true if this node is almost out of space, in which case it keeps no cache. */
   isNearlyFull?: () => boolean
   /**
-   * Returns true if files are streaming through this disk to a vault, so that their garbage would
-   * soon fill it.
+   * Returns true if files are passing through this disk on their way to a vault, and the garbage
+   * they leave behind would soon fill it.
    */
   isShort?: () => boolean
   /**
-   * Returns true while a purge is unfinished. Every collection then erases what it frees, because
-   * it may be purged data.
+   * Returns true while a purge is unfinished. During that time, every collection erases the chunks
+   * it frees, because they may contain purged data.
    */
   isPurging?: (options: AbortOptions) => Promise<boolean>
-  /** Called with the chunks that were probably freed. Errors are only logged. */
+  /**
+   * Called after each batch of deletions with the candidate chunks, which have probably been freed.
+   * Errors are only logged.
+   */
   onFreed?: (cids: readonly CID[]) => Promise<void>
 }
 
@@ -163,31 +166,31 @@ export interface CollectOptions extends AbortOptions {
 
 export interface CollectorInit {
   /**
-   * Maximum interval between background runs. If 0, garbage is collected only on demand.
+   * Maximum interval between background collections. If 0, garbage is collected only on demand.
    * @default 0
    */
   intervalMs?: number
   /**
-   * Maximum size of the cache that background runs retain in case it is read again. The newest
-   * chunks are retained. 0 means a tenth of the disk.
+   * Maximum amount of cached data, in bytes, that background collections retain. The newest chunks
+   * are retained. 0 means a tenth of the disk.
    * @default 0
    */
   cacheBytesMax?: number
 }
 
 const CACHE_SHARE = 10
-/** Maximum interval between background runs on a nearly full disk. */
+/** Maximum interval between background collections on a nearly full disk. */
 const FULL_INTERVAL_MS = 60_000
-/** Interval between background runs while files are changing. */
+/** Interval between background collections while files are changing. */
 const CHANGED_INTERVAL_MS = 5 * 60_000
 /**
- * Interval at which the worker checks whether a run is due. It is also the interval between runs
- * while files are changing on a nearly full disk.
+ * Interval at which the worker checks whether a collection is due. It is also the interval between
+ * collections while files are changing on a nearly full disk.
  */
 const LOOK_MS = 5_000
 /** Time without any change after which a burst of changes is considered over. */
 const QUIET_MS = 10_000
-/** Maximum fraction of time spent on runs that start ahead of the regular interval. */
+/** Maximum fraction of time spent on collections that start ahead of the regular interval. */
 const SHARE = 0.02
 const SHARE_IF_FULL = 0.2
 /**
@@ -196,13 +199,13 @@ const SHARE_IF_FULL = 0.2
  */
 const PRESSED_SETTLE_MS = 3_000
 /**
- * Fraction of the disk that is enough to reclaim while a write is waiting. Once it is reached,
- * little further data is copied.
+ * Target for the space to reclaim while a write is waiting, as a fraction of the disk. Once the
+ * target is reached, reclamation copies little additional data.
  */
 const ENOUGH_SHARE = 1 / 16
 /**
- * Operations whose chunks may be freed early, because the only consequence is that they have to
- * redo some work.
+ * Purposes of the leases whose chunks may be freed early. The only consequence is that these
+ * operations have to redo some work.
  */
 const RESUMABLE = ['get', 'publish']
 const PROGRESS_EVERY_CHUNKS = 4096
@@ -232,7 +235,7 @@ export class Collector implements Part {
    */
   #halted: DpsError | undefined
   #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
-  /** Timing and conditions of the last background run. */
+  /** Timing and conditions of the last background collection. */
   #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
 
   constructor(components: CollectorComponents, init: CollectorInit = {}) {
@@ -268,8 +271,8 @@ export class Collector implements Part {
   }
 
   /**
-   * Schedules a background run within seconds that also drops the cache. Call it when a write has
-   * been rejected for lack of space.
+   * Schedules a background collection that starts within seconds and also drops the cache. Call it
+   * when a write has been rejected for lack of space.
    */
   collectSoon(): void {
     // Without background runs, nothing would ever clear the flag.
@@ -278,7 +281,7 @@ export class Collector implements Part {
 
   /**
    * Frees garbage and the cache immediately for a write that is waiting for space. Does nothing if
-   * background runs are disabled.
+   * background collection is disabled.
    *
    * @returns the number of bytes freed
    * @throws UNAVAILABLE if nothing may be freed yet
@@ -296,7 +299,10 @@ export class Collector implements Part {
     return Math.max(freed.bytes, freed.reclaimedBytes)
   }
 
-  /** Returns the reason why garbage collection has halted, or an empty list. */
+  /**
+   * Returns a list containing the error that halted garbage collection, or an empty list if it has
+   * not halted.
+   */
   problems(): DpsError[] {
     return this.#halted === undefined ? [] : [this.#halted]
   }
@@ -334,8 +340,8 @@ export class Collector implements Part {
   }
 
   /**
-   * Returns true once after each burst of changes. Writing the leases, reference counts and groups
-   * at that point avoids waking the disk for them later.
+   * Returns true once after each burst of changes. The caller then writes the leases, reference
+   * counts and chunk groups, which avoids waking the disk for them later.
    */
   #haveChangesEnded(changes: number): boolean {
     const nowMs = this.#clock.monotonicMs()
@@ -467,9 +473,9 @@ export class Collector implements Part {
   }
 
   /**
-   * Deletes the chunks that the search nominates, and then reclaims their space.
-   * @param options.mustReclaim reclaims space even if nothing was freed, because an earlier run may
-   *   have been interrupted before that step
+   * Deletes the chunks that the garbage search nominates, and then reclaims their space.
+   * @param options.mustReclaim reclaims space even if nothing was freed, because an earlier
+   *   collection may have been interrupted before that step
    */
   async #free(
     search: GarbageSearch,
@@ -612,8 +618,8 @@ export class Collector implements Part {
   }
 
   /**
-   * Returns the quarantined chunks that nothing needs. They are not in the index, so they don't
-   * belong to any group.
+   * Returns the quarantined chunks that are no longer needed. They are not in the chunk index, so
+   * the regular garbage search does not find them.
    */
   async #quarantined(search: GarbageSearch, signal: AbortSignal): Promise<ChunkInfo[]> {
     const damaged: ChunkInfo[] = []

@@ -1,6 +1,6 @@
 /**
- * Sorts unreferenced chunks into groups by the reason why they are still stored, and finds those
- * that can be freed.
+ * Classifies unreferenced chunks into groups (garbage, cache, leased, last copies) according to why
+ * they are still stored, and finds the chunks that can be freed.
  */
 import { type AbortOptions, batches, DiskFullError } from '../../base/index.js'
 import { type Digest, digestKey } from '../../content/index.js'
@@ -30,7 +30,7 @@ export interface GarbageComponents {
     | 'arePublic'
   >
   /**
-   * Identifies the unreferenced chunks that background runs may keep as cache.
+   * Identifies the unreferenced chunks that background collections may keep as cache.
    * @default all unreferenced chunks
    */
   cache?: Pick<CachedContents, 'find' | 'takeChanges' | 'blocksBelow' | 'forget'>
@@ -51,7 +51,8 @@ export interface GarbageSearchInit extends AbortOptions {
    */
   keepsCache?: boolean
   /**
-   * If true, sorting does not stop early on a full disk.
+   * If true, all chunks are classified even on a full disk, where classification normally stops
+   * early.
    * @default false
    */
   sortsAll?: boolean
@@ -71,38 +72,38 @@ type Free = (chunks: UnreferencedChunk[]) => Promise<void>
 const GARBAGE = 'garbage'
 const CACHE = 'cache'
 /**
- * Prefix of the group for leased chunks, followed by the lease id. The group is sorted again when
- * that lease ends.
+ * Name prefix for groups of leased chunks, followed by the lease id. The chunks are reclassified
+ * when that lease ends.
  */
 const LEASE = 'lease '
 /**
- * Prefix of the group for last copies, followed by a fingerprint of the unreadable files. The group
- * is sorted again when that set of files changes.
+ * Name prefix for the group of last copies, followed by a fingerprint of the unreadable files. The
+ * chunks are reclassified when that set of files changes.
  */
 const LAST_COPIES = 'last '
 /** Number of chunks freed per batch. The store waits for its disks after each batch. */
 const FREED_TOGETHER = 8192
 /**
- * Number of garbage chunks at which sorting stops on a full disk, because each sorted chunk takes
- * about 100 bytes in `meta/`.
+ * Number of garbage chunks at which classification stops on a full disk, because each classified
+ * chunk takes about 100 bytes in `meta/`.
  */
 const FULL_GARBAGE_CHUNKS_MAX = 32_768
 
-/** A single pass over the unreferenced chunks. Only one may run at a time. */
+/** A single search for garbage among the unreferenced chunks. Only one search may run at a time. */
 export class GarbageSearch {
   readonly #components: GarbageComponents
   readonly #init: GarbageSearchInit
   readonly #options: AbortOptions
   /**
-   * This lookup and the next two are expensive, so they are computed lazily when a chunk first
-   * needs them.
+   * Cached predicate for cache membership. Like `#unreadable` and `#isLast`, it is expensive and is
+   * therefore computed on first use.
    */
   #isCached: Promise<ChunkPredicate> | undefined
   #unreadable: ReturnType<LastCopies['find']> | undefined
   #isLast: Promise<ChunkPredicate> | undefined
   /**
-   * True once a write has failed because the disk is full. The groups are then out of date until a
-   * later search corrects them.
+   * True once a write has failed because the disk is full. The stored classification of the chunks
+   * is then out of date until a later search corrects it.
    */
   #wasRefused = false
 
@@ -113,8 +114,8 @@ export class GarbageSearch {
   }
 
   /**
-   * Updates the grouping of unreferenced chunks by their reason for being kept. Reads only the
-   * chunks that are new or whose reason no longer applies.
+   * Classifies the unreferenced chunks according to why they are being kept. Reads only the chunks
+   * that are new or whose reason for being kept no longer applies.
    *
    * @returns false if it stopped early, in which case call it again after freeing the garbage
    * @throws DATA_LOSS if a referenced manifest cannot be read, because its children are then
@@ -229,8 +230,8 @@ export class GarbageSearch {
   }
 
   /**
-   * Frees the chunks that `groupOf` classifies as garbage, and updates the groups of all the given
-   * chunks.
+   * Frees the chunks that `groupOf` classifies as garbage, and updates the stored classification of
+   * all the given chunks.
    */
   async #freeAll(digests: AsyncIterable<Digest>, groupOf: GroupOf, free: Free): Promise<void> {
     const { references, cache } = this.#components
@@ -255,7 +256,7 @@ export class GarbageSearch {
     }
   }
 
-  /** Returns the given chunks that are garbage, without consulting the index. */
+  /** Returns the subset of the given chunks that is garbage, without consulting the chunk index. */
   async garbageAmong(chunks: readonly ChunkInfo[]): Promise<ChunkInfo[]> {
     const { references } = this.#components
     if (chunks.length === 0) return []
@@ -277,8 +278,8 @@ export class GarbageSearch {
   /**
    * Stops sharing the fetched copies whose roots are among the given chunks.
    *
-   * @returns the chunks, minus the manifests of other shared copies. If those were freed, only a
-   *   recount could end their sharing.
+   * @returns the given chunks, except for manifests that belong to other shared copies. If those
+   *   manifests were freed, the copies would stay shared until the next recount.
    */
   async #unshare(chunks: readonly UnreferencedChunk[]): Promise<UnreferencedChunk[]> {
     const { references } = this.#components
@@ -291,16 +292,16 @@ export class GarbageSearch {
     return chunks.filter((chunk) => !staying.has(chunk))
   }
 
-  /** Returns the total number and size of the chunks in each group. */
+  /** Returns the number and total size of the garbage, cached and leased chunks. */
   async space(): Promise<UnreferencedSpace> {
     return this.#spaceOf(await this.#components.references.unreferenced.totals())
   }
 
   /**
-   * Returns the same totals as {@link space}, but also includes the chunks that are still unsorted,
-   * for example because the disk is full.
+   * Returns the same totals as {@link space}, but also includes chunks that have not been
+   * classified yet, for example because the disk is full.
    *
-   * @param counts selects which unsorted chunks to include
+   * @param counts selects which unclassified chunks to include
    */
   async spaceWithUnsorted(counts: ChunkPredicate): Promise<UnreferencedSpace> {
     const { unreferenced } = this.#components.references
@@ -312,8 +313,8 @@ export class GarbageSearch {
   }
 
   /**
-   * Performs a dry run of {@link free} without keeping any cache. `garbage` in the result is what
-   * would be freed.
+   * Performs a dry run of {@link free} without keeping any cache. The `garbage` field of the result
+   * counts the chunks that would be freed.
    */
   async spaceToFree(sweep: Sweep): Promise<UnreferencedSpace> {
     const { unreferenced } = this.#components.references
@@ -358,8 +359,8 @@ export function reasonToFree(chunks: readonly UnreferencedChunk[]): string {
 }
 
 /**
- * Swallows a `DiskFullError` and rethrows any other error. Use it for writes that garbage
- * collection can do without, because collection is needed most when the disk is full.
+ * Swallows a `DiskFullError` and rethrows any other error. Use it for writes that are optional
+ * during garbage collection, which must keep working on a full disk.
  */
 export function ignoreDiskFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error

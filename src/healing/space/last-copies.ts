@@ -47,8 +47,8 @@ export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
   /**
-   * Returns the objects that a member has lost while being their last holder. A member reports only
-   * the first few.
+   * Returns the objects that a member has lost while being their last holder. The list is limited
+   * to the first few.
    */
   lostBy(peerId: string): readonly FileId[]
   cache: Pick<CachedContents, 'chunksOf'>
@@ -57,8 +57,8 @@ export interface LastCopiesComponents extends WorkerComponents {
   /** Checks whether all chunks of an object are durably stored on this node. */
   isComplete(fileId: FileId, options: AbortOptions): Promise<boolean>
   /**
-   * Runs `work` with garbage collection blocked, and keeps it blocked until this node has recorded
-   * whatever `work` placed on it.
+   * Runs `work` with garbage collection blocked. Collection stays blocked until this node has
+   * recorded any placements made by `work`.
    */
   protecting(work: () => Promise<void>, options: AbortOptions): Promise<void>
 }
@@ -153,9 +153,9 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * Returns the erasure-coded extents that this node still has to fetch, if it is a spare that was
-   * once complete. Its earlier full copies of those files are part of the completeness that
-   * `status` has reported.
+   * Returns the erasure-coded extents that this node has yet to fetch, if it is a spare whose copy
+   * was once complete. Its earlier full copies of those files must be kept, because `status` has
+   * counted them when reporting the spare as complete.
    */
   #awaitedSlices(view: View) {
     const index = this.#components.overview?.index
@@ -171,8 +171,8 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * Returns the losses that are not visible in any extent, namely those in vaults and on last
-   * holders, as {@link keyOf} keys.
+   * Returns the keys (see {@link keyOf}) of objects that were lost by a vault or by their last
+   * holder. These losses are not visible in any extent record.
    */
   async #lostContents(view: View, options: AbortOptions): Promise<Set<string>> {
     const { members, lostBy } = this.#components

@@ -38,8 +38,8 @@ export interface PastMeterComponents {
 const KINDS = ['past', 'history', 'uploads'] as const
 
 /**
- * Bytes used per category. `history` covers the earlier versions that only sealed states need, and
- * `past` covers all other earlier versions.
+ * Bytes used per category. `history` covers the earlier versions that only retained states need,
+ * and `past` covers all other earlier versions.
  */
 export type PastBytes = Record<(typeof KINDS)[number], number>
 
@@ -60,11 +60,13 @@ interface Measurement extends Counters {
 
 const KEY = 'past-space'
 /**
- * Number of bytes that count as one step of work, which is the usual size of a chunk. Each entry
- * also counts as one step.
+ * Number of bytes that count as one unit of work ("step") when estimating the cost of a
+ * measurement. It is the usual size of a chunk. Each entry also counts as one step.
  */
 const STEP_BYTES = 256 * 1024
-/** Number of steps up to which the history is small enough to be measured exactly every time. */
+/**
+ * Maximum cost, in steps (see `STEP_BYTES`), at which the history is measured exactly every time.
+ */
 const SMALL_STEPS = 256
 const CHANGED_SHARE = 1 / 8
 

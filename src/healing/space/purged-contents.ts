@@ -45,9 +45,12 @@ export interface PurgedContentsComponents {
   log: Log
 }
 
-/** Delay before the next attempt if something on this node still needs the purged data. */
+/** Delay before the next erase attempt if the purged data is still in use on this node. */
 const RETRY_MS = 60 * 60_000
-/** Maximum delay between retries after a failure. Each attempt drops the cache. */
+/**
+ * Maximum delay between retries after a failed erase. Retries are spaced out because each attempt
+ * drops the cache.
+ */
 const FAILED_RETRY_MS_MAX = 15 * 60_000
 const KEY = 'purge'
 const NO_PURGE = Buffer.alloc(0)
@@ -95,7 +98,10 @@ export class PurgedContents extends WorkerPart implements Part {
     })
   }
 
-  /** Returns the reason why a purge is stalled on this node, or an empty list. */
+  /**
+   * Returns a list containing the problem that has stalled a purge on this node, or an empty list
+   * if there is none.
+   */
   problems(): { message: string; hint: string }[] {
     if (this.#failure === undefined) return []
     const { message, hint = '' } = this.#failure

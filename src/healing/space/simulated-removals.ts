@@ -28,7 +28,8 @@ export class SimulatedRemovals {
   readonly #init: ImaginedRemovalsInit
   readonly #unplace: ReturnType<References['simulateUnplace']>
   /**
-   * Number of references that each object has lost so far, for objects that are still referenced.
+   * Number of references removed so far in the simulation, for each object that is still
+   * referenced.
    */
   readonly #lost = new Map<string, number>()
 

@@ -1,6 +1,6 @@
 /**
- * Breaks down this node's disk usage by purpose, accounting for every byte. It works from counters
- * and reads only what has changed.
+ * Breaks down this node's disk usage by purpose, accounting for every byte. It relies on counters,
+ * and reads only the data that has changed.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -26,7 +26,7 @@ import { type PastMeterComponents, VersionSpaceMeter } from './past-meter.js'
 export interface FolderBytes {
   /** Size of the chunk databases on all disks. */
   chunks: number
-  /** Size of the sealed states in the history. */
+  /** Size of the retained states in the history. */
   history: number
   ballast: number
   /** Size of all remaining files. */
@@ -144,8 +144,8 @@ export class SpaceMeter implements Part {
   }
 
   /**
-   * Makes the next measurement read all earlier versions instead of estimating their size. Used by
-   * the scrubber.
+   * Forces the next measurement to read all earlier versions instead of estimating their size. Used
+   * by the scrubber.
    */
   resetVersionEstimate(): Promise<void> {
     return this.#past.forget()
@@ -157,9 +157,9 @@ export class SpaceMeter implements Part {
   }
 
   /**
-   * Measures now, but falls back to the cached result if that takes too long. If the previous
-   * measurement was slow, it returns the cached result immediately, and measures in the background
-   * if something has changed.
+   * Takes a fresh measurement, but falls back to the cached result if it takes too long. If the
+   * previous measurement was slow, returns the cached result immediately, and measures in the
+   * background if anything has changed.
    */
   async current(): Promise<SpaceUse | undefined> {
     const { tookMs } = this.#last

@@ -10,7 +10,7 @@ export interface UncleanStartComponents {
   others(): readonly string[]
   /** Returns whether a member has reported having all its files since this node started. */
   wasComplete(peerId: string): boolean
-  /** Persists the fact that the shutdown was unclean, so that it survives additional restarts. */
+  /** Table that persists the unclean-shutdown flag, so that it survives further restarts. */
   table: Pick<Table, 'get' | 'put'>
 }
 
@@ -18,7 +18,8 @@ export interface UncleanStartInit {
   /** True if the previous process was killed or the machine lost power. */
   wasUnclean: boolean
   /**
-   * Milliseconds that `check` waits for the other members, which report every few seconds.
+   * Maximum time, in milliseconds, that `check` waits for reports from the other members. Members
+   * report every few seconds.
    * @default 15_000
    */
   waitMs?: number

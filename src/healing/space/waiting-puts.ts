@@ -41,15 +41,18 @@ const LOOK_MS = 100
  */
 const COLLECT_MS = 1000
 /**
- * How long nothing must have been movable before puts fail permanently. The delay covers extents
- * that are about to be committed or have just left the node.
+ * Time with no files eligible for offloading after which waiting puts fail permanently. The delay
+ * allows for extents that are about to be committed or have just left the node.
  */
 const IMMOVABLE_MS = 3000
-/** Time without any freed space after which puts fail, if the vault is known to be failing. */
+/**
+ * Maximum time that puts wait without any space being freed, if the overflow vault is known to be
+ * failing.
+ */
 const FAILING_PATIENCE_MS = 30_000
 /**
- * Time without any freed space after which puts fail, if no cause is known. A single step can take
- * this long on a slow connection.
+ * Maximum time that puts wait without any space being freed, if no failure is known. A single
+ * offloading step can take this long on a slow connection.
  */
 const PATIENCE_MS = 10 * 60_000
 /**
@@ -60,14 +63,14 @@ const CALM_MS = 15_000
 /** Maximum size of a put that may bypass the queue if it fits on the disk. */
 const SMALL_BYTES = 256 * 1024
 /**
- * If space is freed at intervals longer than this, puts are paced evenly so that no client hits its
- * idle timeout.
+ * Interval between releases of space above which waiting puts are paced evenly, so that no client
+ * hits its idle timeout.
  */
 const PACED_FROM_MS = 5_000
 const PACED_MS_MAX = 2 * 60_000
 /**
- * Fraction of the last interval over which freed space is handed out. It is below 1 so that the
- * rate can increase again.
+ * Period over which newly freed space is handed out to puts, as a fraction of the last interval
+ * between releases of space. It is below 1 so that the rate can increase again.
  */
 const PACED_SHARE = 0.8
 
@@ -75,13 +78,13 @@ interface Waiter {
   bytes: number
   isBackground: boolean
   /**
-   * Number of collections that had started when the put was queued. Only a later collection can
-   * prove that nothing can be freed.
+   * Number of garbage collections that had started when the put was queued. Only a later collection
+   * can prove that there is nothing to free.
    */
   collections: number
   /**
-   * Tries the put and settles it, unless the disk is still full, in which case that error is
-   * returned.
+   * Attempts the put and settles its promise. If the disk is still full, returns the
+   * `DiskFullError` instead and leaves the put waiting.
    */
   attempt(): Promise<DiskFullError | undefined>
   fail(error: unknown): void
@@ -100,8 +103,8 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
   /** Result of the most recently finished collection. */
   #last = { number: 0, changes: 0, endedMs: 0, gainedBytes: 0, hasFailed: false }
   /**
-   * The current stall: when the disk started rejecting puts with no space being freed, and when it
-   * last rejected one.
+   * The current stall, a period in which the disk rejects puts and no space is freed. It holds the
+   * times of the first and the latest rejection.
    */
   #stall: { sinceMs: number; lastMs: number; immovableSinceMs?: number | undefined } | undefined
   /** Start and end time of the previous stall. */

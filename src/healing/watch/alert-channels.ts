@@ -56,7 +56,7 @@ export interface AlertChannelsComponents extends Omit<AlertSenderComponents, 're
   state(): Getter | undefined
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
   /**
-   * Validates the addresses.
+   * Validates the addresses of an alert channel.
    * @throws INVALID_ARGUMENT if an address is malformed
    */
   check(addresses: AlertAddresses): void

@@ -57,8 +57,9 @@ const LOOK_EVERY_MS = 10_000
  */
 const LASTS_MS = 30_000
 /**
- * Maximum number of times per day that the same device alert is sent; later ones are delayed. The
- * limit is needed because a device itself controls when its alerts are raised and cleared.
+ * Maximum number of times per day that the same device alert is sent. Further notifications are
+ * delayed. The limit is needed because the device itself controls when its alerts are raised and
+ * cleared.
  */
 const DEVICE_ALERTS_A_DAY = 3
 const RETRY_MS_MAX = 10 * 60_000
@@ -96,8 +97,8 @@ export class AlertSender extends WorkerPart implements Part {
   #isChecked = false
   #problem: SendProblem | undefined
   /**
-   * Failure of the last test message. A test is not retried the way an alert is, so this stays set
-   * until a message is accepted.
+   * Failure of the last test message. Unlike alerts, tests are not retried, so this stays set until
+   * a message is accepted.
    */
   #testProblem: SendProblem | undefined
 
@@ -117,14 +118,18 @@ export class AlertSender extends WorkerPart implements Part {
     })
   }
 
-  /** Returns the reason why the last message could not be sent, or an empty list. */
+  /**
+   * Returns a list containing the reason why the last message could not be sent, or an empty list
+   * if it was sent.
+   */
   problems(): SendProblem[] {
     const problem = this.#problem ?? this.#testProblem
     return problem === undefined ? [] : [problem]
   }
 
   /**
-   * Sends a test message. {@link problems} reports a failure until the next message is sent.
+   * Sends a test message. If it fails, {@link problems} reports the failure until a later message
+   * is accepted.
    * @throws the receiver's error if the message is not accepted
    */
   async test(signal: AbortSignal): Promise<void> {

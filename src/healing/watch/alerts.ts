@@ -31,8 +31,8 @@ export interface AlertsInput {
   /** Number of history blocks that were found to be corrupt in the last check. */
   damagedBlocks: number
   /**
-   * Reason why this node's replica has stopped participating in the cluster. Its view of the other
-   * nodes may then be stale.
+   * Reason why this node's replica has stopped participating in the cluster. If set, this node's
+   * view of the other nodes may be stale.
    */
   failure?: { peerId: string; message: string; hint: string } | undefined
   /** Reason why this node distrusts the time that the voters have agreed on. */
@@ -40,8 +40,8 @@ export interface AlertsInput {
   ofVaults?: readonly Alert[] | undefined
   ofDevices?: readonly Alert[] | undefined
   /**
-   * Set if there is an overflow vault. `relieved` lists the nodes on which it is freeing space,
-   * whose disks may therefore be nearly full without raising an alert.
+   * The overflow vault, if there is one. `relieved` lists the nodes on which it is freeing space.
+   * Their disks may be nearly full without raising an alert.
    */
   overflow?: { name: string; relieved: ReadonlySet<string> } | undefined
 }

@@ -86,8 +86,8 @@ export interface NodeContact {
 }
 
 /**
- * Interval at which the state is polled for changes. Nobody reads a dashboard faster, and a poll
- * takes well under a millisecond.
+ * Interval at which the cluster state is polled for changes. This is frequent enough for a
+ * dashboard, and a poll takes well under a millisecond.
  */
 const LOOK_EVERY_MS = 1_000
 
@@ -102,8 +102,8 @@ const LEADERLESS_MS = 5_000
  */
 const TIGHT_SHARE = 0.05
 /**
- * Time within which files must move to the overflow vault while a node is low on space. If none do,
- * the remaining files are kept local or offloading is stuck.
+ * Time within which files must move to the overflow vault while a node is low on space. If no files
+ * move, either the remaining ones must stay local or offloading is stuck.
  */
 const STUCK_MS = 10 * 60_000
 
@@ -112,8 +112,8 @@ export class ClusterWatch {
   readonly #components: ClusterWatchComponents
   readonly #peerId: string
   /**
-   * For each node that is low on space, the size of the overflow vault and the time since which it
-   * has not changed.
+   * For each node that is low on space, the size of the cold files in the overflow vault and the
+   * time since which that size has been unchanged.
    */
   #tight = new Map<string, { coldBytes: number; sinceMs: number }>()
 
@@ -205,8 +205,8 @@ export class ClusterWatch {
   }
 
   /**
-   * Returns the peer ids of the nodes on which the overflow vault is keeping enough space free or
-   * making progress.
+   * Returns the peer ids of the nodes for which the overflow vault is working, meaning that the
+   * node has enough free space or offloading is making progress.
    */
   #relievedBy(
     { takesOverflow, coldBytes }: WatchedVault,
@@ -294,8 +294,8 @@ export class ClusterWatch {
 }
 
 /**
- * Describes a disk member as a disk of its machine. While the whole machine is offline, the disk is
- * not reported as missing.
+ * Converts a disk member to an entry in its machine's list of disks. The disk is not reported as
+ * missing if the whole machine is offline.
  */
 function diskOf(member: WatchedNode, host: WatchedNode): WatchedDisk {
   const { peerId, diskPath = '', disks, isSilent, hasDiskTrouble, state } = member

@@ -33,21 +33,21 @@ const VERIFY_EVERY_MS = 24 * 3_600_000
 /** Delay before the first history check, so that it does not slow down startup. */
 const VERIFY_FIRST_MS = 10 * 60_000
 /**
- * Maximum fraction of time spent on the history check, which reads all sealed states and some of
+ * Maximum fraction of time spent on the history check, which reads all retained states and some of
  * the blocks.
  */
 const VERIFY_SHARE = 0.1
 /**
- * Working time above which a history check counts as long. After a long check that found nothing,
- * the next one is delayed by a multiple of that time, even across restarts.
+ * Working time above which a history check counts as long. If a long check finds no corruption, the
+ * next one is delayed by a multiple of its working time, even across restarts.
  */
 const VERIFY_LONG_MS = 10_000
 const VERIFY_REST_FACTOR = 2_000
 const VERIFY_REST_MS_MAX = 30 * VERIFY_EVERY_MS
 const VERIFIED_KEY = 'history-check-due'
 /**
- * Key of the block height at which the next partial check starts. The value is negative while a
- * block is corrupt.
+ * Key under which the starting block height of the next partial history check is saved. The value
+ * is negated while a block is corrupt.
  */
 const VERIFY_FROM_KEY = 'history-check-from'
 

@@ -15,7 +15,7 @@ export interface Safeguard {
   message: string
 }
 
-/** The properties of a vault that determine how good a backup it is. */
+/** The properties of a vault that determine its quality as a backup. */
 export interface Backup {
   name: string
   /**
@@ -27,8 +27,8 @@ export interface Backup {
   isOverflow: boolean
   isFolder: boolean
   /**
-   * True for a folder vault that holds cold files, unless a vault in another location also has
-   * them.
+   * True if this is a folder vault that holds cold files and no vault in another location has a
+   * copy of them.
    */
   isOnlyMachine?: boolean
   /**
@@ -59,7 +59,8 @@ export interface SafeguardsInput {
   nowMs?: number
   backups: readonly Backup[]
   /**
-   * False if `history.interval` is `never`. This matters because vaults copy only sealed states.
+   * False if `history.interval` is `never`, which disables automatic sealing. This matters because
+   * vaults back up only sealed states.
    */
   sealsByItself: boolean
   channels: readonly AlertChannel[]

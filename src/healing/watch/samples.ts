@@ -18,8 +18,8 @@ export interface ClusterSample {
 
 const SAMPLES = 360
 /**
- * Time span covered by each resolution level. Each level has {@link SAMPLES} samples, about 70 KB
- * in total.
+ * Time span covered by each resolution level. Each level has {@link SAMPLES} samples, and the data
+ * takes about 70 KB in total.
  */
 const RANGES_MS = [HOUR_MS, 24 * HOUR_MS, 7 * 24 * HOUR_MS, 30 * 24 * HOUR_MS]
 export const SAMPLE_EVERY_MS = HOUR_MS / SAMPLES

@@ -26,7 +26,7 @@ export interface WatchedCluster {
 /** Status of a vault. Times are in milliseconds since the Unix epoch, and 0 means never. */
 export interface WatchedVault {
   name: string
-  /** Time of the newest snapshot that is not missing any files. */
+  /** Time of the newest vault snapshot that is not missing any files. */
   completeAtMs: number
   /** Whether the newest complete snapshot contains the latest sealed state. */
   isCurrent: boolean
@@ -94,7 +94,8 @@ export interface WatchedNode extends NodeOverview {
   disks: WatchedDisk[]
   links: { peerId: string; latencyMs: number }[]
   /**
-   * How far the node's clock is ahead of the cluster time. 0 unless the clock is considered wrong.
+   * Number of milliseconds by which the node's clock is ahead of the cluster time. 0 unless the
+   * clock is considered wrong.
    */
   clockAheadMs: number
   /**

@@ -65,8 +65,8 @@ export class AccessDirectory {
   }
 
   /**
-   * Returns the number of nodes that have been reported as lost, or undefined if that is not known
-   * yet.
+   * Returns the number of nodes that have been reported as lost, or undefined if the cluster record
+   * is not available yet.
    */
   lostNodes(): number | undefined {
     const { replica } = this.#components.current

@@ -33,8 +33,8 @@ interface OpenQuestion extends QuestionRecord {
 }
 
 /**
- * Lists and updates sync's questions about mass changes, and the users' answers. Expired questions
- * are ignored.
+ * Lists and updates the questions that sync asks before a mass change, and the users' answers to
+ * them. Expired questions are ignored.
  */
 export class SyncQuestions {
   readonly #components: SyncQuestionsComponents
@@ -63,8 +63,8 @@ export class SyncQuestions {
   }
 
   /**
-   * Yields the answers that affect the given folders, oldest first. The places in each answer are
-   * restricted to those folders.
+   * Yields the answers that affect the given folders, oldest first. The files and folders listed in
+   * each answer are restricted to those folders.
    *
    * @param knownIds ids of answers or change sets that the caller already knows. Matching answers
    *   are skipped
@@ -82,7 +82,10 @@ export class SyncQuestions {
     }
   }
 
-  /** Asks or answers a question. Fails with the same errors as {@link MetadataClient.execute}. */
+  /**
+   * Executes a command that asks or answers a question about a mass change. Fails with the same
+   * errors as {@link MetadataClient.execute}.
+   */
   async change(
     command: CommandOf<'askQuestion' | 'answerQuestion'>,
     options?: ExecuteOptions,

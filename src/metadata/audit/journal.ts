@@ -24,16 +24,19 @@ import {
 } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 
-/** Capacity of a journal of routine changes. It is small because any user can fill one. */
+/**
+ * Maximum number of entries in an audit journal of routine changes. It is small because any user
+ * can fill one.
+ */
 export const ROUTINE_ENTRIES_MAX = 1000
 /**
- * Capacity of a journal of non-routine changes. It is large enough to create the maximum number of
- * users and give each a quota.
+ * Maximum number of entries in an audit journal of non-routine changes. It is large enough to
+ * record creating the maximum number of users and giving each a quota.
  */
 export const GUARDED_ENTRIES_MAX = 50_000
 /**
- * Minimum retention time for audit entries of non-routine changes. They cannot be evicted before
- * then.
+ * Minimum retention time, in milliseconds, for audit entries of non-routine changes. They cannot be
+ * evicted before then.
  */
 export const GUARDED_MS = 90 * DAY_MS
 const TEXT_CHARACTERS_MAX = 300

@@ -86,7 +86,7 @@ export class CurrentSession {
   #opening: Promise<ClientSession> | undefined
 
   /**
-   * Creates the holder without a session. The first one is opened on demand.
+   * Creates an instance that has no session yet. The first session is opened on demand.
    *
    * @param open asks the cluster to open a session and returns the session's id
    */
@@ -135,8 +135,8 @@ export class CurrentSession {
   }
 
   /**
-   * Discards the current session and any that is being opened. Call this when the node may have
-   * moved to another cluster, where its sessions are unknown.
+   * Discards the current session, as well as any session that is being opened. Call this when the
+   * node may have moved to another cluster, where its sessions are unknown.
    */
   reset(): void {
     this.#session = undefined

@@ -100,7 +100,7 @@ export interface MetadataClientComponents {
   /**
    * Returns the feature level of the cluster.
    *
-   * @default the level of this program
+   * @default the level that this version of dps-node supports
    */
   level?(): number
   /** Returns the details that error messages include while the cluster has no leader. */
@@ -152,7 +152,7 @@ export interface ExecuteOptions extends AbortOptions, RequestIds, CallerOptions 
    */
   actor?(): Actor
   /**
-   * Set this if the caller will then wait for the change to be applied on this node (see
+   * Set this if the caller will afterwards wait for the change to be applied on this node (see
    * {@link ReadOptions.index}). It makes the leader send its commit index immediately.
    */
   isReadBack?: boolean
@@ -198,12 +198,15 @@ const RETRIED: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Initial delay before a retry. It doubles up to `BACKOFF_MS_MAX`, and a leader change cuts it
- * short.
+ * Initial delay, in milliseconds, before a retry. It doubles up to `BACKOFF_MS_MAX`, and a leader
+ * change cuts it short.
  */
 const BACKOFF_MS = 10
 const BACKOFF_MS_MAX = 1_000
-/** Interval at which a pending read with `onStale` checks whether the quorum has been lost. */
+/**
+ * Interval, in milliseconds, at which a pending read with `onStale` checks whether the quorum has
+ * been lost.
+ */
 const STALE_CHECK_MS = 250
 
 const NO_LEADER = 'the drive is read-only because too few of its machines are online'
@@ -738,8 +741,8 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /**
-   * Expires the deadline of a read as soon as the quorum is lost. A leader that is merely slow is
-   * given more time than an election takes.
+   * Watches the quorum during a read, and expires the read's deadline as soon as the quorum is
+   * lost. A leader that is merely slow is given more time than an election takes.
    *
    * @returns a function that stops watching
    */
@@ -771,8 +774,8 @@ export function isLeading(metadata: Pick<MetadataClient, 'status'>): boolean {
 }
 
 /**
- * Returns the error for a read on a new member that is still waiting for its snapshot, which takes
- * minutes on a drive with millions of files.
+ * Returns the error for a read on a new member that is still waiting for its snapshot. Receiving
+ * the snapshot takes minutes on a drive with millions of files.
  */
 function stillReceiving(cause: unknown): DpsError {
   return new DpsError(

@@ -19,7 +19,9 @@ export type Metadata = Pick<
  */
 export interface ClusterOnDemand {
   open(): Promise<void>
-  /** Returns the peer ids of the other members, which this node can't reach without a network. */
+  /**
+   * Returns the peer ids of the other members. They are unreachable, because no network is running.
+   */
   others(): readonly string[]
 }
 

@@ -6,9 +6,7 @@ import { NotLeaderError } from '../../raft/index.js'
 import type { WireCommand } from '../commands/index.js'
 import { type Outcome, type Proposal, type Proposer, refusal } from '../machine/index.js'
 
-/**
- * A command in flight, with its sequence number and what is known about the attempts to send it.
- */
+/** A command in flight, with its sequence number and the status of the attempts to send it. */
 export class PendingCommand implements Proposal {
   readonly session: number
   readonly seq: number

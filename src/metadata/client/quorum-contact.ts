@@ -22,7 +22,10 @@ import type { MetadataClient } from './metadata-client.js'
 
 export interface QuorumContactComponents {
   metadata: Pick<MetadataClient, 'read' | 'onChange'>
-  /** Describes the open replica, if there is one. `timeMs` is the time of its last command. */
+  /**
+   * Returns the cluster id and log position of the open replica, if there is one. `timeMs` is the
+   * time of its last command.
+   */
   replica(): { clusterId: string; index: number; timeMs: number } | undefined
   table: Pick<Table, 'get' | 'put'>
   /** This machine's own clock, as opposed to the cluster time. */
@@ -45,11 +48,14 @@ interface Confirmation {
 }
 
 const KEY = 'confirmation'
-/** Interval between confirmations. The time shown to users is at most this much too early. */
+/**
+ * Interval, in milliseconds, between quorum confirmations. The time shown to users lags by at most
+ * this much.
+ */
 const CONFIRM_MS = 15_000
 /**
- * Interval at which the confirmation is saved, unless the node is idle. After a crash, the saved
- * time is therefore earlier than the real one.
+ * Interval, in milliseconds, at which the latest quorum confirmation is saved, unless the node is
+ * idle. After a crash, the saved time is therefore earlier than the real one.
  */
 const SAVE_MS = 5 * 60_000
 
@@ -141,8 +147,8 @@ export class QuorumContact implements Part {
   }
 
   /**
-   * Asks the quorum right now to confirm that the replica is up to date. Without a leader, it gives
-   * up after a few seconds.
+   * Immediately asks the quorum to confirm that the replica is up to date. Without a leader, it
+   * gives up after a few seconds.
    *
    * @returns whether the quorum confirmed it
    * @throws the signal's abort reason
@@ -195,7 +201,8 @@ export class QuorumContact implements Part {
   }
 
   /**
-   * Stores the confirmation's current age for the next save, if it has grown by more than `stepMs`.
+   * Updates the age that will be saved with the quorum confirmation, if that age has grown by more
+   * than `stepMs`.
    */
   #noteAge(stepMs: number): void {
     const [latest, ageMs] = [this.#valid(), Math.round(this.#countedAgeMs)]

@@ -13,8 +13,8 @@ export interface AutomaticJoinComponents extends WorkerComponents {
 
 const RETRY_MS_MIN = 2_000
 /**
- * Maximum delay between attempts to join. Even a rejected attempt is retried, because an
- * administrator may be fixing the cause.
+ * Maximum delay between join attempts. Rejected attempts are retried too, because an administrator
+ * may be fixing the cause.
  */
 const RETRY_MS_MAX = 60_000
 

@@ -101,8 +101,8 @@ export interface ClusterComponents {
   freeUpSpace?: ClusterMembershipComponents['freeUpSpace']
   memberKeys: Pick<MemberKeys, 'createSecret'>
   /**
-   * The network, or undefined if this node has none. Without a network, no node can join this
-   * cluster and this node can't join another one.
+   * The cluster network. Undefined if networking is disabled, in which case this node can neither
+   * join another cluster nor accept new members.
    */
   network: ClusterNetwork | undefined
   clock: Clock
@@ -111,7 +111,7 @@ export interface ClusterComponents {
   metrics?: Metrics
   /** Returns the voters whose clocks are wrong. */
   clockDeviations?: () => readonly ClockDeviation[]
-  /** Returns the reason to doubt the time that the voters agree on, if there is one. */
+  /** Returns the reason, if any, why the cluster time may be wrong. */
   timeDoubt?: () => TimeDoubt | undefined
   quorumLoss?: () => QuorumLoss
   hasProtectedDisks?: MovesComponents['hasProtectedDisks']
@@ -158,8 +158,7 @@ export interface Removal extends MemberOutcome, OnlyCopies, RevocationPlan {
 
 const INVITATION_TTL_MS = 3_600_000
 /**
- * Maximum time to wait for a membership change. It allows a learner to catch up before it becomes a
- * voter.
+ * Timeout for a membership change. It is long enough for a learner to catch up and become a voter.
  */
 const CHANGE_TIMEOUT_MS = 60_000
 const POLL_MS = 50
@@ -330,7 +329,7 @@ export class Cluster implements Part {
     return this.#membership.status()?.term ?? 0
   }
 
-  /** Milliseconds for which the cluster has had no leader, or 0 if it has one. */
+  /** How long the cluster has been without a leader, in milliseconds, or 0 if it has one. */
   get leaderlessMs(): number {
     return this.#membership.leaderlessMs
   }
@@ -340,7 +339,7 @@ export class Cluster implements Part {
     return this.brief().leader === undefined && this.leaderlessMs <= LEADERLESS_MS
   }
 
-  /** Milliseconds that the last log write took to reach the disk, or 0 if there is no replica. */
+  /** Duration of the last Raft log write to disk, in milliseconds, or 0 if there is no replica. */
   get writeMs(): number {
     return this.#membership.status()?.timings.saveMs ?? 0
   }
@@ -363,7 +362,7 @@ export class Cluster implements Part {
     return timeWarnings(this.#membership, this.#components.timeDoubt?.())
   }
 
-  /** Returns the details that messages use to explain a loss of quorum. */
+  /** Returns the details needed to explain a loss of quorum to the user. */
   quorumLoss(): QuorumLoss | undefined {
     return this.#components.quorumLoss?.()
   }
@@ -769,8 +768,9 @@ export class Cluster implements Part {
   }
 
   /**
-   * Polls until `isSo` returns true. After a timeout, throws DEADLINE_EXCEEDED with the message
-   * `late`.
+   * Polls until `isSo` returns true.
+   *
+   * @param late the message of the DEADLINE_EXCEEDED error that is thrown on timeout
    */
   async #until(isSo: () => boolean, late: string, { signal }: AbortOptions): Promise<void> {
     const { clock } = this.#components

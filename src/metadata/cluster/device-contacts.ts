@@ -30,8 +30,8 @@ export interface DeviceContactsComponents {
 /** Timeout for querying a member. A member that takes longer is left out of the result. */
 const TIMEOUT_MS = 1_500
 /**
- * Time without a report after which a device counts as offline, even if its connection is still
- * open. It equals three missed reports.
+ * A device counts as offline if it has not reported for this long (three report intervals), even if
+ * its connection is still open.
  */
 const ONLINE_MS = 3 * REPORT_EVERY_MS
 
@@ -116,7 +116,7 @@ export class DeviceContacts {
     )
   }
 
-  /** Handles another member's request for the device contacts that this node knows. */
+  /** Handles another member's request for this node's last contact with the given devices. */
   async receive({ payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const ids = decodeContactsRequest(payload)
     return { payload: encodeContacts(ids.map((id) => this.#contactOf(id))) }

@@ -39,15 +39,15 @@ export interface DeviceNotesComponents extends WorkerComponents {
 export interface WatchedDevice {
   id: string
   /**
-   * Id of the first device in the chain of devices that added this one, or its own id if no device
-   * added it.
+   * Id of the original device in the chain of devices that added one another. Equals `id` if this
+   * device was not added by another device.
    */
   firstId: string
   name: string
   /** Name of the user that the device belongs to, or an empty string for the owner. */
   user: string
   /**
-   * Milliseconds that have definitely passed since the device's last contact. Always 0 for a node.
+   * Lower bound on the time since the device's last contact, in milliseconds. Always 0 for a node.
    */
   silentMs: number
   /** The sync pairs that need the user's attention. */
@@ -56,7 +56,10 @@ export interface WatchedDevice {
   version?: string | undefined
 }
 
-/** Rate limit for updates of a device's record: this many in a burst, then one per `PERIOD_MS`. */
+/**
+ * Maximum number of updates to a device's record in one burst. After that, one update is allowed
+ * per `PERIOD_MS`.
+ */
 const BURST = 20
 const PERIOD_MS = 15 * MINUTE_MS
 /** Delay for batching state changes, so that changes in quick succession cause only one reload. */
@@ -73,7 +76,7 @@ interface Saved extends Omit<WatchedDevice, 'silentMs' | 'pairs'> {
 interface Unsaved {
   /** Monotonic time of the contact. */
   heardMs: number
-  /** The sync pairs that need attention, or undefined if no report has brought a change. */
+  /** The sync pairs that need attention, or undefined if no change has been reported. */
   pairs: readonly PairStatus[] | undefined
   /** The reported dps-node version, or an empty string if it has not changed. */
   version: string

@@ -38,8 +38,8 @@ const RENUMBERING_TYPES = Object.values({
 export type DirectoryOrigin = 'original' | 'copy' | 'unknown'
 
 /**
- * Determines from its stamp whether a directory is the original or a copy. It counts as the
- * original if the stamp is missing or a power cut has left it empty.
+ * Uses a directory's stamp to determine whether the directory is the original or a copy. It counts
+ * as the original if the stamp is missing or was left empty by a power failure.
  */
 export async function originOfDirectory(directory: string): Promise<DirectoryOrigin> {
   if (await fitsInode(join(directory, STAMP_FILE))) return 'original'

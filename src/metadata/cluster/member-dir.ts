@@ -55,13 +55,13 @@ export interface Membership {
   /** Set once this node has fenced itself because its history has diverged from the majority's. */
   diverged?: true
   /**
-   * The last index of this node's log that the new cluster is known to have. It is set, together
-   * with `diverged`, if the cluster was recovered without this node.
+   * Index of the last entry in this node's log that the recovered cluster is known to have. Set,
+   * together with `diverged`, if the cluster was recovered without this node.
    */
   supersededAt?: number
   /**
-   * The last index of the former cluster's log that this node had. It is set only on the node that
-   * recovered the cluster.
+   * Index of this node's last log entry in the former cluster. Set only on the node that ran the
+   * recovery.
    */
   recoveredAt?: number
   /**

@@ -222,7 +222,7 @@ export class MemberServer {
   }
 
   /**
-   * Handles a peer's request to find out whether it is still a member, or whether its cluster was
+   * Handles a peer's request to check whether it is still a member, and whether its cluster was
    * recovered without it.
    */
   async standing({ peer, payload }: ClusterCall): Promise<Uint8Array> {

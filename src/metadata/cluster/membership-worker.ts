@@ -65,9 +65,9 @@ export interface MembershipInit {
  */
 const CAUGHT_UP_ENTRIES = 256
 /**
- * Maximum time since the last contact for a member to count as able to vote. It is short because
- * heartbeats arrive many times a second, and a change that relies on a member that has just died
- * could lose the quorum.
+ * A member counts as able to vote only if the leader has heard from it within this time. The limit
+ * is short because heartbeats arrive many times a second, and a membership change that relies on a
+ * member that has just died could lose the quorum.
  */
 export const ALIVE_MS = 3_000
 /** Timeout for a single proposal. After a timeout, the next check retries. */
@@ -98,9 +98,7 @@ export function membershipWorker(
     replaceAfterMs: 600_000,
     ...options,
   }
-  /**
-   * For each member, the monotonic time since which this node has been observing it as the leader.
-   */
+  /** Monotonic time at which this node, as the leader, began observing each member. */
   const sinceMs = new Map<NodeId, number>()
   /** The member that was the leader before this node took over. */
   let formerLeader: NodeId | undefined

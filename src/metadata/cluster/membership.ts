@@ -37,14 +37,18 @@ import { MemberDir, type Membership } from './member-dir.js'
 
 export interface ClusterMembershipComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'onApplied' | 'replaceReplica'>
-  /** The shared member list. This class keeps it and `current` up to date for other components. */
+  /**
+   * The member list that other components share. {@link ClusterMembership} keeps both this list and
+   * `current` up to date.
+   */
   members: ClusterMembers
   current: CurrentReplica
   timers: Timers
   /** Creates a replica for the files in `path` without starting it. */
   makeReplica(membership: Membership, path: string): Replica
   /**
-   * Tries to free up disk space until `neededBytes` are available. Returns whether any was gained.
+   * Tries to free up disk space until `neededBytes` are available. Returns true if any space was
+   * freed.
    */
   freeUpSpace?: ((neededBytes: number) => Promise<boolean>) | undefined
 }
@@ -55,8 +59,8 @@ const SETTLE_MS = 2_000
 /** Delay between attempts to reopen the replica after its disk filled up or failed. */
 const REOPEN_MS = 2_000
 /**
- * Free space, in bytes, needed to open the replica. On opening, LevelDB converts the write-ahead
- * logs of both databases into new tables.
+ * Free space, in bytes, needed to open the replica, because LevelDB converts the write-ahead logs
+ * of both databases into new tables when it opens them.
  */
 const REOPEN_FREE_BYTES = 32 * 2 ** 20
 
@@ -271,8 +275,8 @@ export class ClusterMembership {
   }
 
   /**
-   * Waits, for at most `SETTLE_MS`, until this node has elected itself if it is the only voter. In
-   * all other cases it does not wait for an election.
+   * If this node is the only voter, waits up to `SETTLE_MS` for it to elect itself. Otherwise it
+   * does not wait for an election.
    */
   async settled(): Promise<void> {
     const isSettled = () => {
@@ -468,8 +472,8 @@ export class ClusterMembership {
   }
 
   /**
-   * Saves the fact that this node has fenced itself. After a restart, it might no longer detect the
-   * divergence, and would let the leader overwrite its state.
+   * Records on disk that this node has fenced itself. Otherwise it might not detect the divergence
+   * after a restart, and would let the leader overwrite its state.
    */
   #saveDivergence(): void {
     const replica = this.replica

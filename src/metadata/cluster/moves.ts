@@ -77,8 +77,8 @@ export interface MovesComponents {
   timers: Timers
   log: Log
   /**
-   * Returns whether disk members will follow this node into a new cluster, even if they are not
-   * part of its current one.
+   * Returns true if this machine has protected disks. Their disk members follow this node into a
+   * new cluster, even if they are not part of its current one.
    */
   hasProtectedDisks?: (() => boolean) | undefined
 }
@@ -112,8 +112,8 @@ const CATCH_UP_MS = 60_000
 const LEAVE_TIMEOUT_MS = 60_000
 const POLL_MS = 100
 /**
- * Error codes with which a member rejects a join on behalf of the whole cluster. After any other
- * error, a different member may still accept it.
+ * Error codes that mean the whole cluster has rejected a join request. After any other error, a
+ * different member may still accept the request.
  */
 const FINAL: ReadonlySet<string> = new Set([
   'PERMISSION_DENIED',
@@ -286,8 +286,8 @@ export class ClusterMoves {
   }
 
   /**
-   * Asks the members listed in a token whether their cluster has superseded this node's cluster,
-   * which this node may not know yet. If it has, this node is fenced, so that no more files can
+   * Asks the members listed in an invitation token whether their cluster has superseded this node's
+   * cluster, since this node may not know yet. If so, fences this node, so that no more files can
    * arrive after the check.
    *
    * @returns the last log index that the new cluster is known to have, or undefined if this node is
@@ -311,11 +311,11 @@ export class ClusterMoves {
   }
 
   /**
-   * Checks that a superseded node won't lose any files that it received after the recovery, since
+   * Checks that a superseded node won't lose the files that it received after the recovery, since
    * joining frees their chunks. A disk member leaves this check to its host, which joins first.
    *
    * @param after the last log index that the recovered cluster is known to have
-   * @throws FAILED_PRECONDITION if there are such files and not all of them will be imported
+   * @throws FAILED_PRECONDITION if any file written after that index would not be imported
    */
   async #checkNewerFiles(
     after: number,
@@ -611,8 +611,8 @@ export class ClusterMoves {
   }
 
   /**
-   * Replaces this node's empty single-node cluster with one that contains the paths from a saved
-   * history. If it throws one of these errors, nothing has changed.
+   * Replaces this node's empty single-node cluster with a cluster rebuilt from the paths in a saved
+   * history. The errors listed below leave the node unchanged.
    *
    * @throws FAILED_PRECONDITION, for example if this node has files or other members
    * @throws DATA_LOSS if the history file is corrupt

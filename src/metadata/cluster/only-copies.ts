@@ -27,16 +27,17 @@ export interface OnlyCopies {
   names: string[]
 }
 
-/** Number of example names that a one-line message includes. */
+/** Maximum number of example file names to include in a one-line message. */
 export const EXAMPLES = 5
 const NAMED_MAX = 1000
 const SUFFIXES = { file: '', version: ' (earlier version)', removed: ' (in the trash)', pin: '' }
 
 /**
- * Finds the files, earlier versions and pins that can't be read without a node, including cold
- * files in vaults that are stored in folders on that node. It scans all entries and earlier
- * versions, unless a quick check shows that there are no such cold files and that other members
- * have a copy of everything on the node.
+ * Finds the files, earlier versions and pins that would be unreadable without the given node. This
+ * includes cold files whose vault is a folder on that node.
+ *
+ * Scans all entries and earlier versions, unless a quick check shows that the node hosts no cold
+ * files and that other members have a copy of everything on it.
  *
  * @param options.disks the peer ids of the node's disk members, if they leave with it
  */

@@ -129,13 +129,13 @@ function handOver(
 }
 
 /**
- * Decides how many voters the cluster should have and how they are spread over machines. Three or
- * more always-on machines can tolerate the loss of one, so each voter is on a different machine.
- * Fewer machines can't, so the machine with the most disks keeps the votes and can at least
- * tolerate the loss of a disk.
+ * Decides how many voters the cluster should have and how they are spread over machines. With three
+ * or more always-on machines, each voter is on a different machine, so the cluster can tolerate the
+ * loss of one. With fewer, the votes go to the machine with the most disks, so the cluster can at
+ * least tolerate the loss of a disk.
  *
- * @returns the number of voters, and in `server` the host of the machine that keeps the votes, if
- *   there is one
+ * @returns the number of voters and, if the votes go to one machine, that machine's host as
+ *   `server`
  */
 function votingRules(records: readonly NodeRecord[]): { count: number; server?: string } {
   const alwaysOn = records.filter(({ kind }) => kind !== 'part-time')
@@ -196,9 +196,9 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
 }
 
 /**
- * Compares two candidates for a vote, sorting the better one first. It prefers members on `server`,
- * then machines with fewer voters, then zones with fewer voters. Among equals it prefers existing
- * voters, to avoid unnecessary changes.
+ * Comparator that sorts the better voter candidate first. It prefers members on `server`, then
+ * machines with fewer voters, then zones with fewer voters. Ties go to existing voters, to avoid
+ * unnecessary changes.
  */
 function preference(
   a: Candidate,

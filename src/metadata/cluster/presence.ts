@@ -21,8 +21,8 @@ export interface PresenceInput {
 }
 
 /**
- * Time without a report after which a member counts as offline. While there is no leader, members
- * report every second.
+ * A member counts as offline if it has not reported for this long. While there is no leader,
+ * members report every second.
  */
 const SILENT_MS = 5_000
 /** Granularity to which a node's last-seen time is rounded. */

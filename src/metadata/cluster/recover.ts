@@ -220,8 +220,9 @@ function warningsOf(
 }
 
 export interface RecoverySource {
-  /** Path of the closed replica's `raft/` directory. `to` is an empty directory next to it. */
+  /** Path of the closed replica's `raft/` directory. */
   from: string
+  /** Path of an empty directory next to `from`, in which the new log and state are created. */
   to: string
   membership: Membership
   lost: readonly string[]
@@ -379,8 +380,8 @@ export async function openWithEntries(
 }
 
 /**
- * Reads the Raft log in the `raft/` directory at `path` into memory, along with whatever remains
- * readable if the log is corrupt.
+ * Reads the Raft log from the `raft/` directory at `path` into memory. If the log is corrupt, the
+ * result also includes the parts that are still readable.
  */
 export async function readLog(path: string, boot: Configuration) {
   const store = new LevelLogStore({}, { path: join(path, 'log') })

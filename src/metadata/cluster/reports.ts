@@ -57,7 +57,8 @@ export const UNKNOWN_SPACE = { freeBytes: 1, capacityBytes: 1 }
 
 const NEARLY_FULL_BYTES = 2 ** 30
 /**
- * Fraction of the capacity that replaces {@link NEARLY_FULL_BYTES} as the threshold on small disks.
+ * On small disks, the "nearly full" threshold is this fraction of the capacity instead of
+ * {@link NEARLY_FULL_BYTES}.
  */
 const NEARLY_FULL_SHARE = 0.01
 
@@ -93,11 +94,11 @@ const REPORT_EVERY_MS = 5_000
 const RETRY_MS = 1_000
 const TIMEOUT_MS = 2_000
 /**
- * Maximum time that a report waits for the disks. It is short because the other members must keep
- * hearing from this node.
+ * Maximum time to wait for the disk measurement before sending a report. It is short because the
+ * other members must keep hearing from this node.
  */
 const OWN_WAIT_MS = 1_000
-/** Time after which disks that have not reported their free space are considered to be failing. */
+/** A disk is considered to be failing if measuring its free space takes this long. */
 const OWN_SILENT_MS = 30_000
 
 /**
@@ -127,14 +128,14 @@ export class NodeReports implements Part {
   #hasFailed = false
   #troubleSinceMs: number | undefined
   /**
-   * Hook that returns the file ids of the contents that this node has lost while it was their last
+   * Hook that returns the file ids of the objects that this node has lost and that had no other
    * holder.
    */
   findLost: () => Promise<{ current: Uint8Array[]; past: Uint8Array[] }> = async () => ({
     current: [],
     past: [],
   })
-  /** Hook that reports this node's progress in restoring its files from before a rebuild. */
+  /** Hook that reports this node's progress in restoring its files after a cluster rebuild. */
   restoring = (): Restoring => ({})
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
@@ -166,8 +167,8 @@ export class NodeReports implements Part {
   }
 
   /**
-   * Signals that the leader or the state has changed. Without such changes, reports become less
-   * frequent.
+   * Signals that the leader or the replicated state has changed. Reports are sent less often while
+   * nothing changes.
    */
   noteChange(): void {
     this.#worker.noteChange()
@@ -184,9 +185,10 @@ export class NodeReports implements Part {
   }
 
   /**
-   * Checks whether the cluster is full: fewer than two members have enough free space for more
-   * files, or none does in a single-node cluster. Members that haven't reported yet count as empty,
-   * and those that are briefly unreachable count with their last known free space.
+   * Checks whether the cluster is full, meaning that fewer than two members have free space for
+   * more files (or, in a single-node cluster, that its only member has none). Members that haven't
+   * reported yet count as empty, and briefly unreachable members count with their last known free
+   * space.
    */
   isClusterFull(): boolean {
     const storing = this.#components.members.records.filter(
@@ -336,8 +338,8 @@ export class NodeReports implements Part {
   }
 
   /**
-   * Checks whether the peer is this node or a member. Only their reports are kept, which bounds
-   * memory use.
+   * Checks whether the peer is this node or another member. Reports from other peers are discarded,
+   * to limit memory use.
    */
   #isKnown(peerId: string): boolean {
     return peerId === this.#peerId || this.#components.members.isMember(peerId)

@@ -10,8 +10,8 @@ import { type AccessToken, listS3Keys, listTokens, listUsers, type User } from '
 export interface RevocationPlan {
   revoked: ListedCredential[]
   /**
-   * Credentials that remain valid and should be reviewed: everything else that the node issued or,
-   * if the node is lost, all admins and public buckets.
+   * Credentials that remain valid but should be reviewed. Normally these are the remaining
+   * credentials that the node issued. For a lost node, they are all admins and public buckets.
    */
   kept: ListedCredential[]
 }

@@ -12,8 +12,8 @@ import { readCluster } from '../members/index.js'
 import { originOfDirectory, renewStamp } from './directory-stamp.js'
 
 /**
- * Maximum delay between a change and the renewal of the directory stamp. A backup from before the
- * change then has a different stamp.
+ * Maximum delay between a change and the renewal of the directory stamp. The renewal ensures that a
+ * backup taken before the change has a different stamp.
  */
 const RENEWAL_MS = 1_000
 /** How long a restored follower waits for its leader to record a rollback. */
@@ -55,8 +55,8 @@ export class RollbackDetector implements Part {
   readonly #init: SetBackDetectorInit
   readonly #worker: PacedWorker
   /**
-   * Set while this node's directory is or may be a copy and that has not been handled yet. The
-   * stamp is not renewed in the meantime, so the condition survives a restart.
+   * Set while this node's directory is known or suspected to be a copy, until that has been
+   * handled. The stamp is not renewed in the meantime, so the condition survives a restart.
    */
   #copy: { isCertain: boolean; generation?: number; followsSinceMs?: number } | undefined
   #hasChanged = false
@@ -118,8 +118,8 @@ export class RollbackDetector implements Part {
   }
 
   /**
-   * Handles a client that has seen a log position that is not in this cluster's history, which may
-   * reveal a rollback.
+   * Handles a client's report of a log position that is not in this cluster's history, which may
+   * indicate a rollback.
    *
    * @param options.isTrusted whether the client's report alone is enough to record a rollback
    * @returns the log index up to which entry versions belong to the history that the client knows,

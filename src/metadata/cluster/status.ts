@@ -44,13 +44,13 @@ import { hasMajority } from './plan.js'
  */
 const PROBE_TIMEOUT_MS = 1_000
 /**
- * Time without a leader, in milliseconds, after which that is reported as a problem. It is longer
- * than an election takes.
+ * How long the cluster may be without a leader, in milliseconds, before this is reported as a
+ * problem. It is longer than an election takes.
  */
 export const LEADERLESS_MS = 5_000
 /**
- * Duration of a disk write after which the disk is considered hung. No working disk takes this
- * long.
+ * A disk is considered hung if a write has been pending for this long. No working disk is this
+ * slow.
  */
 const STALLED_MS = 30_000
 
@@ -75,8 +75,8 @@ export interface StatusInput {
 }
 
 /**
- * Probes the other members and returns the cluster's leader, members and warnings. Members that
- * don't respond don't make it fail.
+ * Probes the other members and returns the cluster's leader, members and warnings. Succeeds even if
+ * some members don't respond.
  */
 export async function clusterStatus(
   { membership, peerId, mode, own, client, warnings: known }: StatusInput,
@@ -214,9 +214,8 @@ export function roleOf(membership: ClusterMembership, nodeId: NodeId): MemberRol
 }
 
 /**
- * Returns the error that keeps this node's replica from participating in the cluster: it has
- * stopped, its disk is hung, or its log is lost. Returns undefined if there is none. It is cheap to
- * call.
+ * Returns the error, if any, that keeps this node's replica from participating in the cluster: the
+ * replica has stopped, its disk is hung, or its log is lost. Cheap to call.
  */
 export function replicaFailureOf(membership: ClusterMembership): DpsError | undefined {
   const status = membership.status()
@@ -346,8 +345,8 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
 }
 
 /**
- * Returns a warning for each voter whose clock is wrong. It counts as a problem only on that node
- * itself.
+ * Returns a warning for each voter whose clock is wrong. The warning is marked as a problem only if
+ * the wrong clock is this node's.
  */
 export function clockWarnings(
   membership: ClusterMembership,
@@ -366,8 +365,8 @@ export function clockWarnings(
 }
 
 /**
- * Shortest time gap at startup that causes a warning. A shorter gap usually means that the machine
- * was off overnight or for the weekend.
+ * Minimum apparent downtime that causes a clock warning at startup. Anything shorter usually means
+ * that the machine was off overnight or for the weekend.
  */
 const OFF_MS_USUAL = 3 * DAY_MS
 
@@ -437,8 +436,8 @@ function separateOnes(
 }
 
 /**
- * Returns warnings for members that hold back new features, because they run an older version or
- * are unreachable and might.
+ * Returns warnings for members that block new features because they run an older version.
+ * Unreachable members are included, because their version is unknown.
  */
 function olderOnes(
   { replica }: ClusterMembership,

@@ -27,8 +27,7 @@ export interface UpkeepComponents extends WorkerComponents {
   /** Resumes an import that a join left unfinished. */
   resume(options: AbortOptions): Promise<void>
   /**
-   * Returns true during a join, leave or recovery. That operation then has control of the
-   * membership.
+   * Returns true while a join, leave or recovery is in progress and has control of the membership.
    */
   isMoving(): boolean
   timers: Timers
@@ -42,8 +41,8 @@ export interface UpkeepInit {
   /** The mode configured in this node's settings. */
   mode: string
   /**
-   * True if a single CLI command is running without a node. Its settings may differ from the
-   * node's.
+   * True if this process is a single CLI command rather than a running node. Its settings may then
+   * differ from the node's.
    */
   lazy: boolean
 }
@@ -55,8 +54,8 @@ const LEVEL_MS = 5_000
 /** Delay before the next check while there is no leader, or after a failure. */
 const RETRY_MS = 2_000
 /**
- * Time without a leader after which this node asks whether it was removed. It is longer than an
- * election takes.
+ * How long this node goes without a leader before it asks the other members whether it was removed.
+ * It is longer than an election takes.
  */
 const LEADERLESS_MS = 10_000
 const COMMAND_TIMEOUT_MS = 10_000
@@ -73,8 +72,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   /** Monotonic time at which this node last asked the others whether it was removed. */
   #askedMs = Number.NEGATIVE_INFINITY
   /**
-   * The replica whose log has listed this node as a member. A new log that replaces a corrupt one
-   * doesn't list it yet, which must not be mistaken for a removal.
+   * The last replica whose log listed this node as a member. It is tracked because a new log that
+   * replaces a corrupt one doesn't list the node yet, which must not be mistaken for a removal.
    */
   #wasIn: Replica | undefined
   /** The addresses that have already been passed to the network, keyed by peer id. */
@@ -92,12 +91,12 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     })
   }
 
-  /** Schedules the tasks to run now, without waiting for them. */
+  /** Triggers the upkeep tasks without waiting for them to finish. */
   wake(): void {
     this.worker.wake()
   }
 
-  /** Runs the tasks now and resolves when they are done. */
+  /** Runs the upkeep tasks now and resolves when they have finished. */
   runNow(options: AbortOptions = {}): Promise<void> {
     this.wake()
     return this.worker.settled(options)

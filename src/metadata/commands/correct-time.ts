@@ -86,7 +86,7 @@ export class TimestampCorrector {
     return timeMs > setMs ? timeMs + this.past(setMs) - setMs : timeMs
   }
 
-  /** Corrects a deadline without knowing when it was set. The result may be too early. */
+  /** Corrects a deadline for which it is unknown when it was set. The result may be too early. */
   shortDeadline(timeMs: number): number {
     const { shiftMs, notBeforeMs, beyondMs = 0, atMs } = this.#correction
     const isWrong = shiftMs < 0 ? timeMs + shiftMs >= notBeforeMs : timeMs < atMs - shiftMs / 2
@@ -138,9 +138,9 @@ function withCodec<T>(
 }
 
 /**
- * Correction functions, keyed by key prefix, for the records whose timestamps affect decisions.
- * Records are corrected in this order: first those that grant access, and last the record from
- * which the leader detects that a correction is needed.
+ * Maps key prefixes to the functions that correct a record's timestamps. It covers only the records
+ * whose timestamps affect decisions. The order matters: records that grant access are corrected
+ * first, and the record that tells the leader a correction is needed comes last.
  */
 export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
   [PREFIX.tokens]: (dates, bytes) => {
@@ -277,12 +277,13 @@ export interface TimeShift {
   /** Milliseconds to add to a wrong timestamp. It is negative if the clock was ahead. */
   shiftMs: number
   /**
-   * Time until which the clock was right, so no corrected timestamp is earlier. 0 if it is unknown.
+   * The last time at which the clock was known to be right, or 0 if unknown. No corrected timestamp
+   * is earlier than this.
    */
   notBeforeMs: number
   /**
-   * How far the time moves back beyond the unconfirmed jumps, in milliseconds. Timestamps from
-   * before those jumps move back only by this amount.
+   * How much further the time is moved back, in milliseconds, in addition to undoing the
+   * unconfirmed clock jumps. Timestamps from before those jumps are moved back only by this amount.
    */
   beyondMs?: number
 }

@@ -15,8 +15,8 @@ for (const handler of COMMANDS as readonly AnyHandler[]) {
 }
 
 /**
- * Wraps a handler so that its command is rejected if the caller has lost the necessary rights, even
- * if the node that proposed it didn't know that yet.
+ * Wraps a handler so that the caller's rights are checked when the command is applied. This rejects
+ * a caller whose rights were revoked, even if the proposing node didn't know that yet.
  */
 function withRightsCheck(handler: AnyHandler): AnyHandler {
   return {

@@ -39,8 +39,8 @@ export interface LedgerPosition {
 }
 
 /**
- * Records that a command wrote the key of an extent, of a content record in an extent, or of an
- * extent's placement.
+ * Appends an entry to the ledger's change log. Call it when a command writes an extent record, an
+ * extent's link to a content record, or a placement.
  */
 export function noteChange(records: RecordDraft, change: LedgerChange): void {
   const open = records.slot(OPEN_KEY, LEDGER_PAGES, FIRST_PAGE)
@@ -55,8 +55,8 @@ export function noteChange(records: RecordDraft, change: LedgerChange): void {
 }
 
 /**
- * Returns the page that contains the most recent change. The page is cheap to get and immutable;
- * use {@link endOfPage} to turn it into a position.
+ * Returns the change log page that contains the most recent change. This is cheap, and the page is
+ * immutable. Use {@link endOfPage} to convert it to a position.
  */
 export function latestLedgerPage(state: Getter): LedgerPage {
   return state.get(OPEN_KEY)?.record(LEDGER_PAGES) ?? FIRST_PAGE

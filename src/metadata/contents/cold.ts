@@ -66,9 +66,9 @@ export function countCold(
 }
 
 /**
- * Returns the rule that specifies which vault a content record moves to, and after how long.
- * Returns undefined if it must stay on its holders: it is empty, pinned, a slice or a file's index,
- * or its policies don't all specify the same vault.
+ * Returns the cold rule for a content record: which vault the data moves to, and after how long.
+ * Returns undefined if the data must stay on its holders, because it is empty, pinned, a slice or a
+ * file's index, or because its policies don't all specify the same vault.
  *
  * If there is an overflow vault, content that no policy keeps local gets a rule for that vault with
  * an infinite delay.
@@ -100,8 +100,8 @@ function ruleOfPolicies(state: Getter, content: ContentRecord): ColdRule | undef
 }
 
 /**
- * Checks whether a policy keeps the content on the nodes. That includes public files, because peers
- * fetch them from holders. Earlier versions are never public or kept local.
+ * Checks whether a policy requires the content to stay on the nodes. Public files must stay too,
+ * because peers fetch them from holders. Earlier versions are never public or kept local.
  */
 function isKeptLocal(state: Getter, { policies }: ContentRecord): boolean {
   return policies.some(({ policy }) => {

@@ -22,8 +22,8 @@ export interface GroupHolder {
    */
   isComplete: boolean
   /**
-   * The slice number. In groups it is set only if some holder is leaving, because only then can two
-   * holders have the same slice.
+   * The slice number. Within an extent group, it is set only if a holder is leaving, because only
+   * then can two holders have the same slice.
    */
   slice?: number
   /** True if this is an extra slice stored on a spare node. */
@@ -88,8 +88,8 @@ export class ExtentIndex {
    */
   #changed: Set<ExtentNumber> | undefined
   /**
-   * The most recently set record. It is cached because consecutive small files are added to the
-   * same extent.
+   * The extent record that was indexed most recently. It is cached because consecutive small files
+   * are added to the same extent.
    */
   #last: { extent: ExtentNumber; record: ExtentRecord | undefined } | undefined
   /** The storage policies as of this replica's state. */
@@ -186,7 +186,7 @@ export class ExtentIndex {
     return isChanged
   }
 
-  /** Returns all groups that contain at least one extent. */
+  /** Returns all non-empty extent groups. */
   groups(): ExtentGroup[] {
     return [...this.#numbers.values()].map((number) => this.#groups[number]!)
   }
@@ -313,8 +313,8 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
 }
 
 /**
- * Computes `lackingMax`, the largest number of holders that are missing the same file. It is
- * omitted unless several holders are missing files. This matters because, after puts through
+ * Computes `lackingMax`, the largest number of holders that are missing the same file. The field is
+ * omitted unless several holders are missing files. It is needed because, after writes through
  * different nodes, each holder may be missing a different file even though every file has enough
  * copies.
  */
@@ -328,8 +328,8 @@ export function mostHoldersMissing(holders: readonly Holder[]): Pick<GroupKey, '
 }
 
 /**
- * Converts a holder to its form in a group, which records only whether files are missing and not
- * which ones.
+ * Converts a holder to a `GroupHolder`, which records whether the holder is missing any files but
+ * not which ones.
  */
 export function groupHolder({ peerId, state, missing, slice, isSpare }: Holder): GroupHolder {
   const isComplete = missing.length === 0

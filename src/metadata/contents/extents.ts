@@ -65,8 +65,8 @@ export function withReferenceCount(
 }
 
 /**
- * Returns the policy name that earlier versions use to reference content. It stores the content in
- * the same way as `policy`, but has no effect on who may read it.
+ * Returns the policy name under which earlier versions reference content. The content is stored as
+ * `policy` specifies, but the reference has no effect on who may read it.
  */
 export function pastPolicy(policy: string): string {
   return `${PAST}${policy}`
@@ -142,8 +142,8 @@ export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): b
 }
 
 /**
- * Checks whether a file or a transaction uses the content as a segment, in which case it can't be
- * segmented itself.
+ * Checks whether a file or a transaction uses the content as a segment. A segment can't itself be
+ * segmented.
  */
 export function isSegment({ policies }: Pick<ContentRecord, 'policies'>): boolean {
   return policies.some(({ policy }) => isSegmentPolicy(policy))
@@ -208,8 +208,8 @@ export function holderOn(
 }
 
 /**
- * Returns how many of these holders' nodes must fail to make the extent unreadable. Pending holders
- * are not counted.
+ * Returns the number of nodes among `holders` that must fail to make the extent unreadable. Pending
+ * holders are not counted.
  */
 export function copiesOn(
   { coding }: { coding?: Pick<ExtentCoding, 'needed'> | undefined },
@@ -294,9 +294,9 @@ export function hasRepeatedNode(peerIds: readonly string[]): boolean {
 }
 
 /**
- * Releases the leaving holders once all regular holders have all of their data. They are kept as
- * long as any node holds several slices, because a former holder that comes back may then be needed
- * to save the extent.
+ * Releases the leaving holders once all regular holders have all of their data. Leaving holders are
+ * not released while any node holds several slices, because a former holder that comes back may
+ * then be needed to save the extent.
  */
 function settled(holders: readonly Holder[]): readonly Holder[] {
   const regular = regularHolders(holders)
@@ -306,8 +306,8 @@ function settled(holders: readonly Holder[]): readonly Holder[] {
 }
 
 /**
- * Returns the holders that are not leaving, excluding the extra slices on spares. An erasure-coded
- * extent has one such holder per slice.
+ * Returns an extent's regular holders, which excludes leaving holders and the extra slices on
+ * spares. An erasure-coded extent has one regular holder per slice.
  */
 export function regularHolders<T extends { state: string; isSpare?: boolean | undefined }>(
   holders: readonly T[],
@@ -325,9 +325,10 @@ function hasEverything({ state, missing }: Holder): boolean {
 }
 
 /**
- * Returns the holder that must reconfirm its full copy, if other holders are leaving and no other
- * confirmation is outstanding. That holder first reads its entire copy, because otherwise a chunk
- * with undetected corruption could be lost when the others leave.
+ * Returns the holder that must reconfirm its full copy before the leaving holders are released.
+ * Returns undefined if no holder is leaving or another confirmation is outstanding. The holder
+ * first reads its entire copy, because otherwise a chunk with undetected corruption could be lost
+ * when the others leave.
  */
 export function verifyingHolder(holders: readonly Holder[]): Holder | undefined {
   const staying = holders.filter(({ state }) => state !== 'leaving')
@@ -359,9 +360,9 @@ export function afterConfirming(holders: readonly Holder[], peerId: string): rea
 }
 
 /**
- * Returns the new list of holders after `peerId` has lost data, which makes it pending again. The
- * last holder of a full copy stays confirmed. That exception doesn't apply to slices, because a
- * slice can be reconstructed from the others.
+ * Returns the new list of holders after `peerId` has lost data. The node becomes pending again,
+ * unless it is the last holder of a full copy, in which case it stays confirmed. The last holder of
+ * a slice does become pending, because a slice can be reconstructed from the others.
  */
 function afterLosing(holders: readonly Holder[], peerId: string): readonly Holder[] {
   const isOwn = (each: Holder) => each.peerId === peerId && each.state === 'confirmed'
@@ -373,10 +374,10 @@ function afterLosing(holders: readonly Holder[], peerId: string): readonly Holde
 }
 
 /**
- * Returns the new list of holders after `peerId` has lost data. In addition to what
- * {@link afterLosing} does, it removes the node if it is a leaving holder, because its lost copy
- * would otherwise count until all new holders are confirmed. The node remains a holder if the
- * extent can't be read from the others.
+ * Returns the new list of holders after `peerId` has lost data. Unlike {@link afterLosing}, this
+ * also removes the node if it is a leaving holder, because its lost copy would otherwise count
+ * until all new holders are confirmed. The node remains a holder if the extent can't be read from
+ * the others.
  */
 export function afterLosingAll(
   { holders, coding }: Pick<ExtentRecord, 'holders' | 'coding'>,

@@ -113,8 +113,8 @@ export function unconfirmedRange(peerId: string): Range {
 }
 
 /**
- * Returns the key that flags a segmented file for the rewriter, because it uses only part of some
- * segment or may be public.
+ * Returns the key that flags a segmented file for rewriting because it uses only part of a segment
+ * or may be public.
  */
 export function untidyFileKey(fileId: FileId): KeyText {
   return keyOf(PREFIX.untidyFiles, fileId)

@@ -11,15 +11,18 @@ export const COMMAND_EXTENTS_MAX = 4096
  * fits in one command.
  */
 export const SEGMENTS_MAX = 11_000
-/** Number of segments per record. A record must fit in one row of a sealed state. */
+/**
+ * Number of segments in one page of a file's segment list. A page must fit in one row of a sealed
+ * state.
+ */
 export const PAGE_SEGMENTS = 128
 /** Maximum number of holders of an extent, which is enough for every planned erasure code. */
 export const HOLDERS_MAX = 32
-/** Maximum number of an extent's files that a confirmed holder may be missing. */
+/** Maximum number of files that a confirmed holder may be missing from one extent. */
 export const MISSING_MAX = 64
 /**
- * Maximum number of extents that one node fills with small files at the same time, each with
- * different holders or policies.
+ * Maximum number of open extents per node. A node adds small files to its open extents, which
+ * differ in their holders or policies.
  */
 export const OPEN_EXTENTS_MAX = 8
 /** Maximum number of extents that one `confirmExtents` or `placeExtents` command changes. */

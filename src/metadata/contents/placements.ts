@@ -61,8 +61,8 @@ export async function* unconfirmedExtents(
 }
 
 /**
- * Extents whose numbers differ by less than this are read in a single range scan, along with the
- * extents between them.
+ * Maximum gap between extent numbers, exclusive, for two extents to be read in the same range scan.
+ * The scan also reads the extents in between.
  */
 const NEIGHBOURS = 32
 
@@ -106,12 +106,12 @@ export class PlacementChanges {
     this.#peerId = peerId
   }
 
-  /** The number of changed extents and files that are waiting to be taken. */
+  /** The number of changed extents and files that {@link take} has not returned yet. */
   get size(): number {
     return this.#extents.size + this.#contents.size
   }
 
-  /** True if no changes are waiting to be taken. */
+  /** True if there are no pending changes for {@link take} to return. */
   get isEmpty(): boolean {
     return this.#extents.size === 0 && this.#contents.size === 0
   }

@@ -20,7 +20,8 @@ import { DEFAULT_COPIES } from './limits.js'
 export const SLICE_POLICY = 'slice'
 
 /**
- * Resolves the policy names of an extent. An index gets as many full copies as a small file would.
+ * Resolves an extent's policy names to policies. A file's index is stored as full copies, as many
+ * as a small file would get.
  */
 function lookUpAll(names: readonly string[], policyOf: PolicyLookup): Policy[] {
   return names.map((name) => {
@@ -69,8 +70,8 @@ export function policyNamed(state: Getter, name: string): Policy | undefined {
 }
 
 /**
- * Checks whether anyone may read the files with this policy. This can't change while a file or
- * folder uses the policy.
+ * Checks whether files with this policy are publicly readable. This property can't change while a
+ * file or folder uses the policy.
  */
 export function isPublicPolicy(state: Getter, name: string): boolean {
   return (builtInPolicy(name) ?? policyNamed(state, name))?.announce === true
@@ -105,8 +106,8 @@ export async function storedPolicies(
 }
 
 /**
- * Returns the number of entries that use this policy. Built-in policies aren't counted, so their
- * result is 0.
+ * Returns the number of entries that use this policy. Always 0 for built-in policies, whose uses
+ * are not counted.
  */
 export function policyUses(state: Getter, name: string): number {
   return state.get(policyUsesKey(name))?.record(POLICY_USES) ?? 0
@@ -149,8 +150,8 @@ export function codeWanted(
 }
 
 /**
- * Checks whether an extent may keep its current erasure code. It may if one of its policies
- * specifies that code and no other policy tolerates more failures.
+ * Checks whether an extent may keep its current erasure code. This is the case if one of its
+ * policies specifies that code and no other policy tolerates more failures.
  */
 export function isCodeWanted(
   names: readonly string[],

@@ -83,8 +83,8 @@ export function segmentsOf(state: Getter, fileId: FileId): readonly Segment[] | 
 }
 
 /**
- * Returns the first item of {@link storedAs}, which contains the file's root manifest. Reads at
- * most two records.
+ * Returns the id of the object that contains a file's root manifest, which is the first item of
+ * {@link storedAs}. Reads at most two records.
  */
 export function firstStoredAs(state: Getter, fileId: FileId): FileId {
   if (contentOf(state, fileId)?.extent !== undefined) return fileId
@@ -139,8 +139,8 @@ export async function* segmentedFiles(
 }
 
 /**
- * Returns the next batch of {@link segmentedFiles} that use only part of some segment or may be
- * public, sorted by file id.
+ * Returns the next batch of segmented files that are flagged for rewriting because they use only
+ * part of a segment or may be public. The batch is sorted by file id.
  */
 export async function untidyFiles(
   view: View,
@@ -170,8 +170,8 @@ function holdersWhere(
 }
 
 /**
- * Returns the peer ids of the nodes that have data of this file, starting with those that have its
- * manifests.
+ * Returns the peer ids of the nodes that store any of this file's data. The nodes that store its
+ * manifests come first.
  */
 export function holdersOf(state: Getter, fileId: FileId): string[] {
   return holdersWhere(state, fileId, hasBytes)

@@ -11,14 +11,14 @@ const LATEST_BLOCKS = 64
 const PART_BLOCKS = 256
 
 /**
- * Selects the blocks to verify: the most recent blocks, the blocks with retained states, and a
- * rotating window of older blocks.
+ * Selects the history blocks to verify: the most recent blocks, the blocks with retained states,
+ * and a rotating window of older blocks.
  *
  * @param last the height of the last block
  * @param kept the blocks whose states are retained
  * @param from the height at which the window starts, or undefined to select all blocks
- * @param days the number of days that this check covers. The window grows in proportion, or else
- *   the chain would outgrow the checks
+ * @param days the number of days that this check covers. The window grows in proportion, so that
+ *   the checks keep up with the chain
  * @returns the heights in ascending order, and the `from` for the next check, which wraps around to
  *   1 at the end of the chain
  */

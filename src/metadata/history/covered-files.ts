@@ -50,9 +50,9 @@ type Buckets = ReadonlyMap<DirectoryId, Versioning>
 const TURN_ROWS = 128
 
 /**
- * The files of a sealed state that are below the selected paths and not in an excluded folder. An
- * exclusion applies to whichever folder has that path in this state. The constructor and the
- * methods throw DATA_LOSS if a page is missing or corrupt.
+ * The files of a sealed state that a vault's scope covers: everything below the selected paths,
+ * except for the excluded folders. An exclusion applies to whichever folder has that path in this
+ * state. The constructor and the methods throw DATA_LOSS if a page is missing or corrupt.
  */
 export class CoveredFiles {
   /** The selected paths that are not folders in this state. */
@@ -88,9 +88,9 @@ export class CoveredFiles {
   }
 
   /**
-   * Yields the files that this state covers and `base` doesn't. The output may include duplicates
-   * and additional files, and the running time depends on its size. Without `base`, it yields all
-   * covered files in the order in which a restore needs them.
+   * Yields the files that are covered in this state but not in `base`. The output may include
+   * duplicates and extra files, and the running time depends on the size of the output. Without
+   * `base`, yields all covered files in the order in which a restore needs them.
    *
    * @param base must have its pages in the same page source
    */
@@ -180,8 +180,8 @@ export class CoveredFiles {
   }
 
   /**
-   * Checks whether this state may contain earlier versions in a bucket that it doesn't cover but
-   * that `later` retains. Such versions can even outlive their bucket.
+   * Checks whether the bucket may have earlier versions that are not covered in this state but are
+   * retained under the versioning settings `later`. Such versions can even outlive their bucket.
    */
   #omits(bucket: DirectoryId, later: Versioning): boolean {
     return !this.#covers(bucket) || versioningOf(this.#view, bucket)?.join() !== later.join()

@@ -22,7 +22,7 @@ export interface KeptState {
   readonly version: SealedVersion
 }
 
-/** A file version that existed at one path throughout a run of consecutive states. */
+/** A file version that existed at the same path in a series of consecutive sealed states. */
 export interface FoundContent {
   path: string
   fileId: Uint8Array
@@ -106,8 +106,9 @@ export function* findFiles(
 }
 
 /**
- * Finds every file version that existed at a path, as well as the versions that its current file
- * had under other paths. The other parameters and the result are the same as for {@link findFiles}.
+ * Finds every file version that ever existed at a path, plus the versions that the file now at that
+ * path had under other paths. The other parameters and the result are the same as for
+ * {@link findFiles}.
  *
  * @param now the current state
  */

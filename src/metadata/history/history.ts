@@ -102,8 +102,8 @@ interface OpenStates {
 const HASH_CHARS_MIN = 6
 const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/
 /**
- * Interval at which an export polls for the newest sealed state. With `STATE_LOOKS_MAX`, it waits
- * up to five seconds.
+ * Interval at which an export polls for the newest sealed state. It polls up to `STATE_LOOKS_MAX`
+ * times, or five seconds in total.
  */
 const STATE_LOOK_MS = 50
 const STATE_LOOKS_MAX = 100
@@ -112,7 +112,7 @@ const STATE_LOOKS_MAX = 100
  * milliseconds.
  */
 const TURN_PAGES = 32
-/** How long a verification that is throttled by `share` works before it pauses. */
+/** How long a throttled verification (see the `share` option) runs between pauses. */
 const VERIFY_BURST_MS = 200
 /**
  * Number of rows to compare before yielding to the event loop. Comparing this many takes about two
@@ -209,8 +209,8 @@ export class History {
   }
 
   /**
-   * Searches all states on this node for the times and paths at which `fileId` existed, or for the
-   * file versions that `path` has had.
+   * Searches all retained states on this node. Given `fileId`, finds when and at which paths that
+   * file existed. Given `path`, finds the file versions that existed there.
    *
    * @throws NOT_FOUND if none of the states contains the file or path
    */
@@ -252,7 +252,8 @@ export class History {
   }
 
   /**
-   * Opens the stored states for reading. None of them is deleted until the caller calls `done`.
+   * Opens this node's sealed states for reading, and protects them from deletion until the caller
+   * calls `done`.
    *
    * @throws UNAVAILABLE while this node has no replica
    */
@@ -507,7 +508,8 @@ function keptStates(view: View, store: PageStore): KeptState[] {
 }
 
 /**
- * Runs a search that yields after each row to completion, periodically yielding to the event loop.
+ * Runs a generator-based search to completion and returns its result, periodically yielding to the
+ * event loop.
  */
 async function inTurns<T>(steps: Generator<void, T, undefined>, options: AbortOptions): Promise<T> {
   const turn = yieldEvery(TURN_ROWS)

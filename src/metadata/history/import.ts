@@ -34,9 +34,8 @@ export type ImportTarget = StateClient
 
 export interface ImportOptions extends AbortOptions {
   /**
-   * Checks whether the holder has all blocks of a file.
-   *
-   * @default the placements in `from`, in which case files keep their segments
+   * Checks whether the holder has all blocks of a file. If omitted, the placements in `from`
+   * decide, and files keep their segments.
    */
   isStored?: ((fileId: Uint8Array) => boolean) | undefined
   /**

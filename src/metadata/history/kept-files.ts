@@ -1,5 +1,5 @@
 /**
- * Lists all files that the cluster keeps: current files, earlier versions, and files in removed
+ * Lists all files that the cluster retains: current files, earlier versions, and files in removed
  * folders.
  */
 import type { AbortOptions } from '../../base/index.js'
@@ -43,7 +43,7 @@ export interface ContentUse {
 }
 
 /**
- * A file that the cluster keeps: either an entry of a current or removed folder, or an earlier
+ * A file that the cluster retains: either an entry in a current or removed folder, or an earlier
  * version.
  */
 export interface KeptFile extends ContentUse {
@@ -61,7 +61,7 @@ export interface KeptFile extends ContentUse {
 }
 
 /**
- * The files that the cluster keeps, each with its current path or the path that it would be
+ * Lists the files that the cluster retains, each with its current path or the path that it would be
  * restored to.
  */
 export class KeptFiles {
@@ -74,7 +74,7 @@ export class KeptFiles {
   readonly #folders = new Map<DirectoryId, Folder | undefined>([[ROOT_DIRECTORY, ROOT]])
 
   /**
-   * Loads the records of all earlier versions, and returns an instance that can list the kept
+   * Loads the records of all earlier versions, and returns an instance that can list all retained
    * files.
    */
   static async read(view: View, options: AbortOptions): Promise<KeptFiles> {
@@ -114,15 +114,15 @@ export class KeptFiles {
   }
 
   /**
-   * Yields all kept files in pages: first the folder entries, then the earlier versions, oldest
-   * first.
+   * Yields all retained files in pages: first the entries of current and removed folders, then the
+   * earlier versions, oldest first.
    */
   async *all(): AsyncGenerator<KeptFile[]> {
     yield* this.#entries(ALL_ENTRIES)
     yield this.pastFiles()
   }
 
-  /** Returns the kept files that match `isWanted`, in the same order as {@link all}. */
+  /** Returns the retained files that match `isWanted`, in the same order as {@link all}. */
   async where(isWanted: (file: KeptFile) => boolean): Promise<KeptFile[]> {
     const found: KeptFile[] = []
     for await (const page of this.all()) {
@@ -175,7 +175,7 @@ export class KeptFiles {
 
   /**
    * Returns the path that an earlier version had when it was replaced or removed. For a file in a
-   * removed folder, returns the path that the folder had. Returns undefined for a current file.
+   * removed folder, returns the folder's former path. Returns undefined for a current file.
    */
   endedPathOf({ version, directoryId }: KeptFile): string | undefined {
     return version?.path ?? this.#folder(directoryId)?.endedPath

@@ -23,7 +23,8 @@ export interface PageCallsComponents {
 }
 
 /**
- * Maximum total size of the compressed pages in one response, whose payload is limited to 64 KiB.
+ * Maximum total size, in bytes, of the compressed pages in one response. It must stay below the
+ * payload limit of 64 KiB.
  */
 const ANSWER_BYTES_MAX = 48 * 1024
 const PAGE_BYTES_MAX = 2 ** 16

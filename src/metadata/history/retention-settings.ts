@@ -1,6 +1,6 @@
 /**
- * Reads and restores the settings that control how a cluster keeps files. Blocks don't seal these
- * settings, because their records may be too large for a page.
+ * Reads and restores a cluster's retention, policy and quota settings. These settings are not
+ * sealed into history blocks, because their records may be too large for a page.
  */
 import { toDpsError } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
@@ -31,10 +31,10 @@ export function retentionSettingsOf(state: Getter): KeepingRules {
 }
 
 /**
- * Applies saved settings to a rebuilt cluster. Settings for folders that don't exist in it are
- * skipped.
+ * Applies saved settings to a rebuilt cluster, skipping the settings of folders that no longer
+ * exist.
  *
- * @returns a message for each of the remaining settings that was rejected
+ * @returns an error message for each setting that was rejected
  */
 export async function applyRetentionSettings(
   metadata: Pick<Metadata, 'execute'>,

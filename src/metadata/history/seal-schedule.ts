@@ -37,12 +37,11 @@ export interface SealScheduleInit {
 /** Number of changes after which the next block is created early. */
 const CHANGES_MANY = 10_000
 const RETRY_MS = 10_000
-/** Interval at which the leader checks for states to release if `history.interval` is "never". */
-const RELEASE_MS = 60_000
 /**
- * Interval at which the leader records how long the cluster has been running, if the history is
- * locked.
+ * Interval at which the leader checks for expired retained states if `history.interval` is "never".
  */
+const RELEASE_MS = 60_000
+/** Interval at which the leader records the cluster's running time while the history is locked. */
 const REPORT_MS = 10 * 60_000
 /** Factor by which the sealing interval is shortened after `CHANGES_MANY` changes. */
 const SOONER = 60
@@ -66,7 +65,7 @@ export function sealSchedule(
   components: SealScheduleComponents,
   { intervalMs }: SealScheduleInit,
 ): PacedWorker {
-  /** Log index of the latest seal, since which `changes` are counted. */
+  /** Log index of the latest seal. `changes` counts the changes made since then. */
   let index: number | undefined
   let changes = 0
   /** When the first change since the latest seal was applied. */
@@ -77,8 +76,8 @@ export function sealSchedule(
   /** When the cluster's running time was last recorded. */
   let countedMs = 0
   /**
-   * Counts the changes since the latest seal. Every member does this, so that a new leader knows
-   * how old they are.
+   * Counts the changes since the latest seal. This runs on every member, so that a new leader knows
+   * how old the unsealed changes are.
    */
   const count: AppliedListener = (keys, state) => {
     const isSeal = keys === 'all' || keys.includes(SEAL_KEY)
@@ -139,8 +138,8 @@ export function sealSchedule(
 }
 
 /**
- * Returns the number of changes to assume after a start, when it is unknown whether anything has
- * changed since the last seal.
+ * Returns the number of unsealed changes to assume at startup, when it is unknown whether anything
+ * has changed since the last seal.
  */
 function unknownChanges(state: Getter): number {
   const { files, directories, symlinks } = namespaceTotals(state)

@@ -1,6 +1,6 @@
 /**
- * Finds the files that an operation would make unrestorable from sealed states, so that the user
- * can be asked first.
+ * Finds the files that could no longer be restored from sealed states after an operation, so that
+ * the user can be asked to confirm it.
  */
 import type { AbortOptions } from '../../base/index.js'
 import { contentOf, type FileId, referencesOf } from '../contents/index.js'
@@ -40,9 +40,12 @@ interface FoundFile {
  * Determines how dropping the given earlier versions would affect sealed states. Removed folders
  * are examined along with all files in them.
  *
- * @returns `sealed`: the numbers of the versions that have a file in a sealed state. `losing`: the
- *   subset whose content would be gone if all of `versions` were dropped. `lost`: all sealed files
- *   of the `losing` versions, because a removed folder is dropped as a whole
+ * The result has these fields:
+ *
+ * - `sealed`: the numbers of the versions that contain a file from a sealed state
+ * - `losing`: the subset of `sealed` whose content would be lost if all of `versions` were dropped
+ * - `lost`: a summary of all sealed files in the `losing` versions. A removed folder counts in
+ *   full, because it is dropped as a whole
  */
 export async function sealedAmong(
   view: View,

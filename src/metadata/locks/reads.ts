@@ -1,4 +1,4 @@
-/** Reads locks from the state. */
+/** Reads file locks and lock sessions from the replicated state. */
 
 import type { AbortOptions } from '../../base/index.js'
 import type { FileLocks, LockedFile, LockSession } from '../../wire/state/types.js'

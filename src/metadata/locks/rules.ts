@@ -1,4 +1,4 @@
-/** Rules for granting, merging and splitting byte-range locks. Pure. */
+/** Rules for granting, merging and splitting byte-range locks. This module is pure. */
 import type { FileLock, FileLocks, WaitingLock } from '../../wire/state/types.js'
 import type { LockOwner, LockRange } from './types.js'
 
@@ -44,9 +44,9 @@ export function unlocked(held: readonly FileLock[], gone: LockOwner & LockRange)
 }
 
 /**
- * Returns the held locks with `added` granted. It replaces the owner's existing locks in that range
- * and is merged with adjacent locks of the same owner and type. The caller must check for conflicts
- * first.
+ * Returns the held locks after `added` has been granted. The new lock replaces the owner's existing
+ * locks in that range and is merged with adjacent locks of the same owner and type. The caller must
+ * check for conflicts first.
  */
 export function locked(held: readonly FileLock[], added: FileLock): FileLock[] {
   let { start, end } = added

@@ -79,8 +79,8 @@ function answer(draft: StateTransaction, proposal: Proposal, outcome: Outcome): 
 }
 
 /**
- * Maximum length of a stored error message or hint. It is enough for two paths of the maximum
- * length on Linux.
+ * Maximum length, in characters, of a stored error message or hint. It is enough for two
+ * maximum-length Linux paths.
  */
 const TEXT_CHARS_MAX = 10_000
 
@@ -98,8 +98,8 @@ function shortened(text: string): string {
 }
 
 /**
- * Codes of errors that are local to this replica. They must stop the replica, because the other
- * replicas would compute a different response.
+ * Error codes that indicate a failure local to this replica. Such an error must stop the replica,
+ * because the other replicas would compute a different response.
  */
 const STOPS: ReadonlySet<string> = new Set([
   'DATA_LOSS',
@@ -109,8 +109,8 @@ const STOPS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Checks whether an error is deterministic, meaning that every replica gets it from the command, so
- * that it can be stored as the command's response.
+ * Checks whether an error is a deterministic rejection of the command. Every replica gets the same
+ * error, so it can be stored as the command's response.
  */
 export function isRefusal(error: unknown): error is DpsError {
   return error instanceof DpsError && (!STOPS.has(error.code) || error.reason === 'CONTENT_GONE')

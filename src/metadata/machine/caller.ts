@@ -22,7 +22,7 @@ export interface CallerOptions {
 /** What a caller is allowed to do at the moment a command is applied. */
 export interface CallerRights extends Folders {
   readonly isAdmin: boolean
-  /** True for a device and for the tokens that it has created. */
+  /** True if the caller is a device, or uses a token that a device created. */
   readonly isDevice?: boolean
   /**
    * The device or user to whom the changes are attributed, instead of the node that proposes them.

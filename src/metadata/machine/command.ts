@@ -8,7 +8,10 @@ import { decodeState, encodeState } from './state-codec.js'
 import type { StateTransaction } from './state-transaction.js'
 import type { Getter } from './view.js'
 
-/** The API caller on whose behalf a node proposes a command. The other members can't verify it. */
+/**
+ * The API caller on whose behalf a node proposes a command. The other members can't verify this
+ * information.
+ */
 export type Actor = Omit<Proposer, 'peerId'>
 
 export const NO_ACTOR: Actor = { who: '', account: '', from: '', callId: '' }
@@ -34,8 +37,8 @@ export interface ApplyContext {
    */
   readonly timeMs: number
   /**
-   * The latest time that has definitely been reached. It is set only if the leader doubts a clock
-   * jump; otherwise use `timeMs`.
+   * The latest time that has definitely been reached. Set only if the leader suspects a clock jump;
+   * otherwise use `timeMs`.
    */
   readonly confirmedMs?: number | undefined
   /** True if the leader extrapolated `timeMs` without a wall clock. The real time may be later. */
@@ -100,9 +103,10 @@ export interface CommandDefinition<T extends string, C, R> {
    */
   check?(command: NoInfer<C>): void
   /**
-   * Describes the command for the audit log, or returns undefined if this use needs no entry. It
-   * receives the state from before the command, which may still be rejected. Use `null` for a
-   * command that never changes rights, members or retention rules.
+   * Describes the command for the audit log, or returns undefined if this invocation needs no
+   * entry. The function receives the state from before the command is applied, and the command may
+   * still be rejected. Set this to `null` for a command that never changes rights, members or
+   * retention rules.
    */
   readonly audit: ((command: NoInfer<C>, before: Getter) => AuditDescription | undefined) | null
   /**

@@ -20,8 +20,8 @@ export interface AuditDescription {
    */
   isRoutine?: boolean
   /**
-   * True if a single call issues many of these commands. Only the first gets an audit entry, which
-   * counts the others.
+   * True if a single API call issues many of these commands. Only the first gets an audit entry,
+   * and the rest are counted in that entry.
    */
   isPiece?: boolean
 }

@@ -18,14 +18,14 @@ import { type RowWrite, StateTransaction } from './state-transaction.js'
 import type { Getter, View } from './view.js'
 
 /**
- * Maximum duration of an epoch. A resumed virtual machine snapshot continues its old term, but its
- * clock jumps, which ends the epoch.
+ * Maximum duration of an epoch. The limit exists because a resumed virtual machine snapshot
+ * continues its old term, so only the jump in its clock can end the epoch.
  */
 const EPOCH_MS_MAX = 10 * 60 * 1000
 
 /**
- * How long epochs are kept. It is long enough that a computer used once a year can still find its
- * position.
+ * How long ended epochs are retained. It is long enough that a computer that is used only once a
+ * year can still have its log position checked.
  */
 const KEPT_MS = 400 * DAY_MS
 /**
@@ -34,8 +34,8 @@ const KEPT_MS = 400 * DAY_MS
  */
 const KEPT_MIN = 1000
 /**
- * Maximum number of old epochs dropped for each new one. It is more than one so that the total
- * shrinks again after a busy year.
+ * Maximum number of old epochs to drop when a new one starts. It is greater than one so that the
+ * list shrinks again after a busy year.
  */
 const DROPPED_MAX = 2
 
@@ -44,7 +44,9 @@ const LATEST_KEY = keyOf(PREFIX.meta, 'epoch')
 const EPOCHS = recordCodec('an epoch', wire.Epoch)
 
 export interface EpochPosition {
-  /** Log index of the position. No command with a higher index had been applied. */
+  /**
+   * Log index of the position. It is at least the index of the last command that had been applied.
+   */
   index: number
   /**
    * The name of the epoch, followed by a dot and the generation of the latest rollback. It is empty
@@ -54,8 +56,8 @@ export interface EpochPosition {
 }
 
 /**
- * Returns the writes that end or start an epoch at this log entry, or undefined if there are none,
- * as is the case for nearly all entries.
+ * Returns the writes that end or start an epoch at this log entry. Returns undefined if there are
+ * none, which is the case for nearly all entries.
  *
  * @param leaderMs the leader's timestamp if the entry is a command, otherwise undefined
  */

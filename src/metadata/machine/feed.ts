@@ -23,8 +23,8 @@ export interface FeedPosition {
   /** Log index up to which the reader has seen all changes. */
   readonly index: number
   /**
-   * An epoch that the state had reached at this index or later. It is provided only to readers
-   * outside the node.
+   * The epoch that the state had reached at or after this index. Provided only to readers outside
+   * the node.
    */
   readonly epoch?: string
 }
@@ -33,9 +33,9 @@ export interface FeedPage {
   /** The position from which to resume after an interruption. */
   readonly position: FeedPosition
   /**
-   * True if changes before this page may have been missed, so the reader must reload whatever it
-   * has cached of the namespace. A reset page contains no changes, and the following pages contain
-   * all changes after `position`.
+   * True if changes before this page may have been missed, so the reader must reload its cached
+   * view of the namespace. A reset page contains no changes, and the following pages contain all
+   * changes after `position`.
    */
   readonly isReset: boolean
   /**
@@ -91,7 +91,7 @@ export class ChangeFeed {
 
   /**
    * Discards the buffer and restarts the feed at `start`. Call this when the state has reached that
-   * position through changes that are unknown.
+   * position without the feed seeing the changes.
    */
   restart(start: FeedPosition): void {
     this.#start = start

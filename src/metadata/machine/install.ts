@@ -18,7 +18,8 @@ import type { Row } from './view.js'
 
 const PAGE_ROWS = 4096
 /**
- * Number of writes at which a batch is flushed while the rows of outdated ranges are being deleted.
+ * Maximum number of deletions to buffer before flushing, while the rows of outdated ranges are
+ * being removed.
  */
 const BATCH_WRITES_MAX = 50_000
 
@@ -30,9 +31,9 @@ export interface OwnState {
 }
 
 /**
- * Prepares a generation to receive a snapshot. It keeps the rows that earlier transfers left in the
- * generation, and copies in the replica's own rows that sort after them. Nothing depends on where
- * the rows came from, so this can be interrupted at any point.
+ * Prepares a state generation to receive a snapshot. Rows that earlier transfers left in the
+ * generation are kept, and the replica's own rows that sort after them are copied in. The origin of
+ * the rows doesn't matter, so this can be interrupted at any point.
  *
  * @param own the replica's current state, or undefined to copy nothing
  * @param check called periodically; it throws to cancel the preparation
@@ -97,7 +98,10 @@ export class GenerationInstall implements StateInstall {
   readonly #init: GenerationInstallInit
   readonly #held: readonly HeldRange[]
   readonly #changes = new SerialQueue()
-  /** Index of the next held range to process. All earlier ranges have been kept or deleted. */
+  /**
+   * Index of the next of the receiver's existing ranges to process. All earlier ranges have been
+   * kept or deleted.
+   */
   #nextHeld = 0
   #received = 0
   #mark: StateMark | undefined
@@ -127,7 +131,10 @@ export class GenerationInstall implements StateInstall {
     return this.#received
   }
 
-  /** The mark of the received state, or undefined until the install has finished. */
+  /**
+   * The state mark (log position, time and configuration) of the received snapshot, or undefined
+   * until the install has finished.
+   */
   get mark(): StateMark | undefined {
     return this.#finished ? this.#mark : undefined
   }
@@ -187,21 +194,24 @@ export class GenerationInstall implements StateInstall {
   }
 
   /**
-   * Discards the install and deletes its generation. Does nothing if the install has been adopted.
+   * Discards the partially received snapshot and deletes its generation. Does nothing if it has
+   * already been adopted as the current state.
    */
   abort(): Promise<void> {
     return this.#init.onAbort()
   }
 
-  /** Closes the install, but keeps its rows so that the next install can reuse them. */
+  /**
+   * Closes the generation, but keeps its rows so that the next snapshot transfer can reuse them.
+   */
   async close(): Promise<void> {
     await this.#changes.close()
     await this.store.close()
   }
 
   /**
-   * Runs a write to the generation, and discards the install if it fails, because the rows can then
-   * no longer be trusted or a full disk needs their space.
+   * Runs a write to the generation. If the write fails, the install is discarded, because either
+   * the rows can no longer be trusted or the disk is full and needs their space.
    */
   async #change(work: () => Promise<void>): Promise<void> {
     try {
@@ -271,8 +281,8 @@ export class GenerationInstall implements StateInstall {
   }
 
   /**
-   * Adds the deletion of the next held range to a batch. This must happen before any row of the
-   * snapshot is written to that range.
+   * Appends deletions for all rows in the next existing range to `writes`. This must happen before
+   * any row of the snapshot is written to that range.
    */
   async #removeHeld(writes: StoreWrite[]): Promise<void> {
     for await (const rows of pagesOf(this.store, this.#held[this.#nextHeld++]!)) {

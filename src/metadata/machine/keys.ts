@@ -25,7 +25,7 @@ export const PREFIX = {
   directories: 'd/',
   /** Directory entries, keyed by directory and name. */
   entries: 'e/',
-  /** File contents that were deliberately purged, keyed by file id. */
+  /** Records of file content that was purged, keyed by file id. */
   purges: 'g/',
   /** Removed directories whose entries have not been deleted yet. */
   detached: 't/',
@@ -48,13 +48,16 @@ export const PREFIX = {
   contents: 'c/',
   /** Extents, keyed by number. */
   extents: 'x/',
-  /** Index from each extent to the contents that it stores. */
+  /** Index from each extent to the files and slices that it stores. */
   extentContents: 'f/',
   /** Index from each node to the extents placed on it. */
   placements: 'a/',
   /** Index from each node to the extents that it has yet to confirm. */
   unconfirmed: 'z/',
-  /** Recent changes to extents, their contents and their placements, stored in pages. */
+  /**
+   * The ledger's change log: recent changes to extents, their files and their placements, stored in
+   * pages.
+   */
   ledgerChanges: 'X/',
   /** Segmented files that may need to be rewritten, keyed by file id. */
   untidyFiles: 'Z/',
@@ -93,7 +96,7 @@ export const PREFIX = {
    * device asked.
    */
   questions: 'F/',
-  /** The changes that each confirmation prompt is about, keyed by its id. */
+  /** The changes covered by each confirmation prompt, keyed by the prompt's id. */
   questionedChanges: 'Y/',
   /** Audit log entries, keyed by journal and number. */
   audit: 'J/',
@@ -107,11 +110,11 @@ export const PREFIX = {
   segments: 'P/',
   /** Vault objects that are pending deletion, keyed by vault and number. */
   retiredObjects: 'W/',
-  /** Number and total size of the cold contents in each vault. */
+  /** Count and total size of the cold objects in each vault. */
   coldTotals: 'C/',
   /**
-   * Contents that are in cold storage or are waiting to move there, keyed by policy and time of
-   * last use.
+   * Objects that are in cold storage or waiting to move there, keyed by policy and time of last
+   * use.
    */
   tiers: 'R/',
 } as const

@@ -16,10 +16,10 @@ export type LevelSnapshot = ReturnType<ScrubbedDb['snapshot']>
 /** Maximum size of one page, in bytes. The last row may exceed it. */
 const PAGE_BYTES = 2 ** 20
 /**
- * Added to an iterator's limit so that the limit applies only to the native iterator, which uses
- * just the low 32 bits. The native iterator is then exhausted before its JavaScript wrapper stops
- * reading. This is only an optimization, because a page whose iterator was not exhausted is read
- * again. See findings/classic-level-limit-32-bits.sh.
+ * Offset added to an iterator's limit so that only the native iterator, which uses just the low 32
+ * bits, enforces the limit. The native iterator is then exhausted before its JavaScript wrapper
+ * stops reading. This is only an optimization, because a page whose iterator was not exhausted is
+ * read again. See findings/classic-level-limit-32-bits.sh.
  */
 const NATIVE_ONLY = 2 ** 32
 
@@ -27,7 +27,10 @@ export interface LevelPage {
   rows: Row[]
   /** The part of the range that contains exactly these rows. */
   stretch: CursorRange
-  /** The rest of the range, or undefined at its end. Only at the end may `rows` be empty. */
+  /**
+   * The remainder of the range, or undefined if this is the last page. Only the last page can be
+   * empty.
+   */
   rest: CursorRange | undefined
 }
 

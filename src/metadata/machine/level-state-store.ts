@@ -39,7 +39,10 @@ const levelInit = () => ({
   cacheSize: memoryFor('stateBlocks'),
 })
 
-/** Number of writes passed to LevelDB per event loop turn. This many take a few milliseconds. */
+/**
+ * Number of writes passed to LevelDB before yielding to the event loop. This takes a few
+ * milliseconds.
+ */
 const TURN_WRITES = 4096
 
 /** A {@link StateStore} that keeps each generation in its own LevelDB database. */
@@ -86,8 +89,8 @@ export class LevelStateStore implements StateStore {
   }
 
   /**
-   * Moves a corrupt generation to `state.damaged` for inspection, replacing any that was moved
-   * there before.
+   * Moves a corrupt generation to `state.damaged` for inspection, replacing any previous contents
+   * of that directory.
    */
   async setAside(generation: number): Promise<void> {
     const aside = join(this.#directory, DAMAGED_STATE_DIRECTORY)

@@ -30,8 +30,9 @@ export class AppliedListeners {
   /**
    * Registers a listener for applied writes.
    *
-   * @param prefixes if given, the listener is called only for 'all' or when a written key starts
-   *   with one of these prefixes. It then receives the other written keys too
+   * @param prefixes if given, the listener is called only when a written key starts with one of
+   *   these prefixes, or when the entire state is replaced. It still receives all of the written
+   *   keys
    * @returns a function that removes the listener
    */
   add(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {

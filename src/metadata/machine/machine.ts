@@ -60,7 +60,7 @@ import { StateValue } from './state-value.js'
 import { checkedValue, plainBytes, pooledKey, storeWrite, withChecksum } from './values.js'
 import type { Getter, KeyRange, PageRange, Row, View } from './view.js'
 
-/** How long a file stays verified for the purposes of `View.checkFiles`. */
+/** How long a verification of a database file remains valid for `View.checkFiles`. */
 const CHECK_VALID_MS = 10 * 60_000
 
 export interface MachineComponents {
@@ -69,18 +69,18 @@ export interface MachineComponents {
   timers: Timers
   log: Log
   /**
-   * The change feed. It receives every namespace change, and is restarted when the state is opened
-   * (in which case it is given the state) or replaced.
+   * The change feed, which receives every namespace change. It is restarted when the state is
+   * opened or replaced. On opening, `restart` is also passed the state.
    */
   feed?: { restart(index: number, opened?: Getter): void; add(changes: readonly Change[]): void }
   /**
-   * Validates a complete state that was received from another member. If it throws, this replica
-   * keeps its own state.
+   * Validates a complete state received from another member. If this throws, the replica keeps its
+   * own state.
    */
   checkReceived?(received: StateGeneration): Promise<void>
   /**
-   * Called when the state starts to require a higher feature level. The machine waits for it, and
-   * stops if it throws.
+   * Called when the state's required feature level increases. The machine waits for the callback,
+   * and stops if it throws.
    */
   onLevel?: ((level: number) => Promise<void>) | undefined
   /**
@@ -96,8 +96,9 @@ export interface LocalBatch {
   store: Pick<StateGeneration, 'get'>
   /** The keys that the batch writes or deletes. */
   keys: readonly KeyText[]
-  /** Log index of the state before the batch. `through` is the index after it. */
+  /** Log index of the state before the batch. */
   from: number
+  /** Log index of the state after the batch. */
   through: number
 }
 
@@ -163,16 +164,16 @@ export class MetadataMachine implements StateMachine, View {
   #cancelFlush: (() => void) | undefined
   #install: GenerationInstall | undefined
   /**
-   * Number of the generation that `#install` writes to, or that an earlier install left behind. It
-   * is never a generation that is being adopted.
+   * Number of the generation that `#install` writes to, or that an earlier snapshot install left
+   * behind. Never refers to a generation that is being adopted.
    */
   #unfinished: number | undefined
   /**
-   * Whether a new install starts from a copy of the current state. It becomes false after an
+   * Whether a new snapshot install starts from a copy of the current state. Set to false after an
    * install has filled the disk.
    */
   #copiesOwnRows = true
-  /** Serializes the starting and discarding of installs. */
+  /** Serializes starting and discarding snapshot installs. */
   readonly #beginning = new SerialQueue()
   #failure: DpsError | undefined
   /** The highest feature level that has been reported to `onLevel`. */
@@ -477,9 +478,9 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   /**
-   * True if there is an unfinished install that is no longer needed, because the replica has
-   * already reached its index or nobody is sending it any more. This is meaningful only while the
-   * replica is applying entries.
+   * True if an unfinished snapshot install is no longer needed, because the replica has already
+   * reached its index or the transfer was abandoned. Meaningful only while the replica is applying
+   * entries.
    */
   get #isInstallNeedless(): boolean {
     return this.#unfinished !== undefined && (this.#install?.meta.index ?? 0) <= this.#mark.index
@@ -536,8 +537,8 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   /**
-   * Stops the machine, so that it no longer applies entries or writes to disk. What it has already
-   * applied stays readable.
+   * Stops the machine, so that it no longer applies entries or writes to disk. The state remains
+   * readable.
    */
   #fail(error: unknown): DpsError {
     if (this.#failure === undefined) {
@@ -688,8 +689,8 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   /**
-   * Replaces the current state with a finished install, notifies the listeners, and deletes the
-   * previous generation.
+   * Replaces the current state with a fully received snapshot, notifies the listeners, and deletes
+   * the previous generation.
    */
   async adopt(install: StateInstall): Promise<void> {
     assert(install === this.#install, 'only the begun install is adopted')

@@ -6,7 +6,7 @@ import { bytesOfKey, keyOf, PREFIX } from './keys.js'
 
 export const MARK_KEY: Uint8Array = bytesOfKey(keyOf(PREFIX.meta, 'state'))
 
-/** Returns the mark of an empty state, before its first log entry. */
+/** Returns the state mark for an empty state, to which no log entry has been applied. */
 export function bootMark(configuration: Configuration): StateMark {
   return { level: FIRST_LEVEL, index: 0, term: 0, timeMs: 0, configuration }
 }
@@ -28,8 +28,8 @@ export function checkLevel({ level }: StateMark): void {
 }
 
 /**
- * Returns a copy of a mark that is advanced to the given index, term and time, optionally with a
- * changed configuration.
+ * Returns a copy of a state mark, advanced to the given index, term and time, and optionally with a
+ * new Raft configuration.
  */
 export function markAt(
   { level, configuration, unconfirmedMs = 0 }: StateMark,
@@ -43,9 +43,9 @@ export function markAt(
 }
 
 /**
- * Returns the time at which a command is applied. The clocks of different leaders disagree, but the
- * state's time never goes backwards. If it is ahead, it stands still until it is corrected, and
- * timestamps from that period are marked as estimates.
+ * Returns the time at which a command is applied. Different leaders' clocks may disagree, but the
+ * state's time never goes backwards. If the state's time is ahead of the leader's, it stands still
+ * until it is corrected, and timestamps from that period are marked as estimates.
  *
  * @param leaders the timestamp that the leader attached to the command
  * @param stateMs the time of the previous command, or 0 if this command is a time correction

@@ -24,8 +24,8 @@ export class Overlay {
   #upperBytes = 0
   #lowerBytes = 0
   /**
-   * The writes of the last flush. They are kept for one flush only, because workers read new
-   * records shortly afterwards and most are never read again.
+   * The writes of the last flush. They are cached only until the next flush, because workers read
+   * new records soon after they are written, and most are never read again.
    */
   #flushed = new Map<KeyText, RowWrite>()
   /**
@@ -43,7 +43,9 @@ export class Overlay {
     return this.#upperBytes + this.#lowerBytes
   }
 
-  /** Estimated memory, in bytes, used by the upper layer, which no flush has taken yet. */
+  /**
+   * Estimated memory, in bytes, used by writes that are not yet being flushed (the upper layer).
+   */
   get waitingBytes(): number {
     return this.#upperBytes
   }

@@ -24,11 +24,10 @@ export interface Slot<T> {
 export class RecordDraft {
   readonly #view: StateTransaction
   readonly #slots = new Map<KeyText, Slot<unknown>>()
-  /** Keys that have no value, each with whether it should be present. */
+  /** Pending changes to flags (keys without a value): true to set the key, false to delete it. */
   readonly #flags = new Map<KeyText, boolean>()
   /**
-   * Callbacks that roll back the current step when called in reverse order. It is undefined outside
-   * a step.
+   * Undo callbacks for the current step, to be called in reverse order. Undefined outside a step.
    */
   #undo: (() => void)[] | undefined
 
@@ -72,8 +71,8 @@ export class RecordDraft {
   }
 
   /**
-   * Sets or deletes a key that has no value. It is written even if nothing changes, so that
-   * listeners are notified.
+   * Sets or deletes a flag, which is a key without a value. The key is written even if nothing
+   * changes, so that listeners are notified.
    */
   flag(key: KeyText, present: boolean): void {
     const before = this.#flags.get(key)

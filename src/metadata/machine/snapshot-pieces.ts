@@ -20,8 +20,8 @@ export const PIECE_BYTES_MAX = 2 ** 20
 const HEAD_BYTES = 9
 export const RECORD_HEAD_BYTES = 8
 /**
- * Maximum number of skipped ranges in one piece. The sender has to read each range to hash it, and
- * an interruption must not waste much of that work.
+ * Maximum number of skipped ranges in one snapshot piece. The sender has to read each range to hash
+ * it, so this limits the work that is lost if the transfer is interrupted.
  */
 const KEPT_RANGES_MAX = 256
 

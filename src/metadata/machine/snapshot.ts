@@ -10,8 +10,8 @@ import type { Row } from './view.js'
 const PAGE_ROWS = 4096
 
 /**
- * The point at which a piece starts. It lets an interrupted transfer resume there instead of at the
- * first piece.
+ * The position at which a snapshot piece starts. An interrupted transfer can resume there instead
+ * of at the first piece.
  */
 interface Start {
   /** The first key that may be in the piece. */
@@ -24,8 +24,8 @@ interface Start {
 interface Part {
   records: AsyncIterable<Row> | Iterable<Row>
   /**
-   * Set if this part is a placeholder for a range that the receiver already has. It is the first
-   * key of that range.
+   * If this part is a placeholder for a range that the receiver already has, the first key of that
+   * range.
    */
   keptFrom?: Uint8Array
 }
@@ -40,8 +40,8 @@ export class StoredSnapshot implements StateSnapshot {
   readonly #store: StoreSnapshot
   readonly #open: (key: Uint8Array, stored: Uint8Array) => Uint8Array
   /**
-   * Where each piece starts, for the most recent summary. Piece n is at index n - 1, and the list
-   * grows as pieces are generated.
+   * Start positions of the pieces for the most recent receiver summary. Piece n is at index n - 1,
+   * and the list grows as pieces are generated.
    */
   #cut: { summary: Uint8Array; starts: Start[] } | undefined
 

@@ -24,8 +24,8 @@ export interface StateStore {
   /** Deletes a generation that is not open. Idempotent. */
   remove(generation: number, options?: AbortOptions): Promise<void>
   /**
-   * Moves a corrupt generation aside for later inspection. It must not be open. Only the most
-   * recent one is kept.
+   * Moves a corrupt generation aside for later inspection, replacing the one that was set aside
+   * before. The generation must not be open.
    */
   setAside(generation: number, options?: AbortOptions): Promise<void>
 }
@@ -46,8 +46,8 @@ export type CursorRange = Omit<KeyRange, 'limit'>
 /** Reads the rows of a range in order, as they were when the cursor was created. */
 export interface StoreCursor {
   /**
-   * Returns the next rows: at most `limit`, or fewer if they are large. The result is empty only at
-   * the end of the range. It rejects instead of skipping rows that can't be read from disk.
+   * Returns up to `limit` more rows, or fewer if they are large. The result is empty only at the
+   * end of the range. If rows can't be read from disk, it rejects instead of skipping them.
    */
   next(limit: number): Promise<Row[]>
   /**

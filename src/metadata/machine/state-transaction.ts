@@ -45,9 +45,9 @@ export class StateTransaction implements Getter {
   }
 
   /**
-   * Sets a key to already encoded bytes.
+   * Sets a key to an already encoded value.
    *
-   * @throws INVALID_ARGUMENT if the record is too large, as does every method that writes
+   * @throws INVALID_ARGUMENT if the record is too large. The other write methods do the same
    */
   put(key: KeyText, bytes: Uint8Array): void {
     this.#write(key, StateValue.ofBytes(bytes), false)

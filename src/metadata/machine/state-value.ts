@@ -2,9 +2,9 @@
 import type { RecordCodec } from './state-codec.js'
 
 /**
- * A value that is held as a record, as encoded bytes, or as both once both have been needed.
- * Converting lazily pays off because many records are replaced or deleted before they reach the
- * disk, and records that commands read repeatedly are decoded only once.
+ * A state value that is held as a decoded record, as encoded bytes, or both. Converting lazily pays
+ * off because many records are replaced or deleted before they reach the disk, and records that
+ * commands read repeatedly are decoded only once.
  */
 export class StateValue {
   #bytes: Uint8Array | undefined

@@ -56,7 +56,7 @@ export interface View extends Getter {
    */
   range(range: KeyRange, options?: AbortOptions): AsyncIterable<readonly Row[]>
   /**
-   * Reads one page of a range, consistently with other records that relate to it.
+   * Reads one page of a range, and lets the caller read related records from the same state.
    *
    * @param use called once with the rows in key order, and with the key at which the next page
    *   starts (undefined after the last page). Its calls to `get` see the same state as the rows.
@@ -68,9 +68,8 @@ export interface View extends Getter {
   ): Promise<T>
   /**
    * Verifies the database files that cover the given keys, unless they were verified in the last
-   * ten minutes. Normal reads verify a file only once an hour, so call this before destroying
-   * anything because a record is missing. A view that is not backed by files doesn't have this
-   * method.
+   * ten minutes. Normal reads verify a file only once an hour, so call this before deleting data on
+   * the grounds that a record is missing. Only views that are backed by files have this method.
    *
    * @param keys the keys whose files to verify. By default, all files are verified
    * @throws DATA_LOSS if a file is corrupt

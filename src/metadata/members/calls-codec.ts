@@ -175,7 +175,7 @@ export interface JoinApplication {
   kind: NodeKind
   /** Maximum number of bytes to store on the node. 0 means as much as the node itself allows. */
   capacityBytes: number
-  /** The feature level that the joining node's program supports. */
+  /** The feature level that the joining node's version of dps-node supports. */
   level: number
   /**
    * If true and the drive runs on a single machine, the node joins as a spare, regardless of
@@ -296,7 +296,7 @@ export interface Probe {
   healing: boolean
   /** True if the member has fenced itself because its history has diverged from the majority's. */
   diverged?: boolean
-  /** The feature level that the member's program supports. */
+  /** The feature level that the member's version of dps-node supports. */
   level: number
 }
 
@@ -403,7 +403,7 @@ export interface NodeReport {
   ageMs: number
   /** Total number of chunk bytes that the member has sent to other nodes. */
   servedBytes: number
-  /** Total number of file ranges that the member has proven that it stores. */
+  /** Total number of file ranges for which the member has passed a storage challenge. */
   provenRanges: number
   /** Machine statistics for dashboards. */
   machine?: MachineReport | undefined
@@ -413,12 +413,13 @@ export interface NodeReport {
    */
   diskTroubleMs?: number | undefined
   /**
-   * Number of contents of current files that the member has lost while it was their last holder.
+   * Number of objects that current files need and that the member lost while it was their last
+   * holder.
    */
   lostCount?: number | undefined
   /**
-   * File ids of the lost contents: first those of current files, then those that only earlier
-   * versions use. Other members receive only the first 16.
+   * File ids of the lost objects. Objects that current files need come first, followed by objects
+   * that only earlier versions need. Other members receive only the first 16.
    */
   lost?: readonly Uint8Array[]
   /**
@@ -458,11 +459,13 @@ export interface MachineReport {
  * files.
  */
 export interface SpaceUse {
-  /** Bytes used by current files, pins and kept folders. */
+  /** Bytes used by current files, pins and the folders that this node keeps a full copy of. */
   filesBytes: number
   /** Bytes needed only by earlier versions and the trash. */
   versionsBytes: number
-  /** Bytes used by sealed states, and by versions that only those states still need. */
+  /**
+   * Bytes used by the history's retained states, and by versions that only those states still need.
+   */
   historyBytes: number
   /** Bytes used by unfinished uploads and other incomplete transfers. */
   uploadsBytes: number
@@ -497,8 +500,8 @@ export interface LinkReport {
 }
 
 /**
- * Maximum number of disks in a report. This limit and the following ones keep the reports of 1,024
- * members within the maximum message size.
+ * Maximum number of disks in a member's report. This limit and the following ones keep the reports
+ * of 1,024 members within the maximum message size.
  */
 export const REPORTED_DISKS_MAX = 8
 export const REPORTED_LINKS_MAX = 32
@@ -531,13 +534,13 @@ export function decodeReportRequest(bytes: Uint8Array): { clusterId: string; own
   })
 }
 
-/** Encodes the response to a report, which contains the reports of up to 1,024 members. */
+/** Encodes the response to a report request. It contains the reports of up to 1,024 members. */
 export function encodeReports(nodes: readonly NodeReport[]): Uint8Array {
   return ReportReply.encode({ nodes: nodes.slice(0, MEMBERS_MAX).map(reportToWire) })
 }
 
 /**
- * Decodes the members' reports from the response to a report.
+ * Decodes the members' reports from the response to a report request.
  *
  * @throws INVALID_ARGUMENT if the response is malformed
  */

@@ -309,7 +309,7 @@ const refoundCluster = defineCommand({
   },
 })
 
-/** Deletes those of the given invitations that have expired, and keeps the rest. */
+/** Deletes the given invitations if they have expired, and keeps the rest. */
 const pruneInvitations = defineCommand({
   type: 'pruneInvitations',
   tag: 29,

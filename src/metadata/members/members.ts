@@ -22,8 +22,8 @@ export class ClusterMembers {
   #configuration: Configuration = { voters: [], learners: [] }
   #records = new Map<string, NodeRecord>()
   /**
-   * Members that this node learned about from another member, when it joined or later. They count
-   * as members until this node's log has caught up.
+   * Members that another member has reported to this node, during or after the join. They count as
+   * members until this node's log has caught up.
    */
   #namedByOthers = new Map<string, MemberAddress>()
   #peers = new Set<string>()
@@ -72,7 +72,7 @@ export class ClusterMembers {
   }
 
   /**
-   * Checks whether this incarnation of a node is or may be a member. It returns false for earlier
+   * Checks whether this incarnation of a node may be a member. It returns false for earlier
    * incarnations of a member.
    */
   mayBeMember(id: NodeId): boolean {
@@ -90,7 +90,7 @@ export class ClusterMembers {
     return new Map(named.map(({ peerId, name }) => [peerId, name]))
   }
 
-  /** Returns the peer id of a member, followed by those of its disk members if it is a host. */
+  /** Returns the peer id of a member. If it is a host, the peer ids of its disk members follow. */
   withDisks(peerId: string): string[] {
     return [peerId, ...diskMembersOf(this.records, peerId).map((disk) => disk.peerId)]
   }
@@ -121,7 +121,7 @@ export class ClusterMembers {
   }
 
   /**
-   * Returns all other members that this node knows of, including those that it has only learned
+   * Returns all other members that this node knows of, including members that it has only learned
    * about from another member.
    */
   known(): MemberAddress[] {

@@ -48,8 +48,8 @@ export interface ClusterMember {
   /** Peer id of the host on this member's machine. It is set only for a disk member. */
   machine?: string
   /**
-   * The applied log index that the member reported, or else the index that the leader knows it has.
-   * Undefined if neither is known.
+   * The applied log index that the member reported or, failing that, the highest index that the
+   * leader knows it has. Undefined if neither is known.
    */
   appliedIndex: number | undefined
   /**

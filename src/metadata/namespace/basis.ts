@@ -18,10 +18,10 @@ import { readDirectory, readEntry } from './records.js'
 import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 
 /**
- * Returns a hash of those rules for new objects in a folder that the commit cannot apply by itself:
- * whether the bucket exists, its default retention, its versioning state, and the redundancy that
- * the storage policy requires. Permissions, quotas and preconditions are excluded, because every
- * commit checks them anyway.
+ * Returns a hash of the rules that a put into this folder is planned against: whether the bucket
+ * exists, its default retention, its versioning state, and the redundancy that the storage policy
+ * requires. The commit cannot apply these rules by itself. Permissions, quotas and preconditions
+ * are excluded, because every commit checks them anyway.
  *
  * @param folder the path components from the root, starting with the bucket. Trailing folders do
  *   not have to exist

@@ -17,7 +17,7 @@ export const BUCKET = new RegExp(`^${PREFIX}${NAME}$`)
 export const BUCKET_PATH = new RegExp(`^(${PREFIX}${NAME})(?:/(.*))?$`, 's')
 export const KEY_BYTES_MAX = 1024
 
-/** Checks whether an entry name is that of a native S3 bucket, such as `s3://photos`. */
+/** Checks whether an entry name denotes a native S3 bucket, such as `s3://photos`. */
 export function isBucketName(name: string | undefined): boolean {
   return name?.startsWith(PREFIX) === true
 }
@@ -70,8 +70,8 @@ export function bucketIsNotFolder(
 }
 
 /**
- * Suffix that marks a folder in {@link UPLOADS_FOLDER} as a partial upload by sync or `put`. Such a
- * folder is safe to delete, because the sender can upload the data again.
+ * Suffix that marks a folder in {@link UPLOADS_FOLDER} as a partial upload by sync or `put`. These
+ * folders are safe to delete, because the sender can upload the data again.
  */
 export const DRAFT_SUFFIX = '.draft'
 
@@ -95,8 +95,8 @@ export function isUploadPath(path: string): boolean {
 export const S3_VERSIONS_ATTRIBUTE = 'user.s3-versions'
 
 /**
- * Name prefix of the attributes that hold a bucket's other settings. Each value is a JSON object.
- * Attributes with later names take precedence, and `null` removes a setting.
+ * Name prefix of the attributes that hold a bucket's other S3 settings. Each value is a JSON
+ * object. Attributes whose names sort later take precedence, and `null` removes a setting.
  */
 export const S3_SETTINGS_ATTRIBUTE = 'user.s3-settings'
 

@@ -8,7 +8,7 @@ import type { ChangeNote, NamespaceEntry } from '../../wire/state/types.js'
 import { keyOf, PREFIX, rangeOf, recordCodec, type View } from '../machine/index.js'
 
 /**
- * Returns the number by which `undo` recognizes an entry. It does not change when the entry is
+ * Returns the identity that `undo` uses to recognize an entry. It does not change when the entry is
  * moved or when a file's attributes change.
  */
 export function identityOf(entry: NamespaceEntry): number {

@@ -5,7 +5,10 @@ import type { Getter } from '../machine/index.js'
 import { positionOf } from './records.js'
 import type { NamespaceId } from './types.js'
 
-/** The file that a past version belongs to, at its current location or where it was removed. */
+/**
+ * The file that a past version belongs to. The location is the file's current one or, if it was
+ * removed, its last one.
+ */
 export interface VersionOwner extends EntryName {
   readonly id: NamespaceId
   /**
@@ -19,8 +22,8 @@ export interface VersionOwner extends EntryName {
 
 /**
  * Resolves past versions to the files that they belong to. A version belongs to the file with the
- * same id. A file that is moved over another file inherits that file's versions, because this is
- * how many editors save.
+ * same id. A file that is moved over another file inherits that file's versions, because many
+ * editors save by renaming a temporary file.
  */
 export class FileTrail {
   readonly #state: Getter

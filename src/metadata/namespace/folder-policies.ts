@@ -10,8 +10,8 @@ import { DETACHED, type NamespaceTree, readDirectory } from './records.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from './types.js'
 
 /**
- * The policy name that means "inherit from the folder". If no ancestor has a policy, it means three
- * copies.
+ * The policy name that means "inherit from the folder". If no ancestor folder has a policy, the
+ * default is three copies.
  */
 export const DEFAULT_POLICY = 'default'
 

@@ -83,8 +83,8 @@ export function pastNameRange(directory: DirectoryId, name: string): Range {
 }
 
 /**
- * Returns the index key range of a directory's past versions, starting at the first name that is
- * greater than or equal to `from`, or starts with it.
+ * Returns the index key range of a directory's past versions, starting at the name `from`. Names
+ * that begin with `from` or sort after it are included.
  */
 export function pastNamesRange(directory: DirectoryId, from = ''): Range {
   const { lt } = rangeOf(PREFIX.pastNames, directory, '/')
@@ -127,8 +127,8 @@ export function quotaKey(id: DirectoryId): KeyText {
 }
 
 /**
- * State key of the set of folders that cannot be moved or removed: those with a quota, and all
- * their ancestors.
+ * State key of the set of folders that cannot be moved or removed, because they or one of their
+ * descendants have a quota.
  */
 export const FIXED_FOLDERS_KEY = keyOf(PREFIX.meta, 'quotas-above')
 

@@ -30,8 +30,8 @@ export const DETAILS_BYTES_MAX = 16 * 1024
  */
 export const COMMAND_LOOKUPS_MAX = 1_500_000
 /**
- * Number of characters in a folder name that count as one extra lookup, because walking up the tree
- * builds path strings.
+ * Every this many characters of a folder name count as one extra lookup towards a command's limit,
+ * because walking up the tree builds path strings.
  */
 export const NAME_CHARS_PER_LOOKUP = 32
 /**
@@ -49,8 +49,8 @@ export const COPY_ITEMS_MAX = 512
 /** Maximum number of folders with a quota. */
 export const QUOTAS_MAX = 10_000
 /**
- * A quota allows one entry per this many bytes of its limit. Entries are limited because even an
- * empty file takes up metadata space on every member.
+ * Number of quota bytes per allowed entry: a quota's entry limit is its byte limit divided by this
+ * value. Entries are limited because even an empty file takes up metadata space on every member.
  */
 export const QUOTA_BYTES_PER_ENTRY = 4096
 export const QUOTA_ENTRIES_MIN = 1000
@@ -65,7 +65,7 @@ export const PAST_VERSIONS_MAX = 1024
 /** Default undo window: how long past versions are kept. */
 export const UNDO_WINDOW_MS = 7 * 24 * 3600 * 1000
 export const UNDO_WINDOW_MS_MAX = 100 * 365 * 24 * 3600 * 1000
-/** Maximum length of a change's author, in bytes. It is longer than any peer id. */
+/** Maximum length, in bytes, of the author recorded for a change. It is longer than any peer id. */
 export const AUTHOR_BYTES_MAX = 128
 /** Maximum number of entries that one `expire` command removes. */
 export const EXPIRED_MAX = 512
@@ -102,7 +102,7 @@ export const ATTRIBUTE_NAME_BYTES_MAX = 255
  */
 export const FOLDER_WINDOWS_MAX = 1000
 /**
- * Maximum number of additional delete markers on one removed object. They are loaded along with its
- * past version.
+ * Maximum number of additional delete markers on one removed S3 object. They are all loaded along
+ * with the object's past version.
  */
 export const LATER_MARKERS_MAX = 1000

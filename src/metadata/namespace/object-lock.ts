@@ -73,7 +73,7 @@ export function hasObjectLock(tree: Pick<NamespaceTree, 'directory'>, id: Direct
 
 /**
  * Checks whether an entry is a bucket with Object Lock enabled. A command cannot list a bucket's
- * past versions, so it must assume that one of them is locked, even if the bucket is empty.
+ * past versions, so it must assume that the bucket has a locked version even if it appears empty.
  */
 export function isLockedBucket(
   tree: Pick<NamespaceTree, 'directory'>,

@@ -55,8 +55,8 @@ export async function* pastVersions(
 }
 
 /**
- * Returns the past versions with a given name in the folder that is now at this place, newest
- * first.
+ * Returns the past versions at a path, newest first. They are looked up by name in the folder that
+ * is currently the path's parent.
  *
  * @throws NOT_FOUND if the folder doesn't exist
  */
@@ -166,7 +166,7 @@ export function isOnlyForHistory(state: Getter, version: PastVersion, nowMs: num
 }
 
 /**
- * Checks whether a past version may be dropped before its undo window ends. It may not if it is
+ * Checks whether a past version may be dropped before its undo window ends. Returns false if it is
  * protected by a history lock, Object Lock or bucket versioning.
  */
 export function mayDropEarly(state: Getter, version: PastVersion, nowMs: number): boolean {
@@ -194,13 +194,13 @@ export interface PastSpace {
    */
   isPartial: boolean
   /**
-   * The number of all past versions and entries in removed folders, counted the same way as for
+   * The total number of past versions and entries in removed folders, counted the same way as for
    * quotas.
    */
   totalEntries: number
   /**
-   * The total size of those entries. Shared data is counted once per entry, so this is an upper
-   * bound for `sizeBytes`.
+   * The total size, in bytes, of the entries counted in `totalEntries`. Shared data is counted once
+   * per entry, so this is an upper bound for `sizeBytes`.
    */
   totalBytes: number
   /** The portion of `totalBytes` that is kept only for sealed states. */
@@ -208,9 +208,8 @@ export interface PastSpace {
 }
 
 /**
- * Computes how much space is used only by past versions. Because every `status` call runs this, it
- * scans only the oldest `versionsMax` versions. The totals come from counters and are always
- * complete.
+ * Computes how much space is used only by past versions. Every `status` call runs this, so it scans
+ * only the oldest `versionsMax` versions. The totals come from counters and are always complete.
  */
 export async function pastSpace(
   view: View,

@@ -31,7 +31,10 @@ export interface PublicPaths {
   /** The public folders, followed by the public files outside those folders. */
   paths: string[]
   hasMore: boolean
-  /** Whether a removed folder may contain public files, which remain public there. */
+  /**
+   * True if a removed folder may contain public files. Such files stay public while they are in the
+   * trash.
+   */
   hasRemoved: boolean
 }
 
@@ -46,7 +49,7 @@ export function policyOf(view: View, name: string): Policy {
 }
 
 /**
- * Returns the name of the storage policy that a new file at this place would get.
+ * Returns the name of the storage policy that a new file at this path would get.
  * @param policy the policy requested by the caller. `default` resolves to the folder's policy
  */
 export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): string {
@@ -55,7 +58,7 @@ export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): 
   return folderPolicy(view, folder.directoryId ?? place.directoryId).policy
 }
 
-/** Returns the folder at a place or, if there is none, the nearest existing ancestor. */
+/** Returns the folder at a path or, if there is none, its nearest existing ancestor. */
 export function nearestFolder(view: View, { directoryId, names }: Place): EntryInfo {
   for (let depth = names.length; depth > 0; depth--) {
     try {
@@ -139,8 +142,8 @@ export async function publicPaths(
 }
 
 /**
- * Yields the places of public folders and files. Files are skipped if their folder is itself public
- * or outside the scope. A removed folder is yielded once in place of its files.
+ * Yields the locations of public folders and files. Files are skipped if their folder is itself
+ * public or outside the scope. A removed folder is yielded once instead of its files.
  */
 async function* publicPlaces(
   view: View,

@@ -35,9 +35,8 @@ export function plainPath(path: string): string {
  * Finds the paths of the files with the given CIDs, and returns them keyed by CID string. The CID
  * of a segment maps to the paths of the files that contain it.
  *
- * @param options.limit maximum number of paths per CID. The search stops once every CID has that
- *   many
- * @default all
+ * @param options.limit maximum number of paths per CID, unlimited by default. The search stops once
+ *   every CID has that many
  */
 export async function pathsOf(
   view: View,

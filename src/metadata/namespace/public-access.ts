@@ -19,8 +19,8 @@ import {
 } from '../machine/index.js'
 
 /**
- * The S3 policy actions that can be granted. The state stores them by position, so new actions must
- * be appended.
+ * The S3 policy actions that can be granted. The state refers to them by their index in this array,
+ * so new actions must be appended.
  */
 export const PUBLIC_ACTIONS = [
   'GetObject',

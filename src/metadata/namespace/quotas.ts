@@ -22,8 +22,8 @@ export interface Budget {
   /** Returns the error hint that explains how to free up space in the folder at `path`. */
   hint(path: string): string
   /**
-   * Returns the error hint for a user who can access only a subfolder of the full folder. Omitted
-   * if such a user cannot free up space.
+   * Returns the error hint for a user who can access only a subfolder of the folder that is over
+   * quota. Omitted if that user has no way to free up space.
    */
   hintBelow?(path: string): string
 }
@@ -37,8 +37,8 @@ export const FILES_BUDGET: Budget = {
 }
 
 /**
- * The budget for unfinished uploads. It is separate from the files budget, because an upload is
- * counted until its file exists and may replace another file.
+ * The quota budget for unfinished uploads. It is separate from the files budget, because an upload
+ * counts until its file has been created, and may replace an existing file.
  */
 export const UPLOADS_BUDGET: Budget = {
   kinds: ['uploads'],
@@ -62,8 +62,8 @@ export const PAST_BUDGET: Budget = {
 }
 
 /**
- * The budget for everything, including data kept only for the history. Only admins can shorten the
- * history, so the limit is far above what normal use requires.
+ * The quota budget for all usage, including data kept only for the history. Only admins can shorten
+ * the history, so the limit is far above what normal use requires.
  */
 const HISTORY_BUDGET: Budget = {
   kinds: ['files', 'uploads', 'past', 'history'],
@@ -92,7 +92,10 @@ export function usedOf({ kinds }: Budget, usage: Usage): Amount {
 
 export const NO_FOLDERS: ReadonlySet<DirectoryId> = new Set()
 
-/** Yields a folder and then its ancestors up to the root. Stops early after a removed folder. */
+/**
+ * Yields a folder and then its ancestors up to the root. If it reaches a removed folder, it yields
+ * that folder and stops.
+ */
 export function* foldersFrom(
   tree: Pick<NamespaceTree, 'directory'>,
   id: DirectoryId,
@@ -144,8 +147,8 @@ export function quotasAbove(state: Getter, folder: DirectoryId): QuotaInfo[] {
 /**
  * Returns the error for an exceeded quota: RESOURCE_EXHAUSTED with the reason QUOTA_EXCEEDED.
  *
- * @param options.scope the caller's folders. The error does not reveal the limit of a quota outside
- *   them
+ * @param options.scope the caller's folders. If the quota is on a folder outside this scope, the
+ *   error does not reveal its limit
  */
 export function folderFull(
   { path, limitBytes }: Pick<QuotaInfo, 'path' | 'limitBytes'>,

@@ -128,7 +128,9 @@ export function namespaceTree(state: Getter): NamespaceTree {
   }
 }
 
-/** Returns the current absolute path of a place, or undefined if its directory has been removed. */
+/**
+ * Returns the current absolute path of a `Place`, or undefined if its directory has been removed.
+ */
 export function pathAt(state: Getter, place: Place): string | undefined {
   const tree = namespaceTree(state)
   try {
@@ -156,7 +158,7 @@ export function currentPathOf(
 }
 
 /**
- * Returns the entry at a place. Does not follow symlinks.
+ * Returns the entry at the given path. Does not follow symlinks.
  *
  * @throws NOT_FOUND if there is no such entry
  * @throws FAILED_PRECONDITION if a parent in the path is not a directory
@@ -175,7 +177,7 @@ export function statEntry(state: Getter, place: Place): EntryInfo {
 }
 
 /**
- * Returns the file at a place.
+ * Returns the file at the given path.
  * @throws FAILED_PRECONDITION if the entry is not a file, and the errors of {@link statEntry}
  */
 export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileId } {
@@ -334,7 +336,7 @@ export async function* walkEntries(
 /**
  * Returns the storage policy of a file or, for a folder, the policy that new files in it inherit.
  *
- * @returns the policy name, and in `from` the path on which the policy is set. `from` is undefined
+ * @returns the policy name and, as `from`, the path on which the policy is set. `from` is undefined
  *   if no policy is set
  */
 export function policyAt(state: Getter, place: Place): { policy: string; from?: string } {
@@ -436,8 +438,8 @@ export async function* transactions(
 }
 
 /**
- * Returns up to `limit` expired entries, and in `nextMs` the time at which the next entry expires.
- * `nextMs` is undefined if no other entry has an expiry time.
+ * Returns up to `limit` expired entries. `nextMs` in the result is the time at which the next entry
+ * expires, or undefined if no other entry has an expiry time.
  *
  * @param isDue can return false to hold back an expired entry. The caller should then check again
  *   later

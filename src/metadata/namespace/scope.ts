@@ -48,8 +48,8 @@ export function leadsToScope(scope: Scope | undefined, path: string): boolean {
 }
 
 /**
- * Checks whether an entry is visible to the caller: it is either inside the scope or a folder on
- * the path to it.
+ * Checks whether an entry is visible to the caller, meaning that it is inside the scope or is an
+ * ancestor folder of a path in the scope.
  */
 export function isShown(
   scope: Scope | undefined,
@@ -114,9 +114,9 @@ export class FolderScope {
   readonly #prefixes: readonly string[]
   readonly #writable: WriteScope
   /**
-   * Whether the caller has any read-only folders. If not, a command must skip the read-only checks:
-   * their lookups count towards the command's work limit, so the result could differ from that on a
-   * member running 0.2.0.
+   * Whether the caller has any read-only folders. If not, commands must skip the read-only checks,
+   * because their lookups count towards the work limit and could make the result differ from that
+   * on a member running 0.2.0.
    */
   readonly hasReadOnlyFolders: boolean
 
@@ -133,21 +133,21 @@ export class FolderScope {
     this.hasReadOnlyFolders = this.#writable.hasReadOnlyFolders
   }
 
-  /** Checks that the caller may read a place. */
+  /** Checks that the caller may read the given path. */
   checkSource(place: Place): void {
     checkAttached(this.#tree, place.directoryId)
     this.#checkReadable(pathOf(this.#tree, place))
   }
 
-  /** Checks that the caller may write to a place. */
+  /** Checks that the caller may write to the given path. */
   checkPlace(place: Place): void {
     checkAttached(this.#tree, place.directoryId)
     this.#checkWritable(pathOf(this.#tree, place))
   }
 
   /**
-   * Checks that a folder is writable and contains no read-only folders. Use it, in addition to the
-   * usual place check, for changes that affect a whole subtree, such as a move or a policy change.
+   * Checks that a folder is writable and contains no read-only folders. Use it, in addition to
+   * {@link checkPlace}, for changes that affect a whole subtree, such as a move or a policy change.
    */
   checkTree(place: Place): void {
     if (!this.hasReadOnlyFolders) return
@@ -157,7 +157,7 @@ export class FolderScope {
 
   /**
    * Checks that an entry's parent folder is not read-only. Use it when removing an entry or
-   * creating one that is not a folder, because both also modify the parent.
+   * creating a file or symlink, because both also modify the parent.
    */
   checkParent({ directoryId }: EntryName): void {
     if (!this.hasReadOnlyFolders) return
@@ -223,7 +223,8 @@ export function movedOutOfScope(): DpsError {
 }
 
 /**
- * Returns the scope's paths that lie below a folder, each as components relative to that folder.
+ * Returns the paths in the scope that lie below a folder. Each is split into components relative to
+ * that folder.
  */
 function pathsBelow(scope: Scope, folder: string): string[][] {
   const above = pathNames(folder)

@@ -125,7 +125,7 @@ export async function fileWithId(
   return undefined
 }
 
-/** Yields all entries of the scope that are below a directory, in no particular order. */
+/** Yields all entries below a directory that are inside the scope, in no particular order. */
 export function entriesInScope(
   view: View,
   options: Omit<SearchOptions, 'limit'> & { scope: Scope },

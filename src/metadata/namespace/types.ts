@@ -8,8 +8,8 @@
 import type { NamespaceEntry, PastVersion, PutContent } from '../../wire/state/types.js'
 
 /**
- * The permanent id of a file, symlink or directory. It survives renames, content changes and a stay
- * in the trash. A cluster never reuses an id.
+ * The permanent id of a file, symlink or directory. It is preserved when the entry is renamed,
+ * modified, or restored from the trash. A cluster never reuses an id.
  */
 export type NamespaceId = number
 

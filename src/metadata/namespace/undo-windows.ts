@@ -34,7 +34,7 @@ export class UndoWindows {
     this.folders = folders
   }
 
-  /** Returns an instance for the same namespace with different window settings. */
+  /** Returns a copy of this object that uses different undo window settings. */
   with(windows: Pick<UndoWindows, 'clusterMs' | 'folders'>): UndoWindows {
     return new UndoWindows(this.#tree, windows)
   }
@@ -50,15 +50,17 @@ export class UndoWindows {
   }
 
   /**
-   * Returns the folder from which a folder gets its undo window, which may be the folder itself.
-   * The root represents the cluster-wide window.
+   * Returns the folder that defines the undo window for the given folder: the folder itself or one
+   * of its ancestors. The root stands for the cluster-wide window.
    */
   sourceOf(id: DirectoryId): DirectoryId {
     if (this.folders.size === 0) return ROOT_DIRECTORY
     return this.#upFrom(id).find((each) => this.folders.has(each)) ?? ROOT_DIRECTORY
   }
 
-  /** Returns all folders whose undo window applies in this folder or anywhere below it. */
+  /**
+   * Returns all folders that define an undo window in effect in this folder or anywhere below it.
+   */
   sourcesBelow(id: DirectoryId): DirectoryId[] {
     const below = [...this.folders.keys()].filter((each) => this.#upFrom(each).includes(id))
     return [this.sourceOf(id), ...below]

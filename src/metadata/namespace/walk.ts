@@ -20,9 +20,9 @@ export interface Spot {
 }
 
 /**
- * Validates the names in a place, and checks that the caller may access it.
+ * Validates the components of a path, and checks that the caller may access it.
  * @throws INVALID_ARGUMENT if a name is invalid
- * @throws PERMISSION_DENIED if the place is outside the caller's folders
+ * @throws PERMISSION_DENIED if the path is outside the caller's folders
  */
 export function checkNames(tree: NamespaceTree, place: Place): void {
   if (place.names.length > NAMES_MAX) {
@@ -43,7 +43,7 @@ export function checkNames(tree: NamespaceTree, place: Place): void {
 }
 
 /**
- * Returns the names that follow the bucket in a place, or undefined if the place is not inside a
+ * Returns the path components after the bucket name, or undefined if the path is not inside a
  * bucket.
  */
 function keysIn(tree: NamespaceTree, { directoryId, names }: Place): readonly string[] | undefined {
@@ -53,8 +53,8 @@ function keysIn(tree: NamespaceTree, { directoryId, names }: Place): readonly st
 }
 
 /**
- * Validates an S3 object key. Only one name is allowed, because a bucket has no folders and slashes
- * are part of the key.
+ * Validates an S3 object key. Only one path component is allowed, because a bucket has no folders
+ * and slashes are part of the key.
  */
 function checkKeys(keys: readonly string[]): void {
   for (const key of keys) {
@@ -101,7 +101,7 @@ function textProblem(text: string, bytesMax: number): string | undefined {
 }
 
 /**
- * Returns the id of the directory at a place.
+ * Returns the id of the directory at the given path.
  * @throws NOT_FOUND if it does not exist
  * @throws FAILED_PRECONDITION if it, or one of its parents, is not a directory
  */
@@ -118,10 +118,10 @@ export function directoryAt(tree: NamespaceTree, place: Place): DirectoryId {
 }
 
 /**
- * Resolves a place to its parent directory and name. The entry itself may be missing, but its
- * parent must exist.
+ * Resolves a path to its parent directory and name. The entry itself may be missing, but its parent
+ * must exist.
  *
- * @throws INVALID_ARGUMENT if the place is the root
+ * @throws INVALID_ARGUMENT if the path is the root
  * @throws NOT_FOUND or FAILED_PRECONDITION if a parent is missing or is not a directory
  */
 export function spotAt(tree: NamespaceTree, place: Place): Spot {
@@ -208,7 +208,7 @@ export function checkExpected(
 }
 
 /**
- * Returns the id of the directory at a place, after checking its expected version.
+ * Returns the id of the directory at the given path, after checking its expected version.
  * @throws the errors of {@link directoryAt} and {@link checkExpected}
  */
 export function expectedDirectory(
@@ -222,14 +222,14 @@ export function expectedDirectory(
   return directoryId
 }
 
-/** Returns the NOT_FOUND error for the path formed by the first `depth` names of a place. */
+/** Returns the NOT_FOUND error for the path formed by the first `depth` components of `place`. */
 export function notFound(tree: NamespaceTree, place: Place, depth = place.names.length): DpsError {
   return new DpsError('NOT_FOUND', `${pathOf(tree, place, depth)} does not exist`)
 }
 
 /**
- * Returns the FAILED_PRECONDITION error for a path (the first `depth` names of a place) that is not
- * a directory.
+ * Returns the FAILED_PRECONDITION error for a path that is not a directory. The path is formed by
+ * the first `depth` components of `place`.
  */
 export function notDirectory(
   tree: NamespaceTree,
@@ -239,17 +239,17 @@ export function notDirectory(
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place, depth)} is not a directory`)
 }
 
-/** Returns the FAILED_PRECONDITION error for a place that was expected to be a file. */
+/** Returns the FAILED_PRECONDITION error for a path that was expected to be a file. */
 export function notFile(tree: NamespaceTree, place: Place): DpsError {
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is not a file`)
 }
 
-/** Returns the FAILED_PRECONDITION error for a place that is unexpectedly a directory. */
+/** Returns the FAILED_PRECONDITION error for a path that is unexpectedly a directory. */
 export function isDirectoryError(tree: NamespaceTree, place: Place): DpsError {
   return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is a directory`)
 }
 
-/** Returns the user-facing path of a place, including only its first `depth` names. */
+/** Formats a `Place` as a user-facing path, using only the first `depth` of its names. */
 export function pathOf(tree: NamespaceTree, place: Place, depth = place.names.length): string {
   const above: string[] = []
   for (let at = place.directoryId; at !== ROOT_DIRECTORY && at !== DETACHED; ) {

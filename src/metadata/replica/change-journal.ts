@@ -30,13 +30,15 @@ const HEAD_KEY = '\xffh'
 const COMPARED_KEY = '\xffs'
 const U64_BYTES = 8
 /**
- * Maximum size of the journal, enough for about two million keys. If it fills up before a seal, the
- * oldest rows are dropped and the next seal compares the whole state.
+ * Maximum size of the journal in bytes, enough for about two million keys. If it fills up before a
+ * seal, the oldest rows are dropped and the next seal compares the whole state.
  */
 const BYTES_MAX = 64 * 2 ** 20
 /** Overhead, in bytes, that is counted for each row in addition to its value. */
 const ROW_OVERHEAD_BYTES = 32
-/** Maximum number of rows that one batch drops. Reading this many takes a few milliseconds. */
+/**
+ * Maximum number of journal rows dropped in one batch. Reading this many takes a few milliseconds.
+ */
 const DROPPED_MAX = 512
 
 interface Head {
@@ -49,7 +51,10 @@ interface Head {
   bytes: number
 }
 
-/** Progress of the rolling check in which seals compare unchanged rows with their pages. */
+/**
+ * Progress of the rolling comparison, in which each seal checks a range of unchanged rows against
+ * the stored pages.
+ */
 export interface ComparedUpTo {
   /** Time of the last seal that ran a comparison, in milliseconds since the Unix epoch. */
   timeMs: number

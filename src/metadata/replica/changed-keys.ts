@@ -7,14 +7,15 @@ import type { KeyText } from '../machine/index.js'
 /** Maximum number of keys to track, which bounds memory use. */
 const KEYS_MAX = 100_000
 /**
- * Length of a key's subject prefix plus a u64. All entries of a folder share a prefix of this
- * length.
+ * Length of a key's record-type prefix plus one u64. The keys of all entries in a folder share a
+ * prefix of this length.
  */
 const FOLDER_CHARS = 10
 
 /**
- * A bounded set of changed keys. When there are too many keys, only their prefixes are kept: first
- * one per folder with changed entries, and then one per increasingly large group of folders.
+ * A bounded set of changed keys. If it grows too large, keys are shortened to prefixes: at first
+ * one prefix per folder with changed entries, and then prefixes that cover increasingly large
+ * groups of folders.
  */
 export class ChangedKeys {
   readonly #keysMax: number

@@ -65,8 +65,8 @@ export function snapshotName({ index, term }: LogPoint): string {
 }
 
 /**
- * Returns the file name for a segment with the given log entries, of which there must be at least
- * one.
+ * Returns the file name for a segment that contains the given log entries. `entries` must not be
+ * empty.
  */
 export function segmentName(entries: readonly Entry[]): string {
   const { index, term } = entries.at(-1)!
@@ -240,8 +240,8 @@ export interface RestoreInit {
 
 /**
  * Rebuilds a state from a checkpoint. The result is durable, and recent enough for the log to bring
- * it up to date. A checkpoint that the log doesn't continue is rejected, because an older state
- * would undo purges and revocations.
+ * it up to date. The checkpoint is rejected unless the log continues from its end, because an older
+ * state would undo purges and revocations.
  *
  * @returns the generation of the new state in `to`
  * @throws DATA_LOSS if the checkpoint is corrupt, or entries are missing between it and the log

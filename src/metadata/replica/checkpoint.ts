@@ -67,15 +67,18 @@ const OUTDATED_FILE = 'outdated'
 const VERIFIED_FILE = 'verified'
 const VERIFY_EVERY_MS = 7 * DAY_MS
 /**
- * Total size of the segments at which a new snapshot is due, as a fraction of the last snapshot's
- * size.
+ * A new snapshot is due once the total size of the log segments exceeds this fraction of the last
+ * snapshot's size.
  */
 const SEGMENTS_SHARE = 0.5
-/** Maximum fraction of the time spent writing or reading a snapshot. */
+/**
+ * Duty cycle for writing and reading snapshots: the maximum fraction of the time spent working
+ * rather than pausing.
+ */
 const TIME_SHARE = 0.25
 /**
- * Maximum length of a pause between pieces of work. The measured work time is too long if the
- * machine was suspended.
+ * Maximum duration of a throttling pause. The cap is needed because the measured work time is
+ * inflated if the machine was suspended.
  */
 const REST_MS_MAX = 1_000
 /** Free space, in bytes, that a snapshot must leave for the log and the state. */
@@ -137,8 +140,8 @@ export class StateCheckpoint implements LogArchive {
   }
 
   /**
-   * True if the state could be rebuilt from the checkpoint now, as far as is known without reading
-   * the files.
+   * True if the state could be rebuilt from the checkpoint now. This does not read the files, so it
+   * can miss corruption.
    */
   get isComplete(): boolean {
     return !this.#isCorrupt && this.#chain.end.index + 1 >= this.#components.firstIndex()
@@ -211,8 +214,8 @@ export class StateCheckpoint implements LogArchive {
   }
 
   /**
-   * Schedules a new snapshot, because the state has been replaced or has dropped data that must not
-   * remain on disk.
+   * Schedules a new snapshot. Call this when the state has been replaced, or has dropped data that
+   * must not remain on disk.
    */
   renew(): void {
     this.#requests++
@@ -225,7 +228,7 @@ export class StateCheckpoint implements LogArchive {
   }
 
   /**
-   * Deletes the checkpoint, because the state that it was created from is wrong. Call this only
+   * Deletes the checkpoint. Call this if the state that it was created from is wrong, and only
    * while the worker is stopped.
    */
   async discard(): Promise<void> {
@@ -341,8 +344,8 @@ export class StateCheckpoint implements LogArchive {
   }
 
   /**
-   * Returns a function that pauses in proportion to the work done since its last call, so that
-   * requests stay fast.
+   * Returns a throttling function that pauses in proportion to the work done since its last call,
+   * so that checkpoint work doesn't slow down requests.
    */
   #pacer(options: AbortOptions): () => Promise<void> {
     const { clock } = this.#components

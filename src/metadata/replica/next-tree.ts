@@ -90,9 +90,9 @@ async function* changesSince(
 }
 
 /**
- * Compares a range of rows in the last version with the current state, and adds the keys that
- * differ to `changes`. This way, a record that is wrong on one member affects that member's root
- * even if no command has changed it.
+ * Compares a range of rows in the last sealed version with the current state, and adds the keys
+ * that differ to `changes`. This ensures that a record that is wrong on one member affects that
+ * member's root hash, even if no command has changed it.
  *
  * @param part the key to start at, and the number of rows to compare
  * @returns the first key after the range, or an empty string if the range included the last row

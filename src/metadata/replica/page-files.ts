@@ -27,8 +27,8 @@ const PAGES = rangeOf('p/')
 const COUNTS = bytesOfKey(keyOf('n/'))
 const FREE_FACTOR = 2
 /**
- * Number of free pages below which none are deleted. They take little space, and deleting them
- * costs as much as a few seals.
+ * Free pages are not deleted until there are more than this many. They take little space, and
+ * deleting them costs as much as a few seals.
  */
 const FREE_MIN = 1000
 const MIB = 2 ** 20
@@ -41,8 +41,8 @@ const indexInit = () => ({ ...PAGES_INIT, writeBufferSize: memoryFor('historyWri
 /** Number of stored pages in one deletion window, which corresponds to about two tables. */
 const WINDOW_PAGES = 8192
 /**
- * Number of pages that `deleteFree` scans for each page that was freed. At this rate, a full pass
- * completes before the number of free pages has doubled.
+ * Number of pages that `deleteFree` scans for each page that was freed. At this rate, it scans the
+ * whole database before the number of free pages has doubled.
  */
 const VISITED_FACTOR = 4
 const SYNC = { sync: true } as object

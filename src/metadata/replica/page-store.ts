@@ -62,7 +62,7 @@ export interface NextVersion extends TreeUpdate {
    */
   readonly staged?: ReadonlySet<PageName>
   /**
-   * The version's log position, used later to check whether the version is part of a given state's
+   * The log position of this version, used later to check whether it is part of a given state's
    * history.
    */
   readonly position?: EpochPosition
@@ -74,15 +74,16 @@ interface Use {
   /** The version at which the page's latest use started. */
   since: number
   /**
-   * The number of uses. A page that is removed and later added again has several. It is deleted
-   * once none of its uses includes a stored version.
+   * Number of uses of the page, where a use is a run of consecutive versions that contain it. A
+   * page that is removed and later added again has several. The page is deleted once none of its
+   * uses includes a stored version.
    */
   uses: number
 }
 
 /**
- * Key prefixes. The store has its own database, so they are not in the replicated state's list of
- * prefixes.
+ * Key prefixes of the page store. They are not listed with the replicated state's prefixes, because
+ * the store has its own database.
  */
 const KEY = { versions: 'v/', uses: 'i/', ended: 'e/', key: 'k/', latest: 'l/' } as const
 const USES_HEX = Buffer.from(KEY.uses).toString('hex')
@@ -319,8 +320,8 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Stores pages of the first version before `add` stores the version itself, so that they don't
-   * all have to fit in memory.
+   * Stores a batch of the first version's pages ahead of `add`, so that they don't all have to fit
+   * in memory at once.
    */
   async addPages(index: number, pages: Iterable<NewPage>): Promise<void> {
     assert(this.#versions.length === 0, 'later versions are stored as a whole')
@@ -328,9 +329,9 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Writes pages that the next version may need, so that they don't all have to fit in memory. They
-   * can be read until the next `add` or `remove`. They count as free until `add` references them,
-   * so an interruption doesn't leak space.
+   * Writes pages that the next version may need ahead of `add`, so that they don't all have to fit
+   * in memory at once. Staged pages can be read until the next `add` or `remove`. They count as
+   * free until `add` references them, so an interruption doesn't leak space.
    */
   async stage(pages: ReadonlyMap<PageName, Uint8Array>): Promise<void> {
     const numbers = new Map<PageName, number>()
@@ -380,8 +381,8 @@ export class PageStore implements PageSource {
   }
 
   /**
-   * Stores pages of a version that is older than the newest one, before `insert` stores the version
-   * itself. It is safe to repeat after an interruption.
+   * Stores a batch of pages for a version that is older than the newest one, ahead of `insert`.
+   * Safe to repeat after an interruption.
    */
   async addOlderPages(index: number, pages: Iterable<NewPage>): Promise<void> {
     const next = this.#versions.find((version) => version.index > index)
@@ -483,9 +484,7 @@ export class PageStore implements PageSource {
       if (this.#useOf(name) === undefined) this.#damaged.delete(name)
   }
 
-  /**
-   * Returns the uses that ended just before a version in the range from `from` to `to`, inclusive.
-   */
+  /** Returns the page uses that ended just before any version from `from` to `to`, inclusive. */
   async #endedUses(from: number, to: number) {
     const range = {
       gte: bytesOfKey(keyOf(KEY.ended, from)),

@@ -25,8 +25,8 @@ const TURN_BLOCKS = 8
 /**
  * Checks that a state received from another member doesn't rewrite history. A member receives the
  * whole state if it has been offline for too long. That state must contain all of this node's
- * blocks, and its later blocks must extend them. A node without blocks accepts any history, which
- * `history verify` checks.
+ * blocks, and its later blocks must extend them. A node without blocks accepts any history; use
+ * `history verify` to check it.
  *
  * @throws FAILED_PRECONDITION if the received state has a different history
  */

@@ -85,8 +85,8 @@ export interface ReplicaComponents {
   feed?: ChangeFeed
   onLevel?: MachineComponents['onLevel']
   /**
-   * The components that this node needs to compute and sign blocks. If omitted, the replica doesn't
-   * seal.
+   * The components that this node needs to compute and sign history blocks. If omitted, the replica
+   * doesn't seal its state.
    */
   sealing?: Pick<StateSealerComponents, 'metadata' | 'signer' | 'others' | 'memberKeys'>
 }
@@ -108,8 +108,8 @@ export interface ReplicaInit extends Omit<RunnerInit, 'id' | 'boot'> {
 /** Name of the marker file that flags the state in the same directory as corrupt. */
 const DAMAGED_FILE = 'state-damaged'
 /**
- * Content of the marker file if the state has diverged from the other members'. The checkpoint is
- * then unusable too, because it was created from the same state.
+ * Content of the marker file when the state has diverged from that of the other members. The
+ * checkpoint is then unusable too, because it was created from the same state.
  */
 const DIVERGED = 'diverged'
 /** Name of the folder in which a state is rebuilt from the checkpoint. */
@@ -139,11 +139,14 @@ export class Replica implements Part {
   readonly #checkpoint: StateCheckpoint
   readonly #sealer: StateSealer | undefined
   /**
-   * Describes how this node's state has diverged from the other members', or undefined if it
-   * hasn't.
+   * Describes how this node's state has diverged from that of the other members. Undefined if it
+   * has not diverged.
    */
   divergence: string | undefined
-  /** The reason why this node rejected the last state that another member sent, if it did. */
+  /**
+   * Why this node rejected the last state that another member sent. Undefined if it was not
+   * rejected.
+   */
   refusal: string | undefined
   #runner: RaftRunner
   #machine: MetadataMachine
@@ -211,8 +214,8 @@ export class Replica implements Part {
   }
 
   /**
-   * The member ids, possibly including this node's, that two running nodes are currently using at
-   * once.
+   * Ids of the members that have been cloned, meaning that two running nodes are using the same id.
+   * May include this node's id.
    */
   get clones(): NodeId[] {
     return this.#transport?.clones?.() ?? []
@@ -229,8 +232,8 @@ export class Replica implements Part {
   }
 
   /**
-   * The reason why the checkpoint is missing or outdated, if it is. See
-   * {@link StateCheckpoint.problem}.
+   * An error that explains why the checkpoint is missing or outdated, or undefined if there is no
+   * problem. See {@link StateCheckpoint.problem}.
    */
   get checkpointProblem(): DpsError | undefined {
     return this.#checkpoint.problem()
@@ -399,8 +402,8 @@ export class Replica implements Part {
   }
 
   /**
-   * Marks the log as corrupt when it has lost entries without leaving any other trace. The replica
-   * then starts to heal it.
+   * Marks the log as corrupt, for the case where it has lost entries without any other sign of
+   * corruption. The replica then starts to repair it.
    */
   async #markLogDamaged(err: unknown): Promise<void> {
     this.#components.log.error({ component: 'metadata', err }, 'the log is corrupt')
@@ -454,8 +457,8 @@ export class Replica implements Part {
   }
 
   /**
-   * Resets the log to empty, but keeps the term and the vote. The replica doesn't vote again until
-   * the leader has sent it everything.
+   * Empties the Raft log, but keeps the term and the vote. The replica doesn't vote again until it
+   * has caught up with the leader.
    *
    * @throws DATA_LOSS if there is no other voter
    */

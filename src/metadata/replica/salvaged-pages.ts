@@ -23,9 +23,7 @@ const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 8 << 20, cacheSize: 1 << 
 /** Number of pages to salvage per batch. Unpacking this many takes a few milliseconds. */
 const PAGES_AT_ONCE = 64
 
-/**
- * Serves the readable pages of a set-aside page store through the same interface as other members.
- */
+/** A page source that serves the readable pages of a corrupt page store that was set aside. */
 export class SalvagedPages implements RemotePageSource {
   readonly #path: string
   readonly #keys: HistoryKeys | undefined
@@ -47,8 +45,8 @@ export class SalvagedPages implements RemotePageSource {
   }
 
   /**
-   * Returns those of the requested pages that could be salvaged. The first call scans the whole
-   * folder. Calls must not overlap.
+   * Returns the requested pages, omitting any that could not be salvaged. The first call scans the
+   * whole folder. Calls must not overlap.
    */
   async fetch(names: readonly PageName[], options: AbortOptions = {}): Promise<NewPage[]> {
     if (!this.canAsk) return []

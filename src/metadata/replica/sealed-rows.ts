@@ -46,7 +46,7 @@ export const SEALED = [
 
 const SEALED_KEY = new RegExp(`^(?:${SEALED.join('|')})`)
 
-/** Checks whether a key belongs to the part of the state that blocks seal. */
+/** Checks whether a key belongs to the part of the state that is sealed in history blocks. */
 export function isSealed(key: KeyText): boolean {
   return SEALED_KEY.test(key)
 }

@@ -47,8 +47,8 @@ export class SealingMachine extends MetadataMachine {
   }
 
   /**
-   * Takes a snapshot. The next entry is applied only after the snapshot exists, so the snapshot
-   * contains exactly the state at this index.
+   * Takes a snapshot of the state for a seal. The next log entry is applied only after the snapshot
+   * exists, so it contains exactly the state at this index.
    */
   async #seal(index: number): Promise<void> {
     // The command was rejected, or is a retry after a lost response.

@@ -32,8 +32,9 @@ export interface PacedOptions extends AbortOptions {
 export class StateFetcher {
   readonly #sources: readonly RemotePageSource[]
   /**
-   * The progress of an interrupted fetch, whose pages so far are all stored. It remains valid as
-   * long as the stored versions up to the next newer one are unchanged.
+   * Progress of an interrupted fetch. All pages that it has fetched so far are stored. The progress
+   * stays valid as long as the stored versions are unchanged, up to and including the next newer
+   * one.
    */
   #interrupted: { store: PageStore; versions: string; walk: TreeWalk } | undefined
 

@@ -120,21 +120,27 @@ export interface BlockSigner {
 }
 
 /**
- * Length of a slice of work. Each slice is followed by a pause three times as long, so that log
- * writes aren't delayed.
+ * How long the sealer works between pauses. Each pause is three times as long as the work before
+ * it, so that log writes aren't delayed.
  */
 const SLICE_MS = 4
 const REST_FACTOR = 3
-/** Maximum length of a pause. The measured work time is too long if the machine was suspended. */
+/**
+ * Maximum duration of a throttling pause. The cap is needed because the measured work time is
+ * inflated if the machine was suspended.
+ */
 const REST_MS_MAX = 1_000
 /** Number of new pages to buffer before writing them, while the first tree is being built. */
 const PAGES_MAX = 512
 /**
- * Period of the rolling comparison. Within this time, seals compare as many unchanged rows with
- * their pages as there are files, folders and links.
+ * Time in which the rolling comparison covers the whole namespace. Over this period, seals check as
+ * many unchanged rows against their pages as there are files, folders and links.
  */
 const COMPARE_PERIOD_MS = 30 * DAY_MS
-/** Minimum number of unchanged rows that each seal compares. The maximum is one day's share. */
+/**
+ * Minimum number of unchanged rows that each seal checks against the stored pages. The maximum is
+ * one day's worth of `COMPARE_PERIOD_MS`.
+ */
 const COMPARED_ROWS_MIN = 1000
 /** Maximum delay before retrying to fetch a state that no member could provide. */
 const RETRY_MAX_MS = 10 * 60_000
@@ -149,8 +155,8 @@ export class StateSealer implements Part {
   readonly #fetcher: StateFetcher
   #waiting: StoredSnapshot | undefined
   /**
-   * The last reason why the stored states couldn't be encrypted, kept so that it is logged only
-   * once.
+   * Message of the last error from encrypting the stored states. It is kept so that the same error
+   * is logged only once.
    */
   #keyProblem = ''
   /** Interrupts the fetching of older states, because a new block must not wait for it. */
@@ -281,7 +287,10 @@ export class StateSealer implements Part {
     return undefined
   }
 
-  /** Stores the pages of the current state, most of which older states share. */
+  /**
+   * Stores the pages of the current state. Older states share most of these pages, which then don't
+   * have to be fetched.
+   */
   async #storeCurrent(signal: AbortSignal): Promise<void> {
     const state = this.#components.state()
     const seal = readSeal(state)
@@ -400,8 +409,8 @@ export class StateSealer implements Part {
   }
 
   /**
-   * Deletes the states that the cluster no longer retains. If the store has active readers, this is
-   * left to the next seal.
+   * Deletes the sealed states that the cluster no longer retains. If the store has active readers,
+   * the deletion is deferred to the next seal.
    */
   async #release(snapshot: StoredSnapshot, retained: ReadonlySet<number>): Promise<void> {
     const store = await this.#components.pages.open()

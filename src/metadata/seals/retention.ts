@@ -26,7 +26,7 @@ export interface RetentionRule {
 }
 
 const WEEK_MS = 7 * DAY_MS
-/** The first Monday after the Unix epoch, used to align weeks. */
+/** Timestamp of the first Monday after the Unix epoch, used to align weeks. */
 const MONDAY_MS = 4 * DAY_MS
 
 export const DEFAULT_RETENTION: Retention = {
@@ -49,8 +49,8 @@ export function retainedBlocks(state: Getter): readonly RetainedBlock[] {
 }
 
 /**
- * Returns the log indexes of the retained states, plus that of any state that the voters are still
- * signing.
+ * Returns the log indexes of the retained states, and of the latest sealed state if the voters are
+ * still signing it.
  */
 export function sealedStates(state: Getter): readonly { index: number }[] {
   const seal = readSeal(state)
@@ -81,8 +81,8 @@ export function isRetained(blocks: readonly { index: number }[], { from, until }
 }
 
 /**
- * Maximum number of states that are retained without a lock. Their list is stored in a single
- * record, which has capacity for somewhat more.
+ * Maximum number of retained states if there is no retention lock. They are listed in a single
+ * record, which can hold slightly more than this.
  */
 export const STATES_MAX = 10_000
 
@@ -106,7 +106,10 @@ export function releasedBlocks(
   return released
 }
 
-/** Returns how many states the rule retains, not counting those that only `allMs` retains. */
+/**
+ * Returns how many hourly, daily, weekly and monthly states a retention rule retains. States that
+ * only `allMs` retains are not counted.
+ */
 export function statesOf({ hourlyMs, dailyMs, weeklyMs, monthlyMs }: RetentionRule): number {
   return Math.ceil(
     hourlyMs / HOUR_MS + dailyMs / DAY_MS + weeklyMs / WEEK_MS + monthlyMs / (28 * DAY_MS),
@@ -125,8 +128,8 @@ export function lockedBlocks(
 }
 
 /**
- * Returns the latest time until which some retained state will contain an entry, or 0 if none
- * contains it. Later blocks may cause that state to be released sooner.
+ * Returns the time at which the last retained state that contains an entry expires, or 0 if no
+ * retained state contains it. Later blocks may cause that state to be released sooner.
  */
 export function retainedUntilMs(
   blocks: readonly RetainedBlock[],

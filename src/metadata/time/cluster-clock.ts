@@ -35,8 +35,8 @@ export interface ClusterTimeFacts {
 }
 
 /**
- * Returns what {@link ClusterClock} needs to know about the replica and the voters, or undefined
- * while no replica is open.
+ * Returns the information that {@link ClusterClock} needs about the replica and the voters, or
+ * undefined while no replica is open.
  */
 export function timeFactsOf(
   { replica }: CurrentReplica,
@@ -87,7 +87,10 @@ export interface SavedClock {
   timeline: TimelineState
 }
 
-/** Tolerance for uptime readings, because some systems report their uptime in whole seconds. */
+/**
+ * Tolerance, in milliseconds, for uptime readings, because some systems report their uptime in
+ * whole seconds.
+ */
 const UPTIME_ERROR_MS = 2_000
 
 /**
@@ -98,13 +101,13 @@ export class ClusterClock implements Clock {
   readonly #machine: MachineClock
   readonly #look: () => ClusterTimeFacts | undefined
   readonly #timeline: Timeline
-  /**
-   * True while this node has no record of clock jumps from before it received the cluster's state.
-   */
+  /** True while this node is new to the cluster, and so has no record of earlier clock jumps. */
   #isNew: boolean
-  /** Offset of each voter's clock from the steady time. */
+  /** Offset, in milliseconds, of each voter's clock from the steady time (see {@link Timeline}). */
   readonly #others = new Map<NodeId, number>()
-  /** Offset of the steady time from the monotonic clock. */
+  /**
+   * Offset, in milliseconds, of the steady time (see {@link Timeline}) from the monotonic clock.
+   */
   #steadyOffsetMs: number
   /**
    * Offsets of the machine's wall clock and of its uptime from the monotonic clock, as of their
@@ -113,11 +116,14 @@ export class ClusterClock implements Clock {
   #compared: { clockMs: number; uptimeMs: number }
   #seen: { clusterId: string; stateMs: number } | undefined
   /**
-   * The state's time at the last check, and the steady time of that check. Both may have been saved
-   * by an earlier process.
+   * The replicated state's timestamp when the clock last read it, and the steady time of that read.
+   * Both may have been saved by an earlier process.
    */
   #looked: Pick<SavedClock, 'stateMs' | 'steadyMs'>
-  /** The event, if any, that requires special handling of the next agreed time. */
+  /**
+   * A recent event (startup, joining a cluster, or the time going back) that affects how the next
+   * time agreed by the voters is handled.
+   */
   #next: 'start' | 'joined' | 'setBack' | undefined = 'start'
   /**
    * The time that the voters' clocks agreed on at the last check, or undefined if too few clocks
@@ -158,7 +164,7 @@ export class ClusterClock implements Clock {
     return this.#machine.monotonicMs()
   }
 
-  /** Records that another member's clock has just shown `clockMs`. */
+  /** Records a current reading, `clockMs`, of another member's wall clock. */
   learn(id: NodeId, clockMs: number): void {
     this.#others.set(id, clockMs - this.#steadyMs())
   }
@@ -172,8 +178,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Returns the cluster time minus any unconfirmed jumps since `sinceMs`. Use it to decide whether
-   * something has expired and can be deleted.
+   * Returns the cluster time minus any unconfirmed clock jumps since `sinceMs`. Use it to decide
+   * whether something has expired and can be deleted.
    */
   confirmedNow(sinceMs: number): number {
     const nowMs = this.now()
@@ -203,7 +209,10 @@ export class ClusterClock implements Clock {
     return this.#agreed === undefined ? Math.max(nowMs, this.#machine.now()) : nowMs
   }
 
-  /** Returns the state to persist and to pass to the constructor after a restart. */
+  /**
+   * Returns the clock's state, which the caller persists and passes to the constructor after a
+   * restart.
+   */
   save(): SavedClock {
     const [steadyMs, uptimeMs] = [this.#steadyMs(), this.#machine.uptimeMs()]
     const { stateMs } = this.#looked
@@ -244,8 +253,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Returns how the timestamps in the state must be corrected, or undefined if they need no
-   * correction or the time is currently unknown.
+   * Returns the shift that corrects the timestamps in the replicated state, or undefined if they
+   * need no correction or the time is currently unknown.
    *
    * @param foundedMs the timestamp of the cluster's first record
    */
@@ -314,8 +323,9 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Compares this node's time with the state's. A node that was offline may have missed the time
-   * going back, and as the leader it must not delete anything based on its own, later time.
+   * Compares this node's time with the timestamp of the replicated state. A node that was offline
+   * may have missed the time going back, and as the leader it must not delete anything based on its
+   * own, later time.
    */
   #compareWithState({ stateMs, unconfirmedMs = 0 }: ClusterTimeFacts, steadyMs: number): void {
     const looked = this.#looked
@@ -339,8 +349,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Updates the timeline from the state's time, which shows what leaders have trusted, including
-   * while this node was offline.
+   * Updates the timeline from the replicated state's timestamp. That timestamp shows which time the
+   * leaders have trusted, including while this node was offline.
    */
   #followState({ clusterId, stateMs, voters }: ClusterTimeFacts, steadyMs: number): void {
     const seen = this.#seen

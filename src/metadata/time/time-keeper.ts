@@ -37,8 +37,8 @@ export interface TimeKeeperComponents extends WorkerComponents {
 const KEY = 'clock'
 const LOOK_MS = 1_000
 /**
- * Interval between routine saves of the clock. Without a jump, saving more often would only measure
- * the machine's downtime more precisely.
+ * Interval, in milliseconds, between routine saves of the clock state. Unless the clock jumps,
+ * saving more often would only measure the machine's downtime more precisely.
  */
 const SAVE_MS = 10 * MINUTE_MS
 

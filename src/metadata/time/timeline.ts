@@ -12,10 +12,10 @@ import { CLOCK_TOLERANCE_MS, DAY_MS, EARLIEST_MS, HOUR_MS } from '../../base/ind
 import type { TimeShift } from '../commands/index.js'
 
 export interface Jump {
-  /** The time immediately after the jump. */
+  /** The time immediately after the clock jump, in milliseconds since the Unix epoch. */
   toMs: number
   sizeMs: number
-  /** The steady time at which the jump becomes confirmed. */
+  /** The steady time, in milliseconds, at which the clock jump becomes confirmed. */
   untilMs: number
   /**
    * How the jump occurred: while the node was `running`, before its `start`, or because the clock
@@ -49,8 +49,8 @@ export interface TimelineState {
 }
 
 /**
- * Records that this node has missed the cluster time going back. Relative to the timestamps that
- * other nodes wrote, its own time then counts as a forward jump.
+ * Records that the cluster time was moved back without this node noticing. Relative to the
+ * timestamps that other nodes wrote, its own time then counts as a forward jump.
  */
 interface Dissent extends Pick<Jump, 'toMs' | 'untilMs'> {
   /** Offset of the state's confirmed time from the steady time. */
@@ -58,16 +58,19 @@ interface Dissent extends Pick<Jump, 'toMs' | 'untilMs'> {
 }
 
 /**
- * Maximum number of unconfirmed jumps that are tracked separately. Beyond it, the oldest ones are
- * merged.
+ * Maximum number of unconfirmed clock jumps that are tracked separately. Beyond it, the oldest ones
+ * are merged.
  */
 const JUMPS_MAX = 32
-/** Minimum time for which a clock must stay behind before it is trusted. */
+/**
+ * Minimum time, in milliseconds, for which a clock that has gone back must stay behind before it is
+ * trusted.
+ */
 const BEHIND_MS_MIN = 30_000
 
 /**
- * Returns how long a jump of this size stays unconfirmed: a tenth of its size, clamped to between
- * one hour and 30 days, but never longer than the jump itself.
+ * Returns how many milliseconds a clock jump of this size stays unconfirmed: a tenth of its size,
+ * clamped to between one hour and 30 days, but never longer than the jump itself.
  */
 function doubtMsOf(sizeMs: number): number {
   return Math.min(sizeMs, Math.max(HOUR_MS, sizeMs / 10), 30 * DAY_MS)
@@ -80,8 +83,8 @@ function doubtMsOf(sizeMs: number): number {
 export class Timeline {
   readonly state: TimelineState
   /**
-   * The latest time step that showed earlier timestamps to be wrong, with the steady time at which
-   * it happened.
+   * The most recent clock change that revealed earlier timestamps to be wrong, and the steady time
+   * at which it happened.
    */
   shift: (TimeShift & { atMs: number }) | undefined
 
@@ -94,21 +97,24 @@ export class Timeline {
     return this.state.offsetMs + steadyMs
   }
 
-  /** Returns the jumps that are still unconfirmed, oldest first, and forgets the others. */
+  /**
+   * Returns the clock jumps that are still unconfirmed, oldest first. Confirmed jumps are
+   * discarded.
+   */
   jumps(steadyMs: number): readonly Jump[] {
     const { state } = this
     if (state.jumps.length > 0) state.jumps = state.jumps.filter((jump) => jump.untilMs > steadyMs)
     return state.jumps
   }
 
-  /** Returns the total size, in milliseconds, of the unconfirmed jumps since the time `sinceMs`. */
+  /** Returns the total size, in milliseconds, of the unconfirmed clock jumps since `sinceMs`. */
   unconfirmedMs(steadyMs: number, sinceMs: number): number {
     let totalMs = 0
     for (const { toMs, sizeMs } of this.jumps(steadyMs)) if (toMs > sinceMs) totalMs += sizeMs
     return totalMs
   }
 
-  /** Returns `timeMs` minus the unconfirmed jumps since the time `sinceMs`. */
+  /** Returns `timeMs` minus the unconfirmed clock jumps since `sinceMs`. */
   confirmedMs(timeMs: number, steadyMs: number, sinceMs: number): number {
     const ownMs = timeMs - this.unconfirmedMs(steadyMs, sinceMs)
     const { dissent } = this.state
@@ -117,8 +123,8 @@ export class Timeline {
   }
 
   /**
-   * Compares this node's confirmed time with that of a new command, and records a dissent if this
-   * node is ahead.
+   * Compares this node's confirmed time with that of a new command, and records the disagreement in
+   * `dissent` if this node is ahead.
    *
    * @param offsetMs the command's confirmed time, minus the earliest steady time at which it can
    *   have arrived
@@ -198,8 +204,8 @@ export class Timeline {
   }
 
   /**
-   * Checks whether a forward jump undoes a backward step that shifted all the timestamps of a
-   * recently created node.
+   * Checks whether a forward clock jump reverses an earlier backward jump that was large enough to
+   * affect every timestamp of a recently created node.
    */
   #takesBackAll(sizeMs: number, steadyMs: number): boolean {
     const { setBackMs, bornMs } = this.state

@@ -1,6 +1,6 @@
 /**
  * Commands that change users, tokens and the cluster's certificate authority. Share links and
- * devices are special kinds of tokens, so their commands are here too. Pure.
+ * devices are special kinds of tokens, so their commands are here too. This module is pure.
  *
  * Commands cannot use randomness or do expensive hashing, so the proposing node generates all
  * secrets beforehand. Only hashes of passwords and token secrets, and the encrypted key of the
@@ -437,7 +437,7 @@ function issuersBehind(view: StateTransaction, caller: Caller | undefined): read
   return issuers
 }
 
-/** Returns the rights that a user has after the command. */
+/** Returns a user's permissions after a `setUser` command has been applied. */
 function changedRights(before: User | undefined, command: SetUser): Rights {
   const kept: Rights = before ? rightsOfUser(before) : { role: 'writer', paths: ['/'] }
   const { role = kept.role, paths = kept.paths } = command

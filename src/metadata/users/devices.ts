@@ -1,6 +1,6 @@
 /**
  * Records each device's last contact and sync status, and defines the command that updates them.
- * Pure.
+ * This module is pure.
  */
 
 import * as wire from '../../wire/state/messages.js'
@@ -21,8 +21,8 @@ import { isRevoked } from './rights.js'
 export const DEVICE_RECORDS = recordCodec('a device', wire.DeviceRecord)
 
 /**
- * Allowed delay between sending and applying a `noteDevice` command. Contact times are derived from
- * the time of arrival, so they can be off by this much.
+ * Allowed delay, in milliseconds, between sending and applying a `noteDevice` command. Contact
+ * times are derived from the time of arrival, so they can be off by this much.
  */
 const LATENCY_MS = 5_000
 const NODE_MARK = 'node '
@@ -46,8 +46,8 @@ export function readDevice(state: Getter, id: string): DeviceRecord | undefined 
 }
 
 /**
- * Returns the name and user of a device or node, or undefined if it was removed. The user is '' for
- * the owner.
+ * Returns the name of a device or node and the user that it belongs to, or undefined if it was
+ * removed. The user is '' for the owner.
  */
 export function computerWithId(
   state: Getter,

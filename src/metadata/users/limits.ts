@@ -1,4 +1,4 @@
-/** Limits and field validation for user and token records. Pure. */
+/** Limits and field validation for user and token records. This module is pure. */
 
 import { DpsError } from '../../base/index.js'
 import type { NewPasskey, PasswordHash } from '../../wire/state/types.js'

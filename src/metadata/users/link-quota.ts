@@ -1,4 +1,4 @@
-/** Limits on how much guests may upload through a share link. Pure. */
+/** Limits on how much guests may upload through a share link. This module is pure. */
 
 import { DpsError, plural } from '../../base/index.js'
 import type { AccessToken } from '../../wire/state/types.js'

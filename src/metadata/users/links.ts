@@ -1,6 +1,6 @@
 /**
  * Binds a share link to the folder that was shared, so that the link doesn't expose a different
- * folder that later takes the same path. Pure.
+ * folder that later takes the same path. This module is pure.
  */
 import type { AccessToken } from '../../wire/state/types.js'
 import type { ApplyContext, Getter } from '../machine/index.js'

@@ -1,5 +1,6 @@
 /**
- * Records each user's browser logins, and defines the commands that change them. Pure.
+ * Records each user's browser logins, and defines the commands that change them. This module is
+ * pure.
  *
  * A login's secret stays on the node that created it. The replicated state only lists the login, so
  * that it can be viewed and revoked through any node.

@@ -1,6 +1,6 @@
 /**
  * Records the confirmation questions that sync asks before a mass change, along with their answers,
- * and defines the commands that change them. Pure.
+ * and defines the commands that change them. This module is pure.
  *
  * The changes listed in a question are immutable, so an answer to a question id applies to exactly
  * what the user saw.
@@ -26,13 +26,14 @@ export const QUESTION_RECORDS = recordCodec('questions', wire.QuestionRecords)
 const CHANGES = recordCodec('the changes of a question', wire.QuestionedChanges)
 
 /**
- * How long questions and answers are kept. A computer that was offline for longer asks its own
- * question, and a sync pair that is still waiting asks again.
+ * How long, in milliseconds, questions about mass changes and their answers are kept. A computer
+ * that was offline for longer asks its own question, and a sync pair that is still waiting asks
+ * again.
  */
 const KEPT_MS = 30 * DAY_MS
 /**
- * Maximum number of open questions across one user's devices and, separately, of answers. These
- * records do not count towards any quota.
+ * Maximum number of open questions across one user's devices. The same limit applies separately to
+ * answers. These records do not count towards any quota.
  */
 const QUESTIONS_MAX = 32
 /**
@@ -69,9 +70,7 @@ export function noQuestion(): DpsError {
   return new DpsError('NOT_FOUND', 'this question has already been answered, or it has changed')
 }
 
-/**
- * Removes those of a user's questions that match a predicate, along with their recorded changes.
- */
+/** Removes a user's questions that match a predicate, along with their recorded changes. */
 export function removeQuestionsIf(
   view: StateTransaction,
   user: string,
@@ -95,7 +94,7 @@ function findQuestion(state: Getter, user: string, id: string): QuestionRecord |
 }
 
 /**
- * Stores a question or answer as the user's newest. If that exceeds a limit, the oldest record of
+ * Appends a question or answer to the user's list. If that exceeds a limit, the oldest record of
  * the same kind is evicted, so an open question never evicts an answer.
  */
 function putQuestion(view: StateTransaction, user: string, question: QuestionRecord): void {

@@ -1,4 +1,7 @@
-/** Computes the effective permissions of a user, token or S3 key in a given state. Pure. */
+/**
+ * Computes the effective permissions of a user, token or S3 key in a given state. This module is
+ * pure.
+ */
 
 import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/index.js'
 import type { S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
@@ -68,8 +71,9 @@ function isOfDevice(state: Getter, tokenId: string): boolean {
 }
 
 /**
- * Returns the caller's display name for file versions. It is stored as text because versions
- * outlive credentials. The name never starts with a label, because users can choose labels freely.
+ * Returns the name under which the caller appears in a file's version history. It is stored as text
+ * because versions outlive credentials. The name never starts with a token's label, because users
+ * can choose labels freely.
  */
 function actorOf(state: Getter, { kind, id }: Credential): string {
   if (kind === 'user') return id

@@ -1,4 +1,4 @@
-/** Commands that create and remove S3 access keys. Pure. */
+/** Commands that create and remove S3 access keys. This module is pure. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'

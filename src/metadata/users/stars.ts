@@ -1,4 +1,7 @@
-/** Records each user's stars (favorites), and defines the command that changes them. Pure. */
+/**
+ * Records each user's stars (favorites), and defines the command that changes them. This module is
+ * pure.
+ */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'

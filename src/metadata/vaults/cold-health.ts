@@ -1,6 +1,6 @@
 /**
  * Determines whether files in cold storage are readable, based on what the vault writers have
- * reported. Pure.
+ * reported. This module is pure.
  */
 import type { VaultRecord } from '../../wire/state/types.js'
 import { coldParts, coldTotalsOf, type FileId, listVaults } from '../contents/index.js'

@@ -1,4 +1,4 @@
-/** Commands that manage vaults and move file data to the cold tier. Pure. */
+/** Commands that manage vaults and move file data to the cold tier. This module is pure. */
 
 import { DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
@@ -137,8 +137,8 @@ const removeVault = defineCommand({
 })
 
 /**
- * Starts a new writer turn and returns its fencing token. Commands from earlier turns are rejected
- * from now on, even if they are already in flight.
+ * Issues and returns a new fencing token for the vault's writer. Commands with an earlier token are
+ * rejected from now on, even if they are already in flight.
  */
 const claimVault = defineCommand({
   type: 'claimVault',
@@ -265,8 +265,8 @@ function assumedUseMs({ extent = DAY_MS }: ContentRecord, nowMs: number): number
 }
 
 /**
- * Sets or clears the fault on cold objects. Objects that are no longer cold in this vault are
- * skipped.
+ * Records that cold objects are partly missing from their vault, or clears that fault. Objects that
+ * are no longer cold in this vault are skipped.
  */
 const noteColdFault = contentCommand({
   type: 'noteColdFault',

@@ -72,7 +72,8 @@ export function retiredObjects(
 }
 
 /**
- * Checks that a vault configured as the overflow vault is eligible. Does nothing for other vaults.
+ * Checks that a vault with `isOverflow` set can serve as the overflow vault. Does nothing for other
+ * vaults.
  * @throws FAILED_PRECONDITION if there already is another overflow vault, or if this one does not
  *   cover all folders
  */
@@ -108,8 +109,8 @@ export function checkTakesColdFiles({
 }
 
 /**
- * Checks that a vault that has cold files, or is about to get some, excludes no folders. A restore
- * would skip cold files in an excluded folder.
+ * Checks that a vault excludes no folders. This is required for a vault that stores or will store
+ * cold files, because a restore would skip cold files in an excluded folder.
  *
  * @throws FAILED_PRECONDITION if the vault excludes folders
  */

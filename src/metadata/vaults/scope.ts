@@ -1,4 +1,4 @@
-/** Determines which folders a vault backs up. Pure. */
+/** Determines which folders a vault backs up. This module is pure. */
 import { isInVaultScope, type VaultScope } from '../../base/index.js'
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Monthly counters of the requests and bytes that members exchange with a vault's storage backend.
- * Pure.
+ * This module is pure.
  */
 import type { StoreTraffic, VaultRecord } from '../../wire/state/types.js'
 

@@ -21,7 +21,7 @@ import {
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 import { VersionExpiry, type VersionExpiryComponents } from './version-expiry.js'
 
-/** Interval between scans for expired transactions and versions. */
+/** Interval, in milliseconds, between scans for expired transactions and versions. */
 const INTERVAL_MS = 60_000
 /** Number of removed directories to prune before scanning for more. */
 const DIRECTORIES_AT_ONCE = 64

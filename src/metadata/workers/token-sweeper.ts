@@ -15,8 +15,8 @@ import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = 60 * 60_000
 /**
- * How long an expired token is kept. During this time, listings show it as expired, and a link can
- * still be extended.
+ * How long, in milliseconds, an expired token is kept. During this time, listings show it as
+ * expired, and a link can still be extended.
  */
 const KEPT_MS = 30 * 24 * 60 * 60_000
 
@@ -46,8 +46,9 @@ export function tokenSweeper(components: LeaderWorkerComponents): PacedWorker {
 }
 
 /**
- * Returns the ids of the tokens that expired before `beforeMs` and can be deleted. A token is kept
- * as long as a token that was derived from it is kept, because that token needs it to work.
+ * Returns the ids of the tokens that expired before `beforeMs` and can be deleted. An expired
+ * parent token is kept until its child tokens can be deleted too, because they stop working without
+ * it.
  */
 export function unneededTokens(tokens: readonly AccessToken[], beforeMs: number): string[] {
   const byId = new Map(tokens.map((token) => [token.id, token]))

@@ -22,8 +22,8 @@ import type { LeaderWorkerComponents } from './leader-worker.js'
 /** Maximum number of earlier versions that one command drops. */
 const DROPPED_AT_ONCE = 256
 /**
- * Number of retained versions that one step scans past before it stops. At one step per minute,
- * scanning a million takes about three hours.
+ * Maximum number of earlier versions that one step skips because they must be kept. At one step per
+ * minute, scanning a million takes about three hours.
  */
 export const PASSED_AT_ONCE = 5_000
 const KEY = 'version-expiry'
@@ -38,13 +38,13 @@ export interface VersionExpiryComponents
 export class VersionExpiry {
   readonly #components: VersionExpiryComponents
   /**
-   * Number of the version at which the next step starts. It is 0 between scans, and undefined until
-   * it has been loaded.
+   * Number of the earlier version at which the next step starts. It is 0 between scans, and
+   * undefined until it has been loaded.
    */
   #from: number | undefined
   /**
-   * The applied index at which the latest scan started, and the earliest time at which a version
-   * that it kept expires.
+   * The applied index at which the latest scan started, and the earliest expiry time among the
+   * versions that the scan didn't drop.
    */
   #round = { index: -1, dueMs: 0 }
 

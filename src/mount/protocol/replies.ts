@@ -232,7 +232,7 @@ export type KernelNotice =
    * instead of dropping it.
    */
   | { kind: 'entry'; parent: number; name: string; expireOnly: boolean }
-  /** Asks the kernel to resend all requests that were read but have had no reply. */
+  /** Asks the kernel to resend all requests that were read but never replied to. */
   | { kind: 'resend' }
 
 /** Encodes a notice, including its header, for writing to `/dev/fuse`. */

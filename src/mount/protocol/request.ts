@@ -34,7 +34,7 @@ export interface LockRequest {
   handle: number
   /** Identifies the lock's owner. All 64 bits are significant. */
   owner: bigint
-  /** Offset of the first locked byte. `end` is the offset of the last one (inclusive). */
+  /** Offsets of the first and last locked bytes. `end` is inclusive. */
   start: number
   end: number
   type: 'read' | 'write' | 'unlock'

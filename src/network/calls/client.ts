@@ -68,12 +68,13 @@ export interface CallClientInit {
    */
   openTimeoutMs?: number
   /**
-   * A stream is aborted if it has pending data but makes no progress for this long.
+   * Stall timeout, in milliseconds. A stream is aborted if it has pending data but makes no
+   * progress for this long.
    * @default 30_000
    */
   stallTimeoutMs?: number
   /**
-   * A stream is closed after it has carried no calls for this long.
+   * Idle timeout, in milliseconds. A stream is closed after it has carried no calls for this long.
    * @default 60_000
    */
   idleTimeoutMs?: number
@@ -184,8 +185,7 @@ export class CallClient implements Part {
   }
 
   /**
-   * Returns the number of bytes received on the open stream to the peer, or 0 if there is no such
-   * stream.
+   * Returns the number of bytes received on the open stream to the peer, or 0 if no stream is open.
    */
   receivedBytes(peerId: string): number {
     return this.#peers.get(peerId)?.link?.reader.receivedBytes ?? 0

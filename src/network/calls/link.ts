@@ -80,7 +80,7 @@ export class PeerLink {
   }
 
   /**
-   * Queues a frame for sending. The returned function removes it from the queue again; see
+   * Queues a frame for sending, and returns a function that removes it from the queue. See
    * {@link FrameWriter.write}.
    */
   send(

@@ -46,12 +46,14 @@ export interface CallServerInit {
    */
   maxStreamsPerPeer?: number
   /**
-   * Number of rejected or malformed streams within one minute at which a peer is disconnected.
+   * Threshold for disconnecting a peer, as the number of its streams that were rejected or
+   * malformed within one minute.
    * @default 64
    */
   maxOffencesPerPeer?: number
   /**
-   * A stream is aborted if it has pending data but makes no progress for this long.
+   * Stall timeout, in milliseconds. A stream is aborted if it has pending data but makes no
+   * progress for this long.
    * @default 30_000
    */
   stallTimeoutMs?: number

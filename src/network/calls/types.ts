@@ -30,8 +30,7 @@ export interface StreamOpener {
 
 /**
  * Name of the event that is dispatched on a relayed stream when a direct route to the same peer
- * becomes available. The stream's owner should close it as soon as that would not interrupt
- * anything.
+ * becomes available. The stream's owner should close the stream as soon as it is idle.
  */
 export const BETTER_ROUTE_EVENT = 'better-route'
 

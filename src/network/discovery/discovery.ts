@@ -88,8 +88,8 @@ const TABLE_POLL_MAX_MS = 5000
  */
 const COALESCE_MS = 20
 /**
- * How long the worker leaves keys to a running `provide` call. If the node stops before the call
- * finishes, the worker announces them after this time.
+ * How long, in milliseconds, the background worker skips keys that a `provide` call is announcing.
+ * If the node stops before the call finishes, the worker announces them after this delay.
  */
 const CLAIM_MS = 5 * 60_000
 
@@ -121,8 +121,8 @@ export class Discovery implements Part {
   /** True if an event has arrived since the worker last checked the queue. */
   #hasNews = false
   /**
-   * Number of polls since the last event that found the routing table empty even though peers are
-   * connected.
+   * Number of times since the last event that the worker has found the routing table empty even
+   * though peers are connected.
    */
   #emptyPolls = 0
 

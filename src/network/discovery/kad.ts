@@ -24,8 +24,8 @@ const PEER_MULTIADDR = 0x12
 /** Number of records sent before each PING, about 35 KB in total. */
 const WINDOW_RECORDS = 256
 /**
- * Maximum number of unacknowledged windows. With two, the peer can store one window while the next
- * is in transit.
+ * Maximum number of unacknowledged windows (batches of records). Allowing two lets the peer store
+ * one window while the next is in transit.
  */
 const WINDOWS_IN_FLIGHT = 2
 /** Timeout for a peer to store and acknowledge one window of records. */

@@ -171,7 +171,7 @@ export class ProvideQueue {
     }
   }
 
-  /** Reschedules keys that could not be announced for `dueAtMs`. */
+  /** Reschedules keys whose announcement failed, so that they are due at `dueAtMs`. */
   async postpone(keys: readonly ProvideKey[], dueAtMs: number): Promise<void> {
     await this.#move(keys, () => dueAtMs)
   }

@@ -21,8 +21,8 @@ const WINDOW_BYTES_MAX = 8 * 1024 * 1024
  */
 const IDLE_MS = 2_000
 /**
- * Writes up to this size, in bytes, are assumed to be requests or responses, and are sent even if
- * the window is full.
+ * Maximum size, in bytes, of a write that bypasses a full window. Writes this small are assumed to
+ * be requests or responses.
  */
 const SMALL_BYTES = 2 * 1024
 /** The id of the send window's pings. It is far from yamux's own ping ids, which start at 0. */

@@ -109,7 +109,7 @@ export class StreamSocket extends Duplex {
   }
 
   /**
-   * Sends the next slice of the pending write, or completes the write if nothing is left. Does
+   * Sends the next piece of the pending write, or completes the write if nothing is left. Does
    * nothing until the stream has flushed all earlier bytes.
    */
   #goOn(stream: Stream): void {

@@ -13,9 +13,9 @@ import { isQuic } from './quic.js'
 /** Delay before the next address is tried in parallel with the earlier ones. */
 const NEXT_ADDR_MS = 100
 /**
- * Delay before the next address is tried while an earlier attempt is in its handshake. This longer
- * delay spares a busy peer from performing one handshake for each of its addresses. QUIC attempts
- * also give TCP this head start, because TCP is faster.
+ * Delay, in milliseconds, before the next address is tried while an earlier attempt is in its
+ * handshake. This longer delay saves a busy peer from performing a handshake on each of its
+ * addresses. TCP attempts also get this head start over QUIC, because TCP is faster.
  */
 const HEAD_START_MS = 1000
 /**

@@ -53,8 +53,8 @@ export interface AdmissionInit {
 }
 
 /**
- * The address key shared by all handshakes from outside the local network, so that they can't
- * displace local ones.
+ * The key under which all handshakes from outside the local network are grouped, so that they can't
+ * displace local handshakes.
  */
 const OUTSIDE = 'outside'
 

@@ -150,8 +150,8 @@ function interleaved(lists: readonly Multiaddr[][]): Multiaddr[] {
 
 /**
  * Sorts addresses by how likely they are to work well. TCP comes before QUIC. Within each
- * transport, the order is addresses in one of this machine's subnets, other networks, link-local
- * addresses, and finally this machine itself. Ties put IPv4 before IPv6.
+ * transport, addresses in one of this machine's subnets come first, then those on other networks,
+ * then link-local addresses, and finally this machine's own. IPv4 wins ties over IPv6.
  */
 function bestFirst(addrs: Multiaddr[]): Multiaddr[] {
   if (addrs.length < 2) return addrs

@@ -57,8 +57,8 @@ function leafOf(thrown: unknown): unknown {
 }
 
 /**
- * Picks the most informative of the errors from several addresses, preferring any other error, such
- * as a refused connection, to a timeout.
+ * Picks the most informative error after dialling several addresses. Any other error, such as a
+ * refused connection, is preferred over a timeout.
  */
 export function mostInformative(errors: readonly unknown[]): unknown {
   return errors.find((error) => !isTimeout(error)) ?? errors[0]

@@ -94,7 +94,7 @@ async function readKey(path: string, options: LoadIdentityOptions): Promise<Iden
 /**
  * Restricts the file's permissions to its owner.
  *
- * @returns true if other users could read the file before and no longer can
+ * @returns true if the file was readable by other users and has been fixed
  */
 async function closeToOthers(path: string, { mayStayOpen }: LoadIdentityOptions): Promise<boolean> {
   if (!(await isOpenToOthers(path))) return false

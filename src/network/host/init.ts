@@ -52,8 +52,8 @@ export interface HostInit extends AdmissionInit {
   /** Multiaddrs to listen on. Port 0 selects a free port. */
   listen: readonly string[]
   /**
-   * Whether to add a listener on all IPv6 addresses, for the local network, for each TCP listener
-   * on 0.0.0.0. IPv6 has no NAT to hide the node, so non-members are admitted only from private
+   * Whether to add an IPv6 wildcard listener for each TCP listener on 0.0.0.0, for use on the local
+   * network. IPv6 has no NAT to hide the node, so non-members are admitted only from private
    * addresses and from the interface's subnets. The host starts even if IPv6 is unavailable. Don't
    * combine this with IPv6 addresses in `listen`.
    * @default false

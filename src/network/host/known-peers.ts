@@ -12,8 +12,8 @@ export interface KnownPeer {
   /** Multiaddrs without the peer id, the most recently confirmed first. */
   addrs: string[]
   /**
-   * The time at which the peer was first connected, in milliseconds since the epoch. `seenAtMs` is
-   * the most recent time.
+   * The time at which the peer first connected, in milliseconds since the epoch. `seenAtMs` is the
+   * time at which it was last seen.
    */
   metAtMs: number
   seenAtMs: number
@@ -43,7 +43,8 @@ const FORGET_AFTER_MS = 14 * 24 * 3_600_000
  */
 const RELIABLE_AFTER_MS = 24 * 3_600_000
 /**
- * Minimum change in `seenAtMs` that causes a disk write if nothing else about the peer has changed.
+ * Minimum change in `seenAtMs`, in milliseconds, that is worth a disk write when nothing else about
+ * the peer has changed.
  */
 const SEEN_STEP_MS = 10 * 60_000
 

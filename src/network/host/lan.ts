@@ -21,8 +21,8 @@ const GROUPS = { 4: '224.0.0.251', 6: 'ff02::fb' }
  */
 const FIRST_PAUSE_MS = 1000
 /**
- * Minimum time between two responses on one link. The response to an earlier query is delayed until
- * this time has passed.
+ * Minimum time, in milliseconds, between two mDNS responses on one link. If a query arrives sooner,
+ * its response is delayed.
  */
 const RESPONSE_GAP_MS = 150
 /**

@@ -20,21 +20,21 @@ import type { InterfaceAddress } from './interfaces.js'
  * arrived in the meantime.
  */
 export const LIVENESS_CHECK_MS = 4000
-/** A heartbeat is sent after this many checks without traffic in one direction. */
+/** Number of checks without traffic in one direction after which a heartbeat is sent. */
 const HEARTBEAT_CHECKS = 2
 /**
- * A connection is closed after this many checks without receiving any data. That is 20 to 24 s in
- * total, and 12 s after the heartbeat.
+ * Number of checks without incoming data after which a connection is closed. This amounts to 20 to
+ * 24 s in total, or 12 s after the heartbeat is sent.
  */
 const DEAD_CHECKS = 5
 /**
- * Number of checks without data (five minutes) after which a connection is closed if the peer sends
- * no heartbeats, as in version 0.2.0, and may still be reading a backlog. Such a peer sends nothing
- * until our ping has made it through the backlog.
+ * Replaces `DEAD_CHECKS` for a peer that sends no heartbeats (version 0.2.0) and may still be
+ * reading a backlog. It amounts to five minutes, because that peer sends nothing until our ping has
+ * made it through the backlog.
  */
 const BACKLOG_DEAD_CHECKS = 75
 /**
- * Number of unacknowledged bytes above which the peer may have a backlog. Less than this does not
+ * Number of unacknowledged bytes above which the peer may have a backlog. A smaller amount does not
  * delay a ping for long, even on a slow link.
  */
 const BACKLOG_BYTES = 32 * 1024
@@ -113,16 +113,16 @@ class ConnectionWatch {
   #wasAddressListed = false
   #sentBytes = 0
   /**
-   * Number of checks since data was last received and last sent, respectively. The value is -1 if
-   * that happened after the most recent check.
+   * Number of checks since data was last received. `#idleChecks` is the same for sent data. The
+   * value is -1 if there was traffic after the most recent check.
    */
   #silentChecks = -1
   #idleChecks = -1
   #peerSendsHeartbeats = false
   #unansweredHeartbeats = 0
   /**
-   * The value of `#sentBytes` at the most recent heartbeat, and at the most recent acknowledged
-   * heartbeat.
+   * The value of `#sentBytes` when the last heartbeat was sent. `#confirmedBytes` is its value at
+   * the last acknowledged heartbeat.
    */
   #sentBytesAtHeartbeat = 0
   #confirmedBytes = 0

@@ -17,8 +17,8 @@ const ADDR_BYTES_MAX = 128
 const ADDRS_READ_MAX = 4 * PEER_ADDRS_MAX
 
 /**
- * Minimum time before the same addresses are written again for a peer. An announcement repeats its
- * sender's addresses thousands of times.
+ * Minimum time, in milliseconds, before the same addresses are written again for a peer. It is
+ * needed because a bulk announcement repeats the sender's addresses thousands of times.
  */
 const MERGE_AGAIN_MS = 60_000
 const MERGES_MAX = 1024

@@ -5,11 +5,7 @@
  * libp2p 3.3 calls `Promise.withResolvers` in its streams, which was added in Node.js 22.
  */
 
-/**
- * Adds functions that libp2p needs and Node.js 20 doesn't have. Import it before any libp2p module.
- *
- * libp2p 3.3 calls `Promise.withResolvers` in its streams. Node.js has it since version 22.
- */
+/** The result of `Promise.withResolvers`. */
 interface Resolvers<T> {
   promise: Promise<T>
   resolve: (value: T | PromiseLike<T>) => void

@@ -20,8 +20,8 @@ const PEER_RECORDS_MAX = 20_000
  */
 const RECORDS_MAX = 100_000
 /**
- * When the total exceeds the limit, it is reduced to this fraction of the limit, so that not every
- * write has to evict records.
+ * Fraction of the total record limit to evict down to once the limit is exceeded. The headroom
+ * avoids an eviction on every write.
  */
 const SHARE_KEPT = 15 / 16
 
@@ -39,8 +39,8 @@ export interface ProviderLimitsInit {
 }
 
 /**
- * Tracks the provider records of other peers and decides which ones to evict. The oldest records of
- * the peers with the most records go first.
+ * Tracks the provider records of other peers and decides which ones to evict. Eviction starts with
+ * the oldest records of the peers that have the most.
  */
 export class ProviderLimits {
   readonly #db: Level<string, Uint8Array>

@@ -26,8 +26,8 @@ export interface RedialComponents {
   dial(target: DialTarget, signal: AbortSignal): Promise<string>
   isConnected(peerId: string): boolean
   /**
-   * Returns the number of connected peers, excluding unknown peers that connected to this node. If
-   * those counted, an attacker could stop the node from dialling the peers that it knows.
+   * Returns the number of connected peers, excluding unknown peers that connected to this node.
+   * Counting them would let an attacker stop the node from dialling its known peers.
    */
   reliableCount(): number
   log: Log
@@ -60,8 +60,9 @@ export interface RedialInit {
 /** Maximum number of concurrent dial attempts. */
 const PARALLEL_MAX = 8
 /**
- * Minimum lifetime of a connection that counts as successful. A shorter one counts as a failure,
- * because a peer at its connection limit closes some connections right after accepting them.
+ * Minimum lifetime, in milliseconds, for a connection to count as successful. A shorter connection
+ * counts as a failure, because a peer at its connection limit closes some connections right after
+ * accepting them.
  */
 const STABLE_MS = 10_000
 

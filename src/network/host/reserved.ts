@@ -20,8 +20,8 @@ export interface ReservedStream {
   cut(reason: DpsError): void
   /**
    * Aborts the peer's other connections that were opened before `thanMs` (milliseconds since the
-   * epoch). After a network outage, TCP retransmits on an old connection only after a delay as long
-   * as the outage, whereas new connections work immediately.
+   * epoch). After a network outage, an old TCP connection may wait as long as the outage lasted
+   * before it retransmits, whereas a new connection works immediately.
    */
   abortOlder(thanMs: number, reason: DpsError): void
 }

@@ -7,7 +7,8 @@ export interface SearchOutcomes {
   /** A summary of the mDNS results, or undefined if mDNS is off. */
   mdns: string | undefined
   /**
-   * One sentence for each bootstrap address. `known` has one for each previously connected peer.
+   * The outcome of dialling each bootstrap address, one sentence per address. `known` holds the
+   * same for each previously connected peer.
    */
   bootstrap: readonly string[]
   known: readonly string[]

@@ -35,7 +35,10 @@ export const PROVIDER_VALIDITY_MS = 48 * 3_600_000
 /** The key prefix of libp2p's peer store. */
 const PEER_PREFIX = '/peers/'
 
-/** Pending writes are flushed after this delay, or as soon as there are `PENDING_MAX` of them. */
+/**
+ * Delay, in milliseconds, before pending writes are flushed. They are flushed sooner if there are
+ * `PENDING_MAX` of them.
+ */
 const FLUSH_AFTER_MS = 20
 const PENDING_MAX = 1024
 /**
@@ -51,8 +54,8 @@ const UNWRITTEN_MAX = 10_000
 export const PROVIDERS_PER_RESPONSE = 20
 const PROVIDERS_READ_MAX = 1000
 /**
- * Maximum number of writes per turn of the event loop before yielding to other work. This many take
- * a few milliseconds.
+ * Maximum number of writes per turn of the event loop before yielding to other work. A full batch
+ * takes a few milliseconds.
  */
 const WRITES_PER_TURN = 16
 
@@ -74,8 +77,8 @@ export class HostStore extends LevelDatastore {
   #failure: unknown
   #isClosed = false
   /**
-   * Number of writes in the current turn of the event loop, and a promise that resolves when the
-   * turn ends.
+   * Number of writes in the current turn of the event loop. `#nextTurn` resolves when that turn
+   * ends.
    */
   #writesThisTurn = 0
   #nextTurn: Promise<void> | undefined

@@ -133,8 +133,9 @@ export class DirectRoutes {
   }
 
   /**
-   * Closes a relayed connection, or asks its streams to move if calls are still using it. Raft's
-   * connection is closed immediately, because Raft resends lost messages.
+   * Closes a relayed connection. If calls are still using it, asks their streams to switch to the
+   * direct connection instead. Raft's connection is always closed immediately, because Raft resends
+   * lost messages.
    */
   async #retire(relayed: Connection): Promise<void> {
     // A stream has no protocol while it is being opened.

@@ -26,8 +26,8 @@ const ATTEMPT_TIMEOUT_MS = 6000
 const punched = new WeakSet<Connection>()
 
 /**
- * Checks whether this node opened the connection with a normal direct dial, so that its address can
- * be dialled again.
+ * Checks whether this node opened the connection with a normal direct dial, in which case its
+ * address can be dialled again.
  */
 export function isDialled(connection: Connection): boolean {
   return connection.direct && connection.direction === 'outbound' && !punched.has(connection)

@@ -203,7 +203,7 @@ export class MemberRelay {
 
   /**
    * Returns a connection to each member that could act as a relay to the peer. Members that this
-   * node dialled come first, because other nodes can dial them too.
+   * node dialled come first, because they are known to accept incoming connections.
    */
   #relaysFor(peerId: string, isReserved: boolean): Connection[] {
     const direct = this.#parts.connections().filter((connection) => connection.direct)

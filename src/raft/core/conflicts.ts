@@ -39,8 +39,9 @@ export function refuseConflict(state: RaftState, message: LeaderMessage): boolea
 }
 
 /**
- * Returns the index of an entry that the leader contradicts although it must never be replaced,
- * because it is committed or this same leader wrote it. Returns undefined if there is none.
+ * Returns the index of a local entry that conflicts with the leader's message but must never be
+ * replaced, or undefined if there is none. An entry must never be replaced if it is committed, or
+ * if this same leader wrote it.
  */
 function contradictedIndex({ log }: RaftState, message: LeaderMessage): number | undefined {
   const mustStay = (index: number) => index <= log.committed || log.term(index) === message.term
@@ -65,8 +66,8 @@ export function referencedEntry(message: LeaderMessage): EntryId | undefined {
 }
 
 /**
- * Fences this node as diverged, once the leader that it rejected has proved that a majority follows
- * it.
+ * Marks this node as diverged and fences it, once the leader that it rejected has proved that a
+ * majority follows it.
  */
 export function onConflictDecided(state: RaftState, from: NodeId): void {
   if (state.conflict?.term !== state.term || state.conflict.leader !== from) return

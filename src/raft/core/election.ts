@@ -118,7 +118,7 @@ export function hasRecentLeader(state: RaftState): boolean {
   return state.leader !== undefined && state.electionElapsed < state.settings.electionTicks
 }
 
-/** Handles a request for a vote in this term, or for a pre-vote in a later one. */
+/** Handles a vote request for the current term, or a pre-vote request for a later term. */
 export function onVoteRequest(state: RaftState, message: Message & { type: 'vote' }): void {
   const { from, pre, lastIndex, lastTerm, term } = message
   const free = state.vote === undefined && state.leader === undefined

@@ -99,7 +99,8 @@ export function onAppend(
 
 /**
  * Handles a heartbeat: checks that this node still has the entries it acknowledged, advances the
- * commit index and replies. A healing node also asks the leader how far it must catch up.
+ * commit index and replies. A node that is recovering a damaged log also asks the leader how far it
+ * must catch up.
  */
 export function onHeartbeat(state: RaftState, message: Message & { type: 'heartbeat' }): void {
   const { from, commit, round, held } = message
@@ -150,8 +151,8 @@ function onHealingTarget(state: RaftState, context: string, index: number): void
 }
 
 /**
- * Checks whether a healing node has caught up, so that its log again holds every committed entry
- * that it ever acknowledged.
+ * Checks whether a node that is recovering a damaged log has caught up. Its log then holds every
+ * committed entry that it ever acknowledged.
  */
 export function isHealed(state: RaftState): boolean {
   const target = state.healing?.target

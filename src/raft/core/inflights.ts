@@ -31,7 +31,7 @@ export class Inflights {
     return this.#bytes
   }
 
-  /** Whether the window has reached its message limit or its byte limit. */
+  /** Whether the flow-control window has reached its message limit or its byte limit. */
   get full(): boolean {
     return this.count >= this.#messagesMax || this.#bytes >= this.#bytesMax
   }
@@ -48,7 +48,8 @@ export class Inflights {
   }
 
   /**
-   * Removes every append that ends at or before `index`, because acknowledgements are cumulative.
+   * Removes every append that ends at or before `index` from the window. Acknowledgements are
+   * cumulative.
    */
   free(index: number): void {
     while (this.#head < this.#sent.length && this.#sent[this.#head]!.index <= index) {

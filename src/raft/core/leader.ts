@@ -25,8 +25,8 @@ export interface Proposed {
 }
 
 /**
- * Makes a candidate that has won its election the leader, and appends the no-op entry that starts
- * its term.
+ * Promotes a candidate to leader after it has won the election, and appends the no-op entry that
+ * starts its term.
  */
 export function becomeLeader(state: RaftState): void {
   const { log, tracker } = state
@@ -43,7 +43,10 @@ export function becomeLeader(state: RaftState): void {
   append(state, [{ kind: 'noop', index: log.last + 1, term: state.term }])
 }
 
-/** Checks whether a change removes or demotes `self`, which then can no longer be the leader. */
+/**
+ * Checks whether a configuration change removes or demotes `self`. If so, that node can no longer
+ * be the leader.
+ */
 function excludes({ kind, id }: ConfigurationChange, self: NodeId): boolean {
   return id === self && kind !== 'addVoter'
 }
@@ -144,7 +147,8 @@ export function readAtLeader(state: RaftState, context: string, from: NodeId): b
 }
 
 /**
- * Tells a member that has lost acknowledged entries the index up to which it must recover its log.
+ * Replies to a member that has lost acknowledged entries. The reply contains the index up to which
+ * the member must recover its log.
  */
 function answerHealing(state: RaftState, context: string, from: NodeId): void {
   const progress = state.tracker.progress.get(from)

@@ -25,8 +25,8 @@ export class Leadership {
    */
   leaving = false
   /**
-   * Ticks since an append was last sent solely to announce a new commit index. Starts at infinity,
-   * so that the first announcement is not delayed.
+   * Number of ticks since an append was last sent solely to announce a new commit index. Starts at
+   * infinity, so that the first announcement is not delayed.
    */
   ticksSinceAnnounced = Number.POSITIVE_INFINITY
   readonly reads = new Reads()

@@ -52,7 +52,10 @@ function checksumOf(entry: Entry): number {
 export class RaftLog {
   /** The entries from `offset + 1` to `last`, without gaps. Their terms never decrease. */
   #entries: Entry[] = []
-  /** The index before the first entry. Invariant: offset <= snapshot.index. */
+  /**
+   * Log index that immediately precedes the first entry in memory. Invariant: offset <=
+   * snapshot.index.
+   */
   #offset: number
   /** Term of the entry at `offset`. */
   #offsetTerm: number
@@ -69,7 +72,7 @@ export class RaftLog {
   #committed: number
   /** Highest index handed to the state machine. Invariant: applied <= applying <= committed. */
   #applying: number
-  /** Highest index reported as applied; never decreases. */
+  /** Highest index that the state machine has reported as applied. It never decreases. */
   #applied: number
   /** Total size of `#entries` in bytes, including overhead. */
   #bytes = 0
@@ -192,8 +195,8 @@ export class RaftLog {
   }
 
   /**
-   * Checks whether this log definitely has a different entry at the given index, or had one before
-   * compaction.
+   * Checks whether this log's entry at the given index is known to differ from the given entry,
+   * even if it has been compacted.
    */
   hasOther({ index, term, checksum }: EntryId): boolean {
     if (term === 0 || index > this.last) return false
@@ -204,7 +207,7 @@ export class RaftLog {
   }
 
   /**
-   * Returns the array position of the first of `entries` that this log doesn't contain, or -1 if it
+   * Returns the position in `entries` of the first entry that is not in this log, or -1 if the log
    * contains all of them.
    */
   firstNew(entries: readonly Entry[]): number {
@@ -251,9 +254,9 @@ export class RaftLog {
   }
 
   /**
-   * The highest index that a leader may currently commit, which is that of the next configuration
-   * change, if any. Entries after the change need a majority of the new configuration, whichever
-   * node is the leader.
+   * The highest index that a leader may currently commit: the index of the next configuration
+   * change if there is one, and otherwise the last index. Entries after the change need a majority
+   * of the new configuration, whichever node is the leader.
    */
   get commitLimit(): number {
     return this.#configs[0] ?? this.last
@@ -390,7 +393,9 @@ export class RaftLog {
     return entries
   }
 
-  /** Returns the lowest index such that the entries after it total at most `bytes`. */
+  /**
+   * Returns the lowest log index for which the total size of all later entries is at most `bytes`.
+   */
   indexBefore(bytes: number): number {
     let index = this.last
     let sum = 0

@@ -8,8 +8,8 @@ import { Tracker } from './tracker.js'
 import type { EntryId, Message, MessageBody, ReadState, Role } from './types.js'
 
 /**
- * The recovery of a damaged log, which must complete before the node can vote normally or become
- * leader.
+ * Tracks the recovery of a damaged log. The recovery must complete before the node can vote
+ * normally or become leader.
  */
 export interface Healing {
   readonly context: string
@@ -53,7 +53,7 @@ export class RaftState {
   readonly tracker: Tracker
   readonly #random: RaftInit['random']
 
-  /** Highest term seen; never decreases. */
+  /** The highest term that this node has seen. It never decreases. */
   term: number
   /**
    * The candidate that this node voted for in `term`. Once set, it only changes when the term does.
@@ -69,7 +69,7 @@ export class RaftState {
   leadership: Leadership | undefined
   /** Set while the node is recovering a damaged log. Invariant: a healing node is a follower. */
   healing: Healing | undefined
-  /** Number of times since startup that a peer has revealed that this node was rolled back. */
+  /** Number of rollbacks of this node that were detected from peers' messages since startup. */
   setBacks = 0
   /**
    * The leader that this node rejects because their logs conflict. Cleared when this node accepts a
@@ -83,15 +83,15 @@ export class RaftState {
   diverged: boolean
 
   /**
-   * Ticks since this node last heard from the leader or started its campaign. On the leader, ticks
-   * since the last quorum check.
+   * Number of ticks since this node last heard from the leader or started its campaign. On the
+   * leader, it counts the ticks since the last quorum check.
    */
   electionElapsed = 0
-  /** Ticks since the leader last sent heartbeats. */
+  /** Number of ticks since the leader last sent heartbeats. */
   heartbeatElapsed = 0
   /**
-   * The randomized election timeout, chosen again on each reset. Invariant: electionTicks <=
-   * timeoutTicks < 2 * electionTicks.
+   * The randomized election timeout in ticks, chosen again on each reset. Invariant: electionTicks
+   * <= timeoutTicks < 2 * electionTicks.
    */
   timeoutTicks = 0
 

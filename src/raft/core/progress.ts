@@ -51,7 +51,7 @@ export class MemberProgress {
   appendDue = false
   /** Whether the member has responded since the last quorum check. */
   recentActive = false
-  /** Highest read round that the member has confirmed in this leader's term. */
+  /** Highest ReadIndex round that the member has confirmed in this leader's term. */
   confirmedRound = 0
   /** The unacknowledged appends. Always empty outside the `replicate` state. */
   readonly inflights: Inflights
@@ -164,7 +164,10 @@ export class MemberProgress {
     this.sentCommit = 0
   }
 
-  /** Asserts the invariants of this progress. `last` is the last index of the leader's log. */
+  /**
+   * Asserts the invariants of this member's replication state. `last` is the last index of the
+   * leader's log.
+   */
   check(last: number): void {
     assert(this.match < this.next, 'the next entry to send comes after the last acknowledged one')
     assert(this.match <= last, 'a follower has no entries that the leader lacks')

@@ -84,7 +84,10 @@ interface Batch {
  */
 export class Raft {
   readonly #state: RaftState
-  /** The outstanding batch, set between `ready` and `persisted`. There is at most one at a time. */
+  /**
+   * The outstanding `Ready` batch, set between `ready` and `persisted`. There is at most one at a
+   * time.
+   */
   #batch: Batch | undefined
   /** The hard state that was last handed out. It is either on disk or in the current batch. */
   #hardState: HardState
@@ -134,8 +137,8 @@ export class Raft {
   }
 
   /**
-   * Ticks since the last regular heartbeat on the leader, or since the election timer was reset on
-   * any other node.
+   * On the leader, the number of ticks since the last regular heartbeat. On other nodes, the number
+   * of ticks since the election timer was reset.
    */
   get elapsedTicks(): number {
     const { role, heartbeatElapsed, electionElapsed } = this.#state
@@ -395,10 +398,7 @@ export class Raft {
     progress.paused = true
   }
 
-  /**
-   * Returns the metadata for a snapshot at the current applied index, which the runner can then
-   * take.
-   */
+  /** Returns the metadata that a snapshot taken at the current applied index would have. */
   snapshotMeta(): SnapshotMeta {
     const { log, tracker } = this.#state
     assert(log.installing === undefined, 'no other snapshot is being installed')
@@ -414,8 +414,8 @@ export class Raft {
   }
 
   /**
-   * Returns the lowest index such that the entries after it total at most `bytes`. Used to decide
-   * how far to compact.
+   * Returns the lowest log index for which the total size of all later entries is at most `bytes`.
+   * Used to decide how far to compact.
    */
   indexBefore(bytes: number): number {
     return this.#state.log.indexBefore(bytes)
@@ -430,9 +430,10 @@ export class Raft {
   }
 
   /**
-   * Takes the messages that may be sent while a batch is being written. Entries appended after that
-   * batch are held back until the next one. The leader can't persist them any earlier either, and
-   * this way each follower receives, writes and acknowledges them in the same groups as the leader.
+   * Removes and returns the messages that may be sent while a batch is being written. Entries
+   * appended after that batch are held back until the next one. The leader can't persist them any
+   * earlier either, and this way each follower receives, writes and acknowledges them in the same
+   * groups as the leader.
    */
   takeAppends(): Message[] {
     const { log, leadership } = this.#state
@@ -444,9 +445,9 @@ export class Raft {
   }
 
   /**
-   * Takes the committed entries that may be applied while a batch is being written, because they
-   * are already on disk. Configuration entries wait for `ready`, which persists their commit index
-   * first.
+   * Returns the next committed entries that may be applied while a batch is being written, because
+   * they are already on disk. Configuration entries wait for `ready`, which persists their commit
+   * index first.
    */
   takeCommitted(): Entry[] {
     // The entries that the batch handed out must be applied first.
@@ -454,7 +455,7 @@ export class Raft {
     return this.#state.log.takeStableCommands(this.#state.settings.applyBytesMax)
   }
 
-  /** Takes the confirmed ReadIndex results, which never have to wait for the disk. */
+  /** Removes and returns the confirmed ReadIndex results. They never have to wait for the disk. */
   takeReadStates(): ReadState[] {
     return this.#state.readStates.splice(0)
   }
@@ -574,8 +575,8 @@ export class Raft {
   }
 
   /**
-   * Checks whether the term or vote differs from the last hard state. Other members rely on those
-   * two, whereas the commit index is only a hint.
+   * Checks whether the term or vote differs from the last hard state. Other members rely on the
+   * term and the vote, whereas the commit index is only a hint.
    */
   #isPromise({ term, vote }: HardState): boolean {
     return term !== this.#hardState.term || vote !== this.#hardState.vote

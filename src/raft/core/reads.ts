@@ -3,7 +3,7 @@ import type { NodeId } from './configuration.js'
 interface PendingRead {
   context: string
   from: NodeId
-  /** The commit index when the read's round started. */
+  /** The leader's commit index when this read's heartbeat round started. */
   index: number
   /** The heartbeat round that will confirm this read, or 0 until that round starts. */
   round: number
@@ -23,11 +23,14 @@ export interface ConfirmedRead {
 export class Reads {
   /** The pending reads in ascending order of round. Reads without a round come last. */
   #pending: PendingRead[] = []
-  /** Number of rounds started. Confirming a round also confirms all earlier ones. */
+  /**
+   * Number of ReadIndex heartbeat rounds started so far. Confirming a round also confirms all
+   * earlier ones.
+   */
   #round = 0
   #waiting = 0
 
-  /** Number of the most recently started round, or 0 before the first. */
+  /** Sequence number of the most recently started ReadIndex round, or 0 before the first. */
   get round(): number {
     return this.#round
   }
@@ -37,20 +40,20 @@ export class Reads {
     return this.#pending.length
   }
 
-  /** Whether any reads are waiting for a round to start. */
+  /** Whether any reads are waiting for a heartbeat round to start. */
   get hasWaiting(): boolean {
     return this.#waiting > 0
   }
 
-  /** Queues a read from the member `from` for the next round. */
+  /** Queues a read from the member `from` for the next heartbeat round. */
   add(context: string, from: NodeId): void {
     this.#pending.push({ context, from, index: 0, round: 0 })
     this.#waiting++
   }
 
   /**
-   * Starts a round for all waiting reads, and returns its number. `commit` must be an index that
-   * this leader committed in its own term.
+   * Starts a heartbeat round for all waiting reads, and returns its number. `commit` must be an
+   * index that this leader committed in its own term.
    */
   startRound(commit: number): number {
     this.#round++
@@ -62,7 +65,7 @@ export class Reads {
     return this.#round
   }
 
-  /** Removes and returns the reads of all rounds up to and including `round`. */
+  /** Removes and returns the reads of all heartbeat rounds up to and including `round`. */
   confirm(round: number): ConfirmedRead[] {
     let count = 0
     for (const read of this.#pending) {

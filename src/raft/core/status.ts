@@ -29,13 +29,13 @@ export interface RaftStatus {
   logBytes: number
   snapshotIndex: number
   /**
-   * Whether the node is recovering a damaged log. Until it has, it can't become leader and its
-   * votes count as `uncompared`.
+   * Whether the node is recovering a damaged log. Until the recovery is complete, it can't become
+   * leader and its votes count as `uncompared`.
    */
   healing: boolean
   /**
-   * Number of times since startup that a peer has revealed that this node lost entries in a
-   * rollback. The node then starts `healing`.
+   * Number of rollbacks of this node that were detected from peers' messages since startup. After
+   * each one, the node starts `healing` to recover the lost entries.
    */
   setBacks: number
   /**

@@ -130,7 +130,7 @@ export class Tracker {
     return wins('compared') ? 'pending' : 'lost'
   }
 
-  /** Returns the highest value that a majority of the voters have reached. */
+  /** Returns the highest value of a progress field that a majority of the voters have reached. */
   #agreed(value: (progress: MemberProgress) => number): number {
     const values = this.configuration.voters.map((id) => {
       const progress = this.progress.get(id)
@@ -145,7 +145,7 @@ export class Tracker {
     return this.#agreed((progress) => progress.match)
   }
 
-  /** Returns the highest read round that a majority of the voters have confirmed. */
+  /** Returns the highest ReadIndex round that a majority of the voters have confirmed. */
   agreedRound(): number {
     return this.#agreed((progress) => progress.confirmedRound)
   }

@@ -65,9 +65,11 @@ export interface EntryId {
   checksum: number
 }
 
-/** The state other than the log that must survive a crash. It is stored as a single record. */
+/**
+ * The Raft state, apart from the log, that must survive a crash. It is stored as a single record.
+ */
 export interface HardState {
-  /** Highest term seen. Never decreases. */
+  /** The highest term that this node has seen. It never decreases. */
   term: number
   /**
    * The candidate that this node voted for in `term`. Once set, it doesn't change within the term.

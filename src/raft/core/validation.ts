@@ -14,7 +14,7 @@ import type { Message } from './types.js'
 const NUMBER_MAX = 2 ** 52
 /**
  * Maximum amount by which one message may raise the term. It exceeds the number of elections that
- * any member can miss, and keeps one bad message from exhausting all terms.
+ * any member can miss, and keeps one invalid message from exhausting all terms.
  */
 const TERM_JUMP_MAX = 2 ** 32
 

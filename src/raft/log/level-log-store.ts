@@ -57,8 +57,8 @@ import { type Trusted, tailOf, trustedOf } from './recovery.js'
  */
 const UNPROMISED_BYTES_MAX = 4 * 1024 * 1024
 /**
- * Number of records deleted in one step. Saves wait for the current step, so it must take less than
- * a millisecond.
+ * Maximum number of obsolete log records to delete in one background step. Saves wait for the
+ * current step, so it must take less than a millisecond.
  */
 const DELETE_PACKS = 256
 /**
@@ -114,8 +114,8 @@ export class LevelLogStore implements LogStore {
   /** Number of bytes written to the log since the promises file was last synced. */
   #unpromisedBytes = 0
   /**
-   * First indexes, in ascending order, of the records that are no longer part of the log but have
-   * not been deleted yet.
+   * The obsolete records that have not been deleted yet, in ascending order. Each is identified by
+   * the index of its first entry.
    */
   #garbage: number[] = []
   readonly #deleting = new SerialQueue()

@@ -34,8 +34,8 @@ export interface LogContents {
  */
 export interface LogRemains {
   /**
-   * The newest contiguous run of intact entries. There may be a gap between the trusted entries and
-   * these.
+   * The newest contiguous sequence of intact entries. It may not directly follow the trusted
+   * entries.
    */
   tail: Entry[]
   /**
@@ -85,8 +85,8 @@ export interface LogStore {
    */
   open(boot: Configuration, options?: AbortOptions): Promise<LogContents>
   /**
-   * What could be salvaged, if this `open` detected corruption. Later starts only know that the log
-   * is `damaged`.
+   * The information that could be salvaged if this `open` detected corruption. Later starts only
+   * know that the log is `damaged`.
    */
   readonly remains?: LogRemains | undefined
   /**

@@ -7,7 +7,7 @@ import type { Pack } from './log-codec.js'
  * large records would make replacing entries expensive.
  */
 const PACK_BYTES_MAX = 256 * 1024
-/** Number of removed records above which the arrays may be compacted. */
+/** Number of removed records that `PackTable` leaves in its arrays before it may compact them. */
 const SLACK = 1024
 
 /**
@@ -38,8 +38,8 @@ export class PackTable {
   }
 
   /**
-   * Returns the first index of the record that would contain `index`, which is the last record that
-   * starts at or before it.
+   * Finds the last record that starts at or before the log index `index`, and returns the index of
+   * that record's first entry.
    */
   recordOf(index: number): number | undefined {
     let low = this.#head

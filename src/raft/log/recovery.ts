@@ -166,7 +166,10 @@ export function tailOf(packs: readonly FoundPack[]): Entry[] {
   return run.flatMap(({ entries }) => entries)
 }
 
-/** Returns the term at an index within an unbroken chain of records, or directly before it. */
+/**
+ * Returns the term of the entry at `index`, if that entry is in an unbroken chain of records or
+ * directly precedes the chain.
+ */
 function termAt(run: readonly FoundPack[], index: number): number | undefined {
   const [start] = run
   if (start?.first === index + 1) return start.pack!.prevTerm

@@ -9,7 +9,7 @@ export interface CompactorComponents {
   machine: Pick<StateMachine, 'durableIndex'>
   sender: Pick<SnapshotSender, 'limitCompaction'>
   archive?: Pick<LogArchive, 'keep'> | undefined
-  /** Makes the runner call {@link Compactor.due} again. */
+  /** Asks the runner to call {@link Compactor.due} again. */
   wake(): void
 }
 
@@ -33,8 +33,8 @@ export class Compactor {
   readonly #components: CompactorComponents
   readonly #init: CompactorInit
   /**
-   * The planned compaction, while it waits for the state machine to become durable up to that
-   * index.
+   * The snapshot for the planned compaction. It is set while the compaction waits for the state
+   * machine to become durable up to the snapshot's index.
    */
   #planned: SnapshotMeta | undefined
   /** Progress of archiving the entries of the planned compaction. */

@@ -105,7 +105,9 @@ export class CoreDriver {
     return this.#applyMs
   }
 
-  /** Time, in milliseconds, that the oldest unfinished save or apply has been running. */
+  /**
+   * Time, in milliseconds, that the oldest unfinished log write or `apply` call has been running.
+   */
   get diskStalledMs(): number {
     const nowMs = this.#components.clock.monotonicMs()
     return nowMs - Math.min(this.#savingMs ?? nowMs, this.#applyingMs ?? nowMs)
@@ -135,7 +137,9 @@ export class CoreDriver {
     this.#stopped = true
   }
 
-  /** Resolves when all writes and applies in progress have finished. Call `stop` first. */
+  /**
+   * Resolves when all log writes and `apply` calls in progress have finished. Call `stop` first.
+   */
   async idle(): Promise<void> {
     await this.#work
     await this.#applier.idle()

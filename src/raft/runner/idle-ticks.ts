@@ -9,7 +9,7 @@ import type { RunnerInit } from './types.js'
 
 const REST_AFTER_MS = 10_000
 /**
- * Maximum time, in milliseconds, that an idle leader's ticks are batched. It is far below the
+ * Maximum time, in milliseconds, for which an idle leader may defer its ticks. It is far below the
  * several seconds after which an unresponsive member counts as offline.
  */
 const GROUP_MS_MAX = 500
@@ -23,7 +23,8 @@ export interface RestComponents {
 /**
  * Creates the function that computes how many ticks an idle replica may defer. A follower defers
  * the ticks before its earliest possible election, so it detects a failed leader just as quickly. A
- * leader defers every second heartbeat, as long as two still fit into an election timeout.
+ * leader defers every second heartbeat, as long as two heartbeats still fit into an election
+ * timeout.
  *
  * @returns a function for `TickerInit.deferrable`
  */

@@ -22,7 +22,7 @@ export class SnapshotReceiver {
   /** Tells the runner that the core has new work. */
   readonly #wake: () => void
   /**
-   * The install that the state machine is currently receiving. Invariant: no other install is ever
+   * The snapshot that the state machine is currently receiving. Invariant: no other install is ever
    * adopted.
    */
   #begun: StateInstall | undefined
@@ -126,8 +126,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Stops accepting snapshots, and rejects the install that is waiting to be adopted, if any, with
-   * `reason`.
+   * Stops accepting snapshots. If a received snapshot is waiting to be adopted, its install is
+   * rejected with `reason`.
    */
   close(reason: DpsError): void {
     this.#closed = reason

@@ -25,7 +25,7 @@ interface Group {
 export interface ReadBarriersInit {
   /** Prefix that makes read contexts unique across members and restarts. */
   nonce: string
-  /** Number of ticks after which a request without a reply is retried. */
+  /** Number of ticks after which a ReadIndex request without a reply is retried. */
   retryTicks: number
   timeoutTicks: number
   /**
@@ -45,11 +45,17 @@ export interface ReadBarriersInit {
  */
 export class ReadBarriers {
   readonly #init: ReadBarriersInit
-  /** Reads for which no round has been started yet. */
+  /** Reads for which no ReadIndex round has been started yet. */
   #waiting: Reader[] = []
-  /** Groups with an outstanding request, keyed by each of their contexts. */
+  /**
+   * The groups of readers that have an outstanding ReadIndex request, keyed by each of their
+   * request contexts.
+   */
   readonly #asked = new Map<string, Group>()
-  /** The distinct groups in `#asked`, oldest first. */
+  /**
+   * The groups of readers that have an outstanding ReadIndex request, each listed once, oldest
+   * first.
+   */
   #groups: Group[] = []
   /** Confirmed reads that are waiting for the state machine to apply their index. */
   #confirmed: { index: number; readers: Reader[] }[] = []
@@ -74,7 +80,9 @@ export class ReadBarriers {
     return raceSignal(promise, signal)
   }
 
-  /** Starts a round for the waiting reads, unless too many rounds are already in progress. */
+  /**
+   * Starts a ReadIndex round for the waiting reads, unless too many rounds are already in progress.
+   */
   startRound(): void {
     if (this.#waiting.length === 0 || this.#groups.length >= ROUNDS_MAX) return
     const group: Group = { readers: this.#waiting, contexts: [], askedAt: this.#now }
@@ -124,8 +132,8 @@ export class ReadBarriers {
   }
 
   /**
-   * Requeues all outstanding requests as one group. Called when the leader changes, because the old
-   * leader will not reply.
+   * Requeues the readers of all outstanding ReadIndex requests, so that they share one new request.
+   * Called when the leader changes, because the old leader will not reply.
    */
   restart(): void {
     const groups = this.#groups

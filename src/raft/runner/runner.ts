@@ -11,7 +11,8 @@
  *   leadership is lost or the replica stops before it is committed, it is rejected with an unknown
  *   outcome.
  * - The replica is fail-stop. An error from the disk or the state machine, or a broken invariant,
- *   stops it permanently, because it could no longer keep what it acknowledges.
+ *   stops it permanently, because it could no longer guarantee that acknowledged entries are
+ *   durable.
  * - Memory is bounded by backpressure. While too many committed entries are waiting to be applied,
  *   proposals are rejected and incoming entries are dropped.
  *
@@ -52,8 +53,9 @@ import type {
  */
 const ANNOUNCE_TICKS = 1
 /**
- * Number of entry bytes (about 15 small commands) after which an append announces the commit index.
- * Applying commands in batches takes a fraction of the CPU time, and delays no acknowledgement.
+ * Amount of entry data, in bytes, after which an append announces the new commit index. It
+ * corresponds to about 15 small commands. Applying commands in batches takes a fraction of the CPU
+ * time, and delays no acknowledgement.
  */
 const ANNOUNCE_BYTES = 8 * 1024
 /**
@@ -500,8 +502,8 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Calls the core on behalf of a caller, who receives any DpsError. Any other error also stops the
-   * replica.
+   * Calls the Raft core and rethrows its errors to the caller. An error other than a DpsError also
+   * stops the replica.
    */
   #callCore<T>(call: () => T): T {
     try {
@@ -514,8 +516,8 @@ export class RaftRunner implements Part {
   }
 
   /**
-   * Stops the replica permanently after an error, because it might no longer be able to keep what
-   * it acknowledges.
+   * Stops the replica permanently after an error, because it can no longer guarantee that
+   * acknowledged entries are durable.
    */
   #fail(thrown: unknown): void {
     if (!this.#isLive) return

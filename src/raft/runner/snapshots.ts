@@ -53,7 +53,7 @@ export class SnapshotSender {
    * it.
    */
   readonly #catchingUp = new Map<NodeId, number>()
-  /** Number of consecutive failures for each member. */
+  /** Number of consecutive failed snapshot transfers to each member. */
   readonly #failures = new Map<NodeId, number>()
 
   constructor(components: SnapshotSenderComponents, init: SnapshotSenderInit) {

@@ -14,7 +14,7 @@ export interface StartComponents {
  * of them has lost data.
  */
 export class MismatchError extends DpsError {
-  /** Which of the two is missing entries that the other has seen. */
+  /** Whether it is the log or the state machine that is missing entries. */
   readonly behind: 'log' | 'state'
 
   constructor(behind: 'log' | 'state', what: string) {

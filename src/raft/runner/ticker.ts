@@ -36,7 +36,7 @@ export class Ticker {
   #running = false
   #asleep = false
   #lagMs = 0
-  /** Number of ticks, starting at `#nextMs`, that are deferred instead of firing the timer. */
+  /** Number of deferred ticks, starting at `#nextMs`. The timer doesn't fire for them. */
   #deferred = 0
   /** Sequence number of the current timer, so that a superseded timer has no effect. */
   #timerNumber = 0
@@ -46,7 +46,7 @@ export class Ticker {
     this.#init = init
   }
 
-  /** The recent peak delay of a tick, in milliseconds. It decays by half with each tick. */
+  /** The largest recent delay of a tick, in milliseconds. It decays by half with each tick. */
   get lagMs(): number {
     return this.#lagMs
   }

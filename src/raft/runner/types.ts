@@ -53,7 +53,7 @@ export interface RunnerInit extends Omit<RaftInit, 'id' | 'start' | 'random'> {
    */
   tickMs: number
   /**
-   * Amount of log, in bytes, to retain in memory and on disk for lagging followers.
+   * Total size, in bytes, of the log entries to retain in memory and on disk for lagging followers.
    * @default 8 MiB
    */
   keepLogBytes?: number
@@ -124,8 +124,8 @@ export interface RunnerTimings {
   /** Time taken to apply the last batch of committed entries. */
   applyMs: number
   /**
-   * The recent peak delay of a tick, which shows how long the event loop was busy. It decays by
-   * half with each tick.
+   * The largest recent delay of a tick, in milliseconds. It shows how long the event loop was busy.
+   * It decays by half with each tick.
    */
   tickLagMs: number
 }

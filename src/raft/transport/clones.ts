@@ -9,11 +9,11 @@ import type { MonotonicClock } from '../../base/index.js'
 import type { NodeId } from '../core/configuration.js'
 
 /**
- * Time, in milliseconds, without contact after which an instance is considered gone. A running node
- * pings or tries to connect at least every 15 seconds.
+ * Time, in milliseconds, after which a node instance that has not been heard from is considered
+ * stopped. A running node pings or tries to connect at least every 15 seconds.
  */
 const ALIVE_MS = 19_000
-/** Maximum number of instances remembered per member. */
+/** Maximum number of instance numbers remembered per member. */
 const INSTANCES_MAX = 8
 
 interface Instances {

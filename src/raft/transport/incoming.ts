@@ -25,7 +25,9 @@ import type { Receiver } from './transport.js'
  * larger entry.
  */
 const APPEND_BYTES_MAX = 4 * 1024 * 1024
-/** Time, in milliseconds, after which a rejected stream is closed, whatever the peer does. */
+/**
+ * Time, in milliseconds, after which a rejected stream is closed, even if the peer keeps it open.
+ */
 const REFUSED_MS = 2000
 /** Maximum number of streams that have not sent their hello yet. */
 const WITHOUT_HELLO_MAX = 64

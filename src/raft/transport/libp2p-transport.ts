@@ -82,7 +82,7 @@ export class Libp2pTransport implements Transport {
   readonly #settings: LinkSettings
   readonly #incoming: Incoming
   readonly #clones: Clones
-  /** The random number that identifies this run of the node. See `Hello`. */
+  /** The random number that identifies this node process. It changes on each start. See `Hello`. */
   readonly #instance: number
   readonly #snapshots: SnapshotCalls
   readonly #links = new Map<NodeId, MemberLink>()
@@ -194,8 +194,8 @@ export class Libp2pTransport implements Transport {
   }
 
   /**
-   * Returns the member IDs, possibly including this node's own, that two running nodes are
-   * currently using.
+   * Returns the member IDs that two running nodes are currently using. This node's own ID may be
+   * among them.
    */
   clones(): NodeId[] {
     return this.#clones.list()

@@ -24,7 +24,10 @@ export const RAFT_HEADER_BYTES_MAX = 64 * 1024
  */
 const WAITING_MAX = 64
 const FRAME_OVERHEAD_BYTES = 64
-/** Time, in milliseconds, after which a dial has probably lost its first packet. */
+/**
+ * Time, in milliseconds, after which a pending connection attempt is assumed to have lost its first
+ * packet.
+ */
 const LOST_DIAL_MS = 500
 /**
  * Time, in milliseconds, that a pong must be overdue before the link assumes that the network was
@@ -32,7 +35,7 @@ const LOST_DIAL_MS = 500
  */
 const SILENCE_MS = 3_000
 /**
- * Multiplier for the ping interval while there is no sign of trouble. Pings then mostly serve to
+ * Multiplier for the ping interval while the connection is healthy. Pings then mostly serve to
  * compare clocks.
  */
 const CALM_PING_FACTOR = 5
@@ -117,8 +120,8 @@ export class MemberLink {
   /** Monotonic time at which the stream was opened, or last carried an append or its reply. */
   #usedMs = 0
   /**
-   * When the first ping after the last pong was sent or is due, in monotonic time (`ms`) and
-   * wall-clock time (`atMs`).
+   * The time at which the first ping after the last pong was sent or is due, in monotonic time
+   * (`ms`) and wall-clock time (`atMs`).
    */
   #asked: { ms: number; atMs: number } | undefined
   /** Cancels the current connection attempt. */

@@ -39,8 +39,8 @@ import type { Receiver, SnapshotMessage } from './transport.js'
 
 const SNAPSHOT_PROTOCOL = protocolId('raft-snapshot')
 /**
- * Maximum size, in bytes, of a received piece. It is twice the size of the pieces that a state
- * machine produces.
+ * Maximum size, in bytes, of a received snapshot piece. It is twice the size of the pieces that a
+ * state machine produces.
  */
 const RECEIVED_PIECE_BYTES_MAX = 2 * 1024 * 1024
 /**
@@ -49,8 +49,8 @@ const RECEIVED_PIECE_BYTES_MAX = 2 * 1024 * 1024
  */
 const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
 /**
- * Number of pieces in flight, which is enough to keep the connection busy while the receiver writes
- * one.
+ * Maximum number of snapshot pieces in flight. It is enough to keep the connection busy while the
+ * receiver writes a piece.
  */
 const WINDOW = 4
 const SMALL_PIECE_BYTES = 64 * 1024

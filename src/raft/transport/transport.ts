@@ -38,8 +38,8 @@ export interface Transport {
   /** Sets the members to keep connections to. This node's own ID is ignored. */
   setMembers(members: Iterable<NodeId>): void
   /**
-   * Returns the member IDs, possibly including this node's own, that two running nodes are
-   * currently using.
+   * Returns the member IDs that two running nodes are currently using. This node's own ID may be
+   * among them.
    */
   clones?(): NodeId[]
 }

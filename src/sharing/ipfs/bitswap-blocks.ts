@@ -42,7 +42,8 @@ export class BitswapBlocks implements BlockSource {
   /**
    * Connects to the IPFS node at a multiaddr.
    *
-   * @throws INVALID_ARGUMENT, UNAVAILABLE, DEADLINE_EXCEEDED
+   * @throws INVALID_ARGUMENT if the address is malformed, UNAVAILABLE or DEADLINE_EXCEEDED if the
+   *   node is unreachable
    */
   static async connect(
     addr: string,

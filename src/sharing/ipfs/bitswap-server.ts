@@ -26,8 +26,8 @@ const STREAMS_PER_PEER = 4
 /** Maximum number of concurrent streams. With a 2 MiB buffer each, they use at most 128 MiB. */
 const STREAMS_MAX = 64
 /**
- * Blocks up to this size are sent immediately, even if the peer only asked whether this node has
- * them.
+ * Maximum size, in bytes, of a block that is sent immediately even if the peer only asked whether
+ * this node has it.
  */
 const SMALL_BLOCK_BYTES = 1024
 

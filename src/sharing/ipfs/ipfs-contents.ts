@@ -152,8 +152,8 @@ export class IpfsContents {
   }
 
   /**
-   * Returns whether the data below a UnixFS node is still public. The table also keeps the nodes of
-   * content that is no longer public, and those contain file names.
+   * Checks whether the data below a UnixFS node is still public. This is needed because the table
+   * also keeps the nodes of content that is no longer public, and those nodes contain file names.
    */
   async #isPublicBelow(bytes: Uint8Array, options: AbortOptions): Promise<boolean> {
     // Skip empty files, empty folders and symlinks. Their blocks are always public, so they don't

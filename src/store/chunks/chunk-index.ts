@@ -90,8 +90,8 @@ export interface IndexState {
   nextSequence: number
   volumes: VolumeMetadata
   /**
-   * A range of the log that has no live records and is being cleared. If clearing is interrupted,
-   * the next startup finishes it.
+   * A range of the chunk log that has no live records and is being cleared. If clearing is
+   * interrupted, the next startup finishes it.
    */
   clearing?: SequenceRange
 }
@@ -502,8 +502,8 @@ export class ChunkIndex {
   }
 
   /**
-   * Returns the regions that are worth clearing, up to and including the grade `gradeMax`, with
-   * their byte counters.
+   * Returns the regions that are worth clearing, with their byte counters. Only regions whose
+   * density grade (see `GRADE`) is at most `gradeMax` are included.
    */
   async reclaimCandidates(gradeMax: number): Promise<Map<number, RegionUse>> {
     const range = { gte: regionKey(0, 0), lt: regionKey(REGIONS_MAX, gradeMax) }
@@ -512,9 +512,9 @@ export class ChunkIndex {
   }
 
   /**
-   * The places that still contain removed records whose bytes must be erased from the disk. A place
-   * is the part of a region that lies within one volume, and is identified by its first sequence
-   * number.
+   * The locations ("places") that still contain removed records whose bytes must be erased from the
+   * disk. A place is the part of a region that lies within one volume, and is identified by its
+   * first sequence number.
    */
   get toErase(): number[] {
     return [...this.#toErase]

@@ -61,9 +61,9 @@ const SINGLE_PUT_BYTES = 64 * 1024
 const GROUP_BYTES_MAX = 1024 * 1024
 const GROUP_RECORDS_MAX = 1024
 /**
- * Amount of small records, in bytes, above which a barrier flushes the memtable. Small records
- * arrive slowly, so they would otherwise keep the whole write buffer in memory. Large tables only
- * matter for large records, of which a disk holds terabytes.
+ * Total size, in bytes, of small records above which a barrier flushes the memtable. Small records
+ * arrive slowly, so they would otherwise keep the whole write buffer in memory. Large tables are
+ * worthwhile only for large records, which can add up to terabytes on one disk.
  */
 const SMALL_BYTES_MAX = 8 * 1024 * 1024
 /**
@@ -77,8 +77,8 @@ const IDLE_FLUSH_MS = 4000
  */
 const WRITES_IN_FLIGHT_MAX = 2
 /**
- * Amount by which a marker advances the sequence number. Any non-zero value keeps the markers' keys
- * distinct.
+ * Amount by which a sync marker advances the sequence number. Any non-zero value keeps the markers'
+ * keys distinct.
  */
 const MARKER_BYTES = 64
 /**
@@ -465,8 +465,8 @@ export class ChunkLog {
   }
 
   /**
-   * Checks whether {@link readSync} can be used for this record, which is the case if it is in the
-   * last volume.
+   * Checks whether {@link readSync} can be used for a record. Only records in the last volume
+   * qualify.
    */
   canReadSync({ sequence }: Location): boolean {
     return sequence >= this.volumes.last.first

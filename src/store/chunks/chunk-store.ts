@@ -93,8 +93,8 @@ export interface ChunkPutOptions extends AbortOptions {
 
 export interface ReclaimOptions extends AbortOptions {
   /**
-   * Number of bytes to reclaim, after which ranges with many live records are skipped, because
-   * those records may soon become garbage too.
+   * Target number of bytes to reclaim. Once it is reached, ranges with many live records are
+   * skipped, because those records may soon become garbage too.
    * @default unlimited
    */
   enoughBytes?: number | undefined
@@ -102,8 +102,8 @@ export interface ReclaimOptions extends AbortOptions {
 
 export interface SkipOptions extends AbortOptions {
   /**
-   * Called when one of several disks fails and is skipped, which means that its chunks are missing
-   * from the result.
+   * Called when one of several disks fails and is skipped. That disk's chunks are then missing from
+   * the result.
    */
   onSkippedDisk?(): void
 }
@@ -120,9 +120,8 @@ export interface ChunkCollectOptions extends SkipOptions {
    */
   erases?: boolean
   /**
-   * Makes the final check of whether a chunk may be deleted. It is called in the same event loop
-   * turn in which the chunk is marked for deletion. A put of the chunk after that turn stores it
-   * again.
+   * Decides whether a chunk may be deleted. This final check runs in the same event loop turn in
+   * which the chunk is marked for deletion. A later put of the chunk stores it again.
    */
   isGarbage(chunk: ChunkInfo): boolean
 }

@@ -99,7 +99,8 @@ export class Databases {
   #reopening: Promise<void> | undefined
   #lastAttemptMs = Number.NEGATIVE_INFINITY
   /**
-   * The range that is being cleared. It is saved with every checkpoint until clearing has finished.
+   * The range of the chunk log that is being cleared. It is saved with every checkpoint until
+   * clearing has finished.
    */
   #clearingRange: SequenceRange | undefined
   #clearing: Promise<void> = Promise.resolve()
@@ -159,8 +160,8 @@ export class Databases {
   }
 
   /**
-   * A counter that increases whenever records may have been lost. An increase tells the node to
-   * check which files are still complete.
+   * A counter that increases whenever records may have been lost. When it does, the node checks
+   * which files are still complete.
    */
   get losses(): number {
     return this.#losses + this.#log.volumes.damaged.length

@@ -4,7 +4,9 @@
  */
 import { Batcher } from '../../base/index.js'
 
-/** Maximum time to delay a barrier so that callers that are still writing can join it. */
+/**
+ * Maximum time to delay a barrier, so that callers whose writes are still in progress can share it.
+ */
 const GATHER_MS = 20
 /**
  * Number of unsynced bytes at which a barrier starts immediately, because a larger sync would take

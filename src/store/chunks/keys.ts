@@ -30,8 +30,8 @@ export interface Location {
   kind: ChunkKind
   sizeBytes: number
   /**
-   * Byte position of the record in the log of everything ever stored. The difference between two
-   * sequence numbers is the amount of data between them.
+   * Byte offset of the record in the logical log, which counts everything ever stored. The
+   * difference between two sequence numbers is the amount of data between them.
    */
   sequence: number
   dataCrc: number
@@ -163,8 +163,8 @@ export function quarantineKey(digest: Digest): Uint8Array {
 }
 
 /**
- * Returns the index key of a region's byte counters. With `grade`, returns the key of the copy that
- * is listed under that grade.
+ * Returns the index key of a region's byte counters. If `grade` is given, returns the key of the
+ * duplicate row that lists the region under that density grade.
  */
 export function regionKey(region: number, grade?: number): Uint8Array {
   const number = sequenceKey(region)
@@ -178,7 +178,10 @@ export function sumKey(region: number): Uint8Array {
   return rowKey('sum', sequenceKey(region))
 }
 
-/** Returns the index key that marks a place as having dead records that must be erased. */
+/**
+ * Returns the index key that flags a place (the part of a region within one volume) as containing
+ * dead records that must be erased.
+ */
 export function eraseKey(place: number): Uint8Array {
   return rowKey('erase', sequenceKey(place))
 }

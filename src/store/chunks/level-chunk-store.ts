@@ -95,8 +95,8 @@ export interface LevelChunkStoreInit {
    */
   ballastBytes?: number
   /**
-   * How long a record written by this process is assumed to be intact. When an older chunk is put
-   * again, its record is read and verified, and the chunk is stored again if the record is corrupt.
+   * How long a record written by this process is assumed to be intact. If a chunk is put again
+   * after this time, its existing record is verified, and is replaced if it is corrupt.
    * @default 1 hour
    */
   trustMs?: number
@@ -270,8 +270,8 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   /**
-   * Returns an error that explains why bytes that `collect` was asked to erase are still on this
-   * disk, or undefined if all of them have been erased.
+   * Returns an error that explains why data marked for erasure is still on this disk, or undefined
+   * if all of it has been erased.
    */
   unerased(): DpsError | undefined {
     const { log, index } = this.#databases
@@ -563,7 +563,8 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   /**
    * Retries reading a quarantined chunk, and stores it again if it is intact. The original failure
-   * may have been transient, such as a loose cable, an offline server or too many open files.
+   * may have had a transient cause, such as a loose cable, an offline server or too many open
+   * files.
    */
   async #retryQuarantined(
     digest: Digest,

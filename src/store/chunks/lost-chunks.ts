@@ -1,6 +1,6 @@
 /**
- * Tracks chunks whose put was acknowledged but that a disk failure lost before a barrier made them
- * durable.
+ * Tracks chunks that were lost in a disk failure after their put was acknowledged, but before a
+ * barrier made them durable.
  */
 import { DpsError, plural } from '../../base/index.js'
 import { type Digest, digestKey } from '../../content/index.js'

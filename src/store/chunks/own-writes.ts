@@ -5,8 +5,8 @@
 import type { Clock } from '../../base/index.js'
 
 /**
- * Number of marks that are recorded per `trustMs`. A record therefore stops being trusted at most a
- * sixth of that time too early.
+ * Number of times that the log's end position is sampled per `trustMs`. As a result, trust in a
+ * record expires at most a sixth of `trustMs` too early.
  */
 const MARKS = 6
 
@@ -21,7 +21,7 @@ export class OwnWrites {
   #marks: { atMs: number; sequence: number }[] = []
 
   /**
-   * Creates a tracker that has no marks yet.
+   * Creates a tracker with no recorded log positions.
    *
    * @param trustMs how long a record is trusted after it was written. 0 means that no record is
    *   trusted

@@ -8,13 +8,13 @@ import type { Location } from './keys.js'
 export interface RecentChunk {
   digest: Digest
   at: Location
-  /** Settles when the record has been written. It is `undefined` after that. */
+  /** Promise that settles when the record has been written, or `undefined` once it has been. */
   written: Promise<void> | undefined
   /** True if the chunk was not already stored. */
   isNew: boolean
 }
 
-/** The in-memory list of chunks between their put and their indexing, keyed by `digestKey`. */
+/** In-memory list of the chunks that have been put but not indexed yet, keyed by `digestKey`. */
 export class RecentChunks {
   /** The chunks in sequence order, keyed by `digestKey`. */
   readonly #chunks = new Map<string, RecentChunk>()

@@ -18,11 +18,11 @@ import { type Location, recordBytes, recordOfKey, type SequenceRange } from './k
 import type { Damaged, RecordReader } from './record-reader.js'
 import { GRADE, REGION_BYTES, RegionChanges, regionOf } from './regions.js'
 
-/** Free space, in bytes, that copying leaves for the databases. */
+/** Free space, in bytes, that is left for the databases when live records are copied. */
 const SPARE_BYTES = 4 * 1024 * 1024
 /**
- * Number of dead bytes above which the region that is being written is closed early so that it can
- * be reclaimed.
+ * Number of dead bytes above which the region currently being written is closed early, so that it
+ * can be reclaimed.
  */
 const OPEN_REGION_DEAD_BYTES_MIN = 1024 * 1024
 /**
@@ -37,8 +37,8 @@ const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
  */
 const CHEAP_BYTES = REGION_BYTES / 16
 /**
- * Free space, in addition to the copies, that is always enough for full log files and the tables at
- * both edges of a range.
+ * Free space, in bytes, that is always sufficient to clear a range, not counting the copies of its
+ * live records. It covers full log files and the tables at both edges of the range.
  */
 const AMPLE_BYTES = 2 * REGION_BYTES
 /**
@@ -51,7 +51,7 @@ export interface ReclaimComponents {
   databases: Databases
   reads: RecordReader
   freeBytes(): Promise<number>
-  /** Tries to free up this many bytes, and prevents puts from using them. */
+  /** Tries to free up the given number of bytes, and prevents puts from using that space. */
   freeUpSpace(bytes: number): Promise<unknown>
   /** Whether free space is so low that denser regions are worth reclaiming too. */
   isAlmostFull: boolean
@@ -100,10 +100,11 @@ export async function reclaim(
 }
 
 /**
- * Frees up the space that is needed to clear a range. This must happen first, because if LevelDB
- * runs out of space midway, it keeps what it has written and may not have enough space to reopen.
+ * Frees up the space needed to clear a range. This must happen first, because if LevelDB runs out
+ * of space midway, it keeps what it has written and may not have enough space to reopen.
  *
- * @returns `neededBytes` is set if less than that is free, in which case the range must be skipped
+ * @returns an object whose `neededBytes` is set if there is not enough free space, in which case
+ *   the range must be skipped
  */
 async function prepare(
   { databases, freeUpSpace, freeBytes }: ReclaimComponents,

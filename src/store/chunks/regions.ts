@@ -22,8 +22,9 @@ export interface RegionUse {
 }
 
 /**
- * Maximum fraction of live bytes for each grade. Clearing a region of the first grade copies at
- * most two bytes per byte reclaimed. The second grade is only worth clearing on a nearly full disk.
+ * Maximum fraction of live bytes for each density grade of a region (see `GRADE`). Clearing a
+ * `sparse` region copies at most two bytes per byte reclaimed. A `holey` region is worth clearing
+ * only on a nearly full disk.
  */
 const LIVE_SHARES = [2 / 3, 0.9]
 export const GRADE = { sparse: 0, holey: 1 } as const
@@ -64,12 +65,14 @@ export class RegionChanges extends Map<number, RegionUse> {
     return this.#sums.get(region) ?? 0
   }
 
-  /** Adds to the change of a region's checksum, modulo 2^32. */
+  /** Adds `change` to the accumulated checksum delta of a region, modulo 2^32. */
   addToSum(region: number, change: number): void {
     this.#sums.set(region, (this.sumOf(region) + change) >>> 0)
   }
 
-  /** Adds to the change of a region's live and dead bytes. The values may be negative. */
+  /**
+   * Adds to the accumulated deltas of a region's live and dead bytes. The values may be negative.
+   */
   add(region: number, { liveBytes, deadBytes }: RegionUse): void {
     const sum = this.get(region)
     if (sum === undefined) this.set(region, { liveBytes, deadBytes })

@@ -22,8 +22,8 @@ const LIST_EVERY_MS = 1000
 const [FIRST, LAST, NUMBER, SIZE, FIELDS] = [0, 1, 2, 3, 4]
 
 /**
- * Thrown if a table is readable but the bytes of the requested record are corrupt. Repairing the
- * volume can't recover them.
+ * Error thrown when a table is readable but the requested record is corrupt. Repairing the volume
+ * can't recover the record.
  */
 export class CorruptRecordError extends DpsError {}
 

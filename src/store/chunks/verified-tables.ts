@@ -101,8 +101,8 @@ export class VerifiedTables {
 }
 
 /**
- * Returns the tables that a background compaction may read. It moves all other tables without
- * reading them.
+ * Returns the tables that a background compaction may read. LevelDB moves all other tables between
+ * levels without reading them.
  */
 function mergeable(tables: readonly ListedTable[]): ListedTable[] {
   return [...overlappingTables(tables), ...tables.filter(({ level }) => level === 0)]

@@ -51,8 +51,8 @@ export class Volume {
   readonly first: number
   readonly path: string
   /**
-   * Set if the whole volume is unusable because it is missing or its repair failed. The next
-   * startup tries again.
+   * The error that makes the whole volume unusable, if it is missing or its repair failed. The next
+   * startup tries to use the volume again.
    */
   damage: DpsError | undefined
   /**

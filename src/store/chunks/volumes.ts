@@ -61,8 +61,8 @@ export interface VolumeSizes {
 }
 
 /**
- * Volume metadata that is saved with each checkpoint, because startup would otherwise have to
- * inspect every volume or could not know it at all.
+ * Volume metadata that is saved with each checkpoint. Without it, startup would have to inspect
+ * every volume, and could not detect a missing one.
  */
 export interface VolumeMetadata {
   /**

@@ -55,8 +55,8 @@ export interface DataDirPaths {
   /** File that lists the node's disks. It exists only if the node has disks other than `disk`. */
   disks: string
   /**
-   * File that lists the protected disks, each of which runs its own cluster member. `reset` in
-   * release 0.2.0 also deletes a file with this name.
+   * File that lists the protected disks, each of which runs its own cluster member. Because of its
+   * name, this file is also deleted by `reset` in release 0.2.0.
    */
   protectedDisks: string
   meta: string
@@ -78,7 +78,10 @@ export class DataDir {
   readonly paths: DataDirPaths
   /** A warning to log if `version.json` or its copy was corrupt. */
   readonly warning: string | undefined
-  /** A warning if the directory can't be made private, so that other users can access it. */
+  /**
+   * A warning that is set if the directory can't be made private, which means that other users can
+   * access it.
+   */
   readonly exposure: DpsError | undefined
   /**
    * The guard for a directory on a file system that can lose some of its disks, such as a pool.
@@ -222,8 +225,8 @@ export class DataDir {
   }
 
   /**
-   * Returns the id of the process that has locked the directory, or undefined if no other process
-   * has.
+   * Returns the id of the process that holds the directory's lock, or undefined if the lock is free
+   * or held by this process.
    */
   static processUsing(path: string): Promise<number | undefined> {
     return LockFile.holder(DataDir.pathsOf(path).lock)
@@ -244,9 +247,8 @@ export class DataDir {
   }
 
   /**
-   * Deletes the data that a node has stored in the directory. The settings are kept, and so is the
-   * identity unless `identity` is true. Other files are left untouched. If it is interrupted, call
-   * it again.
+   * Deletes the data that a node has stored in the directory. The settings and unrelated files are
+   * kept. The identity is deleted only if `identity` is true. An interrupted call can be repeated.
    *
    * @throws FAILED_PRECONDITION if the directory has a different format, or another process is
    *   using it (exit code 11)

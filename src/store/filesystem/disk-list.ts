@@ -27,8 +27,8 @@ import { POOL_FOLDER } from './pool-guard.js'
 
 const MARKER = 'disk.json'
 /**
- * Names of the files and folders that belong to a disk. Anything else in the disk's folder is not
- * ours.
+ * Names of the files and folders that dps-node creates on a disk. Anything else in the disk's
+ * folder belongs to someone else.
  */
 const FILES = [
   POOL_FOLDER,

@@ -17,8 +17,8 @@ import { DiskFullError, DpsError, diskScale, fileSystemSpace } from '../../base/
 import { fileBytes } from '../../leveldb/index.js'
 
 /**
- * Free space, in bytes, reserved on a large disk for what LevelDB needs besides the records: the
- * logs of both memtables and their tables, the copies made by a reclaim, and metadata growth.
+ * Free space, in bytes, reserved on a large disk for LevelDB's overhead: the logs and tables of
+ * both memtables, the copies made by a reclaim, and metadata growth.
  */
 const RESERVE_BYTES = 1024 * 1024 * 1024
 /**
@@ -51,11 +51,11 @@ const SMALL_BALLAST_BYTES = 48 * 1024 * 1024
  * files.
  */
 const TINY_DISK_BYTES = 0.75 * BALLAST_BYTES
-/** Interval at which a shrunken ballast file is grown again if there is enough free space. */
+/** Interval between attempts to grow a shrunken ballast file back to its full size. */
 const BALLAST_EVERY_MS = 60_000
 /**
- * Free space, in bytes, that opening needs in addition to the space for flushing the log files to
- * tables.
+ * Free space, in bytes, needed to open the databases, in addition to the space for flushing their
+ * log files to tables.
  */
 const OPENING_BYTES = 4 * 1024 * 1024
 /** Free space, in bytes, below which the databases may be unable to record a deletion. */
@@ -70,8 +70,8 @@ const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
 /**
- * Measurement interval for idle databases. After this long without writes, their compactions have
- * finished and their size is stable.
+ * Interval between size measurements of idle databases. After this long without writes, their
+ * compactions have finished and their size is stable.
  */
 const USED_IDLE_MS = 60_000
 
@@ -158,7 +158,7 @@ export class DiskSpace {
   }
 
   /**
-   * Checks that there is enough space to write `bytes` more.
+   * Checks that there is enough space to write another `bytes` bytes.
    *
    * @param storedBytes returns the total size of all chunks. It is called only if a capacity is set
    * @throws RESOURCE_EXHAUSTED if the write would exceed the capacity or use the reserve
@@ -255,8 +255,8 @@ export class DiskSpace {
   }
 
   /**
-   * Returns the cached result of `measure`. It can be up to two seconds old, or a minute old if the
-   * disk is idle, and can be too low by up to 1% of the disk size.
+   * Returns the disk space in use, caching the result of `measure`. The value can be up to two
+   * seconds old (a minute if the disk is idle), and too low by up to 1% of the disk size.
    */
   async usedBytes(measure: () => Promise<number>): Promise<number> {
     const now = performance.now()

@@ -24,8 +24,8 @@ interface Holder {
 }
 
 /**
- * Paths of the locks that this process holds. The process id in the file can't distinguish two
- * holders within the same process.
+ * Paths of the locks that this process holds. They are tracked here because the process id in the
+ * lock file can't distinguish two holders within the same process.
  */
 const held = new Set<string>()
 

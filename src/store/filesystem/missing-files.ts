@@ -1,5 +1,5 @@
 /**
- * Detects missing files in a data directory or disk by inferring them from the files that are
+ * Detects files that are missing from a data directory or disk, based on the files that are still
  * present. Nothing is modified.
  */
 import { readdir } from 'node:fs/promises'

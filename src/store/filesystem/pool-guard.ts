@@ -39,8 +39,8 @@ const RECORD = 'layout.json'
  */
 const WITNESS = /^([\w-]+)\.[\w-]+\.witness$/
 /**
- * Matches the mount types of pool file systems. Their size can hide a missing disk, because it then
- * includes the file system underneath that disk's mount point.
+ * Matches the mount types of pool file systems. A pool's reported size may not reveal a missing
+ * disk, because the pool then includes the file system underneath that disk's mount point.
  */
 const POOL_TYPE = /^fuse\.(mergerfs|shfs|unionfs|mhddfs)/
 
@@ -172,7 +172,7 @@ export class PoolGuard {
   }
 
   /**
-   * Returns the relative paths of the missing witnesses and other missing files.
+   * Returns the relative paths of all missing files, including witness files.
    *
    * @param isSuspect checks the databases for missing files even if the layout has not shrunk
    */
@@ -198,8 +198,8 @@ export class PoolGuard {
   }
 
   /**
-   * Writes the witnesses and the record. Unless forced, it writes only if something has changed, so
-   * that idle disks can spin down. A full or read-only pool keeps its old record.
+   * Writes the witness files and the pool record. Unless forced, it writes only if something has
+   * changed, so that idle disks can spin down. A full or read-only pool keeps its old record.
    */
   async #save(layout: DiskLayout, { force = false } = {}): Promise<void> {
     const { folder, kind } = this.#init
@@ -269,8 +269,8 @@ async function readRecord(path: string): Promise<PoolRecord | undefined> {
 }
 
 /**
- * Deletes the pool record and the witnesses. The record goes first, so that a crash can't leave a
- * record that lists deleted witnesses.
+ * Deletes the pool record and the witness files. The record is deleted first, so that a crash can't
+ * leave a record that lists deleted witness files.
  */
 async function removeRecord(path: string): Promise<void> {
   await rm(join(path, RECORD), { force: true })

@@ -96,7 +96,7 @@ export interface DisksInit {
   acceptsLoss?: boolean | undefined
   layout?: Partial<VolumeSizes> | undefined
   /**
-   * Number of bytes to write to one disk before choosing a disk again.
+   * Number of bytes written to one disk before the next target disk is chosen.
    * @default 64 MiB
    */
   runBytes?: number
@@ -157,8 +157,8 @@ interface Disk {
    */
   markerWarning?: string | undefined
   /**
-   * Set while the store of a failed disk is being closed, which can't finish as long as the disk is
-   * hung.
+   * Promise that is pending while the store of a failed disk is being closed. Closing can't finish
+   * while the disk is hung.
    */
   closing?: Promise<void> | undefined
 }
@@ -294,8 +294,8 @@ export class Disks implements Part {
   }
 
   /**
-   * Returns an error if none of the open disks has a known size, in which case the node only
-   * appears to be full.
+   * Returns an error if none of the open disks has a known size. In that case, the node rejects
+   * writes even though it is not actually full.
    */
   unknownSize(): DpsError | undefined {
     const errors = [...this.#openDisks().keys()].map((disk) => this.#unknownSizeOf(disk))
@@ -320,8 +320,8 @@ export class Disks implements Part {
   }
 
   /**
-   * Whether any open disk has a quarantined chunk. That chunk may already have been stored again on
-   * another disk.
+   * Whether any open disk has a quarantined chunk, even if that chunk has since been stored again
+   * on another disk.
    */
   get hasQuarantined(): boolean {
     return this.#disks.some(({ opened }) => opened?.store.hasQuarantined)
@@ -523,7 +523,7 @@ export class Disks implements Part {
 
   /**
    * Throws if a disk is already being retired. Two concurrent retirements could each rely on the
-   * other disk's copies, or let new chunks onto a disk without the other noticing.
+   * other disk's copies, or one could allow new chunks onto a disk without the other noticing.
    */
   #refuseSecondRetire(): void {
     const retiring = this.#disks.find(({ opened }) => opened?.takesNew === false)
@@ -565,8 +565,8 @@ export class Disks implements Part {
   }
 
   /**
-   * Returns a fingerprint of the current faults. It gains a new element whenever a disk or volume
-   * fails, which means that chunks read earlier may be gone.
+   * Returns a list of strings that identify the current disk faults. The list gains a new element
+   * whenever a disk or volume fails, which means that chunks read earlier may be gone.
    */
   #faults(): string[] {
     const ofDisks = this.#disks.flatMap(({ opened }) => {
@@ -682,8 +682,8 @@ export class Disks implements Part {
 
   /**
    * Returns the number of bytes that must be moved off this node before a disk can be retired,
-   * because they don't fit on its other disks. Returns 0 if there is no other disk, because only
-   * adding one can help then.
+   * because they don't fit on its other disks. Returns 0 if the node has no other disk, because the
+   * only remedy then is to add one.
    *
    * @param name the path of the disk or a prefix of its id, as for {@link retire}
    * @throws NOT_FOUND unless exactly one disk matches, or FAILED_PRECONDITION if a disk is being
@@ -933,8 +933,8 @@ export class Disks implements Part {
 
 interface RetireOptions extends AbortOptions {
   /**
-   * Fails if the disk is missing or has failed. Otherwise, such a disk is removed from the list and
-   * its chunks count as lost.
+   * If true, the call fails if the disk is missing or has failed. Otherwise, the disk is removed
+   * from the list and its chunks count as lost.
    */
   mustBeOpen?: boolean
 }
@@ -967,7 +967,10 @@ function goneMeanwhile(retiring: string, gone: string): DpsError {
   })
 }
 
-/** Waits for a disk's pending check up to the hang timeout, because the disk may be spinning up. */
+/**
+ * Waits for a disk's pending check to finish, in case the disk is spinning up. Gives up after the
+ * hang timeout.
+ */
 function lateAnswer({ looking, stalls }: Disk) {
   return withDeadline(stalls.hangAfterMs, 'a disk', async () => looking).catch(() => undefined)
 }

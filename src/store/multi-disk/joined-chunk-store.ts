@@ -235,8 +235,9 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * Chooses the disk for new chunks among those not tried yet. It continues the current run if
-   * possible, and otherwise picks at random, weighted by free space.
+   * Chooses a disk for new chunks, excluding the disks in `tried`. It stays with the current disk
+   * until `runBytes` have been written to it, and otherwise picks one at random, weighted by free
+   * space.
    */
   async #target(bytes: number, tried: ReadonlySet<Member>): Promise<Member | undefined> {
     const run = this.#run
@@ -611,8 +612,8 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * Copies every chunk on a disk that can't be read from any other disk. Copies on failing or
-   * retiring disks don't count. Yields the number of bytes copied in each batch.
+   * Copies all chunks that can be read only from the given disk to the other disks, and yields the
+   * number of bytes copied in each batch. Existing copies on failing or retiring disks don't count.
    *
    * @throws RESOURCE_EXHAUSTED if the other disks don't have enough free space
    * @throws FAILED_PRECONDITION, after copying everything else, if a chunk could not be read from

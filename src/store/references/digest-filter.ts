@@ -31,8 +31,8 @@ export class DigestFilter {
 }
 
 /**
- * Returns the two filter bits of a digest. A digest is already a hash, so they are taken directly
- * from its bytes.
+ * Returns the two Bloom filter bit positions for a digest. They are taken directly from its bytes,
+ * because a digest is already a hash.
  */
 function bitsOf(key: string): number[] {
   const bytes = Buffer.from(key, 'latin1')

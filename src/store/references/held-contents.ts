@@ -1,7 +1,7 @@
 /**
- * Tracks objects that stay on this node until they are released, each with a note. It is used for
- * objects that a former cluster placed here, and for the files in folders that the user wants to
- * keep on this node.
+ * Tracks objects that are retained on this node until they are explicitly released, each with a
+ * string note. It is used for objects that a former cluster placed here, and for the files in kept
+ * folders.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'

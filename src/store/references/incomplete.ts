@@ -12,7 +12,7 @@ const EMPTY = new Uint8Array(0)
 const ADDED_TOGETHER = 10_000
 const NEXT_SEQUENCE = 'next-sequence'
 
-/** The persistent set of objects that this node must hold but may not have all chunks of. */
+/** Persistent set of the objects that this node must hold but that may be missing chunks. */
 export class IncompleteContents {
   readonly #meta: MetaDb
   /** The set of incomplete objects. Keys are CIDs in binary form, and values are empty. */

@@ -340,7 +340,10 @@ class HeldLease implements Lease {
     return this.#protected.has(key) || this.#overflow?.mayHave(key) === true
   }
 
-  /** Checks whether the lease covers no chunk that was stored before `sequence`. */
+  /**
+   * Checks whether the lease protects nothing, given that `sequence` is the store's next sequence
+   * number.
+   */
   isEmpty(sequence: number): boolean {
     return this.savedRow.startSequence >= sequence && this.#protected.size === 0
   }

@@ -25,8 +25,8 @@ import { type RootRow, RootsCopy } from './roots-copy.js'
  */
 const MIRRORED = ['refs', 'pins', 'placed', 'former', 'kept']
 /**
- * The sublevels whose rows are the only record of which chunks they keep. The other sublevels can
- * be rebuilt or are only needed temporarily.
+ * The sublevels that are the only record of why certain chunks must be kept. All other sublevels
+ * can be rebuilt or are needed only temporarily.
  */
 export const IRREPLACEABLE = ['pins', 'former']
 /**
@@ -47,8 +47,8 @@ const SCRUB_STEP_BYTES = 4 * 2 ** 20
 /** The `meta/` database of a node, with UTF-8 keys. See docs/internals/formats.md#meta. */
 export type MetaDb = ReopeningLevel<string, Uint8Array> & {
   /**
-   * Returns the corruption that was detected in this or an earlier run, if any. No chunk may be
-   * freed until it is repaired.
+   * Returns the error for any corruption detected by this process or an earlier one. No chunk may
+   * be freed until the database is repaired.
    */
   damage(): DpsError | undefined
   /**

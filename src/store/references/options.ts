@@ -9,8 +9,8 @@ export interface PinOptions extends AbortOptions {
   ttlMs?: number
   /**
    * A lease that covers everything reachable from the CID. Release it after the pin has been
-   * written. Without a lease, a running garbage collection frees nothing until the pin has been
-   * counted.
+   * written. Without a lease, a running garbage collection frees nothing until the reference counts
+   * include the pin.
    */
   lease?: Lease
 }

@@ -32,15 +32,15 @@ export interface PublicContentsInit {
 }
 
 /**
- * Key of the flag that shows that the counts cover all roots. It is absent initially and during a
- * recount.
+ * Key of the flag indicating that the reference counts cover all public roots. The flag is absent
+ * initially and during a recount.
  */
 const COUNTED = 'counted'
 /** Delay before retrying after a disk error or an unreadable manifest. */
 const RETRY_MS = 30_000
 /**
- * Delay before a fetched copy is counted. During this time, the user who fetched it is usually
- * still reading it.
+ * Delay before the references of a fetched copy are counted, because the user who fetched it is
+ * usually still reading it.
  */
 const UNHURRIED_MS = 10_000
 
@@ -61,13 +61,13 @@ export class PublicContents {
   #changes = 1
   #settled = 0
   #isStarted = false
-  /** True if a change may be waiting for the worker's timer before it is counted. */
+  /** True if a change may be waiting for the worker's timer before its references are counted. */
   #isDeferred = false
-  /** True if the last count is incomplete because some manifests could not be read. */
+  /** True if the reference counts are incomplete because some manifests could not be read. */
   #isIncomplete = false
   readonly #worker: PacedWorker
   readonly #settling = new SerialQueue()
-  /** Lookups that wait for the next round of counting. */
+  /** Lookups that are waiting for the next round of reference counting. */
   #waiting: (() => void)[] = []
 
   constructor(meta: MetaDb, store: CountsStore, init: PublicContentsInit) {
@@ -161,7 +161,8 @@ export class PublicContents {
   }
 
   /**
-   * Brings the counts up to date with all changes so far. Unreadable manifests are retried later.
+   * Brings the public reference counts up to date with all changes so far. Unreadable manifests are
+   * retried later.
    */
   settle(options: AbortOptions = {}): Promise<void> {
     return this.#settling.run(() => this.#settle(options))

@@ -4,8 +4,8 @@
  */
 export class Readers {
   /**
-   * Reader counts, keyed by `digestKey`. `isUnreferenced` becomes true once only the readers are
-   * keeping the object.
+   * Number of readers of each object, keyed by `digestKey`. `isUnreferenced` is true once the
+   * object is kept only for its readers.
    */
   readonly #reading = new Map<string, { count: number; isUnreferenced: boolean }>()
   readonly #onUnused: () => void
@@ -37,8 +37,8 @@ export class Readers {
   }
 
   /**
-   * Records that only its readers, if any, still keep an object. Call it when the object is no
-   * longer a root.
+   * Marks an object as being kept only for its readers, if it has any. Call it when the object is
+   * no longer a root.
    *
    * @returns whether the object is being read
    */

@@ -37,8 +37,8 @@ import type { ChunkStore } from '../chunks/chunk-store.js'
 import { bytesTable, type MetaDb, type MetaRow } from './meta.js'
 
 /**
- * Maximum number of work items per round. Together with the byte limit below, it bounds a round's
- * batch size and the memory for its manifests.
+ * Maximum number of work items per reference-counting round. Together with
+ * `ROUND_MANIFEST_BYTES_MAX`, it bounds a round's batch size and the memory for its manifests.
  */
 export const ROUND_ITEMS_MAX = 256
 const ROUND_MANIFEST_BYTES_MAX = 8 * 1024 * 1024
@@ -76,8 +76,8 @@ export interface ReferenceCountsInit {
    */
   isRead?(key: string): boolean
   /**
-   * Runs `work` while changes to the roots are blocked, because a change during a round would be
-   * lost.
+   * Runs `work` while changes to the roots are blocked, because a change during a counting round
+   * would be lost.
    */
   exclusive<T>(work: () => Promise<T>): Promise<T>
   /** Called when a previously unreferenced digest gains a reference. */
@@ -88,20 +88,20 @@ export interface ReferenceCountsInit {
    */
   rowsFor?(released: readonly Digest[], referenced: readonly Digest[]): Promise<MetaRow[]>
   /**
-   * Whether to sync each round to disk. This is required if a power failure that loses an earlier
-   * round but keeps a later one could cause a needed chunk to be deleted.
+   * Whether to sync each counting round to disk. This is required if a needed chunk could be
+   * deleted after a power failure that loses an earlier round but keeps a later one.
    */
   sync: boolean
-  /** Called after each round, once its results are readable. */
+  /** Called after each counting round, once its results are readable. */
   onRound?(): void
 }
 
 interface Round {
-  /** The last digest that this round processed. */
+  /** The last digest that this counting round processed. */
   last: Digest
-  /** Digests for which this round added new work. */
+  /** Digests for which this counting round queued new work. */
   newWork: Digest[]
-  /** True if any digest lost a reference in this round. */
+  /** True if any digest lost a reference in this counting round. */
   released: boolean
   unreadable: DpsError[]
 }
@@ -131,15 +131,17 @@ export class ReferenceCounts {
     this.#work = bytesTable(meta, `${init.name}-work`)
   }
 
-  /** Adds a request to recount a root to the batch that modifies that root. */
+  /**
+   * Adds a recount request for a root to `batch`, which must be the batch that modifies that root.
+   */
   requestCount(batch: MetaBatch, { digest, kind }: RootDigest): void {
     batch.put(digest, workOf(kind === 'manifest'), { sublevel: this.#work })
   }
 
   /**
-   * Processes as much of the pending work as possible.
+   * Processes as many pending reference count updates as possible.
    *
-   * @returns an error for each referenced manifest that can't be read. Its work stays pending
+   * @returns an error for each referenced manifest that can't be read. Its update stays pending
    */
   async settle({ signal }: AbortOptions): Promise<DpsError[]> {
     while (true) {
@@ -165,9 +167,9 @@ export class ReferenceCounts {
   }
 
   /**
-   * Runs one round of pending work, starting after the digest `after`.
+   * Runs one round of pending reference count updates, starting after the digest `after`.
    *
-   * @returns undefined, without doing anything, if fewer than `least` digests have pending work
+   * @returns undefined, without doing anything, if fewer than `least` digests have pending updates
    */
   async nextRound(after: Digest | undefined, least = 1): Promise<Round | undefined> {
     const page = { ...(after && { gt: after }), limit: ROUND_ITEMS_MAX }
@@ -180,8 +182,8 @@ export class ReferenceCounts {
   }
 
   /**
-   * Lists the needed blocks that have pending work. These blocks and their children may be missing
-   * from the counts.
+   * Lists the needed blocks whose reference count updates are still pending. These blocks and their
+   * children may be missing from the counts.
    */
   async uncounted(): Promise<CID[]> {
     const rows = await this.#work.iterator().all()
@@ -343,8 +345,8 @@ export class ReferenceCounts {
    */
   simulateReleases(): (root: Digest) => Promise<number> {
     /**
-     * The simulated entries. Only those that have lost a reference but are still needed are
-     * retained.
+     * The simulated reference count entries. An entry is retained only if it has lost a reference
+     * but is still needed.
      */
     const changed = new Map<string, Entry>()
     return async (root) => {
@@ -374,8 +376,8 @@ export class ReferenceCounts {
   }
 
   /**
-   * Checks whether each digest is referenced according to the counts, which may not include pending
-   * work yet.
+   * Checks whether each digest is referenced according to the reference counts, which may not
+   * reflect pending updates yet.
    */
   async areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
     const entries = await this.#entries.getMany([...digests])
@@ -383,9 +385,9 @@ export class ReferenceCounts {
   }
 
   /**
-   * Returns the given digests that are roots but have neither a count nor a pending request for
-   * one. A root and its request are written in the same batch, so outside a recount, any result
-   * means that the counts are wrong.
+   * Filters the given digests down to roots that have neither a reference count nor a pending count
+   * request. A root and its request are written in the same batch, so a non-empty result outside a
+   * recount means that the counts are wrong.
    */
   async overlookedRoots(digests: readonly Digest[]): Promise<Digest[]> {
     const areRoots = await this.#init.areRoots(digests)

@@ -69,20 +69,21 @@ export interface ReferencesComponents {
 
 export interface ReferencesInit {
   /**
-   * Whether this node serves other peers. Public chunks are counted only if it does.
+   * Whether this node serves other peers. Reference counts for public chunks are maintained only if
+   * it does.
    * @default false
    */
   serves?: boolean
 }
 
 /**
- * Maximum number of new references that a sweep tracks. Once the limit is reached, the sweep frees
- * nothing more.
+ * Maximum number of new references that a garbage collection sweep tracks. Once the limit is
+ * reached, the sweep stops freeing chunks.
  */
 const NEW_REFERENCES_MAX = 100_000
 /**
- * Key ranges of short-lived rows that also keep chunks. They are not mirrored, so their tables are
- * verified instead.
+ * Key ranges of the short-lived rows (leases and pending count updates) that also protect chunks.
+ * These rows are not mirrored, so their tables are verified instead.
  */
 const NOT_MIRRORED = ['!lease', '!refs-work!'].map((prefix) => ({
   gte: Buffer.from(prefix),
@@ -119,8 +120,8 @@ export class References implements Part {
   #changes = 1
   #settledChanges = 0
   /**
-   * The value of `#changes` after the last pin without a lease. `#pinsWithoutLease` counts such
-   * pins that are still being written.
+   * The value of `#changes` after the last pin that was added without a lease. `#pinsWithoutLease`
+   * is the number of these pins that are still being written.
    */
   #lastPinWithoutLease = 0
   #pinsWithoutLease = 0
@@ -464,8 +465,8 @@ export class References implements Part {
   }
 
   /**
-   * Keeps files from folders that the user wants to have on this node. All their chunks must
-   * already be stored.
+   * Retains files that belong to kept folders, which the user wants to have on this node. All their
+   * chunks must already be stored.
    */
   keep(cids: readonly CID[], lease: Lease): Promise<void> {
     const put = (batch: MetaBatch, cid: CID) => this.#roots.kept.put(batch, cid, '')
@@ -478,7 +479,7 @@ export class References implements Part {
     return cids.map((_, i) => notes[i] !== undefined)
   }
 
-  /** Releases the files retained by {@link keep} that `select` returns. */
+  /** Releases files that were retained by {@link keep}. `options.select` chooses which ones. */
   releaseKept(options: ReleaseOptions): Promise<void> {
     return this.#release(this.#roots.kept, options)
   }
@@ -608,12 +609,12 @@ export class References implements Part {
   }
 
   /**
-   * Counts one batch of a few hundred changed roots, so that a caller can split a long
-   * {@link settle} into steps and pause between them. Don't call it during a sweep.
+   * Updates the reference counts for one batch of a few hundred changed roots, so that a caller can
+   * split a long {@link settle} into steps and pause between them. Don't call it during a sweep.
    *
    * @param after the cursor returned by the previous call
    * @returns the cursor for the next call, or undefined if little work is left. Call `settle` to
-   *   finish that remainder
+   *   finish the remainder
    */
   settleSome(after?: Digest): Promise<Digest | undefined> {
     return this.#settling.run(async () => {
@@ -734,8 +735,8 @@ export class References implements Part {
   }
 
   /**
-   * Releases the suspended and optional leases with the given purposes. Such leases only avoid
-   * repeating work.
+   * Releases the suspended and optional leases with the given purposes. These leases exist only to
+   * avoid repeating work.
    */
   async releaseDispensable(purposes: readonly string[]): Promise<void> {
     for (const lease of this.#leases.all()) {

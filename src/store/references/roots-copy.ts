@@ -18,7 +18,7 @@ const HASH_LINE_BYTES = 65
 const DELAY_MS = 2_000
 const ROWS_AT_ONCE = 1000
 
-/** One row in the copy. The key and value are base64-encoded. */
+/** One row in the `ROOTS` backup file. The key and value are base64-encoded. */
 export type RootRow = [sublevel: string, key: string, value: string]
 
 /**
@@ -77,8 +77,8 @@ export class RootsCopy {
   }
 
   /**
-   * Writes the copy now if it is missing. Never rejects: if the disk is full, the next write or
-   * startup tries again.
+   * Writes the `ROOTS` file now if it is missing. Never rejects: if the disk is full, the next
+   * write or startup tries again.
    */
   flush(): Promise<void> {
     clearTimeout(this.#timer)

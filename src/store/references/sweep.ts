@@ -20,8 +20,8 @@ export interface Sweep {
    */
   mayFree(chunk: ChunkInfo): boolean
   /**
-   * Resets the uncollected byte counts that this sweep has covered. Call it once all garbage that
-   * the sweep may free has been freed.
+   * Resets the counts of uncollected bytes for the data that this sweep has examined. Call it after
+   * the sweep has freed all the garbage it can.
    */
   collected(): void
   /** Finishes the sweep. Call it exactly once, even after a failure. */

@@ -2,13 +2,15 @@
 import type { SequenceRange } from '../chunks/keys.js'
 
 /**
- * Tracks how many stored bytes of each account garbage collection has not examined yet. The counts
- * are in memory only, and reset on restart.
+ * Tracks, per account, the number of stored bytes that garbage collection has not examined yet. The
+ * counts are kept only in memory, and reset on restart.
  */
 export class Uncollected {
   readonly #nextSequence: () => number
   readonly #totals = new Map<string, number>()
-  /** The byte counts of each period between the starts of two sweeps. */
+  /**
+   * Per-account byte counts for each period between the starts of two garbage collection sweeps.
+   */
   readonly #periods = new Set<SequenceRange & { bytes: Map<string, number> }>()
   #current: { from: number; bytes: Map<string, number> } | undefined
 

@@ -25,11 +25,17 @@ import type { ChunkInfo, ChunkStore, SkipOptions } from '../chunks/chunk-store.j
 import { bytesTable, type MetaDb, type MetaRow, textTable } from './meta.js'
 
 export interface UnreferencedChunk extends ChunkInfo {
-  /** The chunk's current group, or undefined if it has not been assigned to one yet. */
+  /**
+   * Name of the group that records why the chunk is still stored, such as `cache` or `garbage`.
+   * Undefined if the chunk has not been classified yet.
+   */
   group: string | undefined
 }
 
-/** Chooses the group for an unreferenced chunk. Group names must not contain a zero byte. */
+/**
+ * Classifies an unreferenced chunk by returning the name of its group, such as `cache` or
+ * `garbage`. Group names must not contain a zero byte.
+ */
 export type GroupOf = (chunk: UnreferencedChunk) => Promise<string>
 
 export interface ChunkTotals {
@@ -77,8 +83,8 @@ interface Position {
 }
 
 /**
- * The row that records a chunk's membership in a group. `sequence` is the chunk's sequence number
- * at the time it joined.
+ * The row that records which group an unreferenced chunk belongs to. `sequence` is the chunk's
+ * sequence number at the time it was added to the group.
  */
 interface Member {
   group: string
@@ -100,13 +106,13 @@ const POSITION = 'log-position'
 const AWAY = 'away'
 /** Number of chunks that are looked up and written in one batch. */
 const PAGE_CHUNKS = 512
-/** Size of the sequence range that is scanned between saves of the position. */
+/** Size, in bytes, of the log range that is scanned between saves of the scan position. */
 const STEP_BYTES = 1024 ** 3
 const EMPTY = new Uint8Array(0)
 
 /**
- * Sorts unreferenced chunks into groups, and keeps totals for each group. Calls of `sort`,
- * `regroup`, `noteFreed` and `recount` must not overlap.
+ * Classifies unreferenced chunks into groups according to why they are still stored, and keeps
+ * totals for each group. Calls to `sort`, `regroup`, `noteFreed` and `recount` must not overlap.
  */
 export class UnreferencedChunks {
   readonly #components: UnreferencedComponents
@@ -119,7 +125,7 @@ export class UnreferencedChunks {
   readonly #flags: ReturnType<typeof textTable>
   #position = BEGINNING
   /**
-   * Number of calls of {@link resetScan} so far. A sort that started before the latest call must
+   * Number of calls to {@link resetScan} so far. A scan that started before the latest call must
    * not save its position.
    */
   #restarts = 0
@@ -154,7 +160,7 @@ export class UnreferencedChunks {
     await this.#save(isRestored ? BEGINNING : rewound).catch(() => {})
   }
 
-  /** Resets the scan position, so that the next sort scans the whole log. */
+  /** Resets the scan position, so that the next {@link sort} scans the whole chunk log. */
   resetScan(chunksMax = 0): Promise<void> {
     this.#restarts++
     return this.#save({ ...BEGINNING, chunksMax })
@@ -179,8 +185,8 @@ export class UnreferencedChunks {
   }
 
   /**
-   * Queues any of the given stored chunks that have neither a reference nor a group. Used by
-   * scrubbing.
+   * Queues for classification any of the given stored chunks that are unreferenced but not in any
+   * group. Used by the scrubber.
    */
   async check(digests: readonly Digest[]): Promise<void> {
     const { meta, areReferenced } = this.#components
@@ -191,8 +197,8 @@ export class UnreferencedChunks {
   }
 
   /**
-   * Assigns the new and queued chunks to groups, and yields the number of chunks in each page.
-   * Progress is saved along the way, so a caller that stops early loses little work.
+   * Classifies the new and queued unreferenced chunks into groups, and yields the number of chunks
+   * in each page. Progress is saved along the way, so a caller that stops early loses little work.
    */
   async *sort(groupOf: GroupOf, options: AbortOptions = {}): AsyncGenerator<number> {
     const { settle, hasAllDisks } = this.#components
@@ -272,8 +278,8 @@ export class UnreferencedChunks {
   }
 
   /**
-   * Lowers the expected chunk count to the store's current count. Call it after a collection, so
-   * that a later sort notices if the freed chunks reappear.
+   * Lowers the expected chunk count to the store's current count. Call it after garbage collection,
+   * so that a later {@link sort} notices if the freed chunks reappear.
    */
   async noteFreed(): Promise<void> {
     const { store, hasAllDisks } = this.#components
@@ -303,7 +309,7 @@ export class UnreferencedChunks {
     }
   }
 
-  /** Returns those of the given chunks that are stored but have no references. */
+  /** Returns the subset of the given chunks that is stored but unreferenced. */
   async among(digests: readonly Digest[]): Promise<UnreferencedChunk[]> {
     const isReferenced = await this.#components.areReferenced(digests)
     return this.#stored(digests.filter((_, i) => !isReferenced[i]))
@@ -317,8 +323,8 @@ export class UnreferencedChunks {
   }
 
   /**
-   * Reassigns the given chunks to groups. Chunks that have been deleted or have gained a reference
-   * are removed from their groups.
+   * Reclassifies the given unreferenced chunks. Chunks that have been deleted or have gained a
+   * reference are removed from their groups.
    */
   async regroup(
     digests: AsyncIterable<Digest> | Iterable<Digest>,
@@ -407,7 +413,10 @@ export class UnreferencedChunks {
     })
   }
 
-  /** Returns the chunk count and size of each non-empty group, keyed by group name. */
+  /**
+   * Returns the number and total size of the unreferenced chunks in each non-empty group, keyed by
+   * group name.
+   */
   async totals(): Promise<Map<string, ChunkTotals>> {
     const rows = await this.#totals.iterator().all()
     const groups = rows.filter(([group]) => group !== AWAY)
@@ -426,8 +435,8 @@ export class UnreferencedChunks {
   }
 
   /**
-   * Recomputes the group totals, and queues all grouped chunks so that the next sort rechecks them.
-   * Used by scrubbing.
+   * Recomputes the totals of each group of unreferenced chunks, and queues all those chunks so that
+   * the next {@link sort} rechecks them. Used by the scrubber.
    */
   async recount({ signal }: AbortOptions = {}): Promise<void> {
     const { meta } = this.#components

@@ -60,8 +60,8 @@ import { digestOfBytes, findChunks, type ListedChunk } from './delta.js'
  */
 const BATCH_BYTES = 2 * 1024 * 1024
 /**
- * Idle timeout for listing the chunks of the replaced version. If it expires, the whole file is
- * sent.
+ * Idle timeout, in milliseconds, for listing the chunks of the file version that an upload
+ * replaces. If it expires, the whole file is sent.
  */
 const REPLACED_SILENCE_MS = 30_000
 const NS_PER_MS = 1_000_000n
@@ -124,8 +124,8 @@ export class ApiRemote implements SyncRemote {
   }
 
   /**
-   * Checks that the cluster knows of no unreadable data anywhere, including outside this folder and
-   * in earlier versions.
+   * Returns true if the cluster knows of no unreadable data at all, even outside this folder or in
+   * earlier versions.
    */
   async isIntact(options: AbortOptions): Promise<boolean> {
     const request = { path: this.#folder, withHealth: true }

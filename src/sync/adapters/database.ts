@@ -26,8 +26,8 @@ import {
 const LOCKED_RETRY_MS = 50
 const PAGE_RECORDS = 1000
 /**
- * Maximum size, in bytes, of a page of records read at once. This and the write buffer are small
- * because each thread in the pool retains the most memory it has ever needed for them.
+ * Maximum size, in bytes, of one page of records. Pages and the write buffer are kept small,
+ * because each thread in the pool permanently retains its peak memory use.
  */
 const PAGE_BYTES = 64 * 1024
 const WRITE_BUFFER_BYTES = 1024 * 1024

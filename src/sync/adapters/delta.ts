@@ -23,8 +23,8 @@ export interface DeltaPart {
 
 const CHUNKING = fastCdcChunking()
 /**
- * Lookahead that the finder needs, in bytes, because a known chunk may start anywhere within the
- * next new chunk.
+ * Number of bytes of lookahead that `ChunkFinder` needs, because a known chunk may start anywhere
+ * within the next new chunk.
  */
 const AHEAD_BYTES = CHUNKING.maxBytes + MAX_CHUNK_BYTES
 const WINDOW_BYTES = 3 * AHEAD_BYTES

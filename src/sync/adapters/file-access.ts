@@ -9,13 +9,13 @@ import { xattr } from '../../filesystem/index.js'
 const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 const POSIX_ACL = 'system.posix_acl_access'
 /**
- * Attributes that describe the old content or grant it privileges. Like the setuid bit, they must
- * not be carried over to content that comes from elsewhere.
+ * Matches the extended attributes that describe a file's old content or grant it privileges. Like
+ * the setuid bit, they must not be carried over to new content.
  */
 const OF_CONTENT = /^(?:security\.(?:capability|ima|evm)|com\.apple\.(?:decmpfs|cs\..*))$/
 /**
- * Attributes that must be preserved. All others are managed by the system, which sets them itself
- * and may refuse to change them.
+ * Matches the extended attributes that must be preserved. All others are managed by the system,
+ * which sets them itself and may refuse to change them.
  */
 const ESSENTIAL = /^(?:user|system|trusted)\./
 

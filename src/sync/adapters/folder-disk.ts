@@ -53,27 +53,27 @@ const { O_RDONLY, O_WRONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 const SYNCHRONOUS_BYTES = 64 * 1024
 const WRITE_BYTES = 1024 * 1024
 /**
- * Approximate maximum time for which downloaded data is buffered before it is written, so that a
- * crash on a slow connection loses little.
+ * Approximate maximum time, in milliseconds, for which downloaded data is buffered before it is
+ * written. It limits how much a crash loses on a slow connection.
  */
 const GATHER_MS = 1_000
 /**
- * How long the lists of open files and mount points are cached, because building them takes longer
- * than copying a small file.
+ * Time, in milliseconds, for which the lists of open files and mount points are cached, because
+ * building them takes longer than copying a small file.
  */
 const COPY_CHECK_MS = 250
 /**
- * Error codes which mean that the file system or the type of entry does not support `fsync`, rather
- * than that data was lost.
+ * Error codes indicating that the file system or entry type does not support `fsync`. They do not
+ * mean that data was lost.
  */
 const NO_FSYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF', 'EROFS']
 /**
- * Error codes to ignore when flushing a file. The additional codes occur if it is read-only, locked
- * by another program, or has just been renamed.
+ * Error codes to ignore when flushing a file. Besides `NO_FSYNC`, they cover a file that is
+ * read-only, is locked by another program, or has just been renamed.
  */
 const NO_FILE_FSYNC = [...NO_FSYNC, 'EACCES', 'EBUSY', 'ENOENT']
 /**
- * Error codes which mean that symlinks cannot be created. FAT has no symlinks, and Windows allows
+ * Error codes indicating that symlinks cannot be created. FAT has no symlinks, and Windows allows
  * them only for some users.
  */
 const NO_SYMLINKS = ['ENOSYS', 'ENOTSUP', 'EPERM']
@@ -236,7 +236,7 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
-  /** Sets the mode, the modification time, or both, of an entry. */
+  /** Sets an entry's mode, modification time, or both. */
   setAttributes(path: string, { mode, mtimeMs }: { mode?: number; mtimeMs?: number }): void {
     if (mode !== undefined) fs.chmodSync(this.#at(path), mode)
     if (mtimeMs !== undefined) fs.lutimesSync(this.#at(path), new Date(), timeOf(mtimeMs))
@@ -251,8 +251,8 @@ export class FolderDisk implements SyncDisk {
   }
 
   /**
-   * Gives the entry `to` the owner and group of `folder`. Does nothing unless this process runs as
-   * root.
+   * Copies the owner and group of `folder` to the entry `to`. Does nothing unless this process runs
+   * as root.
    */
   copyOwner(folder: string, to: string): void {
     if (process.geteuid?.() !== 0) return
@@ -370,7 +370,7 @@ export class FolderDisk implements SyncDisk {
     return isKnown ? freeBytes : Number.POSITIVE_INFINITY
   }
 
-  /** Reads the layout of the storage that the folder is on. */
+  /** Returns the storage layout of the file system that contains the folder. */
   layout(): DiskLayout {
     return readLayoutSync(this.#root)
   }

@@ -46,7 +46,7 @@ export class FolderWatcher {
     this.#onHint = onHint
   }
 
-  /** Whether `add` has watched a folder, or has failed to watch one, since the last `clear`. */
+  /** Whether `add` has tried to watch any folder since the last `clear`, successfully or not. */
   get isWatching(): boolean {
     return this.#watches.size > 0 || this.failure !== undefined
   }
@@ -102,8 +102,8 @@ export class FolderWatcher {
   }
 
   /**
-   * Closes the watches on a folder and its subfolders, and requests a rescan, which watches again
-   * the folders that still exist.
+   * Closes the watches on a folder and its subfolders, and requests a rescan. The rescan adds new
+   * watches for the folders that still exist.
    */
   #remove(path: string): void {
     const watched = this.#watches.get(path)

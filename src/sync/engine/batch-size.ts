@@ -1,13 +1,13 @@
 import type { MonotonicClock } from '../../base/index.js'
 
 /**
- * Target duration of a batch. At this length, a dropped connection loses little work and other
- * calls are not delayed for long.
+ * Target duration of a batch transfer, in milliseconds. At this length, a dropped connection loses
+ * little work and other calls are not delayed for long.
  */
 const BATCH_MS = 1_000
 /**
- * Duration above which a batch makes the following batches smaller. It exceeds the target because
- * part of the time is spent in the node.
+ * Duration, in milliseconds, above which a batch counts as slow and the batch size is reduced. It
+ * exceeds the target duration because part of the time is spent in the node.
  */
 const SLOW_MS = 3_000
 const FIRST_BYTES = 512 * 1024

@@ -15,8 +15,8 @@ import { mayBeOutdatedCopy } from './restore-detection.js'
 import type { KnownLayout, PairState } from './state.js'
 
 /**
- * Delay before the second scan after a layout change. FUSE caches entries for one second by
- * default, so an immediate scan may still find the files of a lost disk.
+ * Delay, in milliseconds, before the second scan after the disk layout has changed. FUSE caches
+ * entries for one second by default, so an immediate scan may still find the files of a lost disk.
  */
 const RESCAN_AFTER_MS = 2_000
 
@@ -63,8 +63,8 @@ export class LayoutWatch {
   }
 
   /**
-   * Clears the `isNew` and `isSuspect` flags if no file is outdated or missing, respectively. Call
-   * it after a scan that left no folder pending.
+   * Clears the `isNew` flag if no file is outdated, and the `isSuspect` flag if no file is missing.
+   * Call it after a scan that left no folder pending.
    */
   noteCompleteScan(): void {
     const { facts, tree } = this.#state

@@ -98,13 +98,13 @@ import { type TransferScope, Transfers } from './transfers.js'
 import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
 /**
- * How long a local item must be missing before it counts as removed, because the other half of a
- * move may be seen late.
+ * Time, in milliseconds, for which a local item must be missing before it counts as removed,
+ * because it may have been moved to a folder that is scanned later.
  */
 const REMOVAL_WAIT_MS = 2_000
 /**
- * Interval at which the log position is saved even if nothing has changed, because the cluster
- * forgets old positions.
+ * Interval, in milliseconds, at which the last seen log position is saved even if nothing has
+ * changed, because the cluster forgets old positions.
  */
 const POSITION_SAVED_MS = 7 * DAY_MS
 const FOLDER_SYNCS_AT_ONCE = 8
@@ -114,8 +114,8 @@ const FOLDER_SYNCS_AT_ONCE = 8
  */
 const QUICKLY_READ_BYTES = 128 * 1024 * 1024
 /**
- * Time per planned item for which a round runs before a new change may interrupt it. This keeps a
- * long queue from being replanned constantly.
+ * Minimum time, in milliseconds per planned item, for which a sync round runs before a new change
+ * may interrupt it. This keeps a long queue from being replanned constantly.
  */
 const UNDISTURBED_MS_PER_ITEM = 0.1
 const UNFINISHED_MOVE =
@@ -153,14 +153,14 @@ export interface PassOptions extends AbortOptions {
    * to reappear.
    */
   isDryRun?: boolean
-  /** The user's latest answer to a halt. */
+  /** The user's latest answer to the question that paused the pair. */
   answer?: SyncAnswer | undefined
   /** Called after each change or, in a dry run, instead of making the change. */
   onStep?(step: PlannedStep): void
   onProgress?(progress: PassProgress): void
   /**
-   * Called before each round with the open question, if any, that the pair is waiting on while
-   * other changes continue.
+   * Called before each sync round with the question that awaits the user's answer, if any.
+   * Unaffected changes continue in the meantime.
    */
   onQuestion?(question: Halt | undefined): void
   /**
@@ -177,7 +177,7 @@ export interface PassOptions extends AbortOptions {
  */
 export type RescanOptions = Pick<PassOptions, 'isFull' | 'answer'>
 
-/** In-memory data that belongs to one loaded state, and is discarded with it. */
+/** In-memory data that accompanies a loaded `PairState`, and is discarded with it. */
 interface Memory {
   state: PairState
   stale: StaleFolders
@@ -196,12 +196,15 @@ interface Pass extends Memory {
   /** The user's answer, if there is one that has not been applied yet. */
   answer: SyncAnswer | undefined
   progress: PassProgress
-  /** Options for the next scan. Undefined if that scan only follows up on a round. */
+  /**
+   * Options for the next scan. Undefined if that scan only checks the results of the previous sync
+   * round.
+   */
   look: RescanOptions | undefined
   transfers: Transfers
   /** Large downloads in progress. See `LocalActionsComponents`. */
   downloads: Map<Promise<void>, DiskClaim>
-  /** Files that the cluster was found to have lost. Each one is repaired at most once per pass. */
+  /** Files whose content the cluster has lost. Each is repaired at most once per sync pass. */
   lost: Set<SyncItem>
   /**
    * The {@link contentsOf} keys of files that have only been appended to at the source of a one-way
@@ -211,7 +214,7 @@ interface Pass extends Memory {
   /** Items that the cluster refused to move or remove because of a read-only folder. */
   immovable: Set<SyncItem>
   /**
-   * Milliseconds until the first of the recently modified files that the last plan skipped can be
+   * Time, in milliseconds, until the next recently modified file that the last plan skipped can be
    * read.
    */
   untilQuietMs?: number | undefined
@@ -328,8 +331,9 @@ export class SyncEngine {
   }
 
   /**
-   * Applies the user's answer to a halt.
-   * @returns false if no answer applies, so the halt remains
+   * Applies the user's answer to the condition that halted the pair.
+   *
+   * @returns false if no answer applies, so the pair remains halted
    */
   async #endHalt({ state, store, answer, sharedIndex = 0 }: Pass, halt: Halt): Promise<boolean> {
     const { newId } = this.#components
@@ -466,7 +470,8 @@ export class SyncEngine {
   }
 
   /**
-   * Deletes the partial downloads that are no longer needed. Call it with the final plan of a pass.
+   * Deletes the partial downloads that are no longer needed. Call it with the final plan of a sync
+   * pass.
    */
   #dropUnneededParts(tree: SyncTree, { pending }: SyncPlan): void {
     this.#local.dropParts((id) => {
@@ -644,8 +649,8 @@ export class SyncEngine {
   }
 
   /**
-   * Computes a plan, hashing or comparing files and replanning for as long as the planner needs
-   * more information.
+   * Computes a sync plan. Hashes or compares files and replans until the planner has all the
+   * information it needs.
    */
   async #plan(pass: Pass): Promise<SyncPlan> {
     const [tried, compared] = [new Set<SyncItem>(), new Set<SyncItem>()]
@@ -729,7 +734,7 @@ export class SyncEngine {
 
   /**
    * Returns the actions of a plan that can run now. Removals and replacements are held back while
-   * large files are being hashed whose result could require the user's confirmation.
+   * large files are being hashed, if the result could require the user's confirmation.
    */
   #unquestionable({ guard }: Pass, plan: SyncPlan): SyncAction[] {
     const unread = plan.unread.filter(isLongRead)
@@ -867,7 +872,7 @@ export class SyncEngine {
 
   /**
    * Checks that the cluster was not restored while an upload ran in the background. The later of
-   * two log positions can stand for both only if both are in the cluster's history.
+   * two log positions can replace the earlier one only if both are in the cluster's history.
    *
    * @throws ABORTED if they are not. The upload is then treated as if its response had been lost
    */
@@ -943,7 +948,7 @@ export class SyncEngine {
 
   /**
    * Reports the ignored entries that would be uploaded because the dry run has moved their folders
-   * out of reach of the ignore patterns.
+   * to paths that the ignore patterns no longer match.
    */
   #pretendExposure(
     { state: { tree }, options }: Pass,
@@ -1143,7 +1148,7 @@ function contentsOf({ local, remote }: SyncItem): string {
   return `${local!.content} ${remote!.content}`
 }
 
-/** Returns the nearest existing local ancestor of the location that a missing item used to have. */
+/** Returns the closest ancestor of a missing item's former location that still exists locally. */
 function formerFolder(tree: SyncTree, item: SyncItem): SyncItem {
   // Bases from different times may form a cycle.
   const above = new Set([item.base?.parent])

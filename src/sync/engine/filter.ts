@@ -41,7 +41,7 @@ export interface FolderSelection {
 }
 
 /**
- * Checks whether an ignore pattern is a negation, which includes again what an earlier pattern
+ * Checks whether an ignore pattern is a negation, which re-includes paths that an earlier pattern
  * ignores.
  */
 export function isNegation(pattern: string): boolean {
@@ -57,8 +57,8 @@ export function patternOfPath(path: string): string {
 }
 
 /**
- * Ignore patterns as sync applies them: they never match `.dpsignore` itself, and items with
- * interim names are matched by their original names.
+ * A list of ignore patterns with sync's special rules. They never match `.dpsignore` itself, and an
+ * item with a temporary name during a move is matched by its original name.
  */
 export class PatternList extends IgnorePatterns {
   /** Parses the text of an ignore file. */

@@ -58,8 +58,8 @@ export function removalsByRepository(tree: SyncTree, losses: readonly SyncItem[]
 }
 
 /**
- * Returns how many files a loss counts as. The index of a pack that no other pack replaces counts
- * once per object, and anything else counts as one.
+ * Returns the weight of a lost item, in files, for detecting mass changes. A git pack index counts
+ * once per object unless another pack replaces it. Any other item counts as one.
  */
 export function weightOf(tree: SyncTree, item: SyncItem, side: Side): number {
   const { parent, name, sizeBytes } = item[side]!
@@ -180,8 +180,8 @@ export class GitRepository {
   }
 
   /**
-   * Checks whether the packs are exactly those that `git repack` left, which do not depend on loose
-   * objects. A pack from a fetch may depend on any object.
+   * Checks whether the repository's packs are exactly the ones written by `git repack`, which do
+   * not depend on loose objects. A pack from a fetch may depend on any object.
    */
   async #isRepacked(): Promise<boolean> {
     const listed = (await this.#text('objects/info/packs')).match(/pack-\w+\.pack/g) ?? []
@@ -220,8 +220,8 @@ function isSynced({ local, remote }: SyncItem): boolean {
 }
 
 /**
- * Returns the ids that a loose object references, each with whether that object can reference
- * others in turn. Returns undefined if the object is corrupt.
+ * Returns the ids referenced by a loose git object, each with a flag that says whether it can
+ * reference further objects. Returns undefined if the object is corrupt.
  */
 function linksOf(stored: Buffer | undefined, idBytes: number): [string, boolean][] | undefined {
   let object: string

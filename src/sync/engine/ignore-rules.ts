@@ -24,19 +24,21 @@ import {
 import type { LocalFolder } from './local-folder.js'
 
 /**
- * Path of the file with the former patterns. It holds lists separated by empty lines, and a
- * negation applies only within its own list.
+ * Path of the file that stores former ignore patterns. It contains pattern lists separated by empty
+ * lines, and a negation applies only within its own list.
  */
 export const FORMER_FILE = `${STATE_FOLDER}/ignored-before`
 
 export interface Exposure {
-  /** All exposed entries. */
+  /** The previously ignored entries that would now be uploaded (exposed). */
   items: SyncItem[]
-  /** Paths of the exposed entries, excluding those inside other exposed entries. */
+  /**
+   * Paths of the previously ignored entries, omitting any that are inside another listed folder.
+   */
   paths: string[]
-  /** The former patterns that match the exposed entries. */
+  /** The former ignore patterns that match the entries. */
   patterns: string[]
-  /** Patterns to add to this computer's settings to keep the exposed entries ignored. */
+  /** Patterns to add to this computer's settings so that the entries stay ignored. */
   keeping: string[]
 }
 
@@ -49,7 +51,7 @@ export class IgnoreRules {
   readonly #local: LocalFolder
   readonly #selection: FolderSelection
   /**
-   * During a dry run, the text that `.dpsignore` and the former patterns file would have, keyed by
+   * The simulated contents of `.dpsignore` and the former patterns file during a dry run, keyed by
    * path.
    */
   readonly #pretended = new Map<string, string>()
@@ -90,8 +92,8 @@ export class IgnoreRules {
   }
 
   /**
-   * Saves former patterns for the entries that a folder move would take out of an ignore pattern or
-   * an unselected folder. Call it before sync moves a folder.
+   * Saves former ignore patterns for the entries that would no longer be excluded after a folder
+   * move. Call it before sync moves a folder.
    */
   async beforeMove(from: string, to: string): Promise<void> {
     const { disk } = this.#local
@@ -162,7 +164,10 @@ export class IgnoreRules {
       : { items: [...exposed.keys()], paths, patterns: [...patterns], keeping: [...keeping] }
   }
 
-  /** Drops the given former patterns, after the user has allowed uploading what they match. */
+  /**
+   * Drops the given former ignore patterns, after the user has allowed the matching files to be
+   * uploaded.
+   */
   async release(patterns: readonly string[]): Promise<void> {
     await this.#save(await this.#formerWithout(patterns))
   }
@@ -233,8 +238,8 @@ export class IgnoreRules {
 }
 
 /**
- * Returns a pattern list that matches at least everything that `before` ignores and `after` does
- * not.
+ * Returns a pattern list that matches at least every path that is ignored by `before` but not by
+ * `after`.
  */
 function weakenedLines(before: readonly string[], after: readonly string[]): readonly string[] {
   const isExtended = before.every((line, at) => line === after[at])

@@ -64,12 +64,12 @@ import type { PairFacts } from './state.js'
  */
 const RESERVE_BYTES = 16 * 1024 * 1024
 /**
- * How long the list of open files is cached, because building it takes longer than replacing a
- * small file.
+ * Time, in milliseconds, for which the list of open files is cached, because building it takes
+ * longer than replacing a small file.
  */
 const OPEN_FILES_MS = 250
 
-/** A download's reservation of disk space. */
+/** Disk space reserved for a download. */
 export interface DiskClaim {
   missingBytes(): number
   /**
@@ -94,8 +94,8 @@ export interface LocalActionsComponents {
   /** The large downloads in progress, with their space reservations. */
   downloads: Map<Promise<void>, DiskClaim>
   /**
-   * Waits until the transfer may change the tree; see `TransferScope`. Set only if the actions are
-   * for a large file.
+   * Waits until the transfer may modify the sync tree; see `TransferScope`. Set only for large
+   * files.
    */
   inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
@@ -378,8 +378,8 @@ export class LocalActions {
   }
 
   /**
-   * Adds a trash receipt if the file matches its base, which proves that both sides had this
-   * content. After a merge there are no bases, and therefore no receipts.
+   * Adds a trash receipt if the file matches its last synced state (its base), which proves that
+   * both sides had this content. After a merge there are no bases, and therefore no receipts.
    */
   #addReceipt({ local, base }: SyncItem, path: string): void {
     const { trash, facts } = this.#components
@@ -523,8 +523,8 @@ export class LocalActions {
   }
 
   /**
-   * Returns the item whose local file a download replaces: either the file with that name, or the
-   * conflict copy that it has just become.
+   * Returns the item whose local file a download replaces. This is the file with the same name or,
+   * if that file has just been renamed, its conflict copy.
    */
   #replacedBy({ item }: SyncAction): SyncItem | undefined {
     const { tree, local } = this.#components
@@ -551,7 +551,8 @@ export class LocalActions {
   }
 
   /**
-   * Records an item's stamp after an action.
+   * Records an item's stamp (inode, size, mtime and ctime) after an action.
+   *
    * @param before the stamp before a rename, which preserves both size and modification time
    */
   #restamp(item: SyncItem, path: string, before?: Stamp): void {

@@ -34,7 +34,7 @@ export const INCOMING = `${STATE_FOLDER}/incoming`
 /** Folder for local files that sync has removed or replaced, with one subfolder per minute. */
 export const TRASH = `${STATE_FOLDER}/trash`
 /**
- * Folder of receipts, which record for each trash subfolder which of its files were stored in the
+ * Folder for trash receipts, which record which files in each trash subfolder were stored in the
  * drive.
  */
 export const RECEIPTS = `${STATE_FOLDER}/receipts`
@@ -53,12 +53,13 @@ const PART_NAME = /^part-(\d+)-\d+$/
 const PIECE_BYTES = 1024 * 1024
 const IGNORE_BYTES_MAX = 1024 * 1024
 /**
- * How long a file must be unmodified before it is read, so that any later change is guaranteed to
- * get a different timestamp.
+ * Time, in milliseconds, for which a file must be unmodified before it is read, so that any later
+ * change is guaranteed to get a different timestamp.
  */
 const QUIET_MS = 250
 /**
- * The quiet period for file systems that round times to whole seconds. FAT rounds to two seconds.
+ * Replaces `QUIET_MS` on file systems that round timestamps to whole seconds. FAT rounds to two
+ * seconds.
  */
 const COARSE_QUIET_MS = 2_500
 
@@ -134,8 +135,9 @@ export function isSmallFile({ kind, sizeBytes }: Pick<DiskStat, 'kind' | 'sizeBy
 }
 
 /**
- * Checks that a control file satisfies {@link isSmallFile}.
- * @throws FAILED_PRECONDITION if it does not
+ * Checks that a control file is a regular file of at most 1 MiB.
+ *
+ * @throws FAILED_PRECONDITION if it is not
  */
 export function checkSmallFile(path: string, stat: Pick<DiskStat, 'kind' | 'sizeBytes'>): void {
   if (isSmallFile(stat)) return
@@ -177,7 +179,10 @@ export class LocalFolder {
    * so that their upload can start.
    */
   readonly snapshots = new WeakSet<object>()
-  /** Maps an item whose local file has just been renamed to a conflict copy to that copy. */
+  /**
+   * Maps each item whose local file has just been renamed because of a conflict to its conflict
+   * copy.
+   */
   readonly conflictCopies = new WeakMap<SyncItem, SyncItem>()
   readonly #clock: WallClock
   #incoming = 0
@@ -387,8 +392,8 @@ export class LocalFolder {
   }
 
   /**
-   * Checks whether the file at `path` has the stamp's inode and has either grown, or differs only
-   * because {@link stampToKeep} altered the stamp.
+   * Checks whether the file at `path` may still be growing. This is the case if it has the same
+   * inode as `stamp` and is larger, or differs only because {@link stampToKeep} altered the stamp.
    */
   isGrowing(path: string, stamp: Stamp): boolean {
     const stat = this.disk.stat(path)

@@ -1,9 +1,9 @@
 /**
  * Scans the local folder for changes, and detects which items have been moved.
  *
- * A scan has two phases. `look` lists the stale folders and collects arrivals (entries that are new
- * at their location) and departures (items that are no longer at theirs). `apply` then moves, adds
- * and drops items in the tree. In between, the engine checks that the disk is still mounted,
+ * A scan has two phases. `collect` lists the stale folders and records arrivals (entries that are
+ * new at their location) and departures (items that are no longer at theirs). `apply` then moves,
+ * adds and drops items in the tree. In between, the engine checks that the disk is still mounted,
  * because an unplugged disk looks as if everything had been deleted.
  *
  * Arrivals are matched with departures. Inode numbers alone are not enough, because they are reused
@@ -73,12 +73,15 @@ interface Listing {
   unreadable: string | undefined
 }
 
-/** An entry that is not the same item as the one at its location in the previous scan. */
+/**
+ * A directory entry that has appeared at its location since the previous scan, because it is new or
+ * was moved there.
+ */
 class Arrival implements Found {
   readonly name: string
   readonly stat: DiskStat
   content: string | undefined
-  /** The parent folder, which is either a known item or an arrival itself. */
+  /** The parent folder, which is either a known item or itself newly found. */
   readonly above: { item: SyncItem | undefined; path: string }
   listing: Listing | undefined
   item: SyncItem | undefined
@@ -113,15 +116,15 @@ export function setStamp(item: SyncItem, stat: DiskStat): void {
 }
 
 /**
- * Returns the size and modification time of a snapshot if it is newer than the last scan of its
- * file, and undefined otherwise. A newer snapshot may have the same size.
+ * Returns the size and modification time from `stamp` if the file has changed since its last scan,
+ * and undefined otherwise. The size may be unchanged.
  */
 export function laterThanScan(item: SyncItem, { sizeBytes, mtimeMs }: Stamp) {
   const isLater = sizeBytes !== item.local!.sizeBytes || mtimeMs !== item.diskMtimeMs
   return isLater ? { sizeBytes, mtimeMs: Math.floor(mtimeMs) } : undefined
 }
 
-/** Updates an item's local entry and stamp to match a snapshot. */
+/** Updates an item's local entry and stamp to match a file version that has just been read. */
 export function setSnapshot(tree: SyncTree, item: SyncItem, { stamp, content }: Snapshot): void {
   const later = laterThanScan(item, stamp)
   item.diskMtimeMs = stamp.mtimeMs
@@ -130,8 +133,8 @@ export function setSnapshot(tree: SyncTree, item: SyncItem, { stamp, content }: 
 }
 
 /**
- * A single scan of the local folder. `look` does not add, move or remove any items, so the caller
- * can verify the folder before committing the result with `apply`.
+ * A single scan of the local folder. `collect` does not add, move or remove any items, so the
+ * caller can verify the folder before committing the result with `apply`.
  */
 export class LocalScan {
   /**
@@ -147,14 +150,17 @@ export class LocalScan {
   readonly #arrivals: Arrival[] = []
   /** Items that are no longer at their recorded location, including their descendants. */
   readonly #departed = new Set<SyncItem>()
-  /** Departed items that have been matched with an arrival. */
+  /** Missing items that have been found again at another location. */
   readonly #matched = new Set<SyncItem>()
   /**
    * Files that were read so soon after a modification that another write might not change their
    * times.
    */
   readonly #unquiet = new Set<Found>()
-  /** Maps an arrived folder to the previous parent of a child that has kept its name and inode. */
+  /**
+   * Maps each newly found folder to the previous parent of a child that has kept its name and
+   * inode. This identifies moved folders.
+   */
   #withKnownChild: Map<Arrival['above'], SyncItem> | undefined
   #device = 0
   #mountPoints: ReadonlySet<string> = new Set()
@@ -199,7 +205,7 @@ export class LocalScan {
     await this.#match()
   }
 
-  /** Checks whether `look` found the item missing from its recorded location. */
+  /** Checks whether `collect` found the item missing from its recorded location. */
   hasLeft(item: SyncItem): boolean {
     return this.#departed.has(item)
   }
@@ -290,7 +296,8 @@ export class LocalScan {
   }
 
   /**
-   * Records a new entry as an arrival, along with everything below it.
+   * Records an entry and all of its descendants as newly found.
+   *
    * @param known the nearest ancestor that is still at its recorded location
    */
   async #arrive(found: Found, above: Arrival['above'], known: SyncItem): Promise<void> {
@@ -309,7 +316,8 @@ export class LocalScan {
 
   /**
    * Lists a folder. Returns undefined if the folder is no longer at this path.
-   * @param known the folder's item, unless the folder has just arrived
+   *
+   * @param known the folder's item, or undefined if the folder is newly found
    */
   async #list(path: string, inode: InodeNumber, known?: SyncItem): Promise<Listing | undefined> {
     const { local, tree } = this.#components
@@ -413,8 +421,8 @@ export class LocalScan {
   }
 
   /**
-   * Matches each arrival with the missing item that it corresponds to, if any. A missed move costs
-   * time but never loses data.
+   * Detects moves by matching newly found entries with missing items. A missed move costs time but
+   * never loses data.
    */
   async #match(): Promise<void> {
     const { tree } = this.#components
@@ -465,8 +473,8 @@ export class LocalScan {
   }
 
   /**
-   * Checks whether an arrived folder is the item with the same inode. Inode numbers are reused, so
-   * the creation time or a child must match too.
+   * Checks whether a newly found folder is the known item with the same inode. Inode numbers are
+   * reused, so the creation time or a child must match too.
    */
   #isSameFolder(
     item: SyncItem,
@@ -494,7 +502,7 @@ export class LocalScan {
   }
 
   /**
-   * Hashes the arrived files that have the size of a missing file, and may therefore have been
+   * Hashes each newly found file that has the same size as a missing file, because it may have been
    * moved.
    */
   async #hash(
@@ -537,7 +545,8 @@ export class LocalScan {
   }
 
   /**
-   * Commits the scan by moving, adding and dropping items in the tree. This consumes the arrivals.
+   * Commits the scan by moving, adding and dropping items in the tree. This consumes the collected
+   * entries.
    */
   apply(): void {
     const { tree, filter } = this.#components

@@ -68,13 +68,13 @@ export interface LossGuardComponents {
   asks: boolean
 }
 
-/** The data and callbacks that a review needs from the current pass. */
+/** The data and callbacks from the current sync pass that `LossGuard` needs to review a plan. */
 export interface ReviewScope {
   samples: FileSamples
   filter: PathFilter
   answer: SyncAnswer | undefined
   options: AbortOptions
-  /** Checks whether plans skip the item until a later scan, read or retry. */
+  /** Checks whether the planner is skipping the item until a later scan, read or retry. */
   isUndecided(item: SyncItem): boolean
   /** Returns the items that are missing on this side but may still be found by the next scans. */
   unsure(side: Side): SyncItem[]
@@ -93,8 +93,8 @@ export interface Review {
 }
 
 /**
- * Cached analysis of a file's loss, which is valid while the file has these local and remote
- * entries.
+ * Cached analysis of a file's removal or replacement. It is valid as long as the file's local and
+ * remote entries are unchanged.
  */
 interface Findings extends Record<Side, SyncEntry | undefined> {
   harm?: Harm
@@ -116,8 +116,8 @@ export class LossGuard {
    */
   readonly #housekeeping = new WeakMap<SyncItem, { stamp: string; items: ReadonlySet<SyncItem> }>()
   /**
-   * Losses that count towards a mass change once they are carried out. They are kept here because a
-   * transfer may outlive its review.
+   * Planned removals and replacements that will count towards a mass change once they are carried
+   * out. They are stored here because a transfer may outlive its review.
    */
   readonly #counted = new WeakMap<SyncItem, RecentLoss>()
 
@@ -126,8 +126,8 @@ export class LossGuard {
   }
 
   /**
-   * The open question about a mass change, if any. If both sides have one, the second appears after
-   * the first is answered.
+   * The pending confirmation request for a mass change, if any. If both sides have one, the second
+   * appears after the first is answered.
    */
   get question(): MassChange | undefined {
     const { tree, facts } = this.#components.state
@@ -166,8 +166,8 @@ export class LossGuard {
   }
 
   /**
-   * Checks whether the `unread` files, which are still being hashed, could turn a plan's losses
-   * into a mass change.
+   * Checks whether the `unread` files, which are still being hashed, could turn a plan's removals
+   * and replacements into a mass change.
    */
   mayAsk(plan: SyncPlan, unread: readonly SyncItem[]): boolean {
     return SIDES.some((side) => {
@@ -178,7 +178,10 @@ export class LossGuard {
     })
   }
 
-  /** Records a loss that sync has carried out, so that it counts towards a mass change. */
+  /**
+   * Records a removal or replacement that sync has carried out, so that it counts towards a mass
+   * change.
+   */
   noteLoss(item: SyncItem): void {
     const { state, clock } = this.#components
     const loss = this.#counted.get(item)
@@ -269,8 +272,8 @@ export class LossGuard {
   }
 
   /**
-   * Returns the losses that must wait briefly, because removals that are not confirmed yet could
-   * make them part of a mass change.
+   * Returns the removals and replacements that must wait briefly, because together with files that
+   * are not yet confirmed missing they could be a mass change.
    */
   #tooEarly(losses: SyncItem[], side: Side, scope: ReviewScope): SyncItem[] {
     const { tree } = this.#components.state
@@ -283,7 +286,10 @@ export class LossGuard {
     return this.#isMass(counts, side) ? losses.filter((item) => item !== patterns) : []
   }
 
-  /** Marks the losses that start a new question or belong to the open one. */
+  /**
+   * Marks the removals and replacements that need the user's confirmation, either opening a new
+   * question or extending the open one.
+   */
   #ask(losses: readonly SyncItem[], side: Side): void {
     const { state, newId } = this.#components
     const { tree, facts } = state
@@ -388,9 +394,10 @@ export class LossGuard {
   }
 
   /**
-   * Checks whether a decision covers a loss. For an approval, the loss is also counted against the
-   * numbers that the user saw.
-   * @param question id of the open question that includes this loss. A decision with the same id
+   * Checks whether the user's decision covers a removal or replacement. For an approval, the change
+   * is also counted against the totals that the user saw.
+   *
+   * @param question id of the open question that includes this change. A decision with the same id
    *   needs no matching fingerprint
    */
   #covers(decision: DecidedChanges, item: SyncItem, loss: AskedLoss, question?: string): boolean {
@@ -503,8 +510,8 @@ export class LossGuard {
   }
 
   /**
-   * Describes how a loss counts towards a mass change. A modification time that did not advance or
-   * lies in the future is ignored, because ransomware resets timestamps.
+   * Describes how a removal or replacement counts towards a mass change. A modification time that
+   * did not advance or lies in the future is ignored, because ransomware resets timestamps.
    */
   #countOf(item: SyncItem, side: Side, harm = this.#findingsOf(item).harm): CountedLoss {
     const { state, clock } = this.#components

@@ -13,7 +13,9 @@ export const MASS_FILES = 1000
  */
 export const MASS_FILES_MIN = 20
 export const WINDOW_MS = 10 * MINUTE_MS
-/** How long files that look encrypted keep counting towards a mass change. */
+/**
+ * Time, in milliseconds, for which files that look encrypted keep counting towards a mass change.
+ */
 const NOISE_WINDOW_MS = 30 * DAY_MS
 const REMEMBERED_MAX = 4 * MASS_FILES
 
@@ -32,16 +34,19 @@ export type RecentLoss = [
 
 export interface CountedLoss {
   key: number
-  /** Number of files that this loss counts as. */
+  /** Number of files that this removal or replacement counts as. */
   weight: number
   /**
-   * Time at which the user may have made this edit. If undefined, the loss counts together with all
-   * others, regardless of when it happened.
+   * Time at which the user may have made this edit. If undefined, the change is counted together
+   * with all others, regardless of when they happened.
    */
   editedAtMs: number | undefined
 }
 
-/** Returns the losses that are still recent enough to count, with at most one per file and side. */
+/**
+ * Returns the removals and replacements that are recent enough to count towards a mass change, with
+ * at most one per file and side.
+ */
 export function stillRecent(losses: readonly RecentLoss[], nowMs: number): RecentLoss[] {
   const recent = losses.filter(
     ([, , atMs, , , isNoise]) => Math.abs(nowMs - atMs) < (isNoise ? NOISE_WINDOW_MS : WINDOW_MS),
@@ -52,10 +57,10 @@ export function stillRecent(losses: readonly RecentLoss[], nowMs: number): Recen
 }
 
 /**
- * Checks whether the planned losses, together with the recent ones, amount to a mass change. Edits
- * with a known time count only if they fall into the busiest ten-minute window.
+ * Checks whether the planned and recent removals and replacements together amount to a mass change.
+ * Edits with a known time count only if they fall into the busiest ten-minute window.
  *
- * @param recent earlier losses on the same side
+ * @param recent earlier removals and replacements on the same side
  * @param files current number of synced files
  */
 export function isMassChange(

@@ -41,9 +41,9 @@ export const NAS_PATTERNS: readonly string[] = [
 ]
 
 /**
- * Checks whether an ignored entry with this name moves to the trash with its folder, instead of
- * preventing the folder's removal. This includes the partial copy of an unfinished move, because
- * its original was never deleted.
+ * Checks whether an ignored entry with this name is moved to the trash along with its folder,
+ * instead of blocking the folder's removal. This also applies to the partial copy left by an
+ * unfinished move, because its original was never deleted.
  */
 export function isSidecar(name: string, isFolder = false): boolean {
   return SIDECARS.includes(name) || (name.startsWith('._') && !isFolder) || isUnfinishedMove(name)

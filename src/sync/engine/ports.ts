@@ -110,13 +110,13 @@ export interface SyncDisk {
   freeBytes(): number
   layout(): DiskLayout
   /**
-   * Finds the files that programs have open for writing, as far as the system reports them. This
+   * Finds the files that programs have open for writing, if the operating system reports them. This
    * takes several milliseconds.
    *
-   * @returns a predicate that checks whether the file at a path is one of them
+   * @returns a predicate that checks whether the file at a path is open for writing
    */
   openFiles(): (path: string) => boolean
-  /** Returns the mount points inside the folder, as far as the system reports them. */
+  /** Returns the mount points inside the folder, if the operating system reports them. */
   mountPoints(): ReadonlySet<string>
   /**
    * Returns the reason why this system forbids a file name, or undefined if the name is allowed.
@@ -193,7 +193,7 @@ export interface RemoteChange {
 export type ChangeOutcome = { id: number; version: number; cid: string } | DpsError
 
 export interface ChangeOptions extends AbortOptions {
-  /** Id of the pass. All changes with the same id form a single `undo` step. */
+  /** Id of the sync pass. All changes with the same id form a single `undo` step. */
   pass: string
   /**
    * The last log position that the pair has seen. Changes are applied only if it is part of the
@@ -267,8 +267,8 @@ export interface SyncRemote {
    */
   read(files: readonly RemoteVersion[], options: AbortOptions): Promise<(Uint8Array | DpsError)[]>
   /**
-   * Verifies `part`, and returns the rest of a large file after the bytes that were kept. Fetches
-   * only the chunks that are missing from `old`.
+   * Verifies the partial download `part`, and returns the rest of the file after its valid prefix.
+   * Fetches only the chunks that are missing from `old`.
    */
   download(file: RemoteVersion, sources: DownloadSources, options: AbortOptions): Promise<Pieces>
   /** Checks whether a local file has the same content as a remote file, without downloading it. */
@@ -285,8 +285,8 @@ export interface SyncRemote {
    */
   lost(options: AbortOptions): Promise<LostFile[]>
   /**
-   * Returns the decisions that concern this folder, its ancestors or its descendants, oldest first.
-   * Decisions with a `known` id may be omitted.
+   * Returns the user's decisions about mass changes in this folder, its ancestors or its
+   * descendants, oldest first. Decisions with a `known` id may be omitted.
    */
   decisions(known: readonly string[], options: AbortOptions): Promise<MassChangeDecision[]>
 }
@@ -306,8 +306,8 @@ export interface TrashReceipt {
 export interface SyncTrash {
   addReceipt(receipt: TrashReceipt): void
   /**
-   * Deletes files, as far as possible, until the trash is within its limit and `neededBytes` are
-   * free. Rejects only if it is aborted.
+   * Deletes trashed files until the trash is within its limit and `neededBytes` are free, or no
+   * more files may be deleted. Rejects only if it is aborted.
    */
   freeUpSpace(neededBytes: number, options: AbortOptions): Promise<void>
 }

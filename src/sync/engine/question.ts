@@ -40,8 +40,9 @@ export function changeOf(item: SyncItem, side: Side): string {
 }
 
 /**
- * Builds the question for the losses that await confirmation on one side. Returns undefined if
- * there are none.
+ * Builds the confirmation request for the pending removals and replacements on one side. Returns
+ * undefined if there are none.
+ *
  * @param prefix the prefix of the question's id
  */
 export function questionOf(
@@ -72,7 +73,10 @@ export function questionOf(
   }
 }
 
-/** Returns the losses on one side that are still waiting for the user's confirmation. */
+/**
+ * Returns the removals and replacements on one side that are still waiting for the user's
+ * confirmation.
+ */
 export function askedOn(tree: SyncTree, side: Side): [SyncItem, AskedLoss][] {
   return [...tree.asked].filter(
     ([item, loss]) => loss.side === side && !loss.isAllowed && item[side],

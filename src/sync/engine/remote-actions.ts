@@ -49,8 +49,8 @@ export interface RemoteActionsComponents {
   ignoreRules: Pick<IgnoreRules, 'ignoresNow'>
   remote: Pick<SyncRemote, 'apply' | 'upload'>
   /**
-   * Waits until the transfer may change the tree; see `TransferScope`. Set only if the actions are
-   * for a large file.
+   * Waits until the transfer may modify the sync tree; see `TransferScope`. Set only for large
+   * files.
    */
   inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
@@ -246,8 +246,8 @@ export class RemoteActions {
 }
 
 /**
- * Checks whether a scan ran after a new file was uploaded, and either found the file elsewhere or
- * did not find it in its folder.
+ * Checks whether a newly uploaded file has already been moved or removed, according to a scan that
+ * ran after the upload.
  */
 function hasLeftAlready(
   tree: SyncTree,

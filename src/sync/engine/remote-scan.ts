@@ -23,15 +23,15 @@ interface Listing {
   folder: RemoteVersion
   entries: RemoteEntry[]
   /**
-   * Whether the listing has all entries. If false, it has only the changed ones, and nothing was
-   * removed.
+   * Whether the listing is complete. If false, it contains only the changed entries, and no entry
+   * was removed.
    */
   isWhole: boolean
 }
 
 /**
- * A single scan of the remote folder. `look` does not change the tree, so the caller can verify the
- * cluster before committing the result with `apply`.
+ * A single scan of the remote folder. `collect` does not change the tree, so the caller can verify
+ * the cluster before committing the result with `apply`.
  *
  * The listings are taken at different times. Each folder is recorded with the version that it had
  * before it was listed, so the next scan finds anything that this one missed.

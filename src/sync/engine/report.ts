@@ -1,11 +1,11 @@
 /**
- * Types for what the engine reports about a pass, and for the user's answers. Paths are relative to
- * the pair's folder.
+ * Types for the results of a sync pass, and for the user's answers. Paths are relative to the
+ * pair's folder.
  */
 import type { Side, SyncAction, SyncTree } from '../plan/index.js'
 
 /**
- * A reason why a pair waits until the cause is resolved or the user answers. See
+ * The reason why a pair is paused until the cause is resolved or the user answers. See
  * {@link needsPlanConfirmation} for the halts that let other changes continue.
  */
 export type Halt =
@@ -29,8 +29,8 @@ export type Halt =
     }
   | {
       /**
-       * Sync would upload entries that this computer used to ignore, because of a change from
-       * elsewhere or because its settings were lost.
+       * Sync would upload entries that this computer used to ignore, because of a change on another
+       * computer or because this computer's settings were lost.
        */
       cause: 'unignored'
       entries: number
@@ -48,7 +48,7 @@ export type Halt =
  */
 export interface MassChange {
   cause: 'mass-change'
-  /** Identifies exactly this set of changes of this pair. At most 80 characters long. */
+  /** Uniquely identifies this set of changes in this pair. At most 80 characters long. */
   id: string
   /** The side that would change. */
   side: Side
@@ -143,17 +143,19 @@ export interface PassReport {
   halt: Halt | undefined
   /** Number of files and symlinks that have been synced. */
   files: number
-  /** Number of items that still differ, excluding those that are blocked by an obstacle. */
+  /**
+   * Number of items that still differ, excluding items that are blocked until the user intervenes.
+   */
   pending: number
   /**
-   * In a one-way pair, the number of files that were changed or removed on the receiving side and
-   * are left that way.
+   * In a one-way pair, the number of files that were changed or removed on the receiving side. Sync
+   * does not revert these changes.
    */
   diverged: number
   problems: SyncProblem[]
   /** The paths of conflict copies. */
   conflicts: string[]
-  /** Number of changes that this pass has made. */
+  /** Number of changes made by this sync pass. */
   changes: number
   /**
    * True if files were still being written or moved. The next pass finishes the work as part of the
@@ -161,13 +163,13 @@ export interface PassReport {
    */
   isSettling: boolean
   /**
-   * Milliseconds until another pass is needed even if nothing changes, or undefined if none is
-   * needed.
+   * Time, in milliseconds, after which another sync pass is needed even if nothing changes.
+   * Undefined if none is needed.
    */
   retryInMs: number | undefined
 }
 
-/** One change of a pass, as it is shown to the user. */
+/** One change made by a sync pass, in the form shown to the user. */
 export interface PlannedStep {
   action: SyncAction['type']
   /** The side that changes. */

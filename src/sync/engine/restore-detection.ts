@@ -14,8 +14,8 @@ import type { Halt } from './report.js'
 import type { PairState } from './state.js'
 
 /**
- * Files that revert to an earlier state within this time of each other are attributed to the same
- * restore.
+ * Time window, in milliseconds, within which files that revert to an earlier state are attributed
+ * to the same restore.
  */
 const WINDOW_MS = 10 * MINUTE_MS
 

@@ -28,8 +28,9 @@ export class FolderRevision {
   }
 
   /**
-   * Returns which of the folder and the database was restored from a backup, or undefined if
+   * Reports whether the folder or the database was restored from a backup. Returns undefined if
    * neither was.
+   *
    * @param saved the revision number in the database
    */
   restoredPart(saved: number): 'folder' | 'database' | undefined {
@@ -81,7 +82,8 @@ export class FolderRevision {
   }
 
   /**
-   * Gives the folder a new revision that matches no earlier copy of the database.
+   * Gives the folder a new revision number that matches no earlier copy of the database.
+   *
    * @returns the number to store in the database
    */
   async renew(saved = 0): Promise<number> {

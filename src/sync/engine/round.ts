@@ -56,11 +56,14 @@ const TIGHT_BATCH_FILES = 128
 const WRITES_AT_ONCE = 8
 const VERIFIED_AT_ONCE = 4
 /**
- * Time after which a round starts no more transfers, so that the state gets saved and new changes
- * do not wait for the whole backlog.
+ * Time limit, in milliseconds, after which a sync round starts no more transfers, so that the state
+ * gets saved and new changes do not wait for the whole backlog.
  */
 export const ROUND_MS = 5_000
-/** The shorter time limit of a round that applies once a new change has been detected. */
+/**
+ * Shorter time limit, in milliseconds, that applies to a sync round once a new change has been
+ * detected.
+ */
 const INTERRUPTED_ROUND_MS = 1_500
 
 export interface BothActions {
@@ -95,7 +98,7 @@ export class Round {
   #isInterrupted = false
   /** Yields to the event loop periodically, because most disk calls are synchronous. */
   readonly #turn = yieldEvery(200)
-  /** The first error that affects the whole round rather than a single item. */
+  /** The first error that aborts the whole sync round, as opposed to affecting a single item. */
   #failure: { error: unknown } | undefined
 
   constructor(components: RoundComponents, options: AbortOptions) {
@@ -105,7 +108,7 @@ export class Round {
   }
 
   /**
-   * Hashes the local files that have no hash yet, and compares the others with their remote
+   * Hashes each local file that has no hash yet, and compares the remaining files with their remote
    * counterparts.
    */
   async read(items: readonly SyncItem[]): Promise<void> {
@@ -119,8 +122,8 @@ export class Round {
   }
 
   /**
-   * Returns the items of those conflicts in which the other side's file is this side's file with
-   * data appended.
+   * Returns the conflicting items whose file on the other side only has data appended to this
+   * side's file.
    */
   async grown(conflicts: readonly SyncAction[]): Promise<SyncItem[]> {
     const grown: SyncItem[] = []
@@ -192,8 +195,8 @@ export class Round {
   }
 
   /**
-   * Runs large transfers for as long as `other` is running or, without `other`, until it is time to
-   * plan again.
+   * Runs large transfers alongside `other` until it finishes. Without `other`, runs them until it
+   * is time to plan again.
    */
   async #beside(works: readonly LargeWork[], other: (() => Promise<void>) | undefined) {
     const { transfers, batchSizes } = this.#components

@@ -1,6 +1,6 @@
 /**
- * Loads and saves a pair's persistent state: the tree, with one record per item, and a few facts
- * about the pair as a whole.
+ * Loads and saves a pair's persistent state: the sync tree, with one record per item, and metadata
+ * (facts) about the pair as a whole.
  */
 import { crc32 } from 'node:zlib'
 import { AssertionError, FORMAT, unsupportedFormatError } from '../../base/index.js'
@@ -25,7 +25,10 @@ const FACTS_KEY = 'facts'
  * `LayoutWatch`.
  */
 export interface KnownLayout extends DiskLayout {
-  /** Set once the size has changed by an amount that is too small to be a disk. */
+  /**
+   * Set once the file system's size has changed by an amount too small to indicate a lost or added
+   * disk.
+   */
   fluctuates?: boolean
   /** Set when a disk may have been lost, and cleared once a full scan finds no missing files. */
   isSuspect?: boolean
@@ -52,7 +55,7 @@ export interface PairFacts {
   layout?: KnownLayout
   /** The value of `PlanRules.sharedIndex` that was recorded at the last merge. */
   sharedIndex?: number
-  /** This computer's own ignore patterns as of the last pass. */
+  /** This computer's own ignore patterns as of the last sync pass. */
   ignore?: readonly string[]
   /** The text of `.dpsignore` at the last scan, kept in case its disk drops out. */
   patterns?: string
@@ -62,15 +65,15 @@ export interface PairFacts {
   fetchedBack?: { key: number; atMs: number }
   /** The latest log position that the tree may depend on. */
   seen?: ClusterPosition
-  /** Time at which a pass last saved the state, according to this computer's clock. */
+  /** Time at which the state was last saved, according to this computer's clock. */
   savedAtMs?: number
   /**
    * Id prefix of the open question about a mass change. Each new question gets a different prefix.
    */
   asking?: string
   /**
-   * For each recent decision, the number of changes that it has covered on this computer. See
-   * `DecidedChanges.shows`.
+   * For each recent decision about a mass change, the number of changes that it has covered on this
+   * computer. See `DecidedChanges.fitsShownCounts`.
    */
   decided?: [id: string, used: number[]][]
   recentLosses: RecentLoss[]
@@ -116,7 +119,8 @@ type ItemRecord = [
 const KINDS = ['file', 'symlink', 'folder'] as const
 
 /**
- * The tree and facts of one pair, which are loaded from and incrementally saved to its database.
+ * The sync tree and metadata of one pair. They are loaded from its database and saved
+ * incrementally.
  */
 export class PairState {
   readonly tree: SyncTree
@@ -169,8 +173,8 @@ export class PairState {
   }
 
   /**
-   * Deletes the state, so that the next `load` returns undefined. The facts are deleted first, so a
-   * crash cannot leave a partial state that appears valid.
+   * Deletes the state, so that the next `load` returns undefined. The metadata record is deleted
+   * first, so a crash cannot leave a partial state that appears valid.
    */
   static async erase(store: RecordStore): Promise<void> {
     await store.write([[FACTS_KEY, undefined]])
@@ -186,7 +190,8 @@ export class PairState {
   }
 
   /**
-   * Atomically writes the facts and all unsaved items.
+   * Atomically writes the pair's metadata and all unsaved items.
+   *
    * @param generation a unique id for this write, which lets {@link isCurrent} detect writes by
    *   other processes
    */
@@ -242,7 +247,7 @@ export class PairState {
 
 /**
  * Returns the CRC-32 of a record as a signed 32-bit integer, which V8 stores without an allocation.
- * It uses zlib's implementation because, unlike ours, that accepts strings.
+ * It uses zlib's implementation, which accepts strings, unlike ours.
  */
 function checksumOf(key: string, text: string): number {
   return crc32(text, crc32(key)) | 0

@@ -12,8 +12,8 @@ import { SIDES, type SyncAction, type SyncItem, type SyncPlan } from '../plan/in
 /** Maximum number of concurrent transfers per direction and size class. */
 const LARGE_FILES_AT_ONCE = 2
 /**
- * Ratio between the bounds of a size class. Each class has its own queue, so a file never waits
- * behind a much larger file or a stream of smaller ones.
+ * Ratio between the largest and smallest file size in a size class. Each class has its own queue,
+ * so a file never waits behind a much larger file or a stream of smaller ones.
  */
 const CLASS_FACTOR = 16
 
@@ -34,8 +34,8 @@ export interface TransferScope {
 export interface TransferRunner {
   begin(work: LargeWork, scope: TransferScope): Promise<void>
   /**
-   * Called during the transfer's turn when it has finished, unless the engine cancelled it. An
-   * exception thrown here ends the pass.
+   * Called when a transfer has finished, unless the engine cancelled it. The callback may modify
+   * the sync tree. An exception thrown here ends the sync pass.
    */
   onEnd(work: LargeWork, error?: unknown): void
 }
@@ -45,20 +45,20 @@ interface Transfer extends LargeWork {
   /** The item and its ancestors on both sides. */
   chain: Set<SyncItem>
   doneBytes: number
-  /** True if the transfer is waiting for its turn to change the tree. */
+  /** True if the transfer is waiting for permission to modify the sync tree. */
   isReady: boolean
   /** True if a scan saw the local file change and deferred that change to a later scan. */
   hasChanged: boolean
   abort(): void
-  /** Gives the transfer its turn, and waits for it to finish. */
+  /** Allows the transfer to modify the sync tree, and waits for it to finish. */
   finish(): Promise<void>
 }
 
 const BROKEN_OFF = new DpsError('ABORTED', 'the file or its folder changed during the transfer')
 
 /**
- * Schedules the background transfers of one pass, and controls when each of them may change the
- * tree.
+ * Schedules the background transfers of one sync pass, and controls when each of them may modify
+ * the sync tree.
  */
 export class Transfers {
   readonly #running = new Map<SyncItem, Transfer>()
@@ -86,8 +86,8 @@ export class Transfers {
   }
 
   /**
-   * Starts the given transfers as slots become free, smallest first, and gives finished transfers
-   * their turn. Running transfers continue after this method returns.
+   * Starts the given transfers as slots become free, smallest first, and lets finished transfers
+   * record their results in the tree. Running transfers continue after this method returns.
    *
    * @param goesOn decides whether to keep scheduling. It is called whenever a transfer finishes,
    *   and after {@link wake}
@@ -138,11 +138,11 @@ export class Transfers {
   }
 
   /**
-   * Ends the transfers at or below the items that a scan is about to change, and the downloads that
-   * would overwrite a local edit.
+   * Stops the transfers at or below the items that a scan is about to change, as well as downloads
+   * that would overwrite a local edit.
    *
-   * @returns whether any transfer was ended. If so, the tree may have changed and the scan must be
-   *   repeated
+   * @returns whether any transfer was stopped. If so, the tree may have changed and the scan must
+   *   be repeated
    */
   endBeforeScan(changes: (item: SyncItem) => boolean): Promise<boolean> {
     return this.#end(
@@ -160,8 +160,9 @@ export class Transfers {
   }
 
   /**
-   * Ends the transfers that are no longer in the plan, or whose path the plan changes.
-   * @returns whether any transfer was ended, as in {@link endBeforeScan}
+   * Stops the transfers that are no longer in the plan, or whose path the plan changes.
+   *
+   * @returns whether any transfer was stopped, as in {@link endBeforeScan}
    */
   endUnplanned(plan: SyncPlan): Promise<boolean> {
     return this.#end((transfer) => {
@@ -175,8 +176,8 @@ export class Transfers {
   }
 
   /**
-   * Ends all transfers and waits for them. Never rejects, because a failed transfer is simply
-   * planned again.
+   * Stops all transfers and waits for them to finish. Never rejects, because a failed transfer is
+   * simply planned again.
    */
   async endAll(): Promise<void> {
     while (this.#running.size > 0) await this.#end(() => true).catch(() => {})

@@ -11,18 +11,21 @@ import { isOutdated, reasonOf, STILL_OPEN } from './local-folder.js'
  * rescanned between attempts.
  */
 const ATTEMPTS_MAX = 3
-/** Initial retry delay for a failed item. It doubles with each failure, up to `RETRY_MAX_MS`. */
+/**
+ * Initial retry delay, in milliseconds, for an item that failed to sync. It doubles with each
+ * failure, up to `RETRY_MAX_MS`.
+ */
 const RETRY_MIN_MS = 5_000
 const RETRY_MAX_MS = 10 * MINUTE_MS
 /**
- * Maximum retry delay for a file that is open in another program. It is short because no event
- * reports that a file was closed.
+ * Maximum retry delay, in milliseconds, for a file that is open in another program. It is short
+ * because there is no event for closing a file.
  */
 const OPEN_RETRY_MAX_MS = 20_000
 
 /**
- * Time after which a file that is continuously modified is reported as a problem, so that the pass
- * stops waiting for it.
+ * Time, in milliseconds, after which sync stops waiting for a continuously modified file and
+ * reports it as a problem.
  */
 const BUSY_MS = 10_000
 /** Interval at which a continuously growing file is synced, after the initial wait of `BUSY_MS`. */
@@ -51,8 +54,8 @@ export class FailedItems {
   }
 
   /**
-   * Starts a new pass. Failed items can be retried if they have changed or their retry delay has
-   * elapsed.
+   * Resets the attempt counts for a new sync pass. Failed items become eligible for a retry if they
+   * have changed or their retry delay has elapsed.
    */
   beginPass(tree: SyncTree): void {
     this.#attempts.clear()
@@ -95,8 +98,8 @@ export class FailedItems {
   }
 
   /**
-   * Returns the held items, each with the reason for its failure and the milliseconds until its
-   * retry.
+   * Returns the items that are waiting for a retry, each with its failure reason and the remaining
+   * delay in milliseconds.
    */
   list(): { item: SyncItem; reason: string; retryInMs: number }[] {
     const nowMs = this.#clock.monotonicMs()
@@ -145,7 +148,8 @@ export class MissingItems {
   }
 
   /**
-   * Returns the missing items that are not confirmed yet, which the next scan must look for again.
+   * Returns the missing items that are not yet confirmed gone. The next scan must look for them
+   * again.
    */
   unsure(): SyncItem[] {
     return [...this.#since.keys()].filter((item) => !this.isSure(item))
@@ -174,13 +178,11 @@ export class MissingItems {
 /** Tracks local files that cannot be read yet because they are being written. */
 export class BusyItems {
   readonly #clock: MonotonicClock
-  /** Time since which every plan has found each file recently modified. */
+  /** Time at which each file was first found to be busy, in its current streak of modifications. */
   readonly #since = new Map<SyncItem, number>()
   /** Size of each file when it became busy. */
   readonly #sizes = new WeakMap<SyncItem, number>()
-  /**
-   * The entry and time at which each file was last released for syncing while it was still growing.
-   */
+  /** For each growing file, the entry that was last allowed to sync, and when. */
   readonly #released = new WeakMap<SyncItem, { entry: SyncEntry | undefined; atMs: number }>()
 
   constructor(clock: MonotonicClock) {
@@ -201,8 +203,8 @@ export class BusyItems {
   }
 
   /**
-   * Decides whether a file that has not settled should be synced as it is. That is the case if it
-   * has grown, at most once per `GROWING_MS`.
+   * Decides whether a file that is still being written should be synced in its current state.
+   * Returns true if it has grown, but at most once per `GROWING_MS`.
    */
   releases(item: SyncItem): boolean {
     if (this.#released.get(item)?.entry === item.local) return true

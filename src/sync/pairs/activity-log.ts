@@ -10,8 +10,8 @@ import type { PairFiles } from './pair-files.js'
 import type { SyncStatus } from './status.js'
 
 /**
- * Size, in bytes, at which the log is rotated and replaces the older file. This is about 10,000
- * changes.
+ * Size, in bytes, at which the log is rotated, replacing the previous log file. This is enough for
+ * about 10,000 changes.
  */
 const FILE_BYTES = 1024 * 1024
 const BATCH_LINES = 100

@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process'
 import { type AbortOptions, asNodeFlags, DpsError, raceSignal } from '../../base/index.js'
 
 /**
- * How long to wait for the file system to respond. This is long enough for a sleeping network drive
- * to wake up.
+ * Timeout, in milliseconds, for the file system to respond. It is long enough for a sleeping
+ * network drive to wake up.
  */
 const ANSWER_MS = 10_000
 const PROBE = `console.log(); try { require('node:fs').statfsSync(process.argv[1]) } catch {}`

@@ -18,26 +18,27 @@ import { PairSync, type PairSyncComponents } from './pair-sync.js'
 import { isIdle, type SyncStatus } from './status.js'
 
 /**
- * Delay between a local event and the next pass. It lets the file settle, and batches the events of
- * one save into one pass.
+ * Delay, in milliseconds, between a file system event and the next sync pass. It lets the file
+ * settle, and batches the events of one save into one pass.
  */
 const LOCAL_WAIT_MS = 300
 /**
- * Upper limit of the delay after a local event. The delay grows while passes make no progress, for
- * example because a file is being written continuously.
+ * Maximum delay, in milliseconds, between a file system event and the next sync pass. The delay
+ * grows while passes make no progress, for example because a file is being written continuously.
  */
 const LOCAL_WAIT_MAX_MS = 2_000
 const REMOTE_WAIT_MS = 20
 /**
- * Interval between full scans while the watcher works. `UNWATCHED_SCAN_EVERY_MS` applies if it has
- * failed.
+ * Interval, in milliseconds, between full scans of the local folder. If the file system watcher has
+ * failed, `UNWATCHED_SCAN_EVERY_MS` applies instead.
  */
 const SCAN_EVERY_MS = 15 * MINUTE_MS
 const UNWATCHED_SCAN_EVERY_MS = MINUTE_MS
 const RETRY_MAX_MS = MINUTE_MS
 const RECONNECT_MAX_MS = 15_000
 /**
- * How long a health check waits for the drive to respond and for the latest changes to be synced.
+ * Time, in milliseconds, that a health check waits for the drive to respond and for the latest
+ * changes to be synced.
  */
 const CHECK_MS = 2_000
 const BUSY_EVERY_MS = 1_000
@@ -72,8 +73,8 @@ export class LivePair {
   readonly #log: Log
   #isFollowing = false
   /**
-   * Counters of change hints: all received, those received before the latest scan, and those
-   * covered by a finished pass.
+   * Counters of change notifications: `given` counts all of them, `seen` those received before the
+   * latest scan, and `done` those covered by a finished sync pass.
    */
   readonly #hints = { given: 0, seen: 0, done: 0 }
   /**
@@ -87,7 +88,7 @@ export class LivePair {
   #said = ''
   #localWaitMs = LOCAL_WAIT_MS
   /**
-   * Time, by `performance.now`, at which a running pass should rescan to pick up the events
+   * The `performance.now()` time at which a running sync pass should rescan to pick up the events
    * received so far.
    */
   #lookAtMs = Infinity
@@ -147,8 +148,8 @@ export class LivePair {
   }
 
   /**
-   * Schedules a pass soon, because something may have changed in the cluster or the user has
-   * answered a question.
+   * Schedules a sync pass shortly. Call it when something may have changed in the cluster or the
+   * user has answered a question.
    */
   wake(): void {
     this.#lookWithin(REMOTE_WAIT_MS)

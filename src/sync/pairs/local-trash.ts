@@ -29,7 +29,10 @@ import {
 import { isRealFolder, TrashReceipts } from './trash-receipts.js'
 
 const KEPT_MS = 30 * DAY_MS
-/** Maximum size of the trashed files that have receipts, as a fraction of the free space. */
+/**
+ * Maximum total size of the trashed files that the drive is known to have received, as a fraction
+ * of the disk's free space.
+ */
 const FREE_SHARE = 1 / 2
 /**
  * Fraction of the free space to which the trash shrinks once it exceeds its limit, so that the
@@ -37,8 +40,8 @@ const FREE_SHARE = 1 / 2
  */
 const SHRUNK_SHARE = 1 / 3
 /**
- * Maximum size of the files with receipts that are older than an hour, as a fraction of the free
- * space.
+ * Maximum total size of the trashed files that are older than an hour and that the drive is known
+ * to have received, as a fraction of the disk's free space.
  */
 const OLD_SHARE = 1 / 10
 /**
@@ -46,7 +49,7 @@ const OLD_SHARE = 1 / 10
  * reached only if a file is replaced several times a minute.
  */
 const FOLDERS_MAX = 50_000
-/** Tolerance for comparing file times, because FAT rounds them to two seconds. */
+/** Tolerance, in milliseconds, for comparing file times, because FAT rounds them to two seconds. */
 const TIME_STEP_MS = 2_000
 
 type Remote = Pick<ApiRemote, 'lost' | 'check' | 'isIntact'>
@@ -80,8 +83,8 @@ export class LocalTrash implements SyncTrash {
   }
 
   /**
-   * Deletes files with receipts, as far as possible, until the trash is within its limit and
-   * `neededBytes` are free. Rejects only if it is aborted.
+   * Deletes trashed files that the drive is known to have received, until the trash is within its
+   * limit and `neededBytes` are free, or no such files remain. Rejects only if it is aborted.
    */
   async freeUpSpace(neededBytes: number, options: AbortOptions): Promise<void> {
     const receipts = this.#receipts
@@ -135,7 +138,8 @@ export class LocalTrash implements SyncTrash {
   }
 
   /**
-   * Returns a problem for each rescued file. A file is reported until the user moves or deletes it.
+   * Returns a sync problem for each file that was rescued from the trash. A file is reported until
+   * the user moves or deletes it.
    */
   async rescued(options: AbortOptions): Promise<SyncProblem[]> {
     const reason =

@@ -38,8 +38,9 @@ export interface MessengerComponents {
 /** Interval at which the drive is polled for answers while a pair has an open question. */
 const POLL_MS = 3_000
 /**
- * Minimum time before a question is submitted again. The drive does not list a question that has
- * only just arrived, or whose answer the pair is still processing.
+ * Minimum time, in milliseconds, before a question is resubmitted to the drive. The delay is needed
+ * because the drive omits a question from its list just after it arrives, and while the pair is
+ * processing the answer.
  */
 const REPEAT_MS = MINUTE_MS
 
@@ -65,7 +66,7 @@ export class Messenger implements Part {
   readonly #questions: PacedWorker
   readonly #lifecycle: Lifecycle
   #pairs: readonly PairWithStatus[] = []
-  /** Open exchanges, keyed by pair id. */
+  /** The state of each pair's open question, keyed by pair id. */
   readonly #exchanges = new Map<string, Exchange>()
 
   constructor(components: MessengerComponents) {
@@ -123,7 +124,7 @@ export class Messenger implements Part {
   }
 
   /**
-   * Updates the status of all pairs. The call is cheap, so make it whenever any status may have
+   * Updates the status of all pairs. This is cheap, so call it whenever any status may have
    * changed.
    */
   update(pairs: readonly PairWithStatus[]): void {

@@ -63,8 +63,8 @@ const KINDS: readonly TroubleKind[] = [
 ]
 
 /**
- * How long a problem must last before the user is notified, because brief problems often resolve
- * themselves.
+ * Time, in milliseconds, that a problem must last before the user is notified, because brief
+ * problems often resolve themselves.
  */
 const LASTS_MS = 5_000
 /** Minimum time between any two notifications. */
@@ -78,7 +78,7 @@ interface Trouble {
   sinceMs: number | undefined
   /** Time of the last notification, or undefined if there has been none. */
   toldAtMs?: number
-  /** The lowest count since the last notification. */
+  /** The lowest problem count seen since the last notification. */
   toldCount: number
   /** Subject of the last notification. See {@link TroubleKind.subject}. */
   toldSubject?: string | undefined

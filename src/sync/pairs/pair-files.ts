@@ -113,8 +113,8 @@ export class PairFiles {
   }
 
   /**
-   * Returns the sync daemon's id and the loopback port on which it responds with that id, if they
-   * were recorded. The daemon may have exited since.
+   * Returns the sync daemon's recorded id and loopback port, or undefined if there are none. A
+   * running daemon responds on that port with its id, but it may have exited since.
    */
   readDaemon(): { id: string; port: number } | undefined {
     const { id, port = 0 } =
@@ -128,12 +128,18 @@ export class PairFiles {
     writeFileSync(join(this.folder, 'port'), JSON.stringify(daemon))
   }
 
-  /** Returns the user's pending answer to a halt, or undefined if there is none. */
+  /**
+   * Returns the user's answer to a paused pair's question if it has not been applied yet, or
+   * undefined otherwise.
+   */
   readAnswer(id: string): SyncAnswer | undefined {
     return readJson(join(this.folder, `${id}.answer`))
   }
 
-  /** Durably stores the user's answer to a halt, for the next pass to apply. */
+  /**
+   * Durably stores the user's answer to a paused pair's question, so that the next sync pass
+   * applies it.
+   */
   writeAnswer(id: string, answer: SyncAnswer): Promise<void> {
     return writeFileDurably(join(this.folder, `${id}.answer`), JSON.stringify(answer))
   }

@@ -26,7 +26,10 @@ export type PairReply = 'checked' | 'busy' | SyncStatus
  * time spent asleep does not count.
  */
 const SECOND_MS = 1_000
-/** Duration of a health check after which the pair is no longer reported as synced. */
+/**
+ * Time, in seconds, after which a pending health check means that the pair is no longer reported as
+ * synced.
+ */
 const LATE_SECONDS = 3
 /**
  * Seconds without a reply after which the local folder is reported as hung. This is longer than a
@@ -77,7 +80,7 @@ export class PairProcess {
   #check: Check | undefined
   #isHung = false
   #failures = 0
-  /** Earliest time for the next start, by `performance.now`. */
+  /** The earliest `performance.now()` time at which the process may be restarted. */
   #restartAtMs = 0
 
   constructor(components: PairProcessComponents, pair: SyncPair) {
@@ -119,7 +122,7 @@ export class PairProcess {
     child.unref()
   }
 
-  /** Asks the process to run a pass, because the user has answered a question. */
+  /** Asks the process to run a sync pass. Call it after the user has answered a question. */
   wake(): void {
     // Avoid piling up commands for a process that is not reading them.
     if ((this.#check?.seconds ?? 0) < LATE_SECONDS) this.#send('wake')

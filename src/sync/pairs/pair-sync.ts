@@ -34,11 +34,15 @@ import {
 } from './status.js'
 import { StatusWriter } from './status-writer.js'
 
-/** Interval at which a running pass writes its progress. Shorter passes write none. */
+/**
+ * Interval, in milliseconds, at which a running sync pass saves its progress. A pass that finishes
+ * sooner saves no progress.
+ */
 const PROGRESS_MS = 1_000
 /**
- * How long to wait for a pass with old settings to end. A pass notices new settings within a second
- * and the daemon kills a hung one, but the system may not terminate it immediately.
+ * Time, in milliseconds, to wait for a sync pass that uses outdated settings to end. A pass notices
+ * new settings within a second and the daemon kills a hung one, but the system may not terminate it
+ * immediately.
  */
 const SETTLED_MS = 10_000
 
@@ -99,8 +103,8 @@ export class PairSync {
   }
 
   /**
-   * Waits until no pass with the previous settings is running. With `erase`, it then deletes the
-   * pair's state.
+   * Waits until no sync pass with the previous settings is running. If `erase` is set, then deletes
+   * the pair's state.
    *
    * @returns false if the wait timed out because a pass is hung
    */

@@ -11,7 +11,7 @@ import {
   type SyncProblem,
 } from '../engine/index.js'
 
-/** Maximum number of problems, and of conflict copies, that a status lists. */
+/** Maximum number of entries in each of a status's lists of problems and conflict copies. */
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
@@ -27,7 +27,7 @@ export interface SyncStatus {
   /** Reason why the pair is not synced, or a warning. May be empty. */
   message: string
   halt?: Halt | undefined
-  /** Progress of the running pass, if there is one. */
+  /** Progress of the running sync pass, if any. */
   progress?: PassProgress | undefined
   /**
    * Time at which `progress` was written, in milliseconds since the epoch. A running pass updates
@@ -39,8 +39,8 @@ export interface SyncStatus {
   /** Number of items that still differ. */
   pending: number
   /**
-   * In a one-way pair, the number of files that were changed or removed on the receiving side and
-   * are left that way.
+   * In a one-way pair, the number of files that were changed or removed on the receiving side. Sync
+   * does not revert these changes.
    */
   diverged: number
   problemCount: number
@@ -50,8 +50,8 @@ export interface SyncStatus {
   /** Paths of the first 1,000 conflict copies. `conflictCount` is the total. */
   conflicts: string[]
   /**
-   * Time at which a pass last finished with nothing left to retry, in milliseconds since the epoch,
-   * or 0 if none has.
+   * Time at which a sync pass last finished with nothing left to retry, in milliseconds since the
+   * epoch, or 0 if none has.
    */
   syncedAtMs: number
   /** Id of the process that wrote this status. */
@@ -72,14 +72,14 @@ export const NEW_STATUS: SyncStatus = {
   pid: 0,
 }
 
-/** Checks whether a pair is idle, which means that its state is `synced` or `incomplete`. */
+/** Checks whether a pair is idle, that is, `synced` or `incomplete`. */
 export function isIdle({ state }: SyncStatus): boolean {
   return state === 'synced' || state === 'incomplete'
 }
 
 /**
- * Returns the status with an idle state reset to `syncing`, for use until a pass has checked the
- * pair again.
+ * Returns the status with `synced` or `incomplete` replaced by `syncing`. Use it until a sync pass
+ * has checked the pair again.
  */
 export function asUnverified(status: SyncStatus): SyncStatus {
   return isIdle(status) ? { ...status, state: 'syncing' } : status

@@ -39,8 +39,8 @@ export class SyncDaemon implements Part {
   #isFirstUpdate = true
   readonly #id = randomUUID()
   /**
-   * Loopback server that replies to each connection with `#id` once the status files are up to
-   * date. Commands could not determine that from a file or a process id.
+   * Loopback server that replies to each connection with the daemon's id once the status files are
+   * up to date. Commands can't tell from a file or a process id whether they are.
    */
   readonly #server = createServer((socket) => {
     socket.on('error', () => {})

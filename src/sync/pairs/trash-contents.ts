@@ -24,7 +24,7 @@ export interface TrashedFile {
   path: string
   /** Current path of the file, in the trash or among the rescued files. */
   place: string
-  /** Name of its folder in the trash, such as `2026-12-26T1405Z`. */
+  /** Name of the trash subfolder that contains the file, such as `2026-12-26T1405Z`. */
   version: string
   /**
    * The minute in which the file was trashed, in milliseconds since the epoch. NaN if its folder's
@@ -119,11 +119,11 @@ export class TrashContents {
   }
 
   /**
-   * Hashes the files, and returns those whose content the drive is not known to have received:
-   * files that have no receipt, have changed since their receipt, or were trashed before the drive
-   * was restored.
+   * Finds the trashed files whose content the drive is not known to have received. These are files
+   * that have no receipt, have changed since their receipt, or were trashed before the drive was
+   * restored. Each file with a receipt is hashed.
    *
-   * @returns those files, or undefined while the drive has unreadable data
+   * @returns the matching files, or undefined while the drive has unreadable data
    * @throws if the drive does not respond
    */
   async unsent(
@@ -155,8 +155,8 @@ export class TrashContents {
   }
 
   /**
-   * Deletes the given files unless they have changed since they were listed, and returns those that
-   * were deleted.
+   * Deletes the given files, except any that have changed since they were listed. Returns the
+   * deleted files.
    */
   delete(files: readonly TrashedFile[]): TrashedFile[] {
     const disk = this.#disk

@@ -34,8 +34,8 @@ interface Folder extends Amount {
   /** Number of files in this folder that have a newer version in the trash. */
   earlier: number
   /**
-   * Receipts that have not been taken yet, keyed by path, oldest first. They are loaded only once
-   * `take` reaches this folder.
+   * The folder's remaining receipts, keyed by path, oldest first. They are not loaded until `take`
+   * reaches this folder.
    */
   left?: Map<string, TrashReceipt>
 }
@@ -121,21 +121,22 @@ export class TrashReceipts {
     return this.#tally.folders.size
   }
 
-  /** Total size, in bytes, of the files with receipts. */
+  /** Total size, in bytes, of the trashed files that have receipts. */
   get sizeBytes(): number {
     return this.#tally.sizeBytes
   }
 
   /**
-   * Upper bound of the disk space, in bytes, that the files with receipts use, including overhead.
+   * Upper bound on the disk space, in bytes, used by trashed files that have receipts, including
+   * overhead.
    */
   get bytes(): number {
     return takenBytes(this.#tally)
   }
 
   /**
-   * Returns the maximum disk space, in bytes, that files with receipts use in the selected trash
-   * folders.
+   * Returns an upper bound on the disk space, in bytes, used by files with receipts in the selected
+   * trash folders.
    */
   bytesIn(isWanted: (name: string) => boolean): number {
     return [...this.#tally.folders].reduce(
@@ -155,8 +156,8 @@ export class TrashReceipts {
   }
 
   /**
-   * Recomputes the totals from all receipts, and deletes the receipt files of folders whose files
-   * are all gone.
+   * Recomputes the totals from all receipts, and deletes the receipt files of trash folders that
+   * are now empty.
    */
   async count({ signal }: AbortOptions): Promise<void> {
     const disk = this.#disk

@@ -42,7 +42,7 @@ export function isTransfer({ type }: SyncAction): boolean {
   return type === 'create' || type === 'update' || type === 'repair'
 }
 
-/** A change that affects only the tree, and no files. */
+/** A change to the sync tree that does not touch any files. */
 export type Correction =
   /** Merges a local item and a remote item that have the same path into one item. */
   | { type: 'join'; local: SyncItem; remote: SyncItem }
@@ -76,8 +76,8 @@ export function correct(tree: SyncTree, correction: Correction): void {
 }
 
 /**
- * Merges a local-only item and a remote-only item. At most one of them has a base, and that one is
- * kept.
+ * Merges a local-only item and a remote-only item. At most one of them has a base, in which case
+ * that item survives.
  */
 function join(tree: SyncTree, local: SyncItem, remote: SyncItem): void {
   const [from, to, side] = remote.base

@@ -5,7 +5,8 @@
 import type { EarlierState, SyncEntry, SyncItem } from './entry.js'
 
 /**
- * Maximum number of earlier states kept per file. Each state takes about 30 bytes in the database.
+ * Maximum number of earlier states that are remembered per file. Each takes about 30 bytes in the
+ * database.
  */
 const STATES_MAX = 16
 const HASH_CHARS = 8

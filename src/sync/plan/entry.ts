@@ -66,7 +66,7 @@ class Entry implements SyncEntry {
   }
 }
 
-/** Creates an entry with the given values, which uses less memory than an object literal. */
+/** Creates an entry with the given values. It uses less memory than an object literal. */
 export function newEntry(values: SyncEntry): SyncEntry {
   return new Entry(values)
 }
@@ -158,7 +158,7 @@ export class SyncItem {
     this.inode = this.version = this.diskMtimeMs = this.ctimeMs = this.checksum = 0
   }
 
-  /** Previous bases of a file, oldest first. */
+  /** The file's previously synced states, oldest first. */
   get earlier(): readonly EarlierState[] | undefined {
     return this.earlierJson === undefined ? undefined : JSON.parse(this.earlierJson)
   }

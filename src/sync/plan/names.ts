@@ -16,14 +16,14 @@ const INTERIM_HEADS = /(?<=^|\/)\.dps-moving-[^./]+\.(?!\.{0,2}(?:\/|$))/g
 const EXTENSION = /(?<=.)\.[^. ]{1,16}$/s
 
 /**
- * Checks whether a name is that of a conflict copy, such as
+ * Checks whether a name belongs to a conflict copy, such as
  * `plan (conflict, laptop, 2026-12-26).txt`.
  */
 export function isConflictName(name: string): boolean {
   return parseConflictName(name) !== undefined
 }
 
-/** Checks whether a name is that of a conflict copy created by the given device. */
+/** Checks whether a name belongs to a conflict copy created by the given device. */
 export function isCopyBy(device: string, name: string): boolean {
   return parseConflictName(name)?.device === deviceInName(device)
 }
@@ -84,7 +84,9 @@ export function withoutInterimNames(path: string): string {
   return path.replace(INTERIM_HEADS, '')
 }
 
-/** Checks whether a name is an interim name of any pair. */
+/**
+ * Checks whether a name is a temporary name that any sync pair has given to an item during a move.
+ */
 export function isInterimName(name: string): boolean {
   return name.startsWith(INTERIM)
 }

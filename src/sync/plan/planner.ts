@@ -55,9 +55,9 @@ import {
 import type { SyncTree } from './tree.js'
 
 /**
- * Maximum number of files per class whose content or attributes one plan changes. The rest wait for
- * a later plan. A class groups files with the same action type, the same side and a similar size,
- * so that a small change never waits behind many large ones.
+ * Maximum number of files per action class that one plan transfers or updates. The rest wait for a
+ * later plan. An action class groups files with the same action type, the same side and a similar
+ * size, so that a small change never waits behind many large ones.
  */
 const CLASS_FILES_MAX = 10_000
 /**
@@ -80,13 +80,13 @@ export interface PlanRules {
    */
   sharedIndex?: number | undefined
   /**
-   * Checks whether the file at the source of a one-way pair is known to be its copy with data
-   * appended.
+   * Checks whether the source file of a one-way pair is known to differ from its copy only by
+   * appended data.
    */
   hasOnlyGrown(item: SyncItem): boolean
   /** Returns the device name and date to use in the names of conflict copies. */
   label(): { device: string; day: string }
-  /** Prefix of this pair's interim names. */
+  /** Prefix of the temporary names that this pair gives to items during moves. */
   interimPrefix: string
   /**
    * Checks whether a path is ignored or not selected. The caller has already established that its
@@ -189,11 +189,12 @@ export function planSync(tree: SyncTree, rules: PlanRules): SyncPlan {
 type Fate = 'removed' | 'kept' | 'asked' | 'pinned' | 'undecided'
 
 /**
- * Fates in order of precedence. A removed folder gets the first one that any of its children has.
+ * The possible outcomes for a removed folder, in order of precedence. The folder gets the first
+ * outcome that applies to any of its children.
  */
 const FATES_OF_FOLDERS: readonly Fate[] = ['kept', 'asked', 'undecided', 'pinned']
 
-/** An item that needs a name which another item currently has. */
+/** A name collision: `item` needs a name that `holder` currently has. */
 interface Blockage {
   item: SyncItem
   side: Side
@@ -225,7 +226,7 @@ class Planner {
   readonly #blockages: Blockage[] = []
   /** Items that have an action in this plan. */
   readonly #busy = new Set<SyncItem>()
-  /** Number of files with an action in each class. See {@link CLASS_FILES_MAX}. */
+  /** Number of planned actions in each action class. See {@link CLASS_FILES_MAX}. */
   readonly #classes = new Map<string, number>()
   /** True if an action has been deferred to a later plan. */
   #hasDeferred = false
@@ -356,8 +357,8 @@ class Planner {
   }
 
   /**
-   * Checks whether the item is awaiting confirmation, or is a removed folder that contains such
-   * items or is next to them.
+   * Checks whether the item is awaiting the user's confirmation. Also true for a removed folder
+   * that contains, or is next to, items that are.
    */
   #isAsked(item: SyncItem, side: Side): boolean {
     if (this.#rules.isAsked === undefined) return false
@@ -367,7 +368,7 @@ class Planner {
     return fate === 'asked' || (fate !== 'kept' && this.#isAsked(item[side]!.parent, side))
   }
 
-  /** Returns the cached fate of an item that has a base and exists only on `side`. */
+  /** Returns the cached outcome for a previously synced item that now exists only on `side`. */
   #fate(item: SyncItem, side: Side): Fate {
     let fate = this.#fates.get(item)
     if (fate === undefined) {
@@ -406,7 +407,7 @@ class Planner {
   }
 
   /**
-   * Returns the fate that a child contributes to its folder, which was removed on the other side.
+   * Returns how a child affects the outcome for its folder, which was removed on the other side.
    */
   #fateInRemoved(child: SyncItem, side: Side): Fate {
     const { parent, name } = child[side]!
@@ -432,8 +433,8 @@ class Planner {
   }
 
   /**
-   * Counts a file that will be replaced after its move as a loss right away, so that a question
-   * holds back both steps.
+   * If a moved file will also be replaced, counts the replacement right away, so that a
+   * confirmation request holds back both steps.
    */
   #noteReplacement(item: SyncItem): void {
     const { writable, keepsRemoved } = this.#rules
@@ -793,7 +794,8 @@ class Planner {
   }
 
   /**
-   * Defers an action to a later plan if its class is full.
+   * Defers an action to a later plan if its action class has reached `CLASS_FILES_MAX`.
+   *
    * @returns whether the action was deferred
    */
   #defers(action: SyncAction): boolean {

@@ -39,15 +39,17 @@ export class SyncTree {
    */
   readonly root = new SyncItem(0, true)
   /**
-   * Items whose three states differ, or whose content the cluster has lost. Only these items need
-   * planning.
+   * Items whose base, local and remote states differ, or whose content the cluster has lost. Only
+   * these items need planning.
    */
   readonly unsettled = new Set<SyncItem>()
-  /** Items that have changed since the tree's owner last cleared this set. */
+  /**
+   * Items that have changed since the tree was last saved. The owner of the tree clears this set.
+   */
   readonly unsaved = new Set<SyncItem>()
   /** Remote folders whose current version has not been listed yet. */
   readonly unlisted = new Set<SyncItem>()
-  /** Items whose name is that of a conflict copy. */
+  /** Items that are named like a conflict copy. */
   readonly conflicts = new Set<SyncItem>()
   /**
    * Local folders that are unreadable or contain skipped names. Some of them may no longer exist.
@@ -61,13 +63,13 @@ export class SyncTree {
   /** Files whose current version the cluster has lost. This set is not persisted. */
   readonly lost = new Set<SyncItem>()
   /**
-   * Losses for which confirmation was requested. An item is removed from this map when it is
-   * settled or the content of its base changes.
+   * Removals and replacements for which the user's confirmation was requested. An entry is dropped
+   * when its item is back in sync or the content of its base changes.
    */
   readonly asked = new Map<SyncItem, AskedLoss>()
-  /** Number of files and symlinks that have a base. */
+  /** Number of files and symlinks that have been synced, and therefore have a base. */
   files = 0
-  /** Number of items that are in at least one of the three trees. */
+  /** Number of items that exist in the base, local or remote tree. */
   size = 0
   nextKey = 1
   /**
@@ -85,7 +87,7 @@ export class SyncTree {
     return new SyncItem(this.nextKey++, isFolder)
   }
 
-  /** Checks whether an item exists on the given side. The root always does. */
+  /** Checks whether an item exists on the given side. Always true for the root. */
   has(item: SyncItem, side: Side): boolean {
     return item === this.root || item[side] !== undefined
   }
@@ -308,7 +310,7 @@ export class SyncTree {
   }
 }
 
-/** Checks whether the item is in any of the three trees. */
+/** Checks whether the item exists in the base, local or remote tree. */
 export function isKnown({ base, local, remote }: SyncItem): boolean {
   return base !== undefined || local !== undefined || remote !== undefined
 }

@@ -20,8 +20,8 @@ const FIELDS = z.object({
    */
   holds: z.array(z.string().check(z.regex(/^[0-9a-f]{64}$/))),
   /**
-   * The names of the objects that the vault had when the catalog was written. For data packs, only
-   * a sample is included.
+   * The names of the objects that were in the vault when the catalog was written. For data packs,
+   * only a sample is included.
    */
   objects: TEXTS,
   /** The names of packs that the cluster may delete at any moment. */

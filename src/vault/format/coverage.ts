@@ -34,7 +34,7 @@ type Coverage = readonly [Fate, ...Fate[]]
 type Fate = 'sealed' | 'snapshot' | 'derived' | keyof typeof NOT_IN_A_VAULT
 
 /**
- * The coverage of each kind of record in `PREFIX`, and of each individual record under
+ * How a rebuild treats each kind of record in `PREFIX`, and each individual record under
  * `PREFIX.meta`.
  */
 export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string}`, Coverage> = {

@@ -28,8 +28,8 @@ export const TRAILER_BYTES = MARK.length + KEY_ID_BYTES + SALT_BYTES
  */
 export const HEADER_BYTES = TRAILER_BYTES + 4
 /**
- * Number of parts to encrypt and hash before yielding to the event loop. They take about two
- * milliseconds.
+ * Number of 64 KiB parts to encrypt and hash before yielding to the event loop. This takes about
+ * two milliseconds.
  */
 const TURN_PARTS = 16
 
@@ -55,8 +55,8 @@ export function objectName(folder: VaultFolder, sha256: string): string {
 }
 
 /**
- * Returns the SHA-256 hash, in hex, that is part of an object's name. An intact object has this
- * hash.
+ * Extracts the SHA-256 hash, in hex, from an object's name. The data of an intact object matches
+ * this hash.
  */
 export function hashInName(name: string): string {
   return name.slice(-64)
@@ -159,7 +159,8 @@ export function sealedBytes({ parts }: Pick<ObjectEnvelope, 'parts'>): number {
 }
 
 /**
- * Checks whether an encrypted object can have this size. This detects nearly all truncated objects.
+ * Checks whether a size is valid for an encrypted object. This detects nearly all truncated
+ * objects.
  */
 export function isObjectSize(sizeBytes: number): boolean {
   return sizeBytes > TRAILER_BYTES && (sizeBytes - TRAILER_BYTES) % SEALED_PART_BYTES === 0

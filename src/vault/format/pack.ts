@@ -54,7 +54,7 @@ export const TABLE_TAGS_BYTES = 2 * TAG_BYTES
 export const PACK_HEAD_LEVEL = 2
 /**
  * Maximum decoded size of a table or a frame, in bytes. It limits the memory that a forged pack can
- * consume. Only a snapshot that lists millions of missing files comes close to it.
+ * consume. Only a snapshot that lists millions of missing files comes close to this limit.
  */
 export const DECODED_BYTES_MAX = 256 * 2 ** 20
 

@@ -23,7 +23,7 @@ export interface SealedRun {
 export type OpenedRun = (Uint8Array | undefined)[]
 
 /**
- * Number of parts to decrypt or hash before yielding to the event loop. They take about a
+ * Number of 64 KiB parts to decrypt or hash before yielding to the event loop. This takes about a
  * millisecond.
  */
 const TURN_PARTS = 16

@@ -37,8 +37,8 @@ const FIELDS = z.object({
    */
   missing: z.array(z.string()),
   /**
-   * Settings that are not part of the sealed state. With these and the following fields, a rebuilt
-   * cluster has the same retention, locking and upload behavior as before.
+   * Settings that are not part of the sealed state. Together with the following fields, they give a
+   * rebuilt cluster the same retention, locking and upload behavior as the original.
    */
   rules: z.object({
     retention: z.object({
@@ -70,8 +70,8 @@ export interface VaultSnapshot extends SnapshotFields {
   /** The history block that sealed the snapshot's state. */
   block: Block
   /**
-   * The upload time according to the store's clock. Unlike the block's timestamp, no member can
-   * choose it.
+   * The upload time according to the store's clock. Unlike the block's timestamp, it can't be
+   * forged by a member.
    */
   storedAtMs: number
 }

@@ -29,8 +29,8 @@ export async function recipientOfNew(words: string): Promise<string> {
 }
 
 /**
- * Chooses the words that the user must repeat to show that they wrote them down: one at random from
- * each third. Returns their zero-based positions.
+ * Chooses the recovery words that the user must enter to confirm that they were written down: one
+ * random word from each third of the list. Returns their zero-based positions.
  */
 export function askedPositions(words: readonly string[]): number[] {
   const share = words.length / ASKED_WORDS

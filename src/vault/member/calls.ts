@@ -25,8 +25,8 @@ const INIT = {
   maxInFlightPerPeer: 32,
 }
 /**
- * Timeout for reads. It is long because a new writer may first have to read the tables of all
- * packs.
+ * Timeout for a read request to a vault's writer. It is long because a new writer may first have to
+ * read the tables of all packs.
  */
 const READ_TIMEOUT_MS = 5 * MINUTE_MS
 const ACTIVITY_TIMEOUT_MS = 2_000

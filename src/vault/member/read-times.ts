@@ -40,7 +40,7 @@ export interface ReadTimesComponents {
 /** How long reads are collected before they are recorded in a single command. */
 const GATHER_MS = 250
 /**
- * Maximum number of reads that wait to be recorded, for example while there is no quorum.
+ * Maximum number of reads that can be queued for recording, for example while there is no quorum.
  * Additional reads are dropped. Their files may then move to cold storage too early, which only
  * makes them slower to read.
  */
@@ -51,8 +51,8 @@ const NOTED_MS_MIN = 1_000
 const OLDEST_EVERY_MS = 10_000
 
 /**
- * Collects the reads on this node, and records them in batches as last-use times in the replicated
- * state.
+ * Collects the file reads on this node, and records them in batches as last-use times in the
+ * replicated state.
  */
 export class ReadTimes extends WorkerPart implements Part {
   readonly serviceId = 'read-times'

@@ -75,8 +75,8 @@ async function until<T>(
 }
 
 /**
- * Checks whether the vault has both packs that this cluster can't open and a key that this cluster
- * doesn't know.
+ * Checks whether a missing blob may be encrypted with another cluster's key. This is the case if
+ * the vault contains both unreadable packs and a key that this cluster doesn't know.
  */
 async function mayNeedOtherKey(
   { tableless, store }: Repository,
@@ -129,7 +129,10 @@ export class VaultReads {
     const { metadata } = this.#components
     let peers: ContentSession | undefined
     let isClosed = false
-    /** True once the peers have failed, so that later blocks don't wait for them again. */
+    /**
+     * True once a fetch from the peers has failed, so that later blocks don't wait for the peers
+     * again.
+     */
     let prefersVaults = false
     let hasColdBlocks = false
     const withPeers = () => {
@@ -197,7 +200,7 @@ export class VaultReads {
     return this.#copiesNear(view, fileId) > 0 && holdersOf(view, fileId).some(isConnected)
   }
 
-  /** Counts the copies of a file on this node and on the nodes that it is connected to. */
+  /** Counts the copies of a file on this node and its connected peers. */
   #copiesNear(view: View, fileId: FileId): number {
     const { peerId: self, isConnected } = this.#components
     return copiesCount(view, fileId, (peerId) => peerId === self || isConnected(peerId))

@@ -27,8 +27,8 @@ export interface ScheduleFacts {
 }
 
 /**
- * Checks whether a task needs write ownership of the vault, because it either writes to it or
- * relies on no other cluster doing so.
+ * Checks whether a task needs write ownership of the vault, because it either writes to the vault
+ * or assumes that no other cluster does.
  */
 export function isWriting(task: VaultTask): boolean {
   return task !== 'recall' && task !== 'check'

@@ -139,14 +139,14 @@ const DEFAULTS: VaultSettings = {
   isReadOnly: false,
 }
 /**
- * Maximum Object Lock duration. Locks are renewed automatically, so a longer one adds no
- * protection, and a lock that a typo made too long can't be shortened.
+ * Maximum Object Lock duration. Locks are renewed automatically, so a longer duration adds no
+ * protection. The limit also guards against typos, because a lock can't be shortened.
  */
 const LOCK_MS_MAX = 366 * DAY_MS
 const LIMIT_BYTES_MIN = 1024
 /**
- * Maximum length of a vault's settings as JSON. They are limited because all vaults share one
- * record in the replicated state.
+ * Maximum length, in characters, of a vault's settings as JSON. It is limited because all vaults
+ * share one record in the replicated state.
  */
 const SETTINGS_CHARS_MAX = 16 * 1024
 
@@ -382,8 +382,9 @@ export class VaultSetup {
   }
 
   /**
-   * Checks that the nodes have enough free space for the files that return when a vault stops being
-   * the overflow. An unhealthy vault always passes, so that it can be replaced by another one.
+   * Checks that the nodes have enough free space for the files that must be recalled when a vault
+   * stops being the overflow. The check is skipped for an unhealthy vault, so that it can be
+   * replaced.
    *
    * @throws RESOURCE_EXHAUSTED if the files don't fit
    */
@@ -423,8 +424,8 @@ export class VaultSetup {
   }
 
   /**
-   * Makes this cluster the owner of an existing vault. The previous owner stops writing when it
-   * sees the new key that this adds.
+   * Makes this cluster the owner of an existing vault by adding a new key to it. The previous owner
+   * stops writing when it sees that key.
    *
    * @param options.force takes over even if the newest snapshot is not part of this cluster's
    *   history, or if the copy at a new location is incomplete
@@ -769,7 +770,7 @@ async function checkIsApart(folder: string, dataDir: string): Promise<void> {
 }
 
 /**
- * Rejects a location inside the cluster's own bucket or mount, because such a vault would back
+ * Rejects a location inside the cluster's own bucket or mount, because a vault there would back
  * itself up endlessly.
  */
 function checkIsOutside(view: View, location: string, { name }: NewObject): void {

@@ -27,7 +27,7 @@ import { folderOfNestedVault } from '../tasks/nested-vaults.js'
 import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
 
-/** How long sealed changes may wait to be backed up before an alert is raised. */
+/** Maximum time that a sealed change may go without being backed up before an alert is raised. */
 const BEHIND_MS = DAY_MS
 const CHECK_GRACE_MS = 5 * DAY_MS
 
@@ -221,8 +221,8 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
 }
 
 /**
- * Returns a sentence that explains why a vault is not a good backup of all files, or an empty
- * string if it is one. Alerts and excluded folders are not considered.
+ * Returns a sentence that explains why a vault is not a full backup of the drive, or an empty
+ * string if there is no such reason. Alerts and excluded folders are not considered.
  */
 export function shortcomingOf(view: Getter, { name, settings, state }: VaultRecord): string {
   const reason =

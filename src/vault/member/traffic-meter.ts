@@ -14,8 +14,8 @@ import {
 import type { Log } from '../../observability/index.js'
 
 /**
- * How long traffic is accumulated before it is saved in a single command. A crash loses the unsaved
- * counts.
+ * Time for which traffic counts are accumulated before they are saved in a single command. A crash
+ * loses the unsaved counts.
  */
 const GATHER_MS = MINUTE_MS
 /** Timeout for saving the counts at shutdown, so that a node without a quorum can still stop. */

@@ -6,11 +6,14 @@ import { type AbortOptions, type MonotonicClock, raceSignal } from '../../base/i
 import type { VaultTask } from '../tasks/report.js'
 
 /**
- * How long a task keeps its turn while other tasks are waiting. Each switch costs a few requests
- * and small packs.
+ * How long a task keeps exclusive access to the vault while other tasks are waiting. Each switch
+ * costs a few requests and small packs.
  */
 const TURN_MS = 30_000
-/** How long a task keeps its turn if the user or a blocked write is waiting for another task. */
+/**
+ * How long a task keeps exclusive access to the vault if the user or a blocked write is waiting for
+ * another task.
+ */
 const SHORT_TURN_MS = 5_000
 
 export interface Contender {
@@ -23,14 +26,14 @@ export interface Contender {
   readonly makesRoom: boolean
   /**
    * True while the task relies on objects that no snapshot or catalog protects yet. A prune can't
-   * get the turn during that time.
+   * run during that time.
    */
   needsObjects: boolean
 }
 
 /**
- * A cooperative scheduler that gives the tasks of one vault exclusive turns. It is first come,
- * first served, except that a task that frees disk space goes first.
+ * A cooperative scheduler that gives the tasks of one vault exclusive access in turns. Tasks run in
+ * order of arrival, except that a task that frees disk space goes first.
  */
 export class Turns<T extends Contender> {
   readonly #clock: MonotonicClock
@@ -45,14 +48,15 @@ export class Turns<T extends Contender> {
     this.#clock = clock
   }
 
-  /** The task that currently has the turn, if any. */
+  /** The task that currently has exclusive access to the vault, if any. */
   get holder(): T | undefined {
     return this.#holder
   }
 
   /**
-   * Waits for the contender's next turn, first releasing the current one if it has it. The caller
-   * must eventually call {@link leave}, even after a failure.
+   * Waits until the task gets exclusive access to the vault. If it already has access, it first
+   * yields to the waiting tasks. The caller must eventually call {@link leave}, even after a
+   * failure.
    */
   take(contender: T, { signal }: AbortOptions): Promise<void> {
     const granted = new Promise<void>((grant) => this.#waiting.set(contender, grant))
@@ -60,7 +64,7 @@ export class Turns<T extends Contender> {
     return raceSignal(granted, signal)
   }
 
-  /** Removes a contender from the scheduler. If it had the turn, the next waiting task gets it. */
+  /** Removes a task from the scheduler. If it was running, the next waiting task is started. */
   leave(contender: T): void {
     this.#waiting.delete(contender)
     this.#begun.delete(contender)
@@ -68,8 +72,8 @@ export class Turns<T extends Contender> {
   }
 
   /**
-   * Checks whether the current task has used up its time, and another task could run if it paused
-   * or ended.
+   * Checks whether the running task should yield: its time slice has expired, and another task
+   * could run if it paused or ended.
    */
   isUp(how: 'pause' | 'end'): boolean {
     if (this.#waiting.size === 0) return false

@@ -77,8 +77,8 @@ export interface VaultInfo {
 const LOOK_MS = 2_000
 
 /**
- * The node's vault service. It keeps the local writers in line with the replicated state, and
- * routes each request to the member that writes the vault.
+ * The node's vault service. It starts and stops the local writers according to the replicated
+ * state, and routes each request to the member that is the vault's writer.
  */
 export class Vaults implements Part {
   readonly serviceId = 'vaults'
@@ -110,7 +110,7 @@ export class Vaults implements Part {
     )
   }
 
-  /** Starts watching the replicated state for vaults that this node must write. */
+  /** Starts watching the replicated state for vaults whose writer is this node. */
   async start(): Promise<void> {
     this.#worker.start()
   }
@@ -270,9 +270,9 @@ export class Vaults implements Part {
   }
 
   /**
-   * Checks whether a vault needs a new writer. A vault in a folder can't change its node. A new
-   * writer must first index all packs, so a writer that is only suspected to be offline is replaced
-   * only if the disks are filling up.
+   * Checks whether a vault needs a new writer. Always false for a vault in a folder, which is tied
+   * to its node. A new writer must first index all packs, so a writer that is merely suspected to
+   * be offline is replaced only if the disks are filling up.
    */
   #needsWriter(view: Getter, { settings, writer }: VaultRecord): boolean {
     const { state = 'removed' } = readNode(view, writer) ?? {}

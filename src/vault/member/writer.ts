@@ -78,7 +78,7 @@ interface Job extends TaskOptions, Contender {
   ending: AbortController
   /** A message that explains why the job is waiting for the store. Empty if it is not waiting. */
   notice: string
-  /** The job's fencing token. It is set only while the job has the turn. */
+  /** The job's fencing token. It is set only while the job has exclusive access to the vault. */
   token?: number | undefined
   turn?: VaultTurn
 }
@@ -98,7 +98,7 @@ const RETRY_MS_MAX = 15 * MINUTE_MS
 const AWAY_RETRY_MS_MAX = 10_000
 /**
  * Maximum retry delay for a task that left some files unprocessed. It is long because each attempt
- * reads a lot, and most of those files stay lost.
+ * reads a lot of data, and most of those files are permanently lost.
  */
 const UNDONE_MS_MAX = 6 * HOUR_MS
 /** Maximum fraction of its time that a node spends scanning content records. */
@@ -107,8 +107,8 @@ const SCAN_SHARE = 0.02
 const REPEATS_MAX = 6
 const MESSAGE_CHARS_MAX = 1000
 /**
- * Free memory that is required to start a scheduled task. The task needs about half of it, and the
- * other half keeps the program's code in the page cache.
+ * Free memory, in bytes, that is required to start a scheduled task. The task needs about half of
+ * it, and the other half keeps the program's code in the page cache.
  */
 const TASK_MEMORY_BYTES = 100e6
 /**
@@ -148,7 +148,7 @@ export class VaultWriter {
   >()
   /** The monotonic time since which each due task has been waiting for memory. */
   readonly #memoryWaits = new Map<VaultTask, number>()
-  /** The fencing token of this writer's last turn. */
+  /** The fencing token that this writer claimed most recently. */
   #token = -1
   /** The error of a failed scheduled task, kept until the worker loop rethrows it. */
   #failure: unknown
@@ -193,7 +193,7 @@ export class VaultWriter {
     await Promise.allSettled(this.#jobs.values())
   }
 
-  /** The progress of the task that currently has the turn, or undefined if the writer is idle. */
+  /** The progress of the running task, or undefined if the writer is idle. */
   get activity(): VaultActivity | undefined {
     if (this.#turns.holder === undefined) return undefined
     const { task, turn, notice } = this.#turns.holder
@@ -209,8 +209,8 @@ export class VaultWriter {
   }
 
   /**
-   * Reacts to the latest vault record. It aborts the running task if its fencing token is stale,
-   * and clears the retry backoffs if the settings have changed.
+   * Applies an updated vault record: aborts the running task if its fencing token is stale, and
+   * resets the retry backoffs if the settings have changed.
    */
   follow(vault: VaultRecord): void {
     const settings = JSON.stringify(vault.settings)
@@ -317,8 +317,8 @@ export class VaultWriter {
   }
 
   /**
-   * Counts the files that no member has. The scan runs only while some files are unreadable, and
-   * backs off while it finds nothing new.
+   * Counts the lost files, which are not stored on any member. The scan runs only while some files
+   * are unreadable, and backs off while it finds nothing new.
    */
   async #scanLost(view: View, options: AbortOptions): Promise<void> {
     const { clock, reportedLost } = this.#components
@@ -353,8 +353,8 @@ export class VaultWriter {
   }
 
   /**
-   * Returns a fingerprint of a task's pending work. It changes when the task has something to do
-   * other than the files that it couldn't process last time.
+   * Returns a fingerprint of a task's pending work. It changes when the task has new work, beyond
+   * the files that it couldn't process last time.
    */
   #causeOf(task: VaultTask, view: View): string {
     const { settings, state } = vaultNamed(view, this.#name)

@@ -26,7 +26,8 @@ export interface Inventory {
   readonly catalogs: readonly CatalogFact[]
   readonly unreadable: readonly UnreadableObject[]
   /**
-   * Set if the store is missing snapshots that this cluster created. The text describes which ones.
+   * A description of the snapshots that this cluster created but the store no longer has. Undefined
+   * if none are missing.
    */
   readonly rollback?: string | undefined
   /**
@@ -50,8 +51,8 @@ export interface SnapshotFact {
   /** True if no file was missing when the snapshot was taken. */
   readonly isComplete: boolean
   /**
-   * False if the snapshot belongs to a branch of the history that this cluster has left through a
-   * rollback or a rebuild.
+   * True if the snapshot belongs to this cluster's current history. False if it belongs to a branch
+   * that the cluster has left through a rollback or a rebuild.
    */
   readonly isOwn: boolean
   /**
@@ -68,8 +69,8 @@ export interface SnapshotFact {
 export interface CatalogFact {
   readonly name: string
   /**
-   * True if a later catalog supersedes this one, or if it neither holds any file nor announces the
-   * deletion of an existing pack.
+   * True if a later catalog supersedes this one, or if it protects no files and announces no
+   * deletions of existing packs.
    */
   readonly isObsolete: boolean
 }
@@ -100,8 +101,8 @@ export interface PackUsage {
    */
   readonly roots: ReadonlySet<string>
   /**
-   * False if a page or manifest could not be read. In that case, a pack may be needed even if none
-   * of its blobs is marked as needed.
+   * True if all pages and manifests could be read. Otherwise, a pack may be needed even if none of
+   * its blobs is marked as needed.
    */
   readonly isExhaustive: boolean
   /** The paths of the files that a traversed root lists, but that the vault can't restore. */
@@ -119,11 +120,14 @@ export interface PackUsage {
 
 /** A summary of the cold files that the catalogs of other clusters protect from deletion. */
 export interface HoldFacts {
-  /** The number of held files that this cluster doesn't have. */
+  /**
+   * The number of cold files that other clusters' catalogs protect and that this cluster doesn't
+   * have.
+   */
   readonly files: number
-  /** True if this cluster has purged any of the held files. */
+  /** True if this cluster has purged any of the protected files. */
   readonly hasPurged: boolean
-  /** False if a hold list is missing or corrupt. */
+  /** True if all hold lists could be read, and false if one is missing or corrupt. */
   readonly isKnown: boolean
 }
 
@@ -135,13 +139,16 @@ export interface PackFact {
    */
   readonly table: PackTableFact | undefined
   /**
-   * The number of blobs in the pack that some root needs. If a blob has surplus copies, only
-   * verified copies count.
+   * The number of blobs in the pack that are needed by at least one root. If a blob has surplus
+   * copies, only verified copies count.
    */
   readonly neededBlobs: number
   /** The approximate stored size of the needed blobs, in bytes. */
   readonly neededBytes: number
-  /** False if the pack is corrupt, or if a delayed request may still delete it. */
+  /**
+   * Whether the pack can be relied on. False if it is corrupt, or if a delayed request may still
+   * delete it.
+   */
   readonly isReliable: boolean
   /**
    * True if the pack may contain a needed blob that has no readable copy. Either its table lists
@@ -149,13 +156,12 @@ export interface PackFact {
    */
   readonly isDoubtful: boolean
   /**
-   * True if the pack is reliable and contains part of a cold file that a remaining foreign catalog
-   * holds.
+   * True if the pack is reliable and contains part of a cold file that is protected by a foreign
+   * catalog which is not being dropped.
    */
   readonly isHeld: boolean
   /**
-   * True if the pack was uploaded after the newest snapshot and a backup is still pending, which
-   * may reuse it.
+   * True if a pending backup may reuse the pack, because it was uploaded after the newest snapshot.
    */
   readonly isOfUnfinishedBackup: boolean
 }
@@ -172,15 +178,15 @@ export interface PackTableFact {
 }
 
 /**
- * Files that exist only in certain snapshots or catalogs, and in neither the drive nor any
- * remaining snapshot.
+ * Files that would be lost by dropping certain snapshots or catalogs, because they are in neither
+ * the drive nor any remaining snapshot.
  */
 export interface OrphanedFiles {
   readonly count: number
   /** The first hundred paths, sorted. */
   readonly paths: readonly string[]
   /**
-   * The number of cold files and segments that only a catalog holds. Their paths are unknown,
+   * The number of cold files and segments that appear only in a catalog. Their paths are unknown,
    * because no snapshot lists them.
    */
   readonly nameless: number

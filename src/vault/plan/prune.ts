@@ -31,9 +31,12 @@ import type {
 const SMALL_PACKS_MAX = 100
 /** Size below which a pack counts as small. It is one eighth of a full pack. */
 const SMALL_PACK_BYTES = 2 * 2 ** 20
-/** Number of tree packs of similar size at which the offloading task merges them. */
+/** Number of similarly sized tree packs at which the offloading task starts merging them. */
 const MERGED_TREE_PACKS = 192
-/** Limits on the total size and the number of the tree packs that are merged at once. */
+/**
+ * Maximum total size, in bytes, of the tree packs in one merge. `MERGED_PACKS_MAX` limits their
+ * number.
+ */
 const MERGED_BYTES_MAX = 64 * 2 ** 20
 const MERGED_PACKS_MAX = 500
 
@@ -67,8 +70,8 @@ export interface DropStep {
 }
 
 /**
- * A plan step that deletes a pack with no readable blob that any root needs. The reason `corrupt`
- * means that the user is giving up its unreadable blobs.
+ * A plan step that deletes a pack because none of its readable blobs is needed. The reason
+ * `corrupt` means that the user is giving up its unreadable blobs.
  */
 export interface DeleteStep {
   readonly name: string
@@ -91,7 +94,7 @@ export interface RepackStep {
 }
 
 /**
- * Something that would be lost by carrying out a plan. A plan runs only after the user has
+ * Data that would be lost by carrying out a prune plan. A plan runs only after the user has
  * confirmed its exact list of losses.
  */
 export type Loss =
@@ -249,8 +252,8 @@ export function expiredSnapshots(
 }
 
 /**
- * Yields the losses that result from the user's options, other than those that `doubtsAbout`
- * reports.
+ * Yields the losses that the user's prune options would cause, except for the losses that
+ * `doubtsAbout` reports.
  */
 function* lossesOf(
   { snapshots, usage, orphans }: PruneFacts,

@@ -9,7 +9,7 @@
  */
 
 export interface QueueFacts {
-  /** The oldest batch in the queue. It is empty if the queue is empty. */
+  /** The oldest batch of retired objects, or an empty array if the queue is empty. */
   readonly batch: readonly QueuedObject[]
   /**
    * Whether the vault is complete without the queued objects.
@@ -20,7 +20,7 @@ export interface QueueFacts {
    * - `held-loss`: only cold files of other clusters or other vaults are missing.
    */
   readonly review: 'whole' | 'unknown' | 'own-loss' | 'held-loss'
-  /** False if the task listed only some of the packs, and so may have missed the loss of one. */
+  /** True if the task listed all packs. Otherwise it may have missed the loss of a pack. */
   readonly hasListedAllPacks: boolean
   /** True if Object Lock has already blocked one of this task's deletions. */
   readonly isLocked: boolean
@@ -29,9 +29,12 @@ export interface QueueFacts {
 export interface QueuedObject {
   readonly name: string
   readonly kind: 'pack' | 'snapshot' | 'catalog'
-  /** False if the running task retired the object itself, and so has just read its replacements. */
+  /**
+   * True if an earlier task retired the object. False if the running task retired it, and has
+   * therefore just read its replacements.
+   */
   readonly hasWaited: boolean
-  /** False if the store no longer lists the object. */
+  /** Whether the store still lists the object. */
   readonly isStored: boolean
 }
 

@@ -15,7 +15,7 @@ export interface ReleaseFacts {
    * - `incomplete`: neither of the above.
    */
   readonly vaultCopy: 'read-back' | 'listed' | 'incomplete'
-  /** False if no member stores the file, for example after a rebuild. */
+  /** Whether any member stores the file. This is false after a rebuild, for example. */
   readonly hasHolders: boolean
   /**
    * True if the file was chosen because the disks are filling up, rather than because of its age.

@@ -34,8 +34,8 @@ export interface IndexedPack extends ObjectEnvelope {
   kind: PackKind
   blobs: number
   /**
-   * Set if the end of the pack is corrupt. Every full listing then reads its table again, and so
-   * detects the corruption again.
+   * True if the end of the pack is corrupt. Every full listing then rereads the pack's table, so
+   * that the corruption is detected again.
    */
   isSalvaged?: boolean
 }
@@ -54,7 +54,7 @@ interface Counters {
   storedBytes: number
 }
 
-/** The facts about a vault that this node keeps from one task to the next. */
+/** Information about a vault that this node persists between tasks. */
 export interface IndexNotes {
   /**
    * The name of the last snapshot that this node verified against the packs. It is cleared when a

@@ -14,9 +14,7 @@ const sizes = () => ({
   maxFileSize: 8 << 20,
   cacheSize: memoryFor('vaultIndex'),
 })
-/**
- * Number of row lookups to do before yielding to the event loop. They take about two milliseconds.
- */
+/** Number of row lookups before yielding to the event loop. This takes about two milliseconds. */
 export const TURN_LOOKUPS = 256
 
 /**
@@ -100,8 +98,8 @@ export class CheckedDb {
   }
 
   /**
-   * Deletes the rows whose keys start with `prefix`. An error is not thrown, but only recorded in
-   * {@link failure}.
+   * Deletes the rows whose keys start with `prefix`. Errors are recorded in {@link failure} instead
+   * of being thrown.
    */
   async clear(prefix: string): Promise<void> {
     await this.#db.clear(rangeOf(prefix)).catch((error) => this.#failed(error))

@@ -30,8 +30,8 @@ export interface VaultObjectsComponents {
   store: ObjectStore
   location: string
   /**
-   * Returns the names of objects that identify this vault. A location that has none of them is not
-   * this vault. The list is empty if no such object is known.
+   * Returns the names of objects that identify this vault. If none of them exists at a location,
+   * the vault is not there. The list is empty if no identifying objects are known.
    */
   landmarks(): Promise<readonly string[]>
   /**
@@ -63,14 +63,14 @@ const POINTER_BYTES = 64
 
 /**
  * Lists and uploads the objects of a vault, and distinguishes objects that are really gone from
- * those that the store is temporarily not showing.
+ * objects that the store temporarily fails to list.
  */
 export class VaultObjects {
   readonly store: ObjectStore
   /**
-   * The name of the last object that the store refused to send. Retired objects are ignored. So are
-   * catalogs, because a backup retires them without reading them; a refused catalog that is needed
-   * becomes a blind spot instead.
+   * The name of the last object that the store refused to return. Retired objects are ignored.
+   * Catalogs are also ignored, because a backup retires them without reading them. If a refused
+   * catalog is needed, it is recorded in {@link blindSpots} instead.
    */
   refused: string | undefined
   /**
@@ -130,7 +130,7 @@ export class VaultObjects {
   /**
    * Checks that every listing was complete and no object was withheld.
    *
-   * @throws READ_REFUSED if the vault may contain more than could be seen
+   * @throws READ_REFUSED if the vault may contain objects that could not be listed or read
    */
   checkAllSeen(): void {
     const [error] = this.blindSpots.values()
@@ -151,7 +151,7 @@ export class VaultObjects {
     for (const name of names) if (this.versionsOf(name).length === 0) this.#expected.add(name)
   }
 
-  /** True if some pack is expected, but has not appeared in any listing yet. */
+  /** True if any expected pack has not appeared in a listing yet. */
   protected get expectsPacks(): boolean {
     return [...this.#expected].some((name) => isObjectName('packs', name))
   }
@@ -216,9 +216,9 @@ export class VaultObjects {
   }
 
   /**
-   * Requests, by name, the objects that a listing omitted, and forgets those that are really gone.
+   * Looks up the objects that a listing omitted by name, and forgets the ones that are really gone.
    *
-   * @throws READ_REFUSED if the store does have one of them, or refuses to say
+   * @throws READ_REFUSED if one of the objects does exist, or if the store refuses the lookup
    */
   async #askFor(unlisted: readonly string[], options: AbortOptions): Promise<void> {
     await this.checkInPlace(options)
@@ -347,8 +347,8 @@ export class VaultObjects {
   }
 
   /**
-   * Points a folder's pointer at an object, so that every cluster finds the object even if listings
-   * omit it.
+   * Updates a folder's pointer to refer to an object, so that every cluster finds the object even
+   * if listings omit it.
    */
   async pointTo(folder: 'keys' | 'catalogs', name: string, options: AbortOptions): Promise<void> {
     const former = await this.#readPointer(folder, options)

@@ -71,8 +71,9 @@ export interface PackReaderComponents {
 }
 
 /**
- * Size from which a blob is treated as a chunk of a large file. Readers of such files do their own
- * read-ahead and know where they will stop, so their requests are merged instead of being extended.
+ * Minimum size, in bytes, of a blob that is treated as a chunk of a large file. Readers of large
+ * files do their own read-ahead and know where they will stop, so their requests are merged instead
+ * of being extended.
  */
 const LARGE_BLOB_BYTES = 256 * 1024
 /**
@@ -86,8 +87,8 @@ const JOINED_PARTS = 16
  */
 const JOIN_MS = 2
 /**
- * Maximum read-ahead for small blobs, in parts (4 MiB). Below this limit, a sequential reader gets
- * as many parts ahead as it has already read in the pack.
+ * Maximum read-ahead for small blobs, in parts (4 MiB). Up to this limit, the read-ahead equals the
+ * number of parts that were already read sequentially from the pack.
  */
 const AHEAD_PARTS_MAX = 64
 const CACHED_PARTS = 512
@@ -120,8 +121,8 @@ export class PackReader {
   readonly #components: PackReaderComponents
   readonly #closing = new AbortController()
   /**
-   * Small and large reads have separate limits, so that a manifest or a small file doesn't queue
-   * behind another reader's read-ahead.
+   * Concurrency limit for small reads. Large reads have a separate limit, so that a manifest or a
+   * small file doesn't queue behind another reader's read-ahead.
    */
   readonly #small = new Limit(READS_AT_ONCE)
   readonly #large = new Limit(READS_AT_ONCE)
@@ -344,8 +345,8 @@ export class PackReader {
   }
 
   /**
-   * Returns a promise for each part in a range, and calls `read` for each stretch of parts that is
-   * not cached.
+   * Returns a promise for each part in a range, and calls `read` for each contiguous range of parts
+   * that is not cached.
    */
   #load(
     version: StoredVersion,

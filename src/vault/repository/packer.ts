@@ -23,13 +23,13 @@ import type { Repository } from './repository.js'
 
 export const PACK_BYTES = 16 * 2 ** 20
 /**
- * Size at which a pack is considered full. It leaves space for the frame headers, so that a full
- * pack is not padded to the next size step.
+ * Size, in bytes, at which a pack is considered full. It leaves space for the frame headers, so
+ * that a full pack is not padded to the next size step.
  */
 const FILLED_BYTES = PACK_BYTES - 2 ** 16
 /**
- * Size at which a pack is considered full when memory is tight. A backup keeps about three packs in
- * memory.
+ * Size, in bytes, at which a pack is considered full when memory is tight. A backup keeps about
+ * three packs in memory.
  */
 const TIGHT_FILLED_BYTES = PACK_BYTES / 4 - 2 ** 16
 /** Maximum number of blobs in a pack. It limits the size of the table if the blobs are tiny. */
@@ -42,8 +42,8 @@ const FRAME_BYTES = 256 * 1024
 const FRAMES_AT_ONCE = 4
 const UPLOADS_AT_ONCE = 2
 /**
- * Upload concurrency of {@link Packer.concurrentPacker}: two packs are being sent while the next
- * two are ready.
+ * Maximum number of pending uploads in a {@link Packer.concurrentPacker}: two packs are being sent,
+ * and two more are queued.
  */
 const URGENT_UPLOADS_AT_ONCE = 4
 const URGENT_PUTS_AT_ONCE = 2

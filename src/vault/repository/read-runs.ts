@@ -37,25 +37,26 @@ interface Run<T> {
 }
 
 /**
- * Maximum size of a run, in bytes. It is chosen so that four runs cover a full pack, even though
- * each run must end at a blob boundary.
+ * Maximum size, in bytes, of a run (a range of a pack that is downloaded with one request). Four
+ * runs cover a full pack, even though each must end at a blob boundary.
  */
 const RUN_BYTES = 4.5 * 2 ** 20
 /**
- * The factor by which decompressed data may exceed the size limits for a run and for the
+ * Factor by which decompressed data may exceed the size limits for one download and for the
  * read-ahead.
  */
 const PLAIN_FACTOR = 4
 const RUN_ITEMS = 4096
 /**
- * Maximum fraction of a run that may consist of unneeded parts, which are downloaded to save
+ * Maximum fraction of a downloaded range that may consist of unneeded parts. Downloading them saves
  * requests.
  */
 const SKIPPED_SHARE = 0.2
 /** Maximum read-ahead, in bytes. A restore that is killed has to download about this much again. */
 const AHEAD_BYTES = 13 * 2 ** 20
 /**
- * The minimum cost of a request, expressed in bytes. It limits how many short runs are read ahead.
+ * The minimum cost of a request, expressed in bytes. It limits how many small ranges are read
+ * ahead.
  */
 const REQUEST_BYTES = 2 ** 20
 

@@ -83,15 +83,15 @@ interface RefreshOptions extends AbortOptions {
 
 const PAGES_AT_ONCE = 64
 /**
- * Number of packs up to which a single request lists them all, so that a brief refresh would save
- * nothing.
+ * Maximum number of packs that a single request can list. Up to this number, a brief refresh would
+ * save nothing.
  */
 const FEW_PACKS = 1000
 /** Number of subfolders over which the packs are spread. */
 const SHARDS = 256
 /**
- * If the first subfolder has more packs than this, the subfolders are listed one at a time to limit
- * memory use.
+ * Threshold for listing the pack subfolders one at a time, which limits memory use. It is compared
+ * with the number of packs in the first subfolder.
  */
 const SHARD_PACKS_MAX = 32
 
@@ -123,15 +123,15 @@ export class Repository extends VaultObjects {
   isAllListed = false
   readonly #releaseListeners = new Set<ReleaseListener>()
   /**
-   * False until the first {@link refresh}. Before that, a failed read may only mean that the index
-   * is stale.
+   * Whether {@link refresh} has run yet. Before that, a failed read may only mean that the index is
+   * stale.
    */
   #isRefreshed = false
   #kept: KeptFrames | undefined
   readonly #location: string
   readonly #retired: RepositoryComponents['retired']
   /**
-   * The packs that some cluster has started to delete. Its delete requests may still arrive after a
+   * The packs that any cluster has started to delete. The delete requests may still arrive after a
    * take-over, or after the packs were reinstated.
    */
   readonly #doomed = new Set<string>()
@@ -352,7 +352,7 @@ export class Repository extends VaultObjects {
     if (!isConfirmed) await this.refresh(options)
   }
 
-  /** Marks a pack as corrupt, which counts as a new loss unless it was already marked. */
+  /** Marks a pack as corrupt. This counts as a new loss unless the pack was already marked. */
   async noteDamaged(name: string): Promise<void> {
     if (this.damaged.has(name)) return
     this.damaged.add(name)
@@ -390,8 +390,8 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * Returns the sorted names of the packs that are in use, although a delayed request may still
-   * delete them.
+   * Returns the sorted names of the packs that are still in use but may be deleted by a delayed
+   * request.
    */
   doomedPacks(): string[] {
     return [...this.#doomed].filter((name) => this.index.pack(name)).sort()
@@ -427,8 +427,8 @@ export class Repository extends VaultObjects {
 
   /**
    * Reads blobs that are sorted by {@link sortKeyOf}, using few requests and downloading each blob
-   * about once. See {@link readRuns}. It doesn't record corruption, so retry any blob that it fails
-   * to return with {@link read}.
+   * about once. See {@link readRuns}. Corruption is not recorded, so use {@link read} to retry any
+   * blob that is not returned.
    */
   readSorted<T extends WantedBlob>(
     wanted: AsyncIterable<T> | Iterable<T>,
@@ -507,8 +507,8 @@ export class Repository extends VaultObjects {
   }
 
   /**
-   * Reads all snapshots in the last listing, and returns them oldest first. `unreadable` has the
-   * names of those that could not be decoded.
+   * Reads all snapshots in the last listing, and returns them oldest first. `unreadable` lists the
+   * snapshots that could not be decoded.
    *
    * @param options.onRefusal called if the store refuses to send a snapshot. By default, the error
    *   is thrown.

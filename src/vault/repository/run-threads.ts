@@ -8,19 +8,19 @@ import { Worker } from 'node:worker_threads'
 import { buffersOf, type OpenedRun, openRun, type SealedRun } from '../format/run.js'
 
 /**
- * Maximum number of worker threads. More would be idle, because only this many runs are read ahead
- * of the one being written.
+ * Maximum number of worker threads. Additional threads would be idle, because a restore reads only
+ * this many pack ranges ahead of the one being written.
  */
 const THREADS_MAX = 3
 /**
- * Minimum size of a run for which a new thread is started. Starting a thread takes longer than
- * restoring a few small files.
+ * Minimum size, in bytes, of a downloaded pack range for which a new thread is started. Starting a
+ * thread takes longer than restoring a few small files.
  */
 const FIRST_RUN_BYTES_MIN = 2 ** 20
 
 interface Thread {
   worker: Worker
-  /** The callbacks of the runs that were sent to this thread, oldest first. */
+  /** The callbacks of the jobs that were sent to this thread, oldest first. */
   waiting: ((blobs: OpenedRun) => void)[]
 }
 
@@ -69,7 +69,7 @@ export class RunThreads {
     })
   }
 
-  /** Terminates all threads. Pending runs resolve with an empty result. */
+  /** Terminates all threads. Pending calls to {@link open} resolve with an empty result. */
   async close(): Promise<void> {
     this.#end()
     await Promise.all(this.#threads.map(({ worker }) => worker.terminate()))

@@ -14,8 +14,8 @@ export interface ScratchTable<T> {
   readonly size: number
   get(key: string): T | undefined
   /**
-   * Stores a value. Await the result, which applies backpressure to limit memory use. Don't modify
-   * a value after storing it, or one that the table returns.
+   * Stores a value. Await the result, which applies backpressure to limit memory use. Values must
+   * not be modified after they are stored or retrieved.
    */
   set(key: string, value: T): Promise<void> | undefined
   /**

@@ -33,7 +33,7 @@ export interface UnlockInit {
   /** A folder for the local index. The caller removes it after {@link UnlockedVault.close}. */
   indexPath: string
   /**
-   * A folder for the part of the index that contains no file names. Whatever an earlier attempt
+   * A folder for the part of the index that contains no file names. Data that an earlier attempt
    * left there is reused instead of being downloaded again.
    */
   keptPath?: string | undefined
@@ -72,8 +72,8 @@ export class UnlockedVault {
   /** The names of the objects in `keys/` that these words can't decrypt. */
   readonly foreignKeys: string[] = []
   /**
-   * Set if a version with a different format or a higher feature level has written to the vault.
-   * Nothing may be written or deleted in that case.
+   * The error to report if a dps-node version with a different format or a higher feature level has
+   * written to the vault. If it is set, nothing may be written or deleted.
    */
   formatError: DpsError | undefined
   /** The readable snapshots, oldest first. */
@@ -83,8 +83,8 @@ export class UnlockedVault {
   /** The errors for the snapshots that the store refused to send, keyed by snapshot name. */
   readonly #refused = new Map<string, DpsError>()
   /**
-   * The last listing that a failed read triggered, and the value of the loss counter when it
-   * started.
+   * The most recent pack listing that was triggered by a failed read, and the value of the loss
+   * counter when that listing started.
    */
   #relisted = { losses: -1, done: Promise.resolve() }
 
@@ -264,9 +264,9 @@ export class UnlockedVault {
   }
 
   /**
-   * Yields the lists of cold files in the current catalogs of all clusters. It yields undefined if
-   * a catalog or list is missing or unreadable. Call {@link pagesOf} or {@link pagesOfAll} first,
-   * to index the packs.
+   * Yields the lists of cold files in the current catalogs of all clusters, or undefined for a
+   * catalog or list that is missing or unreadable. Call {@link pagesOf} or {@link pagesOfAll}
+   * first, to index the packs.
    */
   async *holdLists(options: AbortOptions): AsyncGenerator<FileId[] | undefined> {
     const { repository } = this

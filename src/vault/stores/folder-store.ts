@@ -35,13 +35,13 @@ import {
 /** The folder in which objects are written before they are renamed to their final names. */
 const UNFINISHED = '.dps-unfinished'
 /**
- * The top-level names that don't make a folder count as non-empty: those of a vault, and that of a
- * freshly formatted disk.
+ * Top-level names that are ignored when checking whether a folder is empty: a vault's own
+ * subfolders, and `lost+found` on a freshly formatted disk.
  */
 const OWN_NAMES = [UNFINISHED, 'keys', 'packs', 'snapshots', 'catalogs', 'latest', 'lost+found']
 /**
- * Maximum number of concurrent `stat` calls. A call to a hung disk blocks a thread of the pool, and
- * the node needs the other threads.
+ * Maximum number of concurrent `stat` calls. Each call to a hung disk blocks one thread in the I/O
+ * thread pool, which the rest of the node also needs.
  */
 const STATS_AT_ONCE = 2
 /**
@@ -264,9 +264,9 @@ export class FolderStore implements DeletingStore {
   }
 
   /**
-   * Runs an operation with retries. A call to a dead network share can't be cancelled and blocks
-   * its thread. So after an idle timeout, the next attempt waits for the same call, and no other
-   * call starts until it makes progress.
+   * Runs a file system operation with retries. A call to a dead network share can't be cancelled
+   * and blocks its thread. After an idle timeout, the next attempt therefore waits for the same
+   * call, and no other call starts until that call makes progress.
    */
   #send<T>(options: AbortOptions & { isWrite?: boolean }, work: Work<T>): Promise<T> {
     // Many concurrent requests share one signal. Each removes its listener, so there is no leak to

@@ -15,7 +15,7 @@ import {
 
 /** How long a single request is retried before its job fails. */
 const PATIENCE_MS = 5 * MINUTE_MS
-/** How long a request must keep failing before that is reported as an outage. */
+/** How long a request must keep failing before an outage is reported. */
 const OUTAGE_MS = 5_000
 /** How long an interactive read may run before another request's failure can abort it. */
 const OWN_ATTEMPT_MS = 2_000
@@ -23,7 +23,7 @@ const OWN_ATTEMPT_MS = 2_000
 export interface LongJob {
   /**
    * Called with a message for the user when requests start waiting for the store, and with an empty
-   * string when none is waiting anymore.
+   * string once no requests are waiting.
    */
   onWait(notice: string): void
   /**
@@ -32,8 +32,8 @@ export interface LongJob {
    */
   onLongWait?(error?: DpsError): void
   /**
-   * True if the scheduler will retry the job. Such a job doesn't wait for a store that is busy from
-   * the start.
+   * True if the scheduler will retry the job. A scheduled job fails immediately if the store is
+   * busy before its first successful read.
    */
   isScheduled?: boolean
   /** True if the job is resuming after a pause, and had already reached the store before it. */
@@ -98,8 +98,8 @@ export class RetryPolicy {
   }
 
   /**
-   * Runs a request, and retries it during an outage until it succeeds or the retry time is used up.
-   * In the latter case, the job's other requests stop being retried too.
+   * Runs a request, and retries it during an outage until it succeeds or the retry period expires.
+   * Once that period has expired, the job's other requests are no longer retried either.
    */
   async run<T>(
     attempt: () => Promise<T>,
@@ -149,8 +149,8 @@ export class RetryPolicy {
   }
 
   /**
-   * Runs an interactive read that must not wait out an outage. Where a job would keep retrying, the
-   * read's signal is aborted with the store's error instead.
+   * Runs an interactive read that must fail quickly during an outage. Instead of being retried like
+   * a job's request, the read is aborted with the store's error.
    */
   async failFast<T>(
     read: (options: AbortOptions) => Promise<T>,

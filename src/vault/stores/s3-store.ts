@@ -9,7 +9,7 @@
  * hidden behind a delete marker can still be read.
  *
  * The SDK's own retries are disabled, because it can't resend a stream. Every request goes through
- * `#send`, which retries quickly a few times, and then leaves longer outages to `Patience`.
+ * `#send`, which retries quickly a few times, and then leaves longer outages to `RetryPolicy`.
  * Requests have an idle timeout instead of a deadline, because a pack can take minutes on a slow
  * connection. An interrupted download resumes where it stopped. Every attempt is counted, because
  * providers charge for requests and bytes.
@@ -77,7 +77,7 @@ export interface S3StoreInit extends VaultAddress {
 const RETRIES_MS = [100, 500, 2_000]
 const DEFAULT_REGION = 'us-east-1'
 /**
- * Number of pieces of an object to hash before yielding to the event loop. They take about two
+ * Number of pieces of an object to hash before yielding to the event loop. This takes about two
  * milliseconds.
  */
 const TURN_PIECES = 16
@@ -126,8 +126,9 @@ export class S3Store implements DeletingStore {
    */
   #refusesNullVersion = false
   /**
-   * False once an upload has shown that the bucket is not versioned. Uploads then skip Content-MD5,
-   * which takes time and which AWS requires only with Object Lock, where versioning is always on.
+   * Whether the bucket may be versioned. Once an upload shows that it is not, later uploads skip
+   * the costly Content-MD5 header. AWS requires that header only with Object Lock, which implies
+   * versioning.
    */
   #mayKeepVersions = true
 
@@ -680,8 +681,8 @@ function wordsOf({ message, code, name = '' }: Partial<Error> & { code?: string 
 }
 
 /**
- * Returns the size of the whole object from the Content-Range header of a response, or undefined if
- * it is not there.
+ * Returns the size of the whole object from a response's Content-Range header, or undefined if the
+ * header is missing.
  */
 function objectBytesOf({
   ContentRange,

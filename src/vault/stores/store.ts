@@ -119,8 +119,8 @@ export interface ObjectStore {
 }
 
 /**
- * A store that also exposes deletion. Every store implements this, but only the executor uses it
- * through this type.
+ * An object store that also supports deletion. Every store implements this interface, but only the
+ * executor may use it.
  */
 export interface DeletingStore extends ObjectStore {
   /**

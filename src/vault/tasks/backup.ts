@@ -68,14 +68,14 @@ import { rollbackOf, type VaultTurn } from './turn.js'
 type States = Awaited<ReturnType<History['openStates']>>['store']
 
 /**
- * How long to wait for the pages of the newest block. A quorum may have signed the block before
- * this member has computed them.
+ * Timeout for the metadata pages of the newest history block to become available on this member. A
+ * quorum may have signed the block before this member has computed its pages.
  */
 const STATE_WAIT_MS = 60_000
 const STATE_POLL_MS = 50
 const VERIFIED_AT_ONCE = 64
 /**
- * The minimum space that a snapshot takes, in bytes: its own object, and the padding of three
+ * Minimum size of a snapshot in the vault, in bytes: its own object plus the padding of three
  * packs.
  */
 const SNAPSHOT_BYTES = 4 * PART_BYTES
@@ -145,8 +145,8 @@ async function verifyFiles(turn: VaultTurn, cids: readonly string[]): Promise<vo
 }
 
 /**
- * Checks whether a snapshot was taken with the current values of the settings that determine which
- * files a rebuild restores.
+ * Checks whether a snapshot was taken with the vault's current included paths, excluded paths and
+ * overflow setting. These settings determine which files a rebuild restores.
  */
 export function hasSettings(mark: SnapshotMark | undefined, settings: VaultSettings): boolean {
   return (
@@ -166,7 +166,7 @@ interface Found {
 }
 
 /**
- * Checks all snapshots against the packs, and uploads again any missing data that the cluster still
+ * Checks all snapshots against the packs, and re-uploads any missing data that the cluster still
  * has.
  */
 async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
@@ -351,9 +351,12 @@ interface Change {
   base: CoveredFiles
   /** The files that are missing from the last snapshot. */
   missing: FileId[]
-  /** True if one of the missing files has since been removed from a path. */
+  /** True if one of the missing files has since been deleted or moved from its path. */
   removesMissing: boolean
-  /** The total size, in bytes, of the files that have been removed from a path. */
+  /**
+   * The total size, in bytes, of the files that have been deleted, replaced or moved since the last
+   * snapshot.
+   */
   removedBytes: number
 }
 
@@ -481,8 +484,8 @@ async function copyPages(
 }
 
 /**
- * Uploads the history blocks up to `height` in blobs of a fixed number of blocks. The remaining
- * blocks are returned for the snapshot itself.
+ * Uploads the history blocks up to `height`, grouped into blobs with a fixed number of blocks each.
+ * Returns the remaining blocks, which are stored in the snapshot itself.
  *
  * @param known the digests of the blobs that an earlier snapshot of the same chain uses
  */

@@ -37,16 +37,16 @@ export const HIDDEN_TEXT = 'possibly files whose names are in damaged file lists
 
 interface BranchFiles extends OrphanedFiles {
   /**
-   * For each snapshot id, the deepest path that contains all of the orphaned files that no later
-   * snapshot has.
+   * For each snapshot id, the longest common path of the orphaned files that are not in any later
+   * snapshot.
    */
   readonly tops: ReadonlyMap<string, string>
 }
 
 interface Sources {
-  /** Snapshots whose files are all candidates. */
+  /** Snapshots in which every file is checked for being orphaned. */
   ends: readonly VaultSnapshot[]
-  /** Snapshots whose files are candidates only if a catalog holds them. */
+  /** Snapshots in which a file is checked only if a catalog also lists it as cold. */
   others?: readonly VaultSnapshot[]
   /** Snapshots whose files are not reported. */
   ignored?: readonly VaultSnapshot[]
@@ -154,7 +154,7 @@ export async function reviewBranches(
   await repository.index.setNote('branches', foreignWork(turn))
 }
 
-/** Describes, for the user, a number of cold files that no snapshot lists. */
+/** Formats a count of cold files that are not listed in any snapshot, for display to the user. */
 export function namelessText(count: number): string {
   return `${plural(count, 'cold file or file part', 'cold files or file parts')} not listed in any snapshot`
 }
@@ -196,8 +196,8 @@ function foreignWork(turn: VaultTurn): string {
 }
 
 /**
- * Returns the files and segments that the catalogs hold but the drive doesn't have, keyed by their
- * ids in hex.
+ * Returns the files and segments that are in the catalogs' hold lists but not in the drive, keyed
+ * by their ids in hex.
  */
 async function heldContents(
   turn: VaultTurn,

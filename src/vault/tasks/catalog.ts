@@ -41,8 +41,8 @@ const DELETING_MAX = 1000
  */
 const PENDING_MAX = 32
 /**
- * Number of short hold lists at which they are merged. Each offloading step adds a list, so
- * catalogs would otherwise keep growing.
+ * Number of short hold lists that triggers a merge. Each offloading step adds a list, so catalogs
+ * would otherwise keep growing.
  */
 const MERGED_LISTS = 64
 const SHORT_LIST_BYTES = 16 * 1024
@@ -116,8 +116,8 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
 }
 
 /**
- * Ignores the errors of a full store, and rethrows all others. A full vault can't accept a new
- * catalog, but must still be pruned. Some providers report a full store as a permission error.
+ * Ignores errors that indicate a full store, and rethrows all others. A full vault can't accept a
+ * new catalog, but must still be pruned. Some providers report a full store as a permission error.
  */
 export function unlessFull(error: unknown): void {
   if (!['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'].includes(toDpsError(error).code)) throw error

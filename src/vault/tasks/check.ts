@@ -20,8 +20,8 @@ import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
 /**
- * Number of packs that a check downloads, which is about 1 GiB. It is limited because most
- * providers charge for downloads.
+ * Number of packs that a check downloads (about 1 GiB). It is limited because most providers charge
+ * for downloads.
  */
 const SAMPLE_PACKS = 64
 const SAMPLE_FILES = 20

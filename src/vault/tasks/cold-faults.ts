@@ -92,9 +92,9 @@ async function coldSuspects(
 }
 
 /**
- * Determines the fault of a cold file, or returns undefined if it is intact. Other vaults are asked
- * only for the first missing blob. The next backup copies the rest from them, or stops at a blob
- * that they don't have either.
+ * Determines the fault of a cold file, or returns undefined if it is intact. Only the first missing
+ * blob is requested from other vaults. The next backup copies the remaining blobs from them, and
+ * stops if they are missing one too.
  */
 async function faultOf(
   turn: VaultTurn,

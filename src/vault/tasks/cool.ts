@@ -37,7 +37,8 @@ import type { VaultTurn } from './turn.js'
  */
 const COOLED_BYTES = 256 * 2 ** 20
 /**
- * Maximum number of steps in the pipeline: one in each stage, and one that is waiting to upload.
+ * Maximum number of offloading steps in the pipeline: one in each stage, plus one waiting to
+ * upload.
  */
 const STEPS_AT_ONCE = 4
 /**
@@ -46,13 +47,13 @@ const STEPS_AT_ONCE = 4
  */
 const OVERFLOW_STEPS_MAX = 64
 /**
- * Number of retired batches to delete after each step. It is more than a step retires, so that any
- * backlog shrinks.
+ * Number of batches of retired objects to delete after each offloading step. It is more than one
+ * step retires, so that any backlog shrinks.
  */
 const DELETED_BATCHES = 2
 /**
- * How often to check for a new step while others are in flight, because concurrent writes may have
- * added enough data for one.
+ * Interval at which to check for a new offloading step while others are in flight, because
+ * concurrent writes may have added enough data for one.
  */
 const LOOK_MS = 100
 
@@ -227,8 +228,8 @@ class CoolingStages {
 }
 
 /**
- * Ignores the errors of a store that doesn't allow deletion or has no space for a merged pack,
- * because such a store may still accept files. Rethrows all other errors.
+ * Ignores errors from a store that doesn't allow deletion or has no space for a merged pack,
+ * because the store may still accept files. Rethrows all other errors.
  */
 function unlessKept(error: unknown): void {
   const codes = ['PERMISSION_DENIED', 'FAILED_PRECONDITION', 'RESOURCE_EXHAUSTED']
@@ -236,9 +237,9 @@ function unlessKept(error: unknown): void {
 }
 
 /**
- * Checks whether a recorded failure should stay after a successful offloading step. The step proves
- * that the store works again, and the task may run for hours, so failures of offloading and outages
- * are cleared right away. A refused object is cleared only by reading that object.
+ * Checks whether a recorded failure should be kept after a successful offloading step. Offloading
+ * failures and outages are cleared right away, because the step proves that the store works again
+ * and the task may run for hours. A refused object is cleared only by reading that object.
  */
 function outlastsStep({
   task,

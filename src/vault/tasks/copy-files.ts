@@ -50,8 +50,8 @@ interface WantedBlob<T> {
 }
 
 /**
- * Adds the manifests and chunks of files to the task's packer, skipping those that the vault
- * already has. The caller must flush the packer.
+ * Adds the manifests and chunks of files to the task's packer, skipping any that the vault already
+ * has. The caller must flush the packer.
  *
  * @returns the files that the cluster can't read, each with the reason
  * @throws any error from the vault's store
@@ -129,7 +129,8 @@ export async function copyFiles<T extends File>(
 
 /**
  * Returns a function that loads a file's blocks from the cluster. Unlike an ordinary read, it
- * doesn't wait for offline nodes, because a thousand such files would take hours.
+ * doesn't wait for offline nodes, because waiting for a thousand unavailable files would take
+ * hours.
  */
 function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
   const { member, repository, options } = turn

@@ -185,7 +185,7 @@ async function retire(
 }
 
 /**
- * Deletes objects in the oldest batch of the deletion queue from the store.
+ * Deletes the given objects from the store. They must be in the oldest batch of the deletion queue.
  *
  * @returns false if Object Lock or a new loss stopped the deletion
  * @throws FAILED_PRECONDITION if another cluster has taken over the vault, and any error from the
@@ -284,8 +284,8 @@ export async function reinstate(turn: VaultTurn): Promise<void> {
 }
 
 /**
- * Deletes the superseded versions of the two pointers, which a versioned bucket keeps. They contain
- * no data.
+ * Deletes the superseded versions of the vault's two pointer objects, which accumulate in a
+ * versioned bucket. They contain no file data.
  */
 export async function deleteFormerPointers({ repository, options }: VaultTurn): Promise<void> {
   for (const versions of await repository.formerPointers(options)) {
@@ -295,8 +295,8 @@ export async function deleteFormerPointers({ repository, options }: VaultTurn): 
 }
 
 /**
- * Deletes a key or test object that the caller has just written while setting up a vault, and that
- * no record refers to yet.
+ * Deletes a key or test object that was just written during vault setup. No record may refer to the
+ * object yet.
  */
 export async function discardSetupObject(
   store: ObjectStore,

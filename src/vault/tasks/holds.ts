@@ -9,8 +9,8 @@ import type { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 /**
- * Marks two kinds of files as needed: the cold files that other clusters hold, and this cluster's
- * cold files in its other vaults, because those vaults may fail.
+ * Marks two kinds of files as needed: the cold files that other clusters' catalogs protect, and the
+ * files that this cluster has offloaded to its other vaults, because those vaults may fail.
  *
  * @param dropped the names of catalogs whose holds are only counted, and not marked
  * @returns a summary of the holds, including the number of held files that this cluster doesn't

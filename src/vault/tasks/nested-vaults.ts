@@ -23,15 +23,16 @@ import {
 const POINTER = /^(.+)\/latest\/(?:keys|catalogs)$/s
 const POINTER_BYTES = 64
 /**
- * Limits on the number and path length of the recorded nested vaults. They bound the size of the
- * vault's record, because anyone with write access can create such folders.
+ * Maximum number of nested vaults that are recorded. Together with `PATH_CHARS_MAX`, it bounds the
+ * size of the vault's record, because anyone with write access can create folders that look like
+ * vaults.
  */
 const NESTED_VAULTS_MAX = 8
 const PATH_CHARS_MAX = 1024
 
 /**
- * Collects the locations of nested vaults during one backup. It uses the backup's own walk through
- * the files.
+ * Collects the locations of nested vaults during one backup, reusing the backup's traversal of the
+ * files.
  */
 export class NestedVaults {
   readonly #state: Getter

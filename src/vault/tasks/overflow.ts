@@ -54,11 +54,11 @@ export class OverflowSteps {
   /** The files in the running steps, and those that failed to move. */
   readonly #taken = new Set<string>()
   /**
-   * The last-use times that the scan has reached: one for earlier versions, and one for all other
-   * files.
+   * The scan's progress, as the last-use times reached so far: one for earlier versions, and one
+   * for all other files.
    */
   #reachedMs = [0, 0]
-  /** The nodes that the scan has taken into account up to those times. */
+  /** Peer ids of the nodes whose files the scan has considered so far. */
   readonly #relieved = new Set<string>()
 
   constructor(vault: string, pressure: () => ReadonlyMap<string, NodePressure>) {

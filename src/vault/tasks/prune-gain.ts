@@ -8,7 +8,10 @@ import { snapshotIdOf } from '../format/snapshot.js'
 import { expiredSnapshots } from '../plan/prune.js'
 import type { VaultTurn } from './turn.js'
 
-/** Minimum fraction of the vault that only expired snapshots use for a prune to be worthwhile. */
+/**
+ * Minimum fraction of the vault's size that a prune must be expected to free in order to be
+ * worthwhile.
+ */
 const GAIN_SHARE = 0.1
 /**
  * Maximum interval between surveys of a vault that has changed or has older snapshots. The survey
@@ -50,7 +53,7 @@ export async function hasEnoughToGain(turn: VaultTurn): Promise<boolean> {
   }
   const nowMs = member.clock.now()
   const { known, expired } = await expiredOf(turn)
-  // Any older snapshot may have expired, also one that this node has not made.
+  // Any older snapshot may have expired, even one that another node created.
   const mayGain =
     repository.names('snapshots').length > 1 || (vault.state.newest?.timeMs ?? 0) >= atMs
   const gainBytes = expired.reduce(

@@ -58,7 +58,7 @@ export class PruneSurvey {
     marks: Survey
     holds: HoldFacts
     orphans: OrphanedFiles
-    /** Packs that were uploaded after this time belong to an unfinished backup. */
+    /** Cutoff time after which uploaded packs belong to an unfinished backup. */
     settledMs: number
   }
 
@@ -87,7 +87,9 @@ export class PruneSurvey {
     return this.#found.snapshots
   }
 
-  /** False if other tasks have run since the marks were last updated. */
+  /**
+   * Whether the marks are up to date. False if other tasks have run since they were last updated.
+   */
   get isCurrent(): boolean {
     return this.#pauses === this.#turn.pauses
   }

@@ -30,8 +30,8 @@ import type { LocalPages } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 /**
- * The tasks whose failure suggests that the vault is full. After such a failure, a prune runs
- * however little it would free.
+ * The tasks whose failure suggests that the vault is full. If one of them fails, a prune runs no
+ * matter how little space it would free.
  */
 const URGENT_AFTER: readonly string[] = ['backup', 'cool', 'prune']
 

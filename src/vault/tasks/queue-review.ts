@@ -17,8 +17,8 @@ export async function lastRetired(turn: VaultTurn): Promise<string | undefined> 
 }
 
 /**
- * Checks whether an object contains data. Only catalogs don't, because they just refer to other
- * objects.
+ * Checks whether a vault object contains data. This is true for everything except catalogs, which
+ * only refer to other objects.
  */
 export function hasData(name: string): boolean {
   return !isObjectName('catalogs', name)

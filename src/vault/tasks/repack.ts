@@ -39,7 +39,10 @@ interface Repack extends RepackStep {
 
 interface Repacking {
   survey: PruneSurvey
-  /** The uploaded packs that don't have to be read back again. */
+  /**
+   * The names of the uploaded packs that have already been verified, and don't have to be read back
+   * again.
+   */
   checked: Set<string>
 }
 

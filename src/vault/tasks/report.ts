@@ -68,7 +68,10 @@ export interface VaultReport {
    * The hash with which the user can confirm `losses`. If it is set, the prune has deleted nothing.
    */
   confirmation?: string
-  /** The number of cold files that a prune kept only because previous clusters hold them. */
+  /**
+   * The number of cold files that a prune kept only because the catalogs of previous clusters
+   * protect them.
+   */
   heldFiles?: number
   /** The plan of a prune. It is set only after a dry run. */
   plan?: ReportedPlan

@@ -89,8 +89,8 @@ export class Survey {
   /** The marks of each pack, keyed by pack name. A pack that nothing needs has no entry. */
   readonly uses = new Map<string, PackUse>()
   /**
-   * The files that the vault should have but can't restore. For an earlier version of a cold file,
-   * the path is its CID.
+   * The files that the vault should contain but can't restore. For an earlier version of a cold
+   * file, the CID is used as the path.
    */
   readonly lostFiles = new Map<string, { fileId: FileId; path: string }>()
   /** The snapshots that are missing pages or history blocks. */
@@ -100,14 +100,14 @@ export class Survey {
    * copies.
    */
   readonly weakBlobs = new Set<string>()
-  /** The packs that list a needed blob that has no readable copy. */
+  /** The packs whose tables list a needed blob for which no readable copy exists. */
   readonly doubtfulPacks = new Set<string>()
   /**
    * The packs that contain cold files of other clusters. Those clusters don't have the key with
    * which this cluster would rewrite them.
    */
   readonly heldPacks = new Set<string>()
-  /** False if a page or manifest could not be read. Unmarked blobs may then still be needed. */
+  /** Whether all pages and manifests could be read. If not, unmarked blobs may still be needed. */
   isExhaustive = true
   /** True if {@link unneededFiles} encountered a lost page, and so may have missed files. */
   hidesFiles = false
@@ -186,8 +186,8 @@ export class Survey {
   }
 
   /**
-   * Marks the hold lists of these catalogs, and whatever the vault has of these additional files.
-   * If any of that is missing, it doesn't count as a loss.
+   * Marks the hold lists of the given catalogs, and the stored blobs of the given files, as needed.
+   * Missing data doesn't count as a loss.
    */
   async keep(catalogs: readonly Catalog[], fileIds: readonly FileId[]): Promise<void> {
     const { repository } = this.#turn
@@ -450,7 +450,7 @@ export class Survey {
   }
 }
 
-/** Returns the bits of a claim and of all stronger ones. */
+/** Returns a bit mask that covers the given claim and all stronger claims. */
 function asStrongAs(claim: Claim): number {
   return ANY_CLAIM & (2 * CLAIMS[claim] - 1)
 }

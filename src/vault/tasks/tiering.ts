@@ -76,7 +76,10 @@ import { CONTENTS_AT_ONCE, type TurnComponents, type VaultTurn } from './turn.js
 
 /** Maximum number of content records that one task scans to fill in the tier index. */
 const DATED_AT_ONCE = 100_000
-/** The value that represents the overflow in `VaultState.datedPolicies`. */
+/**
+ * The placeholder in `VaultState.datedPolicies` that stands for the overflow, which applies to all
+ * policies.
+ */
 const ANY_POLICY = '*'
 /**
  * Target size of one write during a recall, in bytes. Small files are batched into one write, so
@@ -155,7 +158,10 @@ export async function canRelieve(view: View, vault: VaultRecord, peerId: string)
   return hasUndated(vault, await coldPolicies(view, vault, {}))
 }
 
-/** Yields the files that are not cold and that no member has. This scans all content records. */
+/**
+ * Yields the lost files, which are neither cold nor stored on any member. This scans all content
+ * records.
+ */
 export async function* lostContents(
   member: TurnComponents,
   view: View,
@@ -188,9 +194,9 @@ export async function lostTest(
 }
 
 /**
- * Yields the cold files that no longer belong in their vault, both for this vault and for any
- * unhealthy vault that it can stand in for. It also yields cold segments with a fault, because
- * their files may not need the missing data.
+ * Yields the cold files that should be recalled, both from this vault and from any unhealthy vault
+ * that it can replace as a source. Also yields cold segments with a fault, because their files may
+ * not need the missing data.
  */
 async function* unwantedCold(
   view: View,
@@ -210,7 +216,8 @@ async function* unwantedCold(
 }
 
 /**
- * Yields the groups of files that will become cold in this vault, `afterMs` after their `usedAtMs`.
+ * Yields the groups in the tier index whose files are waiting to be offloaded to this vault. A file
+ * is due `afterMs` after its `usedAtMs`.
  */
 export async function* waitingGroups(view: View, vault: VaultRecord, options: AbortOptions) {
   if (vault.settings.isReadOnly) return
@@ -298,8 +305,8 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   const cold = scratch.table<ReleaseStep>()
   const byPolicies = new Map<string, ScratchTable<TieredContent>>()
   /**
-   * The cold segments that can only be recalled together with their files, and whether this vault
-   * has all of each segment.
+   * The cold segments that can only be recalled together with their files. `isWhole` is true if
+   * this vault has the complete segment.
    */
   const withFiles = new Map<string, { fileId: FileId; isWhole: boolean }>()
   const isLost = await lostTest(member, view)
@@ -402,9 +409,9 @@ function keptSegments(view: View, fileId: FileId, isLost: (fileId: FileId) => bo
 }
 
 /**
- * Rewrites the files that depend on cold segments that can't be recalled on their own. Such a
- * segment is either an earlier version that is larger than an extent, or one of which this vault
- * has only the chunks. This reads the segment lists of all segmented files.
+ * Recalls cold segments that can't be recalled on their own, by rewriting the files that depend on
+ * them. This applies to earlier versions that are larger than an extent, and to segments for which
+ * this vault has only the chunks. Reads the segment lists of all segmented files.
  */
 async function recallWithFiles(
   turn: VaultTurn,
@@ -509,8 +516,8 @@ async function problemOf({ repository, options }: VaultTurn, error: unknown): Pr
 }
 
 /**
- * Counts the files that a task could not process, and keeps the details of the first ones for its
- * report.
+ * Counts the files that a task could not process, and keeps the details of the first
+ * {@link LISTED_MAX} for its report.
  */
 export class FailedContents {
   readonly #turn: VaultTurn

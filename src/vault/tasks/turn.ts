@@ -86,7 +86,7 @@ export interface TurnComponents {
   log: Log
 }
 
-/** The callbacks through which a task takes turns with the writer's other tasks. */
+/** The callbacks through which a task shares access to the vault with the writer's other tasks. */
 export interface TurnSharing {
   mayPause: boolean
   /**
@@ -94,18 +94,20 @@ export interface TurnSharing {
    * `Contender.needsObjects`.
    */
   isUp(how: 'pause' | 'end', needsObjects: boolean): boolean
-  /** Gives up the turn, and resolves with the vault's record once the task has its next turn. */
+  /**
+   * Yields to the other tasks, and resolves with the vault's record once this task may continue.
+   */
   pause(): Promise<VaultRecord>
   /** Checks whether another task has started and is currently paused. */
   isShared(): boolean
 }
 
-/** Maximum number of files in one command. */
+/** Maximum number of files in one replicated command that a vault task sends. */
 export const CONTENTS_AT_ONCE = 256
 const PASS_EVERY_MS = 500
 /**
- * Maximum number of corrupt packs that the vault's record lists. The next check finds any others
- * again.
+ * Maximum number of corrupt packs that are stored in the vault's record. Any others are
+ * rediscovered by the next check.
  */
 const DAMAGED_PACKS_MAX = 200
 
@@ -140,7 +142,7 @@ export class VaultTurn {
   readonly carriedOut = new Map<string, number>()
   #vault: VaultRecord
   readonly #sharing: TurnSharing
-  /** The scratch tables that the task created in its earlier turns. */
+  /** The scratch tables that the task created before its last pause. */
   readonly #tables: Pick<ScratchTable<unknown>, 'drop'>[] = []
   readonly #limit: BandwidthLimit
   #packer: Packer | undefined
@@ -172,15 +174,16 @@ export class VaultTurn {
   }
 
   /**
-   * The vault's record as of the current turn, including the changes that this task has recorded.
+   * The vault's record as of the task's start or last resumption, including the changes that the
+   * task has committed since.
    */
   get vault(): VaultRecord {
     return this.#vault
   }
 
   /**
-   * True if the task should end now because other tasks are waiting. This is for tasks that save
-   * their progress in the replicated state instead of pausing.
+   * True if the task should end now because other tasks are waiting. Used by tasks that save their
+   * progress in the replicated state instead of pausing.
    */
   get isUp(): boolean {
     return this.#sharing.isUp('end', true)
@@ -197,8 +200,8 @@ export class VaultTurn {
   }
 
   /**
-   * True if the store is missing the cluster's current catalog, which is the case for every older
-   * copy of the vault.
+   * True if the store is missing the cluster's current catalog. This is always the case if the
+   * store holds an older copy of the vault.
    */
   get lacksCatalog(): boolean {
     const { catalog } = this.#vault.state
@@ -297,7 +300,7 @@ export class VaultTurn {
   }
 
   /**
-   * Checks whether the local index matches the vault's recorded state. It doesn't after an
+   * Checks whether the local index matches the vault's recorded state. They differ after an
    * interrupted task, a write by another writer or cluster, a rollback, or a loss.
    */
   #isAsNoted(): boolean {
@@ -337,9 +340,9 @@ export class VaultTurn {
   }
 
   /**
-   * Checks that no snapshot was written by a newer version. It is for tasks that write or delete
-   * without reading the snapshots, and reads them only if they differ from those that the cluster
-   * has recorded.
+   * Checks that no snapshot was written by a newer version of dps-node. Intended for tasks that
+   * write or delete without reading the snapshots. The snapshots are read only if the listing
+   * differs from the cluster's record.
    *
    * @throws FAILED_PRECONDITION if a newer version has written a snapshot
    */

@@ -16,9 +16,7 @@ export async function listDevices(options: { signal: AbortSignal }): Promise<Dev
 
 export type AppDevice = Awaited<ReturnType<typeof addAppDevice>>
 
-/**
- * Registers a Nextcloud app as a device, and returns its credentials and the address to log in at.
- */
+/** Registers a Nextcloud app as a device, and returns its credentials and login address. */
 export async function addAppDevice(wanted: RequestOf<'DeviceService/AddAppDevice'>) {
   const answer = await call('DeviceService/AddAppDevice', wanted)
   return { ...answer, address: addressOf(answer) }

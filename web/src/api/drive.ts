@@ -178,7 +178,8 @@ export function movePath(from: string, to: string, version?: number): Promise<Ch
 }
 
 /**
- * Resolves a sync conflict by moving `kept` to `path` and discarding the other versions.
+ * Resolves a sync conflict by moving the chosen version, `kept`, to `path` and discarding the
+ * others.
  *
  * @returns the change number for undoing the operation
  * @throws ApiError `aborted` if any of the versions has changed since it was read

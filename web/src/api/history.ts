@@ -69,9 +69,7 @@ export async function verifyHistory(): Promise<HistoryCheck> {
   return { blocks, damaged }
 }
 
-/**
- * How long, in milliseconds, the history keeps the last state of each hour, day, week and month.
- */
+/** How long, in milliseconds, the history retains hourly, daily, weekly and monthly states. */
 export type Retention = ResponseOf<'HistoryService/ShowRetention'>
 
 /** Fetches the history's retention policy. */

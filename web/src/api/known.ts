@@ -17,7 +17,10 @@ interface KnownOptions extends Sending {
   version: number
 }
 
-/** How long to measure the upload speed before deciding whether hashing is worthwhile. */
+/**
+ * Time, in milliseconds, for which the upload speed is measured before deciding whether hashing is
+ * worthwhile.
+ */
 const MEASURE_MS = 2_000
 /** Estimated rate at which a slow machine reads and hashes a file. */
 const HASHED_BYTES_PER_S = 50_000_000

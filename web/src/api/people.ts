@@ -102,7 +102,10 @@ export interface Link {
   /** Expiry time in milliseconds since the epoch, or 0 if the link never expires. */
   expiresAtMs: number
   hasPassword: boolean
-  /** Upload limits for guests (0 means unlimited), followed by the amounts uploaded so far. */
+  /**
+   * Upload limits for guests, where 0 means unlimited. `usedBytes` and `usedFiles` are the amounts
+   * uploaded so far.
+   */
   limitBytes: number
   limitFiles: number
   usedBytes: number

@@ -15,8 +15,8 @@ export function scaledUrl(entry: Entry, size: 'thumbnail' | 'preview'): string {
 }
 
 /**
- * Returns the name of the decoder that the node would need for this file, or null if none is
- * missing.
+ * Returns the name of the image decoder that the node is missing for this file, or null if it has
+ * the decoder.
  */
 export async function missingDecoder(entry: Entry, signal: AbortSignal): Promise<string | null> {
   const { headers } = await request(scaledUrl(entry, 'preview'), { method: 'HEAD', signal })
@@ -28,8 +28,8 @@ const PATHS_MAX = 200
 const QUERY_CHARACTERS_MAX = 6_000
 
 /**
- * Capture times, keyed by CID. A value may be empty, and includes a time zone only if the file
- * records its time solely in UTC.
+ * Capture times, keyed by CID. A value may be empty. It includes a time zone only if the file
+ * records nothing but a UTC time.
  */
 type Times = Record<string, string>
 

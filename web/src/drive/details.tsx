@@ -32,8 +32,8 @@ interface DetailsProps {
 }
 
 /**
- * Shows the full details of a single selected entry, or otherwise a summary of the selection or
- * folder.
+ * Shows full details if exactly one entry is selected. Otherwise shows a summary of the selection
+ * or the folder.
  */
 export function Details(props: DetailsProps) {
   const { chosen, onClose } = props

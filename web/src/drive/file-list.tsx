@@ -41,12 +41,13 @@ export interface FileListProps {
 
 const FINGERS = '(pointer: coarse), (max-width: 700px)'
 /**
- * Entries within this distance of the viewport are also rendered, so that scrolling shows no gaps.
+ * Distance from the viewport, in pixels, within which entries are still rendered, so that scrolling
+ * shows no gaps.
  */
 const MARGIN_PX = 400
 /**
- * The scroll position is rounded down to a multiple of this, so that small scrolls don't cause a
- * render.
+ * Granularity of the tracked scroll position, in pixels. Rounding keeps small scrolls from causing
+ * a render.
  */
 const STEP_PX = 100
 const names = new Intl.Collator('en', { usage: 'search', sensitivity: 'base' })

@@ -1,4 +1,4 @@
-/** Notes that guide a user who is in a folder without write access. */
+/** Banners that guide a user who has no write access to the current folder. */
 import { makeFolder, namesOf, statPath } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 import { nameOf, report } from '../state/actions'

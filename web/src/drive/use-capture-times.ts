@@ -5,8 +5,8 @@ import { captureTimes } from '../api/pictures'
 import { isPhotoOrVideo } from '../preview/kinds'
 
 /**
- * Maximum distance into the future of a plausible capture time. Time zones differ by up to 26
- * hours, so anything later comes from a wrong clock.
+ * Maximum time, in milliseconds, by which a plausible capture time may lie in the future. Time
+ * zones differ by up to 26 hours, so anything later comes from a wrong clock.
  */
 const AHEAD_MS_MAX = 26 * 3_600_000
 /**
@@ -15,7 +15,8 @@ const AHEAD_MS_MAX = 26 * 3_600_000
  */
 const HIDDEN_MS_MAX = 5_000
 /**
- * Interval at which the grid is re-sorted while times arrive, so that tiles don't move constantly.
+ * Interval, in milliseconds, at which the grid is re-sorted while capture times are loading, so
+ * that tiles don't move constantly.
  */
 const SORT_EVERY_MS = 3_000
 const RETRY_MS = 60_000
@@ -48,7 +49,7 @@ export function useCaptureTimes(
   { folder, isComplete, isWanted }: Source,
 ): readonly Entry[] {
   const [knownCount, setKnownCount] = useState(known.size)
-  /** The folder in which photos are no longer hidden while their times load. */
+  /** The folder whose photos are shown even if their capture times are still loading. */
   const [revealed, setRevealed] = useState<string>()
   // biome-ignore lint/correctness/useExhaustiveDependencies: the limit applies to the listing, and again to the times
   useEffect(() => {

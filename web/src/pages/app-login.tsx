@@ -8,7 +8,8 @@ import { Mark } from '../ui/mark'
 import { DeviceFields, readDeviceFields } from './device-fields'
 
 /**
- * Asks the user to approve the app behind a login ticket, and registers it as a device if they do.
+ * Asks the user to approve the app that a login ticket belongs to. If they approve, registers the
+ * app as a device.
  */
 export function AppLogin({ ticket }: { ticket: string }) {
   const { value: asker, error } = useQuery((signal) => showAppLogin(ticket, { signal }), ticket)

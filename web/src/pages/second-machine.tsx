@@ -138,8 +138,8 @@ interface OpenInvitationsProps {
 }
 
 /**
- * Lists the open invitations with a button to revoke each, because anyone who has one can join the
- * cluster.
+ * Lists the open invitations, each with a button to revoke it. Anyone who has an invitation can
+ * join the cluster.
  */
 function OpenInvitations({ shownId, onEnded }: OpenInvitationsProps) {
   const { value = [], read } = useQuery((signal) => listInvitations({ signal }), shownId ?? '')

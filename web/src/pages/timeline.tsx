@@ -13,8 +13,8 @@ const STEPS_MS = [
   ...[1, 2, 7, 30].map((count) => count * DAY_MS),
 ]
 /**
- * Labels beyond this fraction of the axis are drawn to the left of their tick, so that they stay
- * visible.
+ * Position along the axis, from 0 to 1, beyond which labels are drawn to the left of their tick so
+ * that they stay visible.
  */
 const EDGE_SHARE = 0.95
 const TICKS_MAX = 9

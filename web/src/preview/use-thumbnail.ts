@@ -8,7 +8,8 @@ import { knownFrame, makeFrame } from './video-frame'
 /** Thumbnail URLs that failed to load, with the time of the failure. */
 const broken = new Map<string, number>()
 /**
- * Delay before retrying a failed thumbnail, in case the node that stores the file is back online.
+ * Delay, in milliseconds, before retrying a failed thumbnail. The node that stores the file may be
+ * back online by then.
  */
 const RETRY_MS = 60_000
 

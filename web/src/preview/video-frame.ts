@@ -6,8 +6,8 @@
 const SIDE = 480
 const TIMEOUT_MS = 15_000
 /**
- * Position of the frame to capture. It is above zero because Safari renders no frame until it has
- * seeked.
+ * Playback position, in seconds, of the frame to capture. It is above zero because Safari renders
+ * no frame until after a seek.
  */
 const AT_SECONDS = 0.01
 const KEPT_MAX = 300

@@ -101,7 +101,9 @@ export async function newFolder(folder: string): Promise<string | undefined> {
   }
 }
 
-/** Renames an entry and offers an undo. Does nothing if the name is empty or unchanged. */
+/**
+ * Renames an entry and offers to undo the change. Does nothing if the name is empty or unchanged.
+ */
 export async function rename(entry: Entry, name: string): Promise<void> {
   const folder = parentOf(entry.path)
   const path = joinPath(folder, name)
@@ -110,8 +112,8 @@ export async function rename(entry: Entry, name: string): Promise<void> {
 }
 
 /**
- * Moves entries into a folder and offers an undo. Skips entries that are already there or would
- * move into themselves.
+ * Moves entries into a folder and offers to undo the change. Skips entries that are already there
+ * or would move into themselves.
  */
 export async function moveInto(paths: readonly string[], folder: string): Promise<void> {
   const moves = paths
@@ -211,7 +213,7 @@ async function removeAll(paths: readonly string[]): Promise<number[]> {
   return changes
 }
 
-/** Restores an earlier version or a deleted entry, and offers an undo. */
+/** Restores an earlier version or a deleted entry, and offers to undo the change. */
 export async function restoreVersion(past: PastVersion): Promise<void> {
   try {
     const { path, version } = await restore(past)

@@ -6,8 +6,8 @@ import { dropOf, listChosen, listDropped } from './uploads/listing'
 import { groupBy, type UploadItem } from './uploads/upload'
 
 /**
- * Maximum number of individual files that get their own rows in the transfer panel. More files are
- * grouped into one row.
+ * Maximum number of individual files that get their own rows in the transfer panel. Above this,
+ * they share one row.
  */
 const SINGLE_MAX = 5
 

@@ -22,8 +22,8 @@ export interface Conflict {
 }
 
 /**
- * Maximum number of conflict copies resolved at once, because the node accepts 64 versions
- * including the original. Any others stay in the list.
+ * Maximum number of conflict copies resolved at once, because the node accepts at most 64 versions
+ * including the original. Additional copies remain in the conflict list.
  */
 const COPIES_MAX = 63
 

@@ -36,8 +36,9 @@ export function bucketOfPath(buckets: readonly PublicBucket[], path: string) {
 }
 
 /**
- * Returns whether an entry is the root folder of a public bucket, or whether the bucket's policy
- * lets anyone read or modify the entry or something inside it.
+ * Returns whether an entry should be marked as public. This is the case for the root folder of a
+ * public bucket, and if the bucket's policy lets anyone read or modify the entry or something
+ * inside it.
  */
 export function isMarkedPublic(buckets: readonly PublicBucket[], { path, kind }: Entry): boolean {
   const bucket = bucketOfPath(buckets, path)

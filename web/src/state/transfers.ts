@@ -91,7 +91,7 @@ interface Work {
   /** User-facing message for the error that stopped the whole upload. */
   stoppedBy: string
   /**
-   * Whether the upload's file system handles might still give access to files that the page can't
+   * Whether the upload's file system handles might restore access to files that the page can't
    * currently read.
    */
   canReopen: boolean

@@ -4,7 +4,9 @@ import { formatLatency, linksOf } from './topology'
 
 /** Maximum number of nodes for which the table is shown, because more columns wouldn't fit. */
 const NODES_MAX = 8
-/** Round-trip time at or above which a pair of nodes is highlighted as far apart. */
+/**
+ * Round-trip time, in milliseconds, at or above which a pair of nodes is highlighted as far apart.
+ */
 const FAR_MS = 5
 
 /** Shows the round-trip time between each pair of nodes as a matrix. */

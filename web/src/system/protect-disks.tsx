@@ -3,7 +3,7 @@ import { useState } from 'react'
 import { protectDisks } from '../api/safeguards'
 import { Failure, type FieldText, Submit, useAttempt } from './attempt'
 
-/** Renders the form that adds disks so that the machine can survive the loss of any one of them. */
+/** Renders the form for adding disks, so that the machine can survive the loss of any one disk. */
 export function ProtectDisks() {
   const { isBusy, error, submit, forget } = useAttempt()
   const [layout, setLayout] = useState<string>()

@@ -4,8 +4,8 @@ import type { NodeState } from '../api/monitor'
 import { titleOf, type Watched } from '../state/cluster'
 
 /**
- * Points out the cluster's weakest spot, such as a single node, or a zone without which there is no
- * quorum.
+ * Points out the cluster's weakest spot, such as having only one node, or a zone whose loss would
+ * cost the quorum.
  */
 export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched }) {
   const voters = nodes.filter(({ role }) => role === 'voter')

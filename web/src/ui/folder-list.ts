@@ -1,6 +1,6 @@
 /**
  * Parses a comma-separated list of folders: `/photos, /plans/` becomes `/photos` and `/plans`. An
- * empty text yields `/`, the whole drive.
+ * empty string yields `/`, the whole drive.
  */
 export function foldersIn(text: string): string[] {
   return [...new Set(text.split(',').map(folderIn))]

@@ -14,16 +14,18 @@ const CHANNEL_INTERLEAVED = 10
 /** The code for the Display P3 colour primaries in ITU-T H.273. */
 const PRIMARIES_P3 = 12
 /**
- * Size of the buffers for structs that libheif fills in. It is larger than any of those structs.
+ * Size, in bytes, of the buffers that receive libheif's output structs. It is larger than any of
+ * those structs.
  */
 const STRUCT_BYTES = 256
 /**
- * Minimum size of an embedded thumbnail, as a fraction of the requested size, for it to be used.
- * iPhones embed thumbnails of at least 320 pixels.
+ * Minimum size of a usable embedded thumbnail, as a fraction of the requested size. iPhones embed
+ * thumbnails of at least 320 pixels.
  */
 const EMBEDDED_SHARE_MIN = 2 / 3
 /**
- * Height of the strips into which an untiled image is split, so that it is never copied as a whole.
+ * Height, in pixels, of the strips that an untiled image is split into, so that it is never copied
+ * as a whole.
  */
 const STRIP_ROWS = 512
 

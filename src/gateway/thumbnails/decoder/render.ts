@@ -42,8 +42,8 @@ export async function loadRenderer(job: ThumbnailJob): Promise<() => Uint8Array>
 }
 
 /**
- * Returns the options with which libvips fits an image into the square, rotates it upright and
- * converts it to sRGB.
+ * Returns the libvips options that fit an image into the thumbnail's square, rotate it upright and
+ * convert it to sRGB.
  */
 function fitting(image: VipsImage) {
   const hasProfile = image.getTypeof('icc-profile-data') !== 0

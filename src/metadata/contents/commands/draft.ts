@@ -53,7 +53,10 @@ import type { ExtentNumber, FileId } from '../types.js'
 export class LedgerDraft {
   readonly records: RecordDraft
   readonly view: StateTransaction
-  /** Number of extent changes so far. Commands with many steps use it to stop early. */
+  /**
+   * Number of extent changes that this command has made so far. Multi-step commands use it to stop
+   * early.
+   */
   extentChanges = 0
   /** The log index of the command. */
   readonly #version: number
@@ -98,8 +101,8 @@ export class LedgerDraft {
   }
 
   /**
-   * Updates the tier index and returns the record to store. Content that has just become subject to
-   * a cold rule is treated as last used now.
+   * Updates the tier index and returns the content record to store. If a cold rule has just started
+   * to apply to the record, its last-use time is set to now.
    */
   #tiered(fileId: FileId, before: ContentRecord | undefined, record: ContentRecord | undefined) {
     const isUnlisted = record && record.vault === undefined && record.usedAtMs === undefined
@@ -139,8 +142,8 @@ export class LedgerDraft {
   }
 
   /**
-   * Flags a segmented file for the rewriter if it uses only part of some segment, or if it may be
-   * public. Otherwise clears the flag.
+   * Flags a segmented file for rewriting if it uses only part of a segment or may be public.
+   * Otherwise clears the flag.
    */
   #noteUntidy(fileId: FileId): void {
     const segments = this.segments(fileId) ?? []
@@ -212,8 +215,8 @@ export class LedgerDraft {
   }
 
   /**
-   * Checks whether holders are leaving under a placement plan that assumed fewer full copies than
-   * the extent now needs.
+   * Checks whether the extent now needs more full copies than it did when its leaving holders were
+   * marked as leaving.
    */
   #outgrowsPlan(extent: ExtentNumber, after: Omit<ExtentRecord, 'version'>): boolean {
     const isLeft = after.holders.some(({ state }) => state === 'leaving')

@@ -48,8 +48,8 @@ function hasCapacity({ contents, sizeBytes, coding }: ExtentRecord, moreBytes: n
 }
 
 /**
- * Checks whether the extent has exactly the `placed` holders, and whether its record can represent
- * which of them have the file.
+ * Checks whether a new file with the `placed` holders can join the extent. The holders must be the
+ * same, and the extent's record must be able to track which of them have the file.
  */
 function canHold({ holders }: ExtentRecord, placed: readonly PlacedHolder[]): boolean {
   return (

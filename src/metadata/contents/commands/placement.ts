@@ -19,9 +19,9 @@ import type { LedgerDraft } from './draft.js'
 import { findOpenExtent, rememberOpen } from './open-extents.js'
 
 /**
- * Assigns a file to an extent and returns the extent's number. A file stored as full copies joins
- * one of the writing node's open extents if one has enough space and the same policies and holders.
- * Otherwise a new extent is created.
+ * Assigns a file to an extent and returns the extent's number. A file that is stored as full copies
+ * is added to one of the writing node's open extents, provided that the extent has enough space and
+ * the same policies and holders. Otherwise a new extent is created.
  */
 export function placeContent(
   draft: LedgerDraft,

@@ -131,8 +131,8 @@ export function checkPolicy({
 }
 
 /**
- * Rejects a change to `announce` for a policy that is built in or in use, because nodes announce a
- * file at the time it is given its policy.
+ * Rejects changing `announce` on a policy that is built in or in use, because nodes announce a file
+ * when its policy is assigned.
  */
 function checkAnnouncing(draft: LedgerDraft, name: string, { announce }: Policy): void {
   const before = CHANGEABLE.get(name) ?? (draft.usesOf(name) > 0 ? draft.policy(name) : undefined)

@@ -38,9 +38,9 @@ export interface NewReference {
    */
   written: WrittenContent | undefined
   /**
-   * The desired number of copies. If the cluster already has the content, one of the new copies is
-   * kept only if fewer than this many online nodes have a copy. Otherwise the newly written data is
-   * not needed.
+   * The desired number of copies. If the cluster already has the content, one of the newly written
+   * copies is kept only if fewer than this many online nodes have it. Otherwise the new data is not
+   * needed.
    */
   copies: number
 }
@@ -91,8 +91,8 @@ function isGone(): DpsError {
 }
 
 /**
- * Stores a content record that currently has neither an extent nor segments, using the location in
- * `written`.
+ * Records where a content record's data is stored, as described by `written`. The record must not
+ * have an extent or segments yet.
  */
 function store(
   draft: LedgerDraft,
@@ -164,8 +164,8 @@ function release(draft: LedgerDraft, fileId: FileId, content: ContentRecord): vo
 interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
   written: WrittenContent
   /**
-   * If true and no online node has this file, a pending holder's copy counts immediately, without
-   * waiting until the holder has the extent's other files.
+   * If true and no online node has this file, a pending holder's copy counts immediately, even if
+   * that holder doesn't have the extent's other files yet.
    */
   isRescue?: boolean
 }

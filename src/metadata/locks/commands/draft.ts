@@ -1,4 +1,4 @@
-/** Buffers one command's changes to file locks and lock sessions. Pure. */
+/** Buffers one command's changes to file locks and lock sessions. This module is pure. */
 
 import { DpsError } from '../../../base/index.js'
 import type { FileLocks, LockedFile, LockSession, WaitingLock } from '../../../wire/state/types.js'

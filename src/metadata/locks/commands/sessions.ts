@@ -1,4 +1,4 @@
-/** Commands that open, renew and close lock sessions. Pure. */
+/** Commands that open, renew and close lock sessions. This module is pure. */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'

@@ -1,4 +1,7 @@
-/** The `setLock` and `reviewLocks` commands, which lock and unlock byte ranges of files. Pure. */
+/**
+ * The `setLock` and `reviewLocks` commands, which lock and unlock byte ranges of files. This module
+ * is pure.
+ */
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'

@@ -125,7 +125,7 @@ export class NamespaceDraft implements NamespaceTree {
   readonly nowNs: bigint
   /**
    * The version assigned to every entry that this command changes. It is the command's log index,
-   * so no entry has had it before.
+   * and therefore unique to this command.
    */
   readonly version: number
   /** The leader's time when it accepted the command, in milliseconds since the epoch. */
@@ -138,8 +138,8 @@ export class NamespaceDraft implements NamespaceTree {
   /** True if `nowMs` is only an estimate, in which case the real time may be later. */
   readonly isTimeEstimated: boolean
   /**
-   * The caller's folder restrictions, or undefined if there are none. The draft checks every place,
-   * entry and past version that the command uses against them.
+   * The caller's folder restrictions, or undefined if there are none. They are enforced for every
+   * path, entry and past version that the command uses.
    */
   readonly scope: FolderScope | undefined
   /**
@@ -170,11 +170,14 @@ export class NamespaceDraft implements NamespaceTree {
   /** The entries that this command has set or removed. */
   readonly #written = new Map<Slot<NamespaceEntry>, EntryName>()
   /**
-   * Number of lookups so far. It counts calls instead of actual state reads, so that it is the same
-   * on every member.
+   * Number of lookups that this command has made. Calls are counted instead of actual state reads,
+   * so that the count is the same on every member.
    */
   #lookups = 0
-  /** The author and number of the change. Set by commands that can be undone. */
+  /**
+   * The author and the change number that `undo` groups this command under. Set by commands that
+   * can be undone.
+   */
   author: { readonly by: string; readonly change: number } | undefined
   /** The source and destination of a move. Set by commands that move an entry. */
   move: { readonly from: EntryName; readonly to: EntryName } | undefined
@@ -223,8 +226,8 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Returns the identity for a new file or symlink. It inherits the identity of the entry it
-   * replaces if that is of the same kind, and otherwise gets a new id.
+   * Returns the identity for a new file or symlink. If it replaces an entry of the same kind, it
+   * inherits that entry's identity. Otherwise it gets a new id.
    */
   identityFor(kind: 'file' | 'symlink', replaced?: NamespaceEntry): EntryIdentity {
     if (replaced?.kind !== kind) return { id: this.#next('nextId') }
@@ -326,8 +329,8 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Detaches a directory that is becoming a past version. Unlike with `detach`, its entries are
-   * kept.
+   * Detaches a directory that is becoming a past version. Unlike `detach`, this does not queue its
+   * entries for pruning.
    */
   setAside(id: DirectoryId): void {
     const record = this.directory(id)
@@ -556,7 +559,7 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Adds a reference to a file's content on behalf of a copy of its entry.
+   * Adds a reference to a file's content for a new copy of its entry.
    * @returns the given entry
    */
   referCopy(file: FileEntry): FileEntry {
@@ -565,8 +568,8 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * True if the command has used up its work budget, so that a command that can stop early must do
-   * so now. The budget covers extent changes (for large files) and lookups (for deep folders).
+   * True if the command has used up its work budget, in which case a command that can stop early
+   * must do so. The budget limits extent changes (for large files) and lookups (for deep folders).
    */
   get isBudgetExhausted(): boolean {
     return this.ledger.extentChanges >= COMMAND_EXTENTS_MAX || !this.hasLookupsLeft
@@ -638,8 +641,8 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Hides a past version from all listings, so that only the history uses it. It keeps its content
-   * until it is dropped.
+   * Hides a past version from all listings, so that it serves only retained states of the history.
+   * Its content is kept until the version is dropped.
    */
   keepForHistory(number: number, version: PastVersion): void {
     this.changePastVersion(number, { ...version, isHistoryOnly: true })
@@ -699,9 +702,10 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Records that an entry has entered a folder, either from a folder with a different undo window
-   * or by being restored. A window of 0 deletes files immediately, and a writer must not be able to
-   * exploit this to remove another folder's file from earlier sealed states.
+   * Records that an entry was restored into a folder, or moved there from a folder with a different
+   * undo window. This matters if the folder's window is 0, which deletes files immediately: a
+   * writer must not be able to exploit that to remove another folder's file from earlier sealed
+   * states.
    */
   noteMoveInto(id: DirectoryId): void {
     const { windows } = this
@@ -731,8 +735,8 @@ export class NamespaceDraft implements NamespaceTree {
   }
 
   /**
-   * Checks whether an entry that existed during `span` is part of a retained sealed state, or of
-   * one that is being signed.
+   * Checks whether an entry that existed during `span` is part of a retained state, or of a sealed
+   * state that is still being signed.
    */
   isSealed(span: Span): boolean {
     return isRetained(sealedStates(this.ledger.view), span)
@@ -773,8 +777,7 @@ export class NamespaceDraft implements NamespaceTree {
 
   /**
    * Releases segments that a write transaction is keeping alive.
-   * @param only the segments to release
-   * @default all
+   * @param only the segments to release. By default, all are released
    */
   releaseSegments(id: number, only?: readonly { fileId: FileId }[]): void {
     const transaction = this.transaction(id)
@@ -802,12 +805,14 @@ export class NamespaceDraft implements NamespaceTree {
     return this.#slot(transactionKey(id), TRANSACTIONS)
   }
 
-  /** Reads a record for which this class has no dedicated method. */
+  /** Reads an arbitrary record. Use this for record types that have no dedicated method. */
   record<T>(key: KeyText, codec: RecordCodec<T>): T | undefined {
     return this.#slot(key, codec).now
   }
 
-  /** Sets or removes a record for which this class has no dedicated method. */
+  /**
+   * Sets or removes an arbitrary record. Use this for record types that have no dedicated method.
+   */
   setRecord<T>(key: KeyText, record: T | undefined, codec: RecordCodec<T>): void {
     this.#set(this.#slot(key, codec), record)
   }

@@ -28,8 +28,8 @@ export const setExpiry = namespaceCommand({
 })
 
 /**
- * Checks that the caller may set an expiry time on a folder or an existing file. A device may set
- * one only on its uploads and on files as it puts them.
+ * Checks that the caller may set an expiry time on a folder or an existing file. Devices may not:
+ * they can set an expiry time only on their uploads, and on a file while putting it.
  * @throws PERMISSION_DENIED if the caller is a device
  */
 export function checkMayExpire(draft: NamespaceDraft): void {

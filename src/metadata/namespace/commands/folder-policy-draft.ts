@@ -97,9 +97,9 @@ export class FolderPolicyDraft {
   }
 
   /**
-   * Returns the entry to store when an entry is put, moved, copied or restored. Only an admin may
-   * carry a public policy over to a path that isn't public yet. For other callers, the entry and
-   * its subfolders revert to their inherited policy.
+   * Returns the entry to store after a put, move, copy or restore, removing public policies where
+   * necessary. Only an admin may carry a public policy over to a path that isn't public yet. For
+   * other callers, the entry and its subfolders revert to their inherited policy.
    */
   admitted(entry: NamespaceEntry, replaced: NamespaceEntry | undefined): NamespaceEntry {
     if (this.#init.isAdmin) return entry
@@ -221,8 +221,8 @@ export class FolderPolicyDraft {
   }
 
   /**
-   * Clears a folder's mark for a background policy update.
-   * @param since if given, the mark is cleared only if it was set by the command with this log
+   * Clears the flag that marks a folder for a background policy update.
+   * @param since if given, the flag is cleared only if it was set by the command with this log
    *   index
    */
   unmark(id: DirectoryId, since?: number): void {

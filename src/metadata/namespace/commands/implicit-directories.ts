@@ -27,9 +27,9 @@ export function keepDirectory(context: ApplyContext, id: DirectoryId): void {
 }
 
 /**
- * Removes a directory and then its ancestors, for as long as they are implicit and empty. They do
- * not become past versions, because restoring a file recreates its parents. If the chain is long
- * enough to reach the lookup limit, the upper directories remain.
+ * Removes a directory if it is implicit and empty, and then does the same for each of its
+ * ancestors. They do not become past versions, because restoring a file recreates its parents. If
+ * the command reaches its lookup limit, the remaining ancestors are left in place.
  */
 export function removeImplicit(draft: NamespaceDraft, directoryId: DirectoryId): void {
   for (let id = directoryId; draft.hasLookupsLeft && isUnused(draft, id); ) {

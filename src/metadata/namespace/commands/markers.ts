@@ -1,8 +1,8 @@
 /**
  * Commands for S3 delete markers. Pure.
  *
- * A delete marker has no record of its own. It is represented by the removal of a past version that
- * nothing has replaced. Additional markers are stacked on top of it in the same record.
+ * A delete marker has no record of its own. It is represented by a past version that was removed
+ * rather than replaced. Additional markers are stacked on top of it in the same record.
  */
 
 import { DpsError } from '../../../base/index.js'
@@ -92,8 +92,8 @@ export function versionsChanged(): DpsError {
 }
 
 /**
- * Moves all delete markers from the past version `from` to the past version `to`, appending them to
- * its own markers. Without `to`, the markers are discarded.
+ * Moves all delete markers from the past version `from` to the end of the marker list of the past
+ * version `to`. If `to` is omitted, the markers are discarded.
  */
 export function moveMarkers(draft: NamespaceDraft, from: number, to?: number): void {
   const ended = draft.pastVersion(from)

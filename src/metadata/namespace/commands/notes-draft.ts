@@ -9,8 +9,8 @@ import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../change-notes.js'
  */
 const NOTE_ENTRIES_MAX = 512
 /**
- * Maximum number of change notes to keep, which bounds their storage. With full notes, this covers
- * more entries than a single undo can process.
+ * Maximum number of change notes to keep, which bounds their storage. If the notes are full, they
+ * cover more entries than a single undo can process.
  */
 const NOTES_MAX = 20_000
 /**

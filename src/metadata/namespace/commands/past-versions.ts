@@ -49,8 +49,9 @@ export const dropVersions = namespaceCommand({
 })
 
 /**
- * Extends a past version's retention by a second undo window. An estimated timestamp omits the time
- * during which the machines were off, so the first window may have been too short.
+ * Extends the retention of a past version with an estimated timestamp by a second undo window. The
+ * estimate doesn't include the time during which the machines were off, so the first window may
+ * have been too short.
  */
 function withSecondWindow(
   draft: NamespaceDraft,

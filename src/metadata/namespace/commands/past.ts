@@ -41,7 +41,7 @@ export interface Ending {
   isReplaced: boolean
   isUndone?: boolean
   /**
-   * The number of the change that `undo` groups this with.
+   * The change number under which `undo` groups this replacement or removal.
    * @default the log index of the command
    */
   change?: number
@@ -54,8 +54,8 @@ export interface Ending {
 
 /**
  * Disposes of an entry that has been replaced or removed from its directory. If the change has an
- * author, the entry becomes a past version, unless its folder keeps none. Locked entries always
- * become past versions.
+ * author, the entry becomes a past version, unless its folder keeps no past versions. Locked
+ * entries always become past versions.
  */
 export function disposeEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): void {
   const { directoryId, name, entry } = spot
@@ -86,7 +86,7 @@ export function disposeEntry(draft: NamespaceDraft, spot: Spot, ending: Ending):
 
 /**
  * Deletes an entry that has been removed from its directory, bypassing the trash. Its content is
- * kept for any state that was sealed before the log index `untilIndex` and contains the entry.
+ * kept if a state that was sealed before the log index `untilIndex` contains the entry.
  */
 export function deleteEntry(
   draft: NamespaceDraft,
@@ -263,8 +263,8 @@ export function spanOf({ entry, untilIndex }: Pick<PastVersion, 'entry' | 'until
 }
 
 /**
- * Returns the open-ended range of log indexes during which a current file has had its content. See
- * {@link spanOf}.
+ * Returns the range of log indexes during which a current file has had its content. The range has
+ * no upper bound. See {@link spanOf}.
  */
 export function spanOfEntry({ origin }: FileEntry): Span {
   return { from: origin?.index ?? 0, until: Number.POSITIVE_INFINITY }

@@ -1,6 +1,6 @@
 /**
- * The `purge` command, which permanently deletes the given files and past versions that have a
- * certain content. Once the last reference is gone, it records the content as purged. Pure.
+ * The `purge` command, which permanently deletes the files and past versions that refer to the
+ * given content. Once the last reference is gone, it records the content as purged. Pure.
  */
 
 import { DpsError } from '../../../base/index.js'
@@ -15,7 +15,10 @@ import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { checkAuthor, dropPast, spanOf, spanOfEntry } from './past.js'
 
-/** Maximum number of entries, and of past versions, in one `purge` command. */
+/**
+ * Maximum number of entries in one `purge` command. The same limit applies separately to past
+ * versions.
+ */
 export const PURGE_ITEMS_MAX = 256
 
 /**

@@ -84,10 +84,10 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
 }
 
 /**
- * Rejects an item if the bucket or policy rules that it was planned against have changed. See
+ * Rejects a put item if the bucket or policy rules that it was planned against have changed. See
  * `basis.ts`.
- * @param known cache of the basis per folder for this command. It stays valid because no item can
- *   change a basis
+ * @param known this command's cache of the rule hash for each folder. It stays valid because no
+ *   item can change these rules
  */
 function checkBasis(
   draft: NamespaceDraft,
@@ -228,8 +228,8 @@ function putItem(
 }
 
 /**
- * Returns where a file's data was written, resolving an index into the command's list of
- * placements. Returns undefined if nothing was written.
+ * Returns where a file's data was written, or undefined if nothing was written. A numeric `written`
+ * field is looked up in the command's list of placements.
  * @throws the errors of {@link checkWritten}
  */
 function writtenOf(

@@ -32,14 +32,16 @@ export class QuotaDraft {
     this.#init = init
   }
 
-  /** The folders that have a quota. Most clusters have none, so this set is checked first. */
+  /**
+   * The folders that have a quota. This set is checked first, because it is empty in most clusters.
+   */
   get #folders(): ReadonlySet<DirectoryId> {
     return this.#init.records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS).now ?? NO_FOLDERS
   }
 
   /**
-   * Checks whether a folder or any of its descendants has a quota, in which case it cannot be moved
-   * or removed.
+   * Checks whether a folder or any of its descendants has a quota, which prevents the folder from
+   * being moved or removed.
    */
   isFixed(id: DirectoryId): boolean {
     return this.#init.records.slot(FIXED_FOLDERS_KEY, QUOTA_FOLDERS).now?.has(id) === true

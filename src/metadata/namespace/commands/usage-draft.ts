@@ -223,8 +223,8 @@ function negated({ bytes, entries }: Amount): Amount {
 }
 
 /**
- * Clamps a sum to the range of non-negative safe integers. Copies of files take no space, so their
- * sizes can add up to more than that.
+ * Clamps a usage total to the range of non-negative safe integers. The total can exceed that range,
+ * because copies of a file count with their full size but take no space.
  */
 function inRange(sum: number): number {
   return Math.min(Math.max(0, sum), Number.MAX_SAFE_INTEGER)

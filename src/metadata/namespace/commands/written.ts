@@ -1,5 +1,5 @@
 /**
- * The commands other than `put` that a write uses. They add segments while a large file is being
+ * Commands that a write uses in addition to `put`. They add segments while a large file is being
  * written, and commit a rewritten extent or file. All of them fail with FAILED_PRECONDITION if
  * their transaction is closed. Pure.
  */

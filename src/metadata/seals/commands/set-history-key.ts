@@ -8,8 +8,8 @@ import { defineCommand, type Getter, keyOf, PREFIX } from '../../machine/index.j
 export const HISTORY_KEY_KEY = keyOf(PREFIX.meta, 'key')
 
 /**
- * Returns the id of the key that the states are encrypted with, or undefined if they are not
- * encrypted.
+ * Returns the id of the key that the history's states are encrypted with, or undefined if they are
+ * not encrypted.
  */
 export function historyKeyId(state: Getter): string | undefined {
   const bytes = state.get(HISTORY_KEY_KEY)?.bytes

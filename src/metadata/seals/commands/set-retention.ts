@@ -96,7 +96,10 @@ export function checkLock(before: Retention, wanted: Omit<SetRetention, 'type'>)
   }
 }
 
-/** Maximum running time that one report can add, which limits the effect of an incorrect report. */
+/**
+ * Maximum running time, in milliseconds, that one `countRunning` command can add. This limits the
+ * effect of an incorrect report.
+ */
 const REPORT_MS_MAX = 3600_000
 
 export const countRunning = defineCommand({

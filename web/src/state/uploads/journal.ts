@@ -8,7 +8,10 @@ import type { Upload } from './upload'
 const STORE = 'unfinished'
 /** Minimum interval between saves of a running upload's progress. */
 const SAVE_MS = 500
-/** Save interval per item. Large uploads are saved less often, because saving blocks the page. */
+/**
+ * Save interval, in milliseconds per item. Large uploads are saved less often, because saving
+ * blocks the page.
+ */
 const SAVE_MS_PER_ITEM = 0.2
 
 /** Key of a journal record: the sender, and an id that starts with a timestamp. */

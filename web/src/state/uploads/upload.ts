@@ -87,8 +87,8 @@ export function identityOf({ path, sizeBytes, modifiedMs }: UploadItem): string 
  * the first listing is accepted only if both listings come from the same source, because a
  * different memory card has different photos with the same names.
  *
- * @param options.isSameSource whether both listings are known to come from the same source @default
- *   whether any file is in both listings
+ * @param options.isSameSource whether both listings are known to come from the same source.
+ *   Defaults to true if any file is in both listings.
  * @returns the items of the second listing that match no item of the first
  */
 export function attachFiles(
