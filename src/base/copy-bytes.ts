@@ -11,7 +11,7 @@
  */
 export function copyBytes(into: Uint8Array, from: Uint8Array, offset = 0): void {
   const end = offset + from.byteLength
-  if (end > into.byteLength) throw new RangeError('the bytes do not fit')
+  if (end > into.byteLength) throw new RangeError('the bytes do not fit in the destination buffer')
   // Given an empty source, `fill` would write zeros.
   if (from.byteLength > 0) Buffer.prototype.fill.call(into, from, offset, end)
 }

@@ -136,7 +136,7 @@ export function newerDataError(subject: string, level = 1): DpsError | undefined
   if (level <= FEATURE_LEVEL) return undefined
   return new DpsError(
     'FAILED_PRECONDITION',
-    `${subject} needs a newer dps-node (feature level ${level}, not ${FEATURE_LEVEL}); nothing in it was changed`,
+    `${subject} needs a newer dps-node (feature level ${level}, but this version supports ${FEATURE_LEVEL}); nothing in it was changed`,
     { reason: 'OTHER_FORMAT', hint: 'install the latest version; see docs/how-to/update.md' },
   )
 }

@@ -98,7 +98,7 @@ export function nodeKindOptions(command: Command): Command {
   return command
     .option(
       '--witness',
-      'the node votes but stores no files, so that 2 other nodes can tolerate the loss of one',
+      'the node votes but stores no files, so that either of 2 other nodes can fail',
     )
     .option(
       '--part-time',
@@ -107,7 +107,7 @@ export function nodeKindOptions(command: Command): Command {
     .option('--full-time', 'the node is always on and stores files')
     .option(
       '--capacity <size>',
-      "maximum space that the cluster's files may use on the node; 0 leaves only its own limit",
+      "maximum space that the cluster's files may use on the node; 0 removes this limit",
       sizeArgument('--capacity'),
     )
 }
@@ -182,7 +182,7 @@ export function momentArgument(text: string): string {
 }
 
 function badArgument(flag: string, text: string, accepts: string): Error {
-  return usageError(`bad value for ${flag}: ${JSON.stringify(text)}`, `accepted: ${accepts}`)
+  return usageError(`invalid value for ${flag}: ${JSON.stringify(text)}`, `accepted: ${accepts}`)
 }
 
 /** Adds the options that control which credentials are revoked when a node is removed. */
@@ -192,5 +192,5 @@ export function removalOptions(command: Command): Command {
       '--lost',
       "the machine is lost or stolen: revoke everything that it issued or knows, and replace the cluster's keys",
     )
-    .option('--keep-access', 'keep the tokens, links and S3 keys that its owner has created')
+    .option('--keep-access', "keep the tokens, links and S3 keys created by the node's owner")
 }

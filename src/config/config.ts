@@ -389,7 +389,7 @@ function badValue(
 ): DpsError {
   return new DpsError(
     'INVALID_ARGUMENT',
-    `bad value for ${where}: ${row.shape.isSecret ? HIDDEN : shown}`,
+    `invalid value for ${where}: ${row.shape.isSecret ? HIDDEN : shown}`,
     {
       hint: `accepted: ${accepts}`,
     },

@@ -455,7 +455,7 @@ const TABLE: Table = {
   gc: {
     intervalMs: {
       key: 'gc.interval',
-      doc: 'Maximum time between garbage collections. They run more often while files are changing. With never, they run only on `dps-node gc`.',
+      doc: 'Maximum time between garbage collections. They run more often while files are changing. If set to never, they run only when you run `dps-node gc`.',
       fallback: 6 * HOUR_MS,
       shape: duration({ word: 'never', minMs: MINUTE_MS, maxMs: INTERVAL_MS_MAX }),
     },
@@ -463,7 +463,7 @@ const TABLE: Table = {
   scrub: {
     periodMs: {
       key: 'scrub.period',
-      doc: 'How often each stored chunk is read and checked for damage. With never, chunks are checked only on `dps-node scrub run`.',
+      doc: 'How often each stored chunk is read and checked for damage. If set to never, chunks are checked only by `dps-node scrub run`.',
       fallback: 30 * 24 * HOUR_MS,
       shape: duration({ word: 'never', minMs: HOUR_MS, maxMs: 365 * 24 * HOUR_MS }),
     },
@@ -471,7 +471,7 @@ const TABLE: Table = {
   history: {
     intervalMs: {
       key: 'history.interval',
-      doc: 'Maximum time before a change is recorded in a history block. Blocks are created sooner if there are many changes. With never, they are created only on `dps-node history seal`.',
+      doc: 'Maximum time before a change is recorded in a history block. Blocks are created sooner if there are many changes. If set to never, they are created only by `dps-node history seal`.',
       fallback: HOUR_MS,
       shape: duration({ word: 'never', minMs: 1_000, maxMs: INTERVAL_MS_MAX }),
     },

@@ -242,7 +242,7 @@ function rootFromWire(wire: WireFile, sizeBytes: number): FileRoot | undefined {
   const { originalContentSha256: sha256, originalContentSizeBytes, chunking } = wire
   if (sha256 === undefined) {
     if (originalContentSizeBytes !== 0 || chunking !== undefined) {
-      throw bad("it has the fields of a root, but not the file's sha2-256")
+      throw bad("it has root fields but is missing the file's sha2-256")
     }
     return undefined
   }

@@ -183,7 +183,7 @@ export class SessionProviders {
     }
     return new DpsError(
       'UNAVAILABLE',
-      `${size} ${size === 1 ? 'provider' : 'providers'} known for ${name}, but none sent it in ${seconds} s`,
+      `${size} ${size === 1 ? 'provider' : 'providers'} known for ${name}, but none sent it within ${seconds} s`,
       {
         ...(cause === undefined ? {} : { cause }),
         hint: whyNoPeers ?? 'check that its providers are running',

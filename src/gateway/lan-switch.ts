@@ -129,7 +129,7 @@ export class LanSwitch {
     await this.#move(false)
     await this.#init.save(false).catch((cause) => {
       const { code, message } = toDpsError(cause)
-      const what = `network access is off, but only until the node restarts: ${message}`
+      const what = `network access is off, but only until the node restarts, because the setting could not be saved: ${message}`
       throw new DpsError(code, what, { cause })
     })
   }

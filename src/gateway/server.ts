@@ -574,7 +574,7 @@ export class ApiServer implements Part {
    * their connections are closed.
    */
   async stop(): Promise<void> {
-    const hint = 'try again when the node is back; the progress so far is kept'
+    const hint = 'try again when the node is back; progress so far is kept'
     this.#isStopping = true
     this.#runner.stop(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING', hint }),

@@ -228,7 +228,7 @@ class Table {
   #read({ offset, size }: BlockHandle, { mayJoin = false } = {}): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       if (offset < 0 || offset + size > this.#sizeBytes)
-        throw new DpsError('DATA_LOSS', 'no such block')
+        throw new DpsError('DATA_LOSS', 'the block is outside the table file')
       const read = { offset, size, resolve, reject }
       if (!mayJoin) return this.#readRun([read])
       if (this.#waiting.push(read) > 1) return

@@ -58,7 +58,7 @@ export async function postJson(
   throw new DpsError('UNAVAILABLE', `${receiver} responded with status ${status}`, {
     hint:
       status >= 300 && status <= 399
-        ? 'the address redirects; use the address that it redirects to'
+        ? 'the address redirects; use the redirect target instead'
         : 'check its address, and whether it accepts JSON in a POST request',
   })
 }

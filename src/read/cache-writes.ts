@@ -12,7 +12,7 @@ type Store = Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
 export const NOT_CACHED: Notice = {
   type: 'notice',
   code: 'RESOURCE_EXHAUSTED',
-  message: 'the disk of this node is almost full, so no local copy is kept',
+  message: "this node's disk is almost full, so no local copy is kept",
   path: '',
 }
 

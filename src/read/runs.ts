@@ -80,8 +80,12 @@ export async function allSettledOrThrow<T>(work: readonly (Promise<T> | T)[]): P
  * its manifest.
  */
 export function wrongFileHash(cid: CID): DpsError {
-  return new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
-    reason: 'WRONG_FILE_HASH',
-    hint: 'its manifest is invalid; ask the publisher to publish it again',
-  })
+  return new DpsError(
+    'DATA_LOSS',
+    `${formatCid(cid)}: the file does not match its SHA-256 checksum`,
+    {
+      reason: 'WRONG_FILE_HASH',
+      hint: 'its manifest is invalid; ask the publisher to publish it again',
+    },
+  )
 }

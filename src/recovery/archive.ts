@@ -194,7 +194,7 @@ export class HistoryArchive {
       signal.throwIfAborted()
       throw new DpsError(
         'NOT_FOUND',
-        'an export contains no file data, and no node has all of its files',
+        'some files in the export could not be found on any node, and the export itself contains no file data',
         {
           cause,
           hint: 'restore the files from a vault: dps-node vault restore LOCATION --to FOLDER',

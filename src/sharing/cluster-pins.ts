@@ -169,7 +169,7 @@ function fewCopies(copies: number, wanted: number): Notice {
 function uncodedFolder(cid: CID, policy: string): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
-    `a published folder can't be erasure coded, which the policy '${policy}' requires`,
+    `the policy '${policy}' requires erasure coding, but a published folder can't be erasure coded`,
     {
       hint: `put it in the drive instead, where each file is erasure coded separately: dps-node put ${formatCid(cid)} /NAME --policy ${policy}`,
     },

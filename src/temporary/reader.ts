@@ -126,7 +126,10 @@ export class TemporaryReader {
   async readSmall(cid: CID, sizeMaxBytes: number): Promise<Uint8Array> {
     const root = await openRoot(cid, this.#load)
     if (root.kind !== 'file' || root.sizeBytes > sizeMaxBytes)
-      throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is not a small file`)
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `${formatCid(cid)} is not a file of at most ${sizeMaxBytes} bytes`,
+      )
     const pieces: Uint8Array[] = []
     for await (const { digest, sizeBytes } of this.chunks(cid))
       pieces.push(await this.#block(cidOf('chunk', digest), sizeBytes))

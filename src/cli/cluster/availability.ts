@@ -24,12 +24,11 @@ export function availabilityOf(machines: readonly Machine[]): string {
   const others = machines.filter((machine) => !steady.includes(machine))
   if (steady.length === 1) {
     const one = list(steady, 'conjunction')
-    const [who, have] =
-      others.length === 1 ? [others[0]!.name, 'it has'] : ['the others', 'they have']
-    return `if ${list(others, 'disjunction')} is offline, ${one} can still read and write; if ${one} is offline, ${who} can only read the files that ${have}`
+    const [who, have] = others.length === 1 ? [others[0]!.name, 'on it'] : ['the others', 'on them']
+    return `if ${list(others, 'disjunction')} is offline, ${one} can still read and write; if ${one} is offline, ${who} can only read the files stored ${have}`
   }
   if (steady.length === 2 && partTime.length === 0) {
-    return `if ${list(steady, 'disjunction')} is offline, the drive is read-only, and the other machine can only read the files that it has`
+    return `if ${list(steady, 'disjunction')} is offline, the drive is read-only, and the other machine can only read the files stored on it`
   }
   if (storing.length === 1) {
     return `if ${storing[0]!.name} is offline, files stored only there are unavailable; if any other machine is offline, the rest can still read and write`

@@ -436,6 +436,6 @@ function warnOfCopies(context: CommandContext, onlyCopies: number): void {
   if (onlyCopies === 0) return
   const files = count(onlyCopies, 'file')
   context.note(
-    `warning: the only copies of ${files} are on that node; the cluster still lists them`,
+    `warning: the only copies of ${files} are on this node; the old cluster still lists them`,
   )
 }

@@ -254,10 +254,10 @@ function summarize(
   context.line(`checked ${count(blocks, 'block')}: ${verdict}`)
   if (contents !== undefined) context.line(contentsLine(contents))
   if (unknownKey !== undefined) {
-    context.note('note: the sealed states are encrypted and were not checked')
+    context.note('note: the history snapshots are encrypted and were not checked')
     context.note(`add the key ${unknownKey} with: dps-node history key add`)
   } else if (states < blocks) {
-    context.note(`note: ${place} has sealed states for only ${grouped(states)} of these blocks`)
+    context.note(`note: ${place} has history snapshots for only ${grouped(states)} of these blocks`)
   }
   return exitCode
 }

@@ -113,7 +113,7 @@ export const policyApply: CliCommand = async (context, [path, name], options) =>
   const { files, sizeBytes, example } = applied.heldBack
   const which = files === 1 ? shown(example) : `${files} files, for example ${shown(example)},`
   context.noteAsIs(
-    `note: ${which} (${humanBytes(sizeBytes)}) ${files === 1 ? 'is' : 'are'} stored as before, for as long as the same data belongs to earlier versions, the trash, other paths or pins with a stricter policy`,
+    `note: ${which} (${humanBytes(sizeBytes)}) ${files === 1 ? 'is' : 'are'} stored as before, for as long as the same data is shared with earlier versions, the trash, other paths or pins that have a stricter policy`,
   )
   context.note('hint: see how long earlier versions are kept: dps-node trash ls --all')
 }

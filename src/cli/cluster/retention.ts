@@ -46,12 +46,12 @@ export const retentionShow: CliCommand = async (context) => {
     const ms = retention[field]
     row(label, ms === 0 ? 'not kept' : `kept for ${formatDuration(ms)}`)
   }
-  row('Lock', lockMs === 0 ? 'none' : `states cannot be deleted for ${formatDuration(lockMs)}`)
+  row('Lock', lockMs === 0 ? 'none' : `snapshots cannot be deleted for ${formatDuration(lockMs)}`)
   row('Contents', contentsLine(contents))
   for (const path of unkept) {
     row(
       'Not protected',
-      `${shown(path)}: replaced or removed files cannot be restored from sealed states`,
+      `${shown(path)}: replaced or removed files cannot be restored from history snapshots`,
     )
   }
   if (contents.incompleteStates > 0) context.note('list these files with: dps-node history verify')
@@ -74,14 +74,15 @@ export function contentsLine(contents: CheckSealedContentsResponse): string {
   const unread =
     unreadStates === 0
       ? ''
-      : `; this node has not yet fetched ${count(unreadStates, 'retained state')}`
-  if (states === 0) return unreadStates === 0 ? 'no state has been sealed yet' : `unknown${unread}`
+      : `; this node has not yet fetched ${count(unreadStates, 'history snapshot')}`
+  if (states === 0)
+    return unreadStates === 0 ? 'there are no history snapshots yet' : `unknown${unread}`
   if (incompleteStates === 0)
-    return `the cluster has all files of ${count(states, 'retained state')}${unread}`
+    return `the cluster has all files in ${count(states, 'history snapshot')}${unread}`
   const causes = Object.entries({ lost, deleted, purged })
     .filter(([, files]) => files > 0)
     .map(([cause, files]) => `${grouped(files)} ${cause}`)
-  const where = `${grouped(incompleteStates)} of ${count(states, 'retained state')}`
+  const where = `${grouped(incompleteStates)} of ${count(states, 'history snapshot')}`
   return `${count(lost + deleted + purged, 'file')} in ${where} can't be restored: ${causes.join(', ')}${unread}`
 }
 
@@ -113,7 +114,7 @@ export const retentionSet: CliCommand = async (context, _, options) => {
   const losses = isShorter ? await snapshotLosses(context) : []
   if (endingStates > 0) {
     losses.unshift(
-      `${count(endingStates, 'sealed state')} will be deleted now, along with any files that exist only there`,
+      `${count(endingStates, 'history snapshot')} will be deleted now, along with any files that exist only there`,
     )
   }
   if (losses.length > 0) {
@@ -199,7 +200,7 @@ export const purge: CliCommand = async (context, [given], options) => {
   const what = count(itemCount + plan.dropped.length, 'item')
   if (options.force !== true) {
     const sealed =
-      sealedCount === 0 ? '' : `, including ${grouped(sealedCount)} in sealed states of the history`
+      sealedCount === 0 ? '' : `, including ${grouped(sealedCount)} in history snapshots`
     await confirmLoss(context, {
       warning: `this permanently destroys ${what}${sealed}`,
       force: false,
@@ -253,7 +254,7 @@ function showPlan(
     `  ${shown(path)}`,
     KINDS[kind] ?? kind,
     kind === 'pin' ? '' : humanBytes(sizeBytes),
-    isSealed ? 'in sealed states' : '',
+    isSealed ? 'in history snapshots' : '',
   ])
   context.line('to be destroyed:')
   context.table(
@@ -268,7 +269,7 @@ function showPlan(
     0,
   )
   context.note(
-    'note: as long as this data exists, the purged files that contained it can still be viewed and restored from sealed states',
+    'note: as long as this data exists, the purged files that contained it can still be viewed and restored from history snapshots',
   )
   context.note(`to destroy the data everywhere, purge it by CID: dps-node purge ${others[0]!.cid}`)
 }
@@ -277,7 +278,7 @@ function durationOf(name: string, text: string): number {
   const ms = text === '0' ? 0 : parseDuration(text)
   if (ms !== undefined) return ms
   throw usageError(
-    `bad value for --${name}: ${JSON.stringify(text)}`,
+    `invalid value for --${name}: ${JSON.stringify(text)}`,
     'accepted: 0, or a duration like 12h, 30d or 52w',
   )
 }

@@ -22,7 +22,7 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
   }
   if (nodes.length === 0 && zone === '' && disk === '') {
     throw usageError(
-      'specify a node, zone or disk that fails',
+      'specify the node, zone or disk whose failure you want to check',
       'for example: dps-node node what-if nas',
     )
   }

@@ -314,7 +314,7 @@ async function confirmFormer(context: CommandContext): Promise<void> {
   await confirmLoss(context, {
     warning: `this permanently deletes ${formerText(contents)}. They may be the last copies`,
     force: false,
-    hint: 'if no cluster needs them anymore, delete them: --force',
+    hint: 'if no cluster needs them anymore, delete them with: --force',
   })
 }
 

@@ -158,7 +158,7 @@ async function confirm(context: CommandContext, files: EndangeredFile[]): Promis
   await confirmLoss(context, {
     warning: `this removes ${what}, in the same way as rm`,
     force: false,
-    hint: 'to proceed: --force',
+    hint: 'continue with: --force',
   })
 }
 

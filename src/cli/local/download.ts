@@ -61,7 +61,7 @@ export async function writeFile(
 /** Tells the user that a partial download was kept, and how to resume it. */
 export function noteKept(context: CommandContext): void {
   context.noteAsIs(
-    'note: the partial download is kept in a hidden .dps-part next to the output; run the command again to resume',
+    'note: the partial download is kept in a hidden .dps-part file or folder next to the output; run the command again to resume',
   )
 }
 

@@ -14,7 +14,7 @@ import { allMountPoints } from '../../filesystem/index.js'
 import type { FoundEntry } from '../../ingest/index.js'
 import { type ImportSize, measureFolder } from './import-size.js'
 
-const BESIDE = 'move the other folders next to it one at a time'
+const BESIDE = 'move its sibling folders individually instead'
 const STOP_SYNCING = 'the deletions would be synced to your other computers'
 
 /**

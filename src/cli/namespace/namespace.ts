@@ -189,7 +189,7 @@ export const expire: CliCommand = async (context, [given, after], options) => {
   const ttlMs = text === 'never' ? 0 : parseDuration(text)
   if (ttlMs === undefined || (ttlMs === 0 && text !== 'never')) {
     throw usageError(
-      `bad duration: ${JSON.stringify(text)}`,
+      `invalid duration: ${JSON.stringify(text)}`,
       'accepted: never, or a duration like 30d',
     )
   }

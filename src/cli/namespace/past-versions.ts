@@ -251,9 +251,7 @@ export const trashEmpty: CliCommand = async (context, [given], options) => {
     isTaken && `history snapshots will lose ${sealedFiles(sealed)}`,
   ].filter(Boolean)
   if (losses.length > 0) {
-    const spare = isTaken
-      ? 'keep the files that history snapshots contain with: --keep-history; '
-      : ''
+    const spare = isTaken ? 'keep the files in history snapshots with: --keep-history; ' : ''
     const hint = `${spare}delete everything listed with: --force`
     await confirmLoss(context, { warning: losses.join('; '), force, hint })
   }
@@ -297,7 +295,7 @@ export const trashKeep: CliCommand = async (context, [given, folder], options) =
   const windowMs = text === '0' || inherit ? 0 : parseDuration(text)
   if (windowMs === undefined) {
     const accepted = 'accepted: 0, a duration like 30d, or "default" (for a folder)'
-    throw usageError(`bad duration: ${JSON.stringify(text)}`, accepted)
+    throw usageError(`invalid duration: ${JSON.stringify(text)}`, accepted)
   }
   const path = folder === undefined ? '/' : clusterPath(String(folder))
   const { client } = await context.node()
@@ -324,8 +322,8 @@ export const trashKeep: CliCommand = async (context, [given, folder], options) =
   await client.versions.setUndoWindow({ ...request, force }, call)
   const files = `removed and replaced files${path === '/' ? '' : ` in ${shown(path)}`}`
   if (context.json) context.value({ event: 'set', path, windowMs: inherit ? null : windowMs })
-  else if (inherit) context.line(`${files} are kept for as long as in the parent folder`)
-  else if (windowMs === 0) context.line(`${files} are no longer kept, not even in version history`)
+  else if (inherit) context.line(`${files} now use the parent folder's retention period`)
+  else if (windowMs === 0) context.line(`${files} are no longer kept, even in version history`)
   else context.line(`${files} are kept for ${formatDuration(windowMs)}`)
   if (path !== '/') {
     context.note(

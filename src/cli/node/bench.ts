@@ -34,7 +34,7 @@ interface Measure {
 export const bench: CliCommand = async (context, _args, options) => {
   const sizeBytes = (options.size as number | undefined) ?? SIZE_DEFAULT
   if (sizeBytes < MIB || sizeBytes > SIZE_MAX) {
-    throw new DpsError('INVALID_ARGUMENT', `bad value for --size: ${sizeBytes} bytes`, {
+    throw new DpsError('INVALID_ARGUMENT', `invalid value for --size: ${sizeBytes} bytes`, {
       hint: 'accepted: a size from 1MiB to 16GiB',
     })
   }

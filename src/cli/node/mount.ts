@@ -142,7 +142,7 @@ interface ServerOptions {
 function serverOptions(path: string, height: number, options: Options) {
   const consistency = options.consistency ?? 'close'
   if (consistency !== 'close' && consistency !== 'strict') {
-    throw usageError(`bad value for --consistency: ${consistency}`, 'accepted: close, strict')
+    throw usageError(`invalid value for --consistency: ${consistency}`, 'accepted: close, strict')
   }
   const cacheBytes = Number(options.cache ?? CACHE_BYTES)
   const [uid, gid] = [process.getuid!(), process.getgid!()]

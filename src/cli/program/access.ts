@@ -66,7 +66,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       .addOption(readPath())
       .option(
         '--no-read-path',
-        'clear the read-only folders; any inside a writable folder become writable',
+        'clear the read-only folders; if they are inside a writable folder, they become writable',
       )
       .addOption(userQuota())
       .option(
@@ -76,7 +76,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       .option('--password-stdin', 'read the new password from stdin')
       .option(
         '--end-tokens',
-        "revoke all of the user's tokens and links; a new password alone doesn't",
+        "revoke all of the user's tokens and links; changing the password alone doesn't revoke them",
       ),
     async () => (await users()).userSet,
   )

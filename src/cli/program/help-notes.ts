@@ -80,14 +80,14 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'A quota limits a folder and everything in it, for every user, protocol and node. A change that does not fit is rejected; nothing is deleted to make space for it.',
     'Files can use up to the quota. Unfinished uploads can use the same amount again, and "quota cancel-uploads" cancels them.',
     'Including earlier versions and the trash, files can use up to twice the quota. "trash empty --all" frees that space, and can be run even by a user who only has access to this folder. A bucket keeps its versions until an S3 client deletes them.',
-    'Including data that only the history still keeps, the total can reach ten times the quota. That space is freed as older history snapshots expire.',
+    'Including data that remains only in history snapshots, the total can reach ten times the quota. That space is freed as older history snapshots expire.',
     'Quotas count file sizes, ignoring copies and deduplication. Each version counts in full, so disk images and databases need a larger quota, or "trash keep" set to 0.',
     'Each limit also caps the number of entries or versions at one per 4 KiB of quota, with a minimum of 1,000.',
     'A folder with a quota cannot be moved or removed, and neither can its parent folders. Run "quota rm" first.',
     'Between garbage collections, each node accepts writes of up to ten times the quota, including failed writes. "gc" runs a collection immediately.',
   ],
   audit: [
-    "Changes to permissions and members are recorded on every member. For each user and node, the cluster keeps the last 1,000 changes to tokens, links, public buckets and the user's own login. It keeps the last 50,000 other changes, and never drops one of those within 90 days: new changes are rejected instead.",
+    "Changes to permissions and members are recorded on every member. For each user and node, the cluster keeps the last 1,000 changes to tokens, links, public buckets and the user's own login. It keeps the last 50,000 other changes, and always keeps them for at least 90 days, rejecting new changes if necessary.",
     'Other changes made through this node, failed logins, and requests denied for lack of permission are recorded only on this node. That log is limited to 88 MiB, and the owner of the machine can alter it.',
   ],
 }

@@ -121,7 +121,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     leaf(
       history,
       'find <cid|path>',
-      'list the blocks and paths that contained a CID, or the CIDs that a path has had',
+      'list the blocks and paths that contained a CID, or the past CIDs of a path',
       'history find /notes.txt',
     ),
     async () => (await retentionCommands()).historyFind,

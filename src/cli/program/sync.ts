@@ -75,7 +75,7 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
       'empty [folder]',
       'empty the local trash; asks first if some files never reached the drive',
       'sync trash empty',
-    ).option('--force', 'do not ask'),
+    ).option('--force', "don't ask for confirmation"),
     async () => (await recent()).syncTrashEmpty,
   )
   act(

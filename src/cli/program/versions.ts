@@ -49,7 +49,7 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'trash empty',
     )
       .option('--all', 'also delete the earlier versions of files')
-      .option('--keep-history', 'keep the files that history snapshots contain')
+      .option('--keep-history', 'keep the files that are in history snapshots')
       .option('--force', "don't ask for confirmation"),
     async () => (await past()).trashEmpty,
   )
@@ -60,7 +60,7 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'show or set how long the drive, or one folder, keeps removed and replaced files; 0 keeps none, and "default" inherits from the parent folder',
       'trash keep 30d',
     )
-      .option('--force', "don't ask for confirmation if this would delete kept files sooner")
+      .option('--force', "don't ask for confirmation if this would delete existing versions sooner")
       .addOption(versionOption('the folder')),
     async () => (await past()).trashKeep,
   )

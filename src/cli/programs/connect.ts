@@ -146,7 +146,7 @@ export const connect: CliCommand = async (context, [given], options) => {
     const url = await reachableUrl(context)
     context.note(`note: first save the cluster's certificate from ${url}/ca.crt, and ${trust}`)
   }
-  context.note(`note: to revoke this access: dps-node ${remove}`)
+  context.note(`note: to revoke this access, run: dps-node ${remove}`)
 }
 
 interface Connected {

@@ -37,7 +37,7 @@ const DAEMON_MS = 6_000
  * or hung.
  */
 const PROGRESS_MS = 15_000
-const FROZEN = 'dps-node is running but not responding; stop it and start it again'
+const FROZEN = 'dps-node is running but not responding; restart it'
 
 interface PairView {
   pair: SyncPair

@@ -86,7 +86,7 @@ async function runConfirmed(
   await confirmLoss(context, {
     warning: `the vault ${name} will permanently lose the items listed above, and any data that only they use`,
     force: options.yes === true,
-    hint: 'continue without a terminal with: --yes',
+    hint: 'skip the confirmation with: --yes',
   })
   const second = await runTask(context, name, task, options, first.confirmation)
   if (second.confirmation === '') return second

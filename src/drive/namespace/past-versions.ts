@@ -668,9 +668,12 @@ const EXPLAINED_MAX = 10
 function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): UndoneEntry {
   const [message, advice] =
     reason === 'shared'
-      ? [`${path} also contains other entries`, 'to delete it with everything in it, run']
+      ? [
+          `${path} was not removed because it also contains other entries`,
+          'to delete it with everything in it, run',
+        ]
       : [
-          `the trash is turned off in the folder that contains ${path}`,
+          `${path} was not removed because the trash is turned off in its folder`,
           'to delete it permanently, run',
         ]
   const error = new DpsError('FAILED_PRECONDITION', message, {

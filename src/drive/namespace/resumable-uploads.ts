@@ -361,5 +361,5 @@ async function* checked(body: InterruptibleBody, { algorithm, digest }: UploadCh
   yield* hashed(body.take(Infinity), hash)
   if (body.failure !== undefined) throw body.failure.error
   if (hash.digest().equals(digest)) return
-  throw new DpsError('DATA_LOSS', 'the received data does not match Upload-Checksum')
+  throw new DpsError('DATA_LOSS', 'the received data does not match the Upload-Checksum header')
 }

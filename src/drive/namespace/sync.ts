@@ -312,7 +312,10 @@ export class Sync {
     begin: (call: SyncCall) => { outcomes: Promise<SyncOutcome>[]; ended?: Promise<unknown> },
   ): Promise<AppliedChanges> {
     if (pass.length > PASS_CHARS_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', `pass: longer than ${PASS_CHARS_MAX} characters`)
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `the name of the sync pass is longer than ${PASS_CHARS_MAX} characters`,
+      )
     }
     const signal = this.#signalWith(given)
     const view = await this.#read(signal)
@@ -549,16 +552,20 @@ async function commit(
  */
 function checkSize(sizesBytes: readonly number[]): void {
   if (sizesBytes.length > ITEMS_MAX) {
-    const message = `${sizesBytes.length} entries in one call: the limit is ${ITEMS_MAX}`
+    const message = `too many entries in one request (${sizesBytes.length}): the limit is ${ITEMS_MAX}`
     throw new DpsError('INVALID_ARGUMENT', message)
   }
   const bytes = sizesBytes.reduce((sum, each) => sum + each, 0)
   if (bytes <= DATA_BYTES_MAX) return
-  throw new DpsError('INVALID_ARGUMENT', `${bytes} bytes in one call: the limit is 4 MiB`)
+  throw new DpsError(
+    'INVALID_ARGUMENT',
+    `too much data in one request (${bytes} bytes): the limit is 4 MiB`,
+  )
 }
 
 function otherPast(): DpsError {
-  const message = 'this is a different cluster, or it was rolled back to an earlier state'
+  const message =
+    'since the last sync, the cluster has been replaced or rolled back to an earlier state'
   return new DpsError('ABORTED', message, {
     hint: 'nothing was changed; compare the folder again from scratch',
   })

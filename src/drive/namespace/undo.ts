@@ -480,9 +480,13 @@ class Plan {
     this.#steps.set(number, { step, slot })
     this.#latest.set(key, number)
     if (this.#steps.size <= STEPS_MAX) return number
-    throw new DpsError('RESOURCE_EXHAUSTED', 'more than 1,000,000 entries have changed', {
-      hint: 'undo the changes one folder at a time',
-    })
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      'too many changes to undo at once: more than 1,000,000 entries have changed',
+      {
+        hint: 'undo the changes one folder at a time',
+      },
+    )
   }
 
   #latestStep(slot: Slot): UndoStep | undefined {

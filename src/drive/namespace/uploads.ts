@@ -536,7 +536,12 @@ async function ordinaryTree(
 
 async function composedTree(chunks: readonly Chunk[], emit: EmitManifest) {
   const load: LoadManifest = () =>
-    Promise.reject(new DpsError('INTERNAL', 'a list of chunks has no manifests'))
+    Promise.reject(
+      new DpsError(
+        'INTERNAL',
+        'unexpected attempt to load a manifest while building a file from chunks',
+      ),
+    )
   const tree = new ComposedTreeBuilder(load, emit)
   for (const chunk of chunks) await tree.add({ ...chunk, level: -1, chunks: 1 })
   return await tree.finish()

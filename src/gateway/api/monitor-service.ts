@@ -60,6 +60,7 @@ export function monitorService(
 }
 
 function given<Kind>(kind: Kind | ''): Kind {
-  if (kind === '') throw new DpsError('INVALID_ARGUMENT', 'the kind must be mail or webhook')
+  if (kind === '')
+    throw new DpsError('INVALID_ARGUMENT', 'the alert channel kind must be mail or webhook')
   return kind
 }

@@ -95,7 +95,8 @@ export function questionMethods(components: QuestionComponents): QuestionMethods
       verb: 'write',
       paths: noPaths,
       async run({ id, choice }, call) {
-        if (choice === '') throw new DpsError('INVALID_ARGUMENT', 'the choice is missing')
+        if (choice === '')
+          throw new DpsError('INVALID_ARGUMENT', 'the answer does not specify a choice')
         const { user } = (await visible(call)).find((question) => question.id === id) ?? {}
         if (user === undefined) throw noQuestion()
         await questions.change({ type: 'answerQuestion', user, id, choice }, call.options)

@@ -205,7 +205,7 @@ function checkEach<W, T extends { path: string; to?: string }>(
 }
 
 function changeFromWire({ kind, to, toParentId, ...change }: WireChange): SyncChange {
-  if (kind === '') throw new DpsError('INVALID_ARGUMENT', 'the kind of the change is missing')
+  if (kind === '') throw new DpsError('INVALID_ARGUMENT', 'the kind of change is missing')
   return { ...change, kind, ...(kind === 'move' && { to, toParentId }) }
 }
 

@@ -103,7 +103,7 @@ export function openVersion(
   const past = parseCount(query.get('past'), 'past')
   if (past === undefined) return namespace.open(path, { ...options, ...reading, at: at ?? 0 })
   if (at !== undefined)
-    throw new DpsError('INVALID_ARGUMENT', "api: past can't be combined with at")
+    throw new DpsError('INVALID_ARGUMENT', "api: the past and at parameters can't be combined")
   return namespace.past.open(path, past, {
     ...options,
     ...reading,
@@ -119,7 +119,7 @@ async function get(
   const { path, query } = http
   allowOnly(query, ['stale', 'at', 'past', 'timeoutMs', 'filename', 'download', 'zip', 'only'])
   if (query.has('past') && query.has('zip')) {
-    throw new DpsError('INVALID_ARGUMENT', "api: past can't be combined with zip")
+    throw new DpsError('INVALID_ARGUMENT', "api: the past and zip parameters can't be combined")
   }
   if (flag(query.get('zip'), 'zip')) {
     const zip = { path: clusterPath(path), names: query.getAll('only') }

@@ -80,10 +80,13 @@ const DEMANDS: readonly Demand[] = [
     hint: 'Nothing would be locked.',
   },
   { headers: /^x-amz-mfa$/, hint: 'MFA Delete is not supported.' },
-  { headers: /^x-amz-write-offset-bytes$/, hint: 'It would replace the object, not append to it.' },
+  {
+    headers: /^x-amz-write-offset-bytes$/,
+    hint: 'Appending is not supported, so the request would replace the object.',
+  },
   {
     headers: /^x-amz-meta-snowball-auto-extract$/,
-    hint: 'MinIO unpacks such an archive, but this node would only store it. Upload its files individually.',
+    hint: 'Unlike MinIO, this node does not unpack archives. Upload its files individually.',
   },
   { headers: /^x-amz-rename-source/, hint: 'Copy the object, then delete it.' },
   { headers: /^x-amz-copy-source$/, operations: COPYING, hint: 'Nothing would be copied.' },

@@ -71,7 +71,7 @@ function nodeOf(tag: XmlTag, outer: Prefixes): XmlNode {
   const [, prefix = '', name = ''] = /^(?:([^:]+):)?([^:]+)$/.exec(tag.name) ?? []
   const namespace = prefixes.get(prefix)
   if (name === '' || (namespace === undefined && prefix !== '')) {
-    throw new DavError(400, `${tag.name} has no namespace`)
+    throw new DavError(400, `the XML element ${tag.name} has no namespace`)
   }
   const children = tag.children.map((child) =>
     typeof child === 'string' ? child : nodeOf(child, prefixes),
@@ -85,9 +85,10 @@ function withDeclared(outer: Prefixes, attributes: XmlTag['attributes']): Prefix
   const prefixes = new Map(outer)
   for (const [attribute, namespace] of declared) {
     const prefix = attribute.slice('xmlns:'.length)
-    if (prefix !== '' && namespace === '') throw new DavError(400, `${attribute} is empty`)
+    if (prefix !== '' && namespace === '')
+      throw new DavError(400, `the XML attribute ${attribute} is empty`)
     if (namespace.length > NAMESPACE_CHARACTERS_MAX || prefixes.size > PREFIXES_MAX) {
-      throw new DavError(400, 'the XML has too many namespaces, or one that is too long')
+      throw new DavError(400, 'the XML has too many namespaces, or a namespace is too long')
     }
     prefixes.set(prefix, namespace)
   }

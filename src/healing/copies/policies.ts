@@ -155,7 +155,7 @@ export class Policies {
         needed === 1
           ? plural(shards, 'copy needs', 'copies need')
           : `${needed}+${shards - needed} needs`
-      const message = `${what} ${plural(shards, 'node')}, but ${disks.length} can store files right now`
+      const message = `${what} ${plural(shards, 'node')}, but only ${disks.length} can store files right now`
       throw new DpsError('FAILED_PRECONDITION', message, {
         hint: 'start more nodes, or choose fewer copies; see: dps-node node ls',
       })
@@ -164,7 +164,7 @@ export class Policies {
     if (zonesNow >= zones) return
     throw new DpsError(
       'FAILED_PRECONDITION',
-      `the policy needs ${plural(zones, 'zone')}, but the nodes are in ${zonesNow}`,
+      `the policy needs ${plural(zones, 'zone')}, but the nodes are in only ${zonesNow}`,
       {
         hint: 'start nodes with a different --zone; see: dps-node node ls',
       },

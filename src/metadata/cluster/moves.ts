@@ -665,7 +665,7 @@ function diverged(): DpsError {
 function importing({ under }: { under: string }): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
-    `files of this node are still being imported to ${under}`,
+    `this node's files are still being imported to ${under}`,
     { hint: 'wait for the import to finish; to check on it, run: dps-node cluster status' },
   )
 }

@@ -131,7 +131,7 @@ function ofBucket([name, access]: [string, PublicAccess]): ListedCredential {
   const description = [
     access.policy.text !== '' && 'policy',
     access.hasPublicAcl && 'ACL',
-    access.objectAclsSince > 0 && 'ACLs of objects',
+    access.objectAclsSince > 0 && 'object ACLs',
   ]
     .filter(Boolean)
     .join(', ')

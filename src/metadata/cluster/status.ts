@@ -336,7 +336,7 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
   }
   if (current.pendingImport !== undefined) {
     warnings.push({
-      message: `files of this node are still being imported to ${current.pendingImport.under}`,
+      message: `this node's files are still being imported to ${current.pendingImport.under}`,
       hint: '',
       problem: false,
     })
@@ -358,7 +358,7 @@ export function clockWarnings(
     const where = aheadMs > 0 ? 'ahead of' : 'behind'
     return {
       message: `the clock of ${isOwn ? 'this node' : name} is ${roughly(Math.abs(aheadMs))} ${where} the other nodes`,
-      hint: `correct ${isOwn ? 'the clock of this machine' : 'it'}, for example with: timedatectl set-ntp true`,
+      hint: `correct ${isOwn ? "this machine's clock" : 'it'}, for example with: timedatectl set-ntp true`,
       problem: isOwn,
     }
   })

@@ -274,15 +274,19 @@ export class History {
     if (version !== undefined) return version
     const time = new Date(timeMs).toISOString()
     if (!retainedBlocks(view).some((block) => block.height === height)) {
-      throw new DpsError('NOT_FOUND', `the state of block ${height} (${time}) is no longer kept`, {
-        hint: 'specify a time instead to use the nearest block, for example: dps-node ls / --at 7d',
-      })
+      throw new DpsError(
+        'NOT_FOUND',
+        `the history snapshot of block ${height} (${time}) has expired`,
+        {
+          hint: 'specify a time instead to use the nearest block, for example: dps-node ls / --at 7d',
+        },
+      )
     }
     throw new DpsError(
       'UNAVAILABLE',
-      `this node doesn't have the state of block ${height} (${time}) yet`,
+      `this node doesn't have the history snapshot of block ${height} (${time}) yet`,
       {
-        hint: 'it will fetch the state from the other members; try again later, or use another member',
+        hint: 'it will fetch the snapshot from the other members; try again later, or use another member',
       },
     )
   }
@@ -484,7 +488,7 @@ export class History {
     if (ending.length > 0 && !force) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        `this change would immediately expire ${ending.length} of the retained states`,
+        `this change would immediately expire ${ending.length} of the history snapshots`,
         {
           hint: 'nothing was changed; an admin can force it',
         },
@@ -528,7 +532,7 @@ function blockUntil(view: View, timeMs: number): SignedBlock {
   if (block !== undefined) return block
   throw new DpsError(
     'NOT_FOUND',
-    `the history keeps no state from before ${new Date(timeMs).toISOString()}`,
+    `there is no history snapshot from before ${new Date(timeMs).toISOString()}`,
     {
       hint: 'list the blocks with: dps-node history ls',
     },

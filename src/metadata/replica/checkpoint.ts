@@ -134,7 +134,10 @@ export class StateCheckpoint implements LogArchive {
       retryMaxMs: DISK_IDLE_INTERVAL_MS,
       onError: (err) => {
         this.#failure = toDpsError(err)
-        components.log.warn({ component: 'metadata', err }, 'could not copy the state')
+        components.log.warn(
+          { component: 'metadata', err },
+          'could not update the metadata checkpoint',
+        )
       },
     })
   }
@@ -251,7 +254,7 @@ export class StateCheckpoint implements LogArchive {
       const { log } = this.#components
       log.warn(
         { component: 'metadata', err },
-        'the copy of the state is corrupt; writing a new one',
+        'the metadata checkpoint is corrupt; writing a new one',
       )
       this.#isCorrupt = true
       this.renew()

@@ -444,7 +444,7 @@ export class Replica implements Part {
         this.#checkpoint.renew()
       } catch (err) {
         if (toDpsError(err).code !== 'DATA_LOSS') throw err
-        logger.warn({ err }, 'the checkpoint of the state is not usable')
+        logger.warn({ err }, 'the metadata checkpoint is not usable')
         if (contents.snapshot.index > 0) await this.#resetLog(log, contents, cause ?? err)
         await store.setAside(contents.generation)
         await this.#checkpoint.discard()

@@ -115,7 +115,7 @@ export class StateFetcher {
     if (pages.length === names.length) return pages
     throw new DpsError(
       'UNAVAILABLE',
-      'some pages of a sealed state are not available from any member',
+      'some pages of a history snapshot are not available from any member',
     )
   }
 

@@ -170,7 +170,10 @@ export class StateSealer implements Part {
       name: 'sealed-states',
       retryMaxMs: RETRY_MAX_MS,
       onError: (err) =>
-        components.log.debug({ component: 'history', err }, 'some sealed states are still missing'),
+        components.log.debug(
+          { component: 'history', err },
+          'some history snapshots are still missing',
+        ),
     })
   }
 

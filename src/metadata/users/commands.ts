@@ -513,7 +513,7 @@ function count(
   const next = totals[what] + change
   if (next > max) {
     throw new DpsError('RESOURCE_EXHAUSTED', `a drive can have at most ${max} ${what}`, {
-      hint: 'remove those that are no longer needed',
+      hint: 'remove any that you no longer need',
     })
   }
   view.put(ACCESS_TOTALS_KEY, ACCESS_TOTALS.encode({ ...totals, [what]: next }))

@@ -67,7 +67,8 @@ export function encodePunch(type: number, addrs: readonly Multiaddr[] = []): Uin
  */
 export function decodePunch(type: number, bytes: Bytes): Multiaddr[] {
   const message = decodeMessage('NAT traversal message', () => HolePunchMessage.decode(bytes))
-  if (message.type !== type) throw new DpsError('INVALID_ARGUMENT', 'unexpected message')
+  if (message.type !== type)
+    throw new DpsError('INVALID_ARGUMENT', 'unexpected hole punching message type')
   return decodeMessage('NAT traversal message', () => message.addrs.map(addrOf))
 }
 

@@ -51,7 +51,7 @@ export class UpnpRouter {
     try {
       return await Promise.any(localIps.map((ip) => UpnpRouter.#findFrom(ip, search.signal)))
     } catch (cause) {
-      throw new DpsError('UNAVAILABLE', 'no router responded to UPnP', { cause })
+      throw new DpsError('UNAVAILABLE', 'no router responded to UPnP discovery', { cause })
     } finally {
       search.abort()
       search.dispose()

@@ -74,7 +74,8 @@ function peerTo(peerId: string): RelayPeer {
 }
 
 function peerFrom(peer: RelayPeer | undefined): string {
-  if (peer === undefined) throw new DpsError('INVALID_ARGUMENT', 'relay: unexpected message')
+  if (peer === undefined)
+    throw new DpsError('INVALID_ARGUMENT', 'relay: expected a connect request with a peer id')
   return decodeMessage('relay message', () =>
     peerIdFromMultihash(decodeMultihash(peer.id)).toString(),
   )

@@ -11,7 +11,9 @@ export class NotLeaderError extends DpsError {
   constructor(leader: NodeId | undefined) {
     super(
       'UNAVAILABLE',
-      leader === undefined ? 'no leader is known' : `the leader is ${leader}`,
+      leader === undefined
+        ? 'no leader is known'
+        : `this node is not the leader; the leader is ${leader}`,
       leader === undefined
         ? { hint: 'wait for a leader to be elected; a majority of the voters must be online' }
         : {},

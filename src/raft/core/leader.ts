@@ -71,11 +71,11 @@ function leadershipFor(state: RaftState): Leadership {
   if (leadership.transferee !== undefined) {
     throw new DpsError(
       'UNAVAILABLE',
-      `the leadership is being moved to ${leadership.transferee}: try again`,
+      `leadership is being transferred to ${leadership.transferee}; try again`,
     )
   }
   if (leadership.leaving) {
-    throw new DpsError('UNAVAILABLE', 'the leader is about to leave the cluster: try again')
+    throw new DpsError('UNAVAILABLE', 'the leader is about to leave the cluster; try again')
   }
   return leadership
 }
@@ -93,7 +93,7 @@ export function propose(state: RaftState, commands: readonly Uint8Array[]): Prop
   let bytes = 0
   for (const data of commands) {
     if (data.byteLength > entryBytesMax) {
-      const sizes = `${data.byteLength} B of at most ${entryBytesMax} B`
+      const sizes = `${data.byteLength} bytes (the limit is ${entryBytesMax})`
       throw new DpsError('INVALID_ARGUMENT', `the command is too large: ${sizes}`)
     }
     const entry: Entry = { kind: 'command', index: ++index, term, data }
@@ -104,7 +104,7 @@ export function propose(state: RaftState, commands: readonly Uint8Array[]): Prop
   // could never be proposed.
   const { uncommittedBytes } = leadership
   if (uncommittedBytes > 0 && uncommittedBytes + bytes > uncommittedBytesMax) {
-    const waiting = `${uncommittedBytes} B are not committed yet`
+    const waiting = `${uncommittedBytes} bytes are not committed yet`
     throw new DpsError('RESOURCE_EXHAUSTED', `too many changes are waiting: ${waiting}`, {
       hint: 'retry later; a majority of the voters are slow or offline',
     })
@@ -125,7 +125,7 @@ export function proposeChange(state: RaftState, change: ConfigurationChange): Pr
   // July 2015).
   const settled = hasCommittedInTerm(state)
   if (!settled || leadership.pendingConfiguration > state.log.applied) {
-    throw new DpsError('ABORTED', 'another change of members is in progress: try again')
+    throw new DpsError('ABORTED', 'another membership change is in progress; try again')
   }
   changeConfiguration(state.tracker.configuration, change)
   const index = state.log.last + 1

@@ -363,7 +363,10 @@ export class Raft {
       if (state.leader === undefined) throw new NotLeaderError(undefined)
       state.send(state.leader, { type: 'readIndex', context, heal: false })
     } else if (!readAtLeader(state, context, this.id)) {
-      throw new DpsError('RESOURCE_EXHAUSTED', 'too many reads are waiting for a majority')
+      throw new DpsError(
+        'RESOURCE_EXHAUSTED',
+        'too many reads are waiting for a majority to confirm them',
+      )
     }
   }
 

@@ -114,7 +114,7 @@ export function decodeEntries(bytes: Uint8Array, first: number, prevTerm: number
 function entryOf(kind: number, index: number, term: number, data: Uint8Array): Entry {
   if (kind === COMMAND) return { kind: 'command', index, term, data }
   if (kind === CONFIG) return { kind: 'config', index, term, change: decodeChange(data) }
-  if (kind !== NOOP) throw invalid(`unknown kind of entry: ${kind}`)
+  if (kind !== NOOP) throw invalid(`unknown entry kind: ${kind}`)
   if (data.byteLength > 0) throw invalid('a noop entry contains data')
   return { kind: 'noop', index, term }
 }
@@ -162,7 +162,7 @@ export function configurationFrom({ voters, learners }: WireConfiguration): Conf
  */
 export function nodeIdFrom(id: string): string {
   if (id.length < 1 || id.length > NODE_ID_CHARS_MAX || !/^[\x21-\x7e]+$/.test(id)) {
-    throw invalid(`invalid node id of ${id.length} characters`)
+    throw invalid(`invalid node id (${id.length} characters long)`)
   }
   return id
 }

@@ -85,7 +85,7 @@ export class SnapshotReceiver {
       return
     }
     if (install === undefined || install !== this.#begun) {
-      throw new DpsError('ABORTED', 'the snapshot was superseded or never received: send it again')
+      throw new DpsError('ABORTED', 'the snapshot was superseded or never received; send it again')
     }
     if (this.#adopting !== undefined) throw busy()
     this.#begun = undefined
@@ -137,5 +137,5 @@ export class SnapshotReceiver {
 }
 
 function busy(): DpsError {
-  return new DpsError('UNAVAILABLE', 'another snapshot is being installed: try again')
+  return new DpsError('UNAVAILABLE', 'another snapshot is being installed; try again')
 }

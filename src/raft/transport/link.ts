@@ -214,7 +214,7 @@ export class MemberLink {
     const attempt = childController(this.#stopping.signal)
     const { signal } = attempt
     this.#cancelAttempt = () =>
-      attempt.abort(new DpsError('CANCELLED', 'replaced by a new attempt'))
+      attempt.abort(new DpsError('CANCELLED', 'the connection attempt was replaced by a new one'))
     const open = async (bounded: AbortSignal): Promise<ReservedStream> => {
       const own = await this.#components.open(bounded)
       if (bounded.aborted) own.cut(stopped())

@@ -240,7 +240,7 @@ export function decodeFrame(bytes: Uint8Array): Frame {
       return { kind: 'refusal', error }
     }
     default:
-      throw invalid(`unknown kind of frame: ${wire.kind}`)
+      throw invalid(`unknown frame kind: ${wire.kind}`)
   }
 }
 
@@ -312,7 +312,7 @@ function bodyFrom(wire: WireMessage, body: Uint8Array): MessageBody {
     case MESSAGE_TYPE.termNotice:
       return { type: 'termNotice' }
     default:
-      throw invalid(`unknown type of message: ${wire.type}`)
+      throw invalid(`unknown message type: ${wire.type}`)
   }
 }
 
@@ -339,7 +339,7 @@ function voteReplyFrom(wire: WireMessage): MessageBody {
 
 function contextFrom({ context }: WireMessage): string {
   if (context.length < 1 || context.length > CONTEXT_CHARS_MAX) {
-    throw invalid(`invalid read context of ${context.length} characters`)
+    throw invalid(`invalid read context (${context.length} characters long)`)
   }
   return context
 }

@@ -217,7 +217,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
   if (foreign !== undefined || (before === undefined && names.includes('chunks'))) {
     const what = `${folder} is not empty: it contains ${JSON.stringify(foreign ?? 'chunks')}`
     throw new DpsError('FAILED_PRECONDITION', what, {
-      hint: `make a folder for dps-node: mkdir ${join(folder, 'dps')}`,
+      hint: `create a folder for dps-node: mkdir ${shellWord(join(folder, 'dps'))}`,
     })
   }
   await probeFileSystem(folder)

@@ -48,7 +48,7 @@ const RESTART_MS = [0, 0, 0, MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS]
 
 const LATE = 'waiting for the local folder to respond'
 const HUNG =
-  'the disk or network drive of the local folder is not responding. Sync will resume when it is back'
+  'the disk or network drive with the local folder is not responding. Sync will resume when it is back'
 
 export interface PairProcessComponents {
   files: PairFiles

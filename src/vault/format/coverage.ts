@@ -7,7 +7,7 @@ import type { PREFIX } from '../../metadata/index.js'
 /** Everything that a vault does not back up. `vault rebuild` prints this list. */
 export const NOT_IN_A_VAULT = {
   trash: 'the trash, undo, and earlier versions of files outside versioned buckets',
-  states: 'earlier states for ls --at; vault restore --at can read the ones that have a snapshot',
+  states: 'history snapshots for ls --at; vault restore --at can read the ones that were backed up',
   pins: 'pins and published files that have no path',
   uploads: 'unfinished uploads, open files and their locks',
   logins: 'passwords, passkeys and logins',

@@ -681,7 +681,7 @@ function checkSettings({ limitBytesPerSecond, lockMs, login: _, ...texts }: Vaul
   const problem =
     (limitBytesPerSecond > 0 &&
       limitBytesPerSecond < LIMIT_BYTES_MIN &&
-      'the limit must be at least 1 KiB per second') ||
+      'the bandwidth limit must be at least 1 KiB per second') ||
     (lockMs > LOCK_MS_MAX && 'a lock can last at most 366 days; it is renewed automatically') ||
     (JSON.stringify(texts).length > SETTINGS_CHARS_MAX &&
       'the paths and certificates of a vault must not exceed 16 KiB in total')
@@ -873,7 +873,7 @@ async function checkBelongs(
   if (former !== same) {
     const what = same
       ? `the cluster already uses this vault under the name '${same.name}'`
-      : `these words don't belong to the vault '${name}'`
+      : `these recovery words don't belong to the vault '${name}'`
     throw new DpsError('FAILED_PRECONDITION', what)
   }
   const [oldest] = vault.snapshots

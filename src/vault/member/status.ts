@@ -227,7 +227,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
 export function shortcomingOf(view: Getter, { name, settings, state }: VaultRecord): string {
   const reason =
     (settings.isOverflow &&
-      'is the overflow, so it is not a backup of the files that are moved there') ||
+      'is used as overflow storage, so it is not a backup of the files that are moved there') ||
     (hasColdContents(view, name) &&
       'has the only copy of cold files, so it is not a backup of them') ||
     (state.isOnOwnDisk && 'is on the same disk as your files. If that disk fails, you lose both') ||

@@ -168,9 +168,13 @@ export class UnlockedVault {
     }
     if (!isIntact)
       throw new DpsError('DATA_LOSS', `the keys of the vault at ${location} are damaged`)
-    throw new DpsError('PERMISSION_DENIED', `these words don't unlock the vault at ${location}`, {
-      hint: 'each vault has its own 24 words',
-    })
+    throw new DpsError(
+      'PERMISSION_DENIED',
+      `these recovery words don't unlock the vault at ${location}`,
+      {
+        hint: 'each vault has its own 24 recovery words',
+      },
+    )
   }
 
   /**

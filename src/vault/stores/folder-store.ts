@@ -327,7 +327,7 @@ export class FolderStore implements DeletingStore {
         hint:
           errno === 'EROFS'
             ? 'mount its disk read-write. If the system made it read-only after an error, check the disk first'
-            : 'connect and mount its disk. To use a bucket, write it as s3://BUCKET/PREFIX',
+            : 'connect and mount its disk. If you meant a bucket, write it as s3://BUCKET/PREFIX',
       })
     }
   }

@@ -32,7 +32,7 @@ const SAMPLE_FILE_BYTES = 64 * 2 ** 20
  */
 const FIRST_FILE_BYTES = 2 ** 20
 const PATHLESS_TEXT =
-  '. It has no path: a deleted file or an earlier version is reported until it expires; see: dps-node trash ls'
+  '. It is a deleted file or an earlier version, so it has no path and is reported until it expires; see: dps-node trash ls'
 
 /**
  * The fields that determine which files a snapshot contains. They are known before the snapshot is

@@ -88,7 +88,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
     throw new DpsError(
       'FAILED_PRECONDITION',
-      'no more files are moved to the vault while some of its cold files are missing',
+      "can't move more files to the vault while some of its cold files are missing",
       {
         hint: 'if this is an older copy of the vault, connect the right disk. To list the affected files, run: dps-node repair ls',
       },

@@ -142,7 +142,7 @@ export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsE
   const name = loss.kind === 'object' ? loss.object.name : what
   return new DpsError(
     'FAILED_PRECONDITION',
-    `${name} in the vault '${turn.vault.name}' is intact, but the installed version could not read it`,
+    `${name} in the vault '${turn.vault.name}' is intact, but this version of dps-node could not read it`,
     {
       hint: 'try again. If this persists, install the latest version. To give it up, along with any files that only it lists, move it out of the vault',
     },

@@ -84,7 +84,7 @@ function Earlier({
               <button
                 type="button"
                 className="btn tiny line"
-                aria-label={`View the version until ${until}`}
+                aria-label={`View the version that was current until ${until}`}
                 onClick={() => onOpen(earlier)}
               >
                 View
@@ -93,7 +93,7 @@ function Earlier({
                 type="button"
                 className="btn tiny line"
                 title="Download"
-                aria-label={`Download the version until ${until}`}
+                aria-label={`Download the version that was current until ${until}`}
                 onClick={() => download([earlier])}
               >
                 <Icon name="download" small />

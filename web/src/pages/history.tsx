@@ -120,7 +120,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
         <span className="grow">{since && <Summary parts={since.parts} />}</span>
         <span
           className="faint"
-          title="The drive’s machines have signed this state, so any tampering can be detected."
+          title="The drive’s machines have signed this history snapshot, so any tampering can be detected."
         >
           Block {block.height.toLocaleString('en-US')}, signed by {plural(block.signers, 'machine')}
         </span>
@@ -174,7 +174,7 @@ function NoHistory({ onSeal }: { onSeal(): void }) {
     <div className="empty">
       <Icon name="history" />
       <b>No history yet</b>
-      <p>The drive’s state is saved to history within an hour of each change.</p>
+      <p>A history snapshot is saved within an hour of each change.</p>
       <ForWriters path="/">
         <button type="button" className="btn line" onClick={onSeal}>
           Save current state

@@ -110,7 +110,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
                 checked={isFullTime}
                 onChange={({ target }) => setFullTime(target.checked)}
               />
-              The new machine is always on (changes will wait for it too)
+              The new machine is always on (changes will wait until it has stored them)
             </label>
           </>
         )}

@@ -92,7 +92,8 @@ export function Share({ link }: { link: string }) {
     entry.kind === 'directory' ? setFolder(entry.path) : setViewed(entry)
   const bytes = entries.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0)
   const until = share.expiresAtMs > 0 ? ` until ${formatTime(share.expiresAtMs)}` : ''
-  const count = entries.length === 1 ? '1 file' : `${entries.length} files`
+  const noun = entries.some(({ kind }) => kind === 'directory') ? 'item' : 'file'
+  const count = entries.length === 1 ? `1 ${noun}` : `${entries.length} ${noun}s`
   return (
     <div className="guest">
       <header>
@@ -158,7 +159,7 @@ export function Share({ link }: { link: string }) {
         )}
       </main>
       <footer className="caption">
-        These files come directly from the machines of the drive’s owner.
+        These files are served directly from the drive owner’s machines.
       </footer>
       {above.map((path) => (
         <BackStep key={path} onBack={() => setFolder(path)} />

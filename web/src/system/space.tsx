@@ -6,7 +6,7 @@ import { formatBytes, plural } from '../ui/format'
 const PARTS: [keyof SpaceUse, name: string, note: string][] = [
   ['filesBytes', 'Files', 'including all copies'],
   ['versionsBytes', 'Versions and trash', 'data that current files don’t use'],
-  ['historyBytes', 'History', 'saved states and the earlier versions they contain'],
+  ['historyBytes', 'History', 'history snapshots and the earlier versions they contain'],
   ['uploadsBytes', 'Unfinished uploads', 'freed when they expire'],
   ['cacheBytes', 'Cache', 'freed when space runs low'],
   ['garbageBytes', 'Garbage', 'deleted data; most of it is freed within minutes'],

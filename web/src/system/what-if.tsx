@@ -163,7 +163,7 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
     .filter(({ peerId }) => receivers.includes(peerId))
     .map((node) => titleOf(node))
     .join(', ')
-  const votes = `Not possible: ${plural(votersLeft, 'vote is', 'votes are')} left, ${plural(votersNeeded, 'is', 'are')} needed`
+  const votes = `Not possible: ${plural(votersLeft, 'vote is', 'votes are')} left, but ${plural(votersNeeded, 'is', 'are')} needed`
   const goesOn = electsLeader
     ? 'Still possible. A new leader is elected within seconds.'
     : 'Still possible'
