@@ -7,7 +7,17 @@ import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { BIN, execute, MIB, note, report, rssAnon, startNode, tempPath } from './harness.js'
+import {
+  BIN,
+  commandOf,
+  execute,
+  MIB,
+  note,
+  report,
+  rssAnon,
+  startNode,
+  tempPath,
+} from './harness.js'
 
 const DISKS = 3
 const REST_MS = 90_000
@@ -57,7 +67,7 @@ async function measure(isProtected: boolean, large: string, small: string) {
   try {
     const dps = async (...args: string[]) => {
       const startMs = performance.now()
-      await execute(process.execPath, [BIN, ...args], { DPS_PATH: node.dataDir })
+      await execute(...commandOf(BIN, args), { DPS_PATH: node.dataDir })
       return performance.now() - startMs
     }
     if (isProtected) await dps('disk', 'protect', ...folders)

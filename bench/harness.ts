@@ -15,6 +15,17 @@ export const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 5)
 export const ROOT = path.resolve(import.meta.dirname, '../..')
 export const BIN = path.join(ROOT, 'bin/dps-node.cjs')
 
+/**
+ * Returns the command line that runs a build. If `BENCH_EXECUTABLE` is set, that executable is
+ * measured instead of this clone's package.
+ *
+ * @param bin the path of the build's `bin/dps-node.cjs`
+ */
+export function commandOf(bin: string, args: readonly string[] = []): [string, string[]] {
+  const executable = bin === BIN ? process.env.BENCH_EXECUTABLE : undefined
+  return executable ? [executable, [...args]] : [process.execPath, [bin, ...args]]
+}
+
 const temp = fs.mkdtempSync(path.join(process.env.BENCH_DIR ?? os.tmpdir(), 'dps-bench-'))
 const children = new Set<ChildProcess>()
 process.on('exit', () => {
@@ -157,14 +168,14 @@ export interface NodeOptions {
   api?: string
   /** The program, if it isn't that of this clone. */
   bin?: string | undefined
-  /** The words that start this clone's program. @default this Node.js and `bin` */
+  /** The words that start this clone's program. @default see {@link commandOf} */
   program?: readonly string[]
 }
 
 export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   const dataDir = options.dataDir ?? tempPath('node')
   const { prefix = [], listen = '/ip4/127.0.0.1/tcp/0', api = '127.0.0.1:0' } = options
-  const { bin = BIN, program = [process.execPath, bin] } = options
+  const { bin = BIN, program = commandOf(bin).flat() } = options
   const args = ['start', '--json', '--data-dir', dataDir, '--api', api, '--no-mdns']
   args.push('--listen', listen, '--log-level', process.env.BENCH_LOG ?? 'error')
   for (const addr of options.bootstrap ?? []) args.push('--bootstrap', addr)

@@ -17,6 +17,7 @@ import type { S3Access } from '../test/support/s3-client.js'
 import {
   type BenchNode,
   BIN,
+  commandOf,
   execute,
   MIB,
   note,
@@ -232,7 +233,7 @@ class Trial {
 
   dps(...args: string[]): Promise<string> {
     const env = { ...loginOf(this.#storeAccess), DPS_PATH: this.#node.dataDir }
-    return execute(process.execPath, [BIN, ...args], env)
+    return execute(...commandOf(BIN, args), env)
   }
 
   /** With its defaults, but it hides no failure. It has the remotes `store` and `node`. */

@@ -17,6 +17,7 @@ import { Figures, OWN } from './comparison.js'
 import { buildEarlier } from './earlier-build.js'
 import {
   BIN,
+  commandOf,
   execute,
   MIB,
   median,
@@ -91,7 +92,7 @@ async function measure(name: string, bin: string, folders: string[], access: S3A
   const proxy = await countingProxy(access.endpoint)
   let node = await startNode({ bin })
   const env = { ...loginOf(access), DPS_PATH: node.dataDir }
-  const dps = (command: string) => execute(process.execPath, [bin, ...command.split(' ')], env)
+  const dps = (command: string) => execute(...commandOf(bin, command.split(' ')), env)
   await dps(`vault add bench s3://bench/${name} --endpoint ${proxy.url}`)
   for (const [at, folder] of folders.entries()) {
     await dps(`put -r ${folder} /files-${at}`)

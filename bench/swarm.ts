@@ -17,6 +17,7 @@ import { Figures, OWN, type Rounds } from './comparison.js'
 import { buildEarlier } from './earlier-build.js'
 import {
   BIN,
+  commandOf,
   execute,
   MIB,
   median,
@@ -79,7 +80,7 @@ function reportMeasure(bench: keyof typeof TARGETS, rounds: Rounds): void {
 
 /** The words that run a command on a machine without a data directory. */
 function temporary(prefix: readonly string[], ...args: string[]): [string, string[]] {
-  const [command, ...rest] = [...prefix, process.execPath, BIN, ...args]
+  const [command, ...rest] = [...prefix, ...commandOf(BIN, args).flat()]
   return [command!, [...rest, '--data-dir', tempPath('none')]]
 }
 
@@ -169,7 +170,7 @@ async function nodePair(bin: string): Promise<Pair> {
   const to = await startNode({ bin })
   await to.client.node.swarmConnect({ addr: from.addrs[0]! })
   const command = ({ dataDir }: { dataDir: string }, ...args: string[]) =>
-    execute(process.execPath, [bin, ...args, '--data-dir', dataDir])
+    execute(...commandOf(bin, [...args, '--data-dir', dataDir]))
   return {
     publish: async (source) => (await command(from, 'publish', '-r', '-Q', source)).trim(),
     fetch: (cid, out) => command(to, 'get', cid, '-o', out, '--force'),

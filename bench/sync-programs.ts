@@ -9,7 +9,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { portOf } from './cluster-meter.js'
-import { BIN, startNode, tempPath, track } from './harness.js'
+import { BIN, commandOf, startNode, tempPath, track } from './harness.js'
 import { freePorts } from './s3-servers.js'
 
 const run = async (command: string, words: string[]) =>
@@ -69,11 +69,11 @@ class Device extends SyncComputer {
   }
 
   command(...words: string[]): Promise<string> {
-    return run(process.execPath, [this.#bin, ...words, '--data-dir', this.home])
+    return run(...commandOf(this.#bin, [...words, '--data-dir', this.home]))
   }
 
   start(): void {
-    this.spawn(process.execPath, [this.#bin, 'start', '--data-dir', this.home])
+    this.spawn(...commandOf(this.#bin, ['start', '--data-dir', this.home]))
   }
 
   async isReady(): Promise<boolean> {

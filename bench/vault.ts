@@ -15,6 +15,7 @@ import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
 import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
 import {
   BIN,
+  commandOf,
   execute,
   MIB,
   note,
@@ -148,7 +149,7 @@ export async function run(): Promise<void> {
 async function ownProgram(name: string, bin: string, access: S3Access): Promise<BackupProgram> {
   const node = await startNode({ bin })
   const env = { ...loginOf(access), DPS_PATH: node.dataDir }
-  const dps = (args: string[], input = '') => execute(process.execPath, [bin, ...args], env, input)
+  const dps = (args: string[], input = '') => execute(...commandOf(bin, args), env, input)
   const location = [`s3://bench/${name}`, '--endpoint', access.endpoint]
   let words = ''
   return {
