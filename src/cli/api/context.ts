@@ -27,7 +27,6 @@ import {
   isSingleExecutable,
   isSuspended,
   ownExecutable,
-  shellWord,
   toDpsError,
 } from '../../base/index.js'
 import {
@@ -42,7 +41,7 @@ import {
 } from '../../client/index.js'
 import type { Settings, Source } from '../../config/index.js'
 import type { DeviceLink } from '../../device/index.js'
-import { tilde, usageError } from '../output/errors.js'
+import { pathWord, tilde, usageError } from '../output/errors.js'
 import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
 import { completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
@@ -518,8 +517,5 @@ function isTaken(dataDir: string): boolean {
  * use `dataDir`. Returns an empty string for the default directory.
  */
 export function dataDirFlag(dataDir: string): string {
-  const shortened = tilde(dataDir)
-  if (shortened === '~/.dps') return ''
-  // Shells don't expand a quoted "~".
-  return ` --data-dir ${shellWord(shortened) === shortened ? shortened : shellWord(dataDir)}`
+  return tilde(dataDir) === '~/.dps' ? '' : ` --data-dir ${pathWord(dataDir)}`
 }

@@ -9,7 +9,7 @@ import { ApiClient, checkDataFormat, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
 import { entryAt, readStateOf } from '../api/paths.js'
-import { tilde, usageError } from '../output/errors.js'
+import { pathWord, tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 
@@ -222,6 +222,6 @@ async function removeDeadMount(folder: string): Promise<void> {
     return
   }
   throw new DpsError('ALREADY_EXISTS', `a drive is already mounted at ${shown(tilde(folder))}`, {
-    hint: `unmount it with: dps-node umount ${tilde(folder)}`,
+    hint: `unmount it with: dps-node umount ${pathWord(folder)}`,
   })
 }

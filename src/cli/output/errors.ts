@@ -2,7 +2,7 @@
 import { homedir } from 'node:os'
 import { sep } from 'node:path'
 import type { CommanderError } from 'commander'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { shown } from './format.js'
 import { completeHint, type HintContext, NO_CONTEXT } from './hints.js'
 
@@ -73,4 +73,11 @@ export function tilde(path: string): string {
   const home = homedir()
   if (path === home) return '~'
   return path.startsWith(home + sep) ? `~${path.slice(home.length)}` : path
+}
+
+/** Formats a local path as an argument of a command in a hint, with `~` or quotes as needed. */
+export function pathWord(path: string): string {
+  const shortened = tilde(path)
+  // Shells don't expand a quoted "~".
+  return shellWord(shortened) === shortened ? shortened : shellWord(path)
 }

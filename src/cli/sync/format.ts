@@ -1,9 +1,8 @@
 /** Formats sync pairs and their status for output. */
 import { join } from 'node:path'
-import { shellWord } from '../../base/index.js'
 import type { Halt, PlannedStep, SyncPair, SyncStatus } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
-import { tilde } from '../output/errors.js'
+import { pathWord, tilde } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
 const ARROWS = { 'two-way': '<->', 'upload-only': '->', 'download-only': '<-' }
@@ -18,8 +17,7 @@ export function pairTitle({ local, remote, direction }: SyncPair): string {
 
 /** Returns a pair's local folder, quoted for use as an argument in a shell command. */
 export function pairWord({ local }: SyncPair): string {
-  // A shell doesn't expand a quoted "~", so use the full path if quoting is needed.
-  return shellWord(tilde(local)) === tilde(local) ? tilde(local) : shellWord(local)
+  return pathWord(local)
 }
 
 /** Returns the local path of a file in a pair, formatted for display. */

@@ -219,7 +219,7 @@ export class ClusterMembership {
     const dataDir = shellWord(dirname(this.dir.path))
     return new DpsError('DATA_LOSS', error.message, {
       cause: error,
-      hint: `salvage the files, then upload them to a node with a new data directory: dps-node salvage ${dataDir} --to rescued`,
+      hint: `salvage the files, then upload them to a node with a new data directory: dps-node salvage ${shellWord(dataDir)} --to rescued`,
     })
   }
 

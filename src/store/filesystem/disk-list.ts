@@ -205,7 +205,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
   const before = await readMarker(folder)
   if (before !== undefined && before.peerId !== owner.peerId) {
     throw new DpsError('FAILED_PRECONDITION', `${folder} is a disk that belongs to another node`, {
-      hint: `to recover its files, run: dps-node salvage ${folder} --to OUT`,
+      hint: `to recover its files, run: dps-node salvage ${shellWord(folder)} --to OUT`,
     })
   }
   if (names.includes('machine') && names.includes('member')) {

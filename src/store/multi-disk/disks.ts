@@ -661,7 +661,7 @@ export class Disks implements Part {
         'FAILED_PRECONDITION',
         `${path} is on the same disk as ${other}, so it wouldn't add any space`,
         {
-          hint: `to use part of that disk anyway, run: dps-node disk add ${path} --capacity 100G`,
+          hint: `to use part of that disk anyway, run: dps-node disk add ${shellWord(path)} --capacity 100G`,
         },
       )
     }
@@ -748,7 +748,7 @@ export class Disks implements Part {
         if (marker?.isCorrupt)
           throw lostMarkerError(path, { id: listed.id ?? '', ...(peerId && { peerId }) })
         throw new DpsError('NOT_FOUND', `the disk holding ${path} is missing`, {
-          hint: `mount it, or if it is permanently lost, run: dps-node disk retire ${path}`,
+          hint: `mount it, or if it is permanently lost, run: dps-node disk retire ${shellWord(path)}`,
         })
       }
       const { exposure } = await this.#probe(listed)
