@@ -58,7 +58,8 @@ export function readErrorOf(error: ApiError): string {
  * from other users.
  */
 export function sentenceOf({ code, sentence }: ApiError): string {
-  if (code === 'offline') return 'The drive is not responding. Nothing was changed.'
+  // The connection may have failed after the node had received the request.
+  if (code === 'offline') return 'The drive is not responding. Your change may not have been saved.'
   if (code === 'already_exists') return 'An item with this name already exists.'
   if (code === 'unavailable') return 'The drive is read-only right now.'
   if (person.value.role === 'admin') return sentence
