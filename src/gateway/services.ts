@@ -388,6 +388,8 @@ export interface NodeHealth {
   failuresTolerated?: number | undefined
   /** Human-readable description of `failuresTolerated`. Empty while that value is unknown. */
   summary?: string
+  /** The same sentence without machine names. */
+  anonymousSummary?: string
   problems: { serviceId: string; message: string; hint: string }[]
 }
 

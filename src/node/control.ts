@@ -355,6 +355,7 @@ export class Control implements NodeControl {
       ok,
       failuresTolerated: files?.failuresTolerated,
       summary: files?.summary ?? '',
+      anonymousSummary: files?.anonymousSummary ?? '',
       problems,
     }
   }

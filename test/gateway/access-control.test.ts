@@ -224,17 +224,20 @@ describe('door: probes need no token', () => {
       { serviceId: 'cluster', message: 'attic does not answer', hint: 'start attic' },
       { serviceId: 'alerts', message: 'mail.example.org refuses the login', hint: '' },
     ]
-    const { url } = await startApi({ node: { health: async () => ({ ok: false, problems }) } })
+    const [summary, anonymousSummary] = ['attic is offline', '1 of 3 machines is offline']
+    const health = async () => ({ ok: false, summary, anonymousSummary, problems })
+    const { url } = await startApi({ node: { health } })
     const hidden = {
       message: 'details are only shown with a token',
       hint: 'run: dps-node status',
     }
     expect(JSON.parse((await ask(url, '/health')).text)).toEqual({
       ok: false,
+      summary: anonymousSummary,
       problems: ['store', 'cluster', 'alerts'].map((serviceId) => ({ serviceId, ...hidden })),
     })
     const full = await ask(url, '/health', auth())
-    expect(JSON.parse(full.text)).toEqual({ ok: false, problems })
+    expect(JSON.parse(full.text)).toEqual({ ok: false, summary, problems })
   })
 
   test('a node that is neither ready nor healthy is still live', async () => {

@@ -163,8 +163,19 @@ test.each([
     '2: The drive can tolerate the loss of 2 machines. There is not enough free space to restore redundancy if a machine fails: add a disk',
   ],
 ])('health: %s', ([members, ...extents], expected) => {
-  const { failuresTolerated, summary } = healthOf(members!, extents)
-  expect(`${failuresTolerated}: ${summary}`).toBe(expected)
+  const { failuresTolerated, anonymousSummary } = healthOf(members!, extents)
+  expect(`${failuresTolerated}: ${anonymousSummary}`).toBe(expected)
+})
+
+test.each([
+  [['a b', 'ab?'], 'Copying to b. Your files will be on both machines in under a minute'],
+  [['a b', 'a', 'b'], 'Copying to a and b. Your files will be on both machines in about 2 min'],
+  [['a (P)', 'aP'], 'The drive runs on a'],
+  [['a b c*', 'c'], "Some files can't be read: c is offline"],
+  [['a b* c*', 'abc'], 'b and c are offline. The drive is read-only: too few machines are online'],
+  [['a b c d* e* f*', '4abcdef'], "Some files can't be read: 3 of 6 machines are offline"],
+])('health: the summary names up to two machines: %s', ([members, ...extents], expected) => {
+  expect(healthOf(members!, extents).summary).toBe(expected)
 })
 
 test('health: reports how much is left, and how long it will take', () => {
@@ -204,8 +215,13 @@ test('health: a node whose disk hangs counts neither as a copy nor as a spare vo
   expect(healthWith(extentOn(['a', 'b', 'c']), { answers: false, absence: 'disk' })).toMatchObject({
     failuresTolerated: 1,
     summary:
-      '1 of 3 machines has a disk that is not responding. If another machine fails, the drive may become read-only. Some copies are missing: check that disk',
+      'c has a disk that is not responding. If another machine fails, the drive may become read-only. Some copies are missing: check that disk',
   })
+})
+
+test.each(['', 'a'])('health: a machine with the unclear name "%s" is counted', (name) => {
+  const { summary } = healthWith(extentOn(['c']), { answers: false, name })
+  expect(summary).toBe("Some files can't be read: 1 of 3 machines is offline")
 })
 
 test('health: files are readable if each holder is missing a different one', () => {

@@ -21,6 +21,7 @@ import {
 export function member(peerId: string, facts: Partial<CopyMember> = {}): CopyMember {
   return {
     peerId,
+    name: peerId,
     zone: '',
     kind: 'full-time',
     answers: true,

@@ -120,11 +120,16 @@ test('documentation: the first steps in the README work', async () => {
 })
 
 test('documentation: the steps of "Getting started" work', async () => {
-  const machine = (home: string) => ({ dataDir: join(home, '.dps'), home })
+  // The setting takes the place of each machine's host name.
+  const machine = (name: string, home: string) => ({
+    dataDir: join(home, '.dps'),
+    home,
+    prefix: ['env', `DPS_NODE_NAME=${name}`],
+  })
   const nodes = {
-    desktop: machine(homeWithFiles()),
-    laptop: machine(homeWithLetter()),
-    nas: machine(tempDir()),
+    desktop: machine('desktop', homeWithFiles()),
+    laptop: machine('laptop', homeWithLetter()),
+    nas: machine('nas', tempDir()),
   }
   const adapt = replacing({
     // A file takes the place of the paper.

@@ -60,7 +60,7 @@ test('a month with a spare that is off at night, and once for ten days; then the
   expect(stderr).toMatch(/this machine is a spare[\s\S]*node set desktop --full-time/)
   await untilStatus(
     server,
-    /^The drive runs on one machine. desktop keeps a spare copy, complete as of \d\d:\d\d\n[\s\S]*Health +ok\n/,
+    /^The drive runs on server. desktop keeps a spare copy, complete as of \d\d:\d\d\n[\s\S]*Health +ok\n/,
   )
   const files = new Files()
   let promised: string[] = []

@@ -54,12 +54,12 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     }),
     probe('/health', 'health', async ({ response }, { options, principal }) => {
       try {
-        const { ok, failuresTolerated, summary, problems } = healthFor(
-          principal,
-          await node.health(options),
-        )
-        const shown = seesEverything(principal) ? problems : withoutDetails(problems)
-        sendJson(response, ok ? 200 : 503, { ok, failuresTolerated, summary, problems: shown })
+        const health = healthFor(principal, await node.health(options))
+        const { ok, failuresTolerated } = health
+        const { summary, problems } = seesEverything(principal)
+          ? health
+          : { summary: health.anonymousSummary, problems: withoutDetails(health.problems) }
+        sendJson(response, ok ? 200 : 503, { ok, failuresTolerated, summary, problems })
       } catch (thrown) {
         sendJson(response, 500, { ok: false })
         throw thrown

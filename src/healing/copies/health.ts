@@ -40,6 +40,8 @@ export interface FilesHealth {
    * also considers the quorum needed for writes.
    */
   summary: string
+  /** The same summary without machine names, for `/health`, which anyone can read. */
+  anonymousSummary: string
   extents: number
   /** Number of extents that have fewer copies than their policy requires. */
   underReplicated: number
@@ -146,6 +148,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
    */
   const short: { group: Group; nodes: number }[] = []
   let lacksRoom = false
+  const behind = new Set<CopyMember>()
   const weaknesses = new Set<Outlook['weakness']>()
   for (const group of groups) {
     const { holders, extents } = group
@@ -167,6 +170,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     if (later < wanted) short.push({ group, nodes: isWhole(group) ? copies : sliceCount(group) })
     if (later === now) continue
     health.leftBytes += (later - now) * bytesPerHolder(group)
+    for (const member of staying) if (!hasCopy(member, group)) behind.add(member)
     for (const { peerId } of holders) {
       waitMs = Math.max(waitMs, members.get(peerId)?.graceLeftMs ?? 0)
     }
@@ -202,7 +206,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const matters =
     failuresTolerated < 0 || silent.some(({ kind, votes }) => kind !== 'part-time' || votes)
   const away = matters ? silent : []
-  const troubled = away.filter(({ absence }) => absence === 'disk').length
+  const troubled = away.filter(({ absence }) => absence === 'disk')
+  const offline = away.filter(({ absence }) => absence !== 'disk')
   // A voter with an unresponsive disk can still vote, unless its log is on that disk. It therefore
   // counts neither as a spare voter nor as a lost one.
   const spare = voters.filter(({ answers }) => answers).length - majority
@@ -218,7 +223,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     secondsLeft,
     spareVoters: Math.max(spare, Math.min(0, spare + doubtful)),
     members: all.length,
-    absent: { of: joined.length, offline: away.length - troubled, troubled },
+    absent: { of: joined.length, offline: offline.length, troubled: troubled.length },
     weakness:
       countedMembers(members).size === 1
         ? 'part-time'
@@ -228,13 +233,22 @@ export function filesHealth(input: HealthInput): FilesHealth {
     rebuild: isUnrestored ? rebuild : undefined,
     lack: lackOf(),
   }
-  const summary = summaryOf(outlook)
+  const isUnique = (name: string) => all.filter((each) => each.name === name).length === 1
+  const namesOf = (some: Iterable<CopyMember>) =>
+    Array.from(some, ({ name }) => (isUnique(name) ? name : ''))
+  const names = {
+    offline: namesOf(offline),
+    troubled: namesOf(troubled),
+    fullTime: namesOf(countedMembers(members).values()),
+    behind: namesOf(behind),
+  }
   const unreadable = isLost ? 'lost' : isUnrestored ? 'unrestored' : 'away'
   return {
     failuresTolerated,
     failuresToleratedAfterRepair,
     ...(hasDisks && { survivesMachine: survivesMachine && machines > 1 }),
-    summary,
+    summary: summaryOf({ ...outlook, names }),
+    anonymousSummary: summaryOf(outlook),
     ...health,
     canHeal: hasCapacity,
     rateBytesPerSecond,
@@ -252,18 +266,29 @@ export function filesHealth(input: HealthInput): FilesHealth {
 export function withColdFiles(onNodes: FilesHealth, cold: ColdHealth): FilesHealth {
   const health: FilesHealth = cold.past > 0 ? { ...onNodes, isPastUnreadable: true } : onNodes
   if (cold.lost + cold.unavailable === 0) return health
-  const facts = [
-    cold.lost > 0 && 'Some files in cold storage are lost: they are not in any backup',
-    health.unreadable && health.summary,
-    cold.unavailable > 0 && "Some files in cold storage can't be retrieved right now",
-  ]
+  const describe = (summary: string) =>
+    [
+      cold.lost > 0 && 'Some files in cold storage are lost: they are not in any backup',
+      health.unreadable && summary,
+      cold.unavailable > 0 && "Some files in cold storage can't be retrieved right now",
+    ]
+      .filter(Boolean)
+      .join('. ')
   return {
     ...health,
     failuresTolerated: -1,
     failuresToleratedAfterRepair: -1,
     unreadable: cold.lost > 0 ? 'lost' : (health.unreadable ?? 'vault'),
-    summary: facts.filter(Boolean).join('. '),
+    ...mapSummaries(health, describe),
   }
+}
+
+/** Applies the same change to both forms of a health summary. */
+export function mapSummaries(
+  { summary, anonymousSummary }: FilesHealth,
+  change: (summary: string) => string,
+): Pick<FilesHealth, 'summary' | 'anonymousSummary'> {
+  return { summary: change(summary), anonymousSummary: change(anonymousSummary) }
 }
 
 /**
@@ -299,6 +324,12 @@ function isOnTwoMachines({ holders, needed }: Group, members: HealthInput['membe
 function weaknessOf({ policies }: Group, policyOf: HealthInput['policyOf']): Outlook['weakness'] {
   if (copiesWanted(policies, policyOf) === 1) return 'policy'
   return isOnlyPast(policies) ? 'past' : 'copies'
+}
+
+function hasCopy({ peerId }: CopyMember, { holders }: Group): boolean {
+  return holders.some(
+    (each) => each.peerId === peerId && each.state !== 'pending' && each.isComplete,
+  )
 }
 
 function isWhole(group: Group): boolean {

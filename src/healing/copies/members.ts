@@ -11,6 +11,8 @@ import {
 
 export interface CopyMember {
   peerId: string
+  /** Name of the member. Empty if it has none. */
+  name: string
   /** Failure domain of the member, as computed by `failureDomainsOf`. */
   zone: string
   /**
@@ -122,6 +124,7 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
     const { freeBytes, capacityBytes } = reportOf(peerId) ?? UNKNOWN_SPACE
     members.set(peerId, {
       peerId,
+      name: record.name,
       zone: domains.get(peerId)!,
       ...((isHost || record.machine !== undefined) && { machine: machineOf(record) }),
       ...(isHost && draining && { overlaps: true }),

@@ -23,6 +23,19 @@ export interface Outlook {
   spareVoters: number
   members: number
   /**
+   * Names of the machines that the summary mentions. A name is empty if it does not identify its
+   * machine. Without names, the summary only counts machines.
+   */
+  names?: {
+    offline: readonly string[]
+    /** Machines with a disk that is not responding. */
+    troubled: readonly string[]
+    /** Machines whose copies count towards redundancy. */
+    fullTime: readonly string[]
+    /** Machines that are missing copies of some files. */
+    behind: readonly string[]
+  }
+  /**
    * Set if some machine runs one member per disk. The summary then counts disks instead of
    * machines.
    */
@@ -80,12 +93,12 @@ const ADVICE = {
  */
 export function summaryOf(outlook: Outlook): string {
   const { disks, failuresTolerated, spareVoters } = outlook
-  const summary = summaryOfNodes(outlook)
-  if (disks === undefined) return summary
+  if (disks === undefined) return summaryOfNodes(outlook)
+  const { names: _, ...unnamed } = outlook
   const isWorking = failuresTolerated >= 0 && spareVoters >= 0
   if (isWorking && disks.isConverting)
     return "Files are moving between disks. Until that finishes, the drive can't tolerate the loss of a disk"
-  const ofDisks = summary
+  const ofDisks = summaryOfNodes(unnamed)
     .replace('bring the offline machine back, or add another', 'reconnect or replace the disk')
     .replace('has a disk that is not', 'is not')
     .replace('have a disk that is not', 'are not')
@@ -95,8 +108,8 @@ export function summaryOf(outlook: Outlook): string {
 }
 
 function summaryOfNodes(outlook: Outlook): string {
-  const { failuresTolerated, absent, isLost, rebuild } = outlook
-  const away = absences(absent)
+  const { failuresTolerated, isLost, rebuild } = outlook
+  const away = absences(outlook)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
   if (isLost && outlook.hasBadDisk)
     return ["Some files can't be read: a disk is damaged or not mounted", ...away].join('. ')
@@ -123,14 +136,24 @@ export function explainRebuild({ tooFull }: UnfinishedRebuild): { cause: string;
   }
 }
 
-function absences({ of, offline, troubled }: Outlook['absent']): string[] {
-  const some = (count: number, one: string, several: string) =>
-    count === 0 ? [] : [`${count} of ${nodes(of)} ${count === 1 ? one : several}`]
+function absences({ absent, names }: Outlook): string[] {
+  const describe = (which: 'offline' | 'troubled', one: string, several: string) => {
+    const count = absent[which]
+    if (count === 0) return []
+    const subject = listed(names?.[which]) ?? `${count} of ${nodes(absent.of)}`
+    return [`${subject} ${count === 1 ? one : several}`]
+  }
   const trouble = 'a disk that is not responding'
   return [
-    ...some(offline, 'is offline', 'are offline'),
-    ...some(troubled, `has ${trouble}`, `have ${trouble}`),
+    ...describe('offline', 'is offline', 'are offline'),
+    ...describe('troubled', `has ${trouble}`, `have ${trouble}`),
   ]
+}
+
+/** Joins one or two machine names. Returns undefined if there are more, or if one is empty. */
+function listed(names: readonly string[] = []): string | undefined {
+  if (names.length === 0 || names.length > 2 || names.includes('')) return undefined
+  return names.toSorted().join(' and ')
 }
 
 function toleranceOf(outlook: Outlook): string[] {
@@ -147,8 +170,11 @@ function toleranceOf(outlook: Outlook): string[] {
     return ['Your files are stored on this machine only']
   if (failuresToleratedAfterRepair > failuresTolerated && secondsLeft !== undefined) {
     const time = roughly(secondsLeft)
-    if (members === 2 && outlook.absent.offline + outlook.absent.troubled === 0)
-      return ['Copying is in progress', `Your files will be on both machines in ${time}`]
+    if (members === 2 && outlook.absent.offline + outlook.absent.troubled === 0) {
+      const target = listed(outlook.names?.behind)
+      const copying = target === undefined ? 'Copying is in progress' : `Copying to ${target}`
+      return [copying, `Your files will be on both machines in ${time}`]
+    }
     const then = `your files will then survive the loss of ${nodes(failuresToleratedAfterRepair)}`
     return [toleranceText(outlook, `. Copying will finish in ${time}, and ${then}`)]
   }
@@ -170,11 +196,12 @@ function adviceOf(lack: NonNullable<Outlook['lack']>, { absent }: Outlook): stri
  *   an empty string
  */
 function toleranceText(
-  { failuresTolerated, spareVoters, absent, weakness }: Outlook,
+  { failuresTolerated, spareVoters, absent, weakness, names }: Outlook,
   soon: string,
 ): string {
   if (failuresTolerated === 0) {
-    if (weakness === 'part-time') return 'The drive runs on one machine'
+    if (weakness === 'part-time')
+      return `The drive runs on ${listed(names?.fullTime) ?? 'one machine'}`
     return `${weakness ? WEAKNESSES[weakness] : 'The drive has no redundancy'}${soon}`
   }
   if (spareVoters === 0 && absent.offline > 0)

@@ -12,7 +12,7 @@ import {
   type WatchedDevice,
 } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
-import { bytesPerHolder } from '../copies/health.js'
+import { bytesPerHolder, mapSummaries } from '../copies/health.js'
 import { asMachines, diskIdOfMember, total } from '../copies/machines.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
@@ -162,10 +162,13 @@ export class ClusterWatch {
         // The summary is visible to everyone, so it reveals neither the names nor the number of
         // vaults.
         ...(!health.unreadable &&
-          vaults.some(({ coldBytes }) => coldBytes > 0) && {
-            summary: `${health.summary}. Files in cold storage depend on the backup that holds them`,
-          }),
-        ...(cluster.isSuperseded && { summary: 'Another machine has taken over the drive' }),
+          vaults.some(({ coldBytes }) => coldBytes > 0) &&
+          mapSummaries(
+            health,
+            (text) => `${text}. Files in cold storage depend on the backup that holds them`,
+          )),
+        ...(cluster.isSuperseded &&
+          mapSummaries(health, () => 'Another machine has taken over the drive')),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),
         usableBytes: usableBytes(disksOf(members()), index.policies.of(DEFAULT_POLICY)),
       }
