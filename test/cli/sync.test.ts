@@ -228,7 +228,7 @@ test('`run` exits with 3 and lists the remaining files', async () => {
   await peer.client.namespace.mkdir({ path: remote })
   await peer.client.namespace.setQuota({ path: remote, limitBytes: 10 })
   await ok('add', 'docs', remote)
-  const text = expect.stringContaining('not synced: large: no room in /docs')
+  const text = expect.stringMatching(/not synced: large: \/docs\S* is full/)
   expect([await sync('run'), await sync('status')]).toMatchObject([
     { code: 3, text },
     { code: 3, text },

@@ -73,7 +73,7 @@ test('a user can free space in their own trash, and sealed states keep their fil
   }
   expect(await quota()).toMatchObject({ usedBytes: 10, pastBytes: 0, historyBytes: 90 })
   expect(await (await ann.send('PUT', '/v1/files/ann/f', 'x')).text()).toContain(
-    'the history keeps',
+    'their entire history',
   )
   // Without a quota, a stolen token can't empty the trash.
   await client.namespace.setQuota({ path: '/ann', limitBytes: 0 })
@@ -243,10 +243,10 @@ test('users under a quota and guests see no usage figures, and get actionable hi
   const bob = through({ node }, secret)
   const refusal = async (text: string) =>
     ((await (await bob.send('PUT', '/v1/files/ann/bob/f', text)).json()) as { error: object }).error
-  const message = 'no room in /ann/bob: it shares the quota of /ann, which is used up'
+  const message = '/ann/bob is full (it shares the quota of /ann)'
   expect(await refusal('x'.repeat(11))).toMatchObject({
     message,
-    hint: 'ask an admin for more room in /ann, or remove files in /ann/bob',
+    hint: 'ask an admin to raise the quota of /ann, or remove files in /ann/bob',
   })
   for (const fill of '01') await bob.put('/ann/bob/f', fill.repeat(10))
   expect(await refusal('2')).toMatchObject({

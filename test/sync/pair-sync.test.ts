@@ -202,7 +202,7 @@ describe('a file that cannot be synced is reported, and does not block others:',
     const large = randomBytes(MIB, 6)
     const files = { a: 'fits', b: 'x'.repeat(2000), c: 'fits too' }
     a.write({ ...files, large })
-    const reason = expect.stringMatching(/no room in .* may have 1000 B/)
+    const reason = expect.stringMatching(/is full \(.*limit .*is 1000 B\)/)
     const problems = [
       { path: 'b', reason },
       { path: 'large', reason },

@@ -268,7 +268,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const folder = writeLetters('a.txt')
     writeFileSync(join(folder, 'large.txt'), Buffer.alloc(5_000))
     await drop(page, folder)
-    await page.getByText('No room in /in').waitFor()
+    await page.getByText('/in is full').waitFor()
     expect(await missing(page)).toContain('Letters/large.txt')
     await node.ok(['quota', 'set', '/in', '1MB'])
     await button(page, 'Continue Letters').click()

@@ -44,7 +44,7 @@ test.skipIf(!hasBrowser)('a user with a password sees only their own folder', as
   const large = { name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(5000, 'x') }
   await page.locator('input[type=file]').first().setInputFiles(large)
   await page
-    .getByText(/No room in \/photos/)
+    .getByText(/\/photos is full/)
     .first()
     .waitFor()
   await page.getByText(/990 B of .* free in “photos”/).waitFor()
@@ -186,7 +186,7 @@ test.skipIf(!hasBrowser)('an upload that is too large for its folder shows an er
   const large = { name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(5000, 'x') }
   await page.getByTestId('files').setInputFiles(large)
   await page
-    .getByText(/No room in \/small/)
+    .getByText(/\/small is full/)
     .first()
     .waitFor()
 

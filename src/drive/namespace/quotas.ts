@@ -20,7 +20,6 @@ import {
   chargedFolders,
   type DirectoryId,
   FILES_BUDGET,
-  folderFull,
   isInScope,
   limitOf,
   listEntries,
@@ -29,6 +28,7 @@ import {
   type Place,
   placeOf,
   type QuotaInfo,
+  quotaExceeded,
   quotas,
   quotasAbove,
   ROOT_DIRECTORY,
@@ -253,7 +253,7 @@ export function allowanceAt(
       const bytes =
         leftBytes + ownBytes + (keepsPast && budget.kinds.includes('past') ? 0 : replacedBytes)
       if (bytes < room.bytes)
-        room = { bytes, problem: folderFull(quota, budget, { scope }), quotas: above, scope }
+        room = { bytes, problem: quotaExceeded(quota, budget, { scope }), quotas: above, scope }
     }
   }
   return room
@@ -295,7 +295,7 @@ export function checkReservation(
   const full = room.quotas?.find(
     ({ usage, limitBytes }) => usage.uploads.bytes + sizeBytes > limitBytes,
   )
-  if (full !== undefined) throw folderFull(full, UPLOADS_BUDGET, room)
+  if (full !== undefined) throw quotaExceeded(full, UPLOADS_BUDGET, room)
 }
 
 /**
@@ -411,7 +411,7 @@ export class RunningPuts {
           moreBytes > 0 && sumOf(quota) > Math.max(quota.limitBytes, quota.usage.files.bytes),
       )
       if (full !== undefined)
-        throw folderFull(
+        throw quotaExceeded(
           full,
           { ...UPLOADS_BUDGET, hint: sendFewer, hintBelow: sendFewer },
           { scope },

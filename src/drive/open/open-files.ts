@@ -43,7 +43,6 @@ import {
   type EntryInfo,
   entryIn,
   type FileLock,
-  folderFull,
   type LockedFile,
   type LockKind,
   type LockRange,
@@ -52,6 +51,7 @@ import {
   mayWrite,
   placeOf,
   plainPath,
+  quotaExceeded,
   quotasAbove,
   resolveAttributes,
   S3_LOCK_ATTRIBUTE,
@@ -338,7 +338,7 @@ export class OpenFiles implements Part {
     }
     if (!named.file.isClosed) this.#changing.add(named)
     if (bytes > limitOf(OPEN_FILES_BUDGET, quota.limitBytes).bytes)
-      throw folderFull(quota, OPEN_FILES_BUDGET, { scope: scopeOfCaller(view, named.caller) })
+      throw quotaExceeded(quota, OPEN_FILES_BUDGET, { scope: scopeOfCaller(view, named.caller) })
   }
 
   async #commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
-import type { View } from '../machine/index.js'
+import { refusal, type View } from '../machine/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
@@ -64,7 +64,7 @@ export async function restorePath(
     for (const [n, change] of result.items.entries()) {
       if ('code' in change) {
         restored.failed++
-        if (restored.failures.length < FAILURES_MAX) restored.failures.push(change.message)
+        if (restored.failures.length < FAILURES_MAX) restored.failures.push(refusal(change).message)
         continue
       }
       const { kind } = items[n]!.content

@@ -14,6 +14,7 @@ import {
 import * as wire from '../../wire/state/messages.js'
 import type { LogEntry, Outcome, Proposal, Refused } from '../../wire/state/types.js'
 import { decodeEnvelope, encodeState, recordCodec } from './state-codec.js'
+import { reworded } from './wording.js'
 
 const MEMBERS_MAX = 10_000
 const PROPOSE_ID_CHARS_MAX = 256
@@ -234,5 +235,5 @@ function bad(message: string): DpsError {
  */
 export function refusal({ code, reason = '', message, hint }: Refused): DpsError {
   const details = { reason: errorReasonOf(reason), ...(hint !== '' && { hint }) }
-  return new DpsError(isErrorCode(code) ? code : 'INTERNAL', message, details)
+  return reworded(new DpsError(isErrorCode(code) ? code : 'INTERNAL', message, details))
 }

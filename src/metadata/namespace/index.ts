@@ -122,10 +122,10 @@ export { PutBatch } from './put-batch.js'
 export {
   BUDGETS,
   FILES_BUDGET,
-  folderFull,
   limitOf,
   PAST_BUDGET,
   type QuotaInfo,
+  quotaExceeded,
   quotas,
   quotasAbove,
   UPLOADS_BUDGET,

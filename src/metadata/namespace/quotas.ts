@@ -2,7 +2,7 @@
 
 import { DpsError, posixWord } from '../../base/index.js'
 import type { Amount, FolderQuota } from '../../wire/state/types.js'
-import type { Getter } from '../machine/index.js'
+import { type Getter, reworded } from '../machine/index.js'
 import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'
@@ -171,6 +171,11 @@ export function folderFull(
     `no room in ${own}: it shares the quota of ${path}, which is used up`,
     remedy === undefined ? ask : `${ask}, or ${remedy}`,
   )
+}
+
+/** Returns the error of {@link folderFull} for a check that runs outside the state machine. */
+export function quotaExceeded(...args: Parameters<typeof folderFull>): DpsError {
+  return reworded(folderFull(...args))
 }
 
 /** Formats a byte count with binary units, for example 1610612736 as `1.5 GiB`. */

@@ -69,7 +69,9 @@ test('a device cannot reduce the number of copies of a folder or file', async ()
   for (const path of ['/docs', '/docs/letter'])
     await expect(device.apply(path, '1-copies'), path).rejects.toMatchObject(DENIED)
   const sameBytes = '/v1/files/docs/letter'
-  expect(await device.put('/docs/letter?policy=1-copies', sameBytes)).toContain('fewer copies')
+  expect(await device.put('/docs/letter?policy=1-copies', sameBytes)).toContain(
+    'reduce the number of copies',
+  )
 })
 
 test('a public policy follows moves, copies and restores by an admin, but not by a device', async () => {
