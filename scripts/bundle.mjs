@@ -132,7 +132,7 @@ export async function bundle({ root, out, commit }) {
   ].join('\n')
   return {
     files: [
-      ...(await joinChunks(chunks, homes, out)),
+      ...(await joinChunks(chunks, homes, { out, commit })),
       ...workers.outputFiles,
       { path: join(out, 'index.js'), contents: index },
     ],
@@ -260,9 +260,10 @@ function chunkOf(chunks, path) {
 }
 
 /** Returns the CommonJS bundles and their source maps. */
-async function joinChunks(chunks, homes, out) {
-  // Without the source maps, so that a change of comments leaves the bundles as they are.
-  const buildId = hashOf(chunks.map(({ code }) => code.split(SOURCE_MAP)[0]).join())
+async function joinChunks(chunks, homes, { out, commit }) {
+  // Source maps and the commit id are excluded, so that changing a comment doesn't change the id.
+  const allCode = chunks.map(({ code }) => code.split(SOURCE_MAP)[0]).join()
+  const buildId = hashOf(commit ? allCode.replaceAll(commit, '') : allCode)
   const codes = new Map(chunks.map(({ name, code }) => [name, code]))
   const importFrom = (bundleName, name) =>
     `module.exports = require('./${bundleName}.cjs').chunk('${name}', '${buildId}')`
