@@ -27,6 +27,7 @@ import { misreadings, newSamples, type Sample } from './samples.js'
  */
 const FINGERPRINTS: Record<string, string> = {
   'cluster-0.2.tar.gz': 'e7f96fb5c78ddfe7b867f05bb87c071d85e1058139c100aaaaf82cf8f8244cd2',
+  'cluster-0.3.tar.gz': '8f8d9460cd006d552429cb1c784406d4e1474543d5c295ea407901d86088d65c',
   'data-dir-format-5.tar.gz': '49bcba3aceccddf1817decc07d656ce4dd63366e4db3edfdc7185bf3f0fcb891',
   'data-dir-format-6.tar.gz': '0b695be24de62ab590be0b11bbd98586a040b0a86c463ee4ade3326639f91dfe',
   'log-1.jsonl': '55e72c2064ca6b5ae4321af9ec2629e65df25b695561e01ad546bca3084b8c11',
@@ -38,6 +39,7 @@ const FINGERPRINTS: Record<string, string> = {
   'protos-0.2.0-3.binpb.gz': '723a43a7fd57f73ab743c4837774dab1b6dfa0b500843570fd010782c06c066a',
   'protos-0.2.0.binpb.gz': '703b7e620e356be16be16ded968787a97ed02d30bd70e9a7b12e3f3dc7a29ef9',
   'protos-0.2.binpb.gz': '6af9f6fb139b5e1f3d662d0866c818a1a635b28b19e56c758503f5a27cfea026',
+  'protos-0.3.binpb.gz': 'f1eaf5eee859146ebacb7e77468aa584250d33f0e7ee5f7274838dda8b73ada7',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
