@@ -217,7 +217,7 @@ describe('cluster leave', () => {
     const leave = async () => ({ ...left, left: true, examples, revoked: [] })
     const node = await fakeNode({ cluster: { leave } })
     const { stdout, stderr } = await node.cli(['cluster', 'leave'])
-    expect(stderr).toContain('the only copies of 7 files are on that node')
+    expect(stderr).toContain('the only copies of 7 files are on this node')
     expect(stderr).toContain('remain on disk')
     expect(stderr).toContain('free the space with: dps-node gc --former')
     expect(stdout).toBe('left c1; this node is now c2, a single-node cluster\n')

@@ -8,6 +8,7 @@ const HEALTH = {
   failuresTolerated: 1,
   failuresToleratedAfterRepair: 2,
   summary: 'The drive can tolerate the loss of 1 machine. Copying will finish in about 12 min',
+  anonymousSummary: '',
   extents: 1200,
   underReplicated: 100,
   leftBytes: 72e9,

@@ -114,8 +114,8 @@ test('history retention set: changes only the given values', async () => {
       'Daily states    kept for 90d',
       'Weekly states   not kept',
       'Monthly states  not kept',
-      'Lock            states cannot be deleted for 10d',
-      'Contents        no state has been sealed yet\n',
+      'Lock            snapshots cannot be deleted for 10d',
+      'Contents        there are no history snapshots yet\n',
     ].join('\n'),
   )
   const shown = await cli(['history', 'retention', 'show', '--json'])

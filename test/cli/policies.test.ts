@@ -101,16 +101,16 @@ test('policy set: rejects policies that are invalid or that the nodes cannot sat
   const refused = async (...argv: string[]) => (await run('set', ...argv)).slice(0, 2)
   expect(await run('set', 'a', '--erasure', '4+2')).toEqual([
     1,
-    'error: 4+2 needs 6 nodes, but 3 can store files right now',
+    'error: 4+2 needs 6 nodes, but only 3 can store files right now',
     'hint: start more nodes, or choose fewer copies; see: dps-node node ls',
   ])
   expect(await refused('a', '--replicas', '4')).toEqual([
     1,
-    'error: 4 copies need 4 nodes, but 3 can store files right now',
+    'error: 4 copies need 4 nodes, but only 3 can store files right now',
   ])
   expect(await refused('a', '--replicas', '3', '--zones', '2')).toEqual([
     1,
-    'error: the policy needs 2 zones, but the nodes are in 1',
+    'error: the policy needs 2 zones, but the nodes are in only 1',
   ])
   const wrong = "error: a put can't wait for 3 copies: the policy stores only 2"
   expect(await refused('a', '--erasure', '2+1', '--min-copies', '3')).toEqual([2, wrong])

@@ -155,36 +155,40 @@ describe('usage errors', () => {
       'available commands: diag, diag healthy, diag workers',
     ],
     ['completion tcsh', 'completion is not available for "tcsh"', 'accepted: bash, zsh, fish'],
-    ['ping x -n 0', 'bad value for --count: "0"', 'accepted: a whole number from 1 to 1000000'],
+    ['ping x -n 0', 'invalid value for --count: "0"', 'accepted: a whole number from 1 to 1000000'],
     [
       'cat x --offset=-1',
-      'bad value for --offset: "-1"',
+      'invalid value for --offset: "-1"',
       'accepted: a number of bytes, or a size like 256KiB',
     ],
     [
       'pin add x --ttl soon',
-      'bad value for --ttl: "soon"',
+      'invalid value for --ttl: "soon"',
       'accepted: a duration of 1s or more, like 30s, 1h, 7d',
     ],
     [
       'publish x --chunk-size 5MiB',
-      'bad value for --chunk-size: "5MiB"',
+      'invalid value for --chunk-size: "5MiB"',
       'accepted: a size from 64KiB to 4MiB (256KiB) or "auto"',
     ],
     [
       'publish x --ttl 5',
-      'bad value for --ttl: "5"',
+      'invalid value for --ttl: "5"',
       'accepted: a duration of at least 1s (30s, 1h, 7d) or "forever"',
     ],
-    ['publish x --chunker magic', 'bad value for --chunker: "magic"', 'accepted: fixed or fastcdc'],
+    [
+      'publish x --chunker magic',
+      'invalid value for --chunker: "magic"',
+      'accepted: fixed or fastcdc',
+    ],
     [
       '--api nonsense',
-      'bad value for --api: "nonsense"',
+      'invalid value for --api: "nonsense"',
       'accepted: HOST:PORT, like 127.0.0.1:4180 or [::1]:4180',
     ],
     [
       '--log-level loud',
-      'bad value for --log-level: "loud"',
+      'invalid value for --log-level: "loud"',
       'accepted: trace, debug, info, warn or error',
     ],
     ['config get nework.listen', 'unknown setting "nework.listen"', 'did you mean network.listen?'],
@@ -205,7 +209,7 @@ describe('usage errors', () => {
       "paths on the drive start with '/': /photos/a.jpg",
     ],
     [`cat ${CID}/../x`, `${CID}/../x: "." and ".." are not allowed after a CID`, ''],
-    ['bench --size 1', 'bad value for --size: 1 bytes', 'accepted: a size from 1MiB to 16GiB'],
+    ['bench --size 1', 'invalid value for --size: 1 bytes', 'accepted: a size from 1MiB to 16GiB'],
   ]
   test.each(cases)('usage: %s', async (argv, message, hint) => {
     const dataDir = await tempDir()

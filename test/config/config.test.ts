@@ -299,7 +299,7 @@ describe('invalid values', () => {
 
   test('settings: the environment is validated like the file', async () => {
     const bad = await problemOf(() => load({ DPS_LOG_LEVEL: 'loud' }))
-    expect(bad.message).toBe('bad value for DPS_LOG_LEVEL (log.level): "loud"')
+    expect(bad.message).toBe('invalid value for DPS_LOG_LEVEL (log.level): "loud"')
     const unknown = await problemOf(() => load({ DPS_LOG_LEVLE: 'info' }))
     expect(unknown).toMatchObject({ hint: 'did you mean DPS_LOG_LEVEL?' })
     // The first name is too similar to a setting to be intended. The second one belongs to

@@ -103,7 +103,7 @@ describe('trash empty', () => {
     await put('/new/file', 'new')
     await ok('rm -r /new')
     expect(await ok('trash empty --force')).toBe('deleted 1 item\n')
-    expect(await ok('history retention show')).toContain('has all files of 1 retained state')
+    expect(await ok('history retention show')).toContain('has all files in 1 history snapshot')
 
     await put('/other', 'other')
     await ok('rm -r /dir /other')
@@ -119,7 +119,7 @@ describe('trash empty', () => {
     expect(await trash()).toEqual(['/dir'])
     expect(await ok('trash empty', answering('y'))).toBe('deleted 1 item\n')
 
-    const summary = "1 file in 1 of 1 retained state can't be restored: 1 deleted"
+    const summary = "1 file in 1 of 1 history snapshot can't be restored: 1 deleted"
     // The files of a dropped folder are deleted in the background.
     const isShown = async () => (await ok('history retention show')).includes(summary)
     await eventually('the deleted file is shown', isShown)
@@ -188,7 +188,7 @@ describe('undo', () => {
     await put('/k', 'text')
     await ok('trash keep 0 --force')
     expect((await cli('undo')).stderr).toContain(
-      'the trash is turned off in the folder that contains /k',
+      '/k was not removed because the trash is turned off in its folder',
     )
     expect(await ok('cat /k')).toBe('text')
   })
@@ -303,7 +303,7 @@ test('no command makes a locked version unreachable through S3', async () => {
 })
 
 describe('trash keep', () => {
-  test('sets the retention for one folder, and asks before 0 removes files from sealed states', async () => {
+  test('sets the retention for one folder, and asks before 0 removes files from history snapshots', async () => {
     const { cli, ok, put, seal, sealed, trash } = await start()
     for (const path of ['/restic/pack', '/restic/keys/key', '/doc']) await put(path, path)
     const height = await seal()
@@ -349,7 +349,7 @@ test('history retention set asks before it expires sealed states', async () => {
   }
   await ok('history retention set --monthly 52w')
   const shorter = 'history retention set --all 0 --hourly 0 --daily 0 --monthly 0'
-  expect((await cli(shorter)).stderr).toContain('1 sealed state will be deleted now')
+  expect((await cli(shorter)).stderr).toContain('1 history snapshot will be deleted now')
   await ok(shorter, answering('y'))
 })
 
@@ -369,9 +369,7 @@ describe('purge', () => {
       ['file', 'version', 'version'].map((kind) => `${kind} /mira/report`),
     )
     expect(listed(plan, 'stays')).toEqual(['removed /noor/form'])
-    expect((await cli('purge /mira/report')).stderr).toContain(
-      'including 1 in sealed states of the history',
-    )
+    expect((await cli('purge /mira/report')).stderr).toContain('including 1 in history snapshots')
     expect(await ok('cat /mira/report')).toBe('private')
 
     await ok('purge /mira/report --force')
@@ -388,7 +386,7 @@ describe('purge', () => {
     const height = await seal()
     const { stdout, stderr } = await cli('purge /mira/s --force')
     expect(stdout).toContain('purged 1 item, except for data shared with other files')
-    expect(stderr).toContain('can still be viewed and restored from sealed states')
+    expect(stderr).toContain('can still be viewed and restored from history snapshots')
     expect(await sealed('/mira/s', height)).toBe('secret')
     expect(await ok(`purge ${/dps-node purge (\S+)/.exec(stderr)![1]} --force`)).toContain(
       'permanently',

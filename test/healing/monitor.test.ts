@@ -55,6 +55,7 @@ test('alerts: explain what is wrong, most urgent first', () => {
     failuresTolerated: 0,
     failuresToleratedAfterRepair: 1,
     summary: '',
+    anonymousSummary: '',
     extents: 1,
     underReplicated: 1,
     leftBytes: 1,

@@ -151,7 +151,7 @@ test('history: earlier versions of paths can be read', async () => {
   const early = await node.run(['ls', '/', '--at', before])
   expect([early.code, early.stderr]).toEqual([
     4,
-    expect.stringContaining('the history keeps no state from before'),
+    expect.stringContaining('there is no history snapshot from before'),
   ])
   const wrong = await node.run(['ls', '/', '--at', 'yesterday'])
   expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining('2026-12-22 09:00')])
@@ -175,7 +175,7 @@ test('history: blocks can be read, created and verified without a running node',
     [1, 1],
   ])
   expect((await node.ok(['history', 'verify'])).stdout).toBe(
-    'checked 2 blocks: all are intact\nthe cluster has all files of 2 retained states\n',
+    'checked 2 blocks: all are intact\nthe cluster has all files in 2 history snapshots\n',
   )
   const file = join(tempDir(), 'history.jsonl')
   await node.ok(['history', 'export', file])

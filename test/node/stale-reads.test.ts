@@ -216,7 +216,7 @@ describe('with a laptop', () => {
     const laptop = await join(desktop, 'laptop', '\n')
     expect(laptop.stderr).toContain('Join as a part-time node? [Y/n]')
     expect(laptop.stderr).toContain(
-      'if laptop is offline, desktop can still read and write; if desktop is offline, laptop can only read the files that it has',
+      'if laptop is offline, desktop can still read and write; if desktop is offline, laptop can only read the files stored on it',
     )
     await put(laptop, '/a', 'from the laptop')
     await laptop.node.stop()

@@ -287,7 +287,7 @@ describe('raft codecs: input from other nodes', () => {
     expect(wire('08021a02080d'), 'a type of the future').toThrow('type of message: 13')
     expect(wire('08021a020807'), 'a snapshot without a configuration').toThrow(DpsError)
     expect(wire('08021a02080a'), 'a read without a name').toThrow(DpsError)
-    expect(wire('0806'), 'a kind of the future').toThrow('kind of frame: 6')
+    expect(wire('0806'), 'a kind of the future').toThrow('frame kind: 6')
     const beat = encodeMessage({ ...BASE, term: 1, type: 'heartbeat', commit: 0, round: 0 })
     expect(() => decodeMessage(beat.header, new Uint8Array(1)), 'a body').toThrow(
       'only appends may have a body',

@@ -403,7 +403,9 @@ test('raft: a follower reports the leader and appends nothing', () => {
 
 test('raft: proposals are accepted together or not at all', () => {
   const raft = led({ entryBytesMax: 4 }).raft('a')
-  expect(() => raft.propose(bytes('ok'), bytes('large'))).toThrow('too large: 5 B of at most 4 B')
+  expect(() => raft.propose(bytes('ok'), bytes('large'))).toThrow(
+    'too large: 5 bytes (the limit is 4)',
+  )
   expect(raft.status().lastIndex).toBe(1)
 })
 
@@ -498,7 +500,7 @@ test('raft: a change inherited by a new leader counts until it is applied', () =
   }
   expect(b.raft.status()).toMatchObject({ role: 'leader', term: 2, committed: 2, applied: 1 })
   const again = { ...change, id: 'e' }
-  expect(() => b.raft.proposeConfChange(again)).toThrow('another change of members')
+  expect(() => b.raft.proposeConfChange(again)).toThrow('another membership change')
   b.raft.applied(2)
   expect(b.raft.proposeConfChange(again)).toEqual({ index: 4, term: 2 })
 })

@@ -344,7 +344,7 @@ test("a vault missing a cold file's lists accepts no more cold files, and a forc
   expect((await home.run('vault prune --force')).stdout).toMatch(/intact data .* 1 whole pack/)
   await home.put({ note: 'text' })
   await eventually('an attempt', async () =>
-    (await home.run('vault status')).stdout.includes('no more files are moved'),
+    (await home.run('vault status')).stdout.includes("can't move more files"),
   )
   expect((await home.json('stat /files/note')).holders).toHaveLength(1)
 })
