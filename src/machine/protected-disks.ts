@@ -476,7 +476,7 @@ export class ProtectedDisks {
     if (readFeatureLevel(await cluster.metadata.read(options)) < FEATURE_LEVEL) {
       throw new DpsError(
         'FAILED_PRECONDITION',
-        'some cluster members are running an older version of dps-node',
+        'some members of the cluster run an older version of dps-node',
         {
           hint: 'to see which ones need updating, run: dps-node cluster status',
         },

@@ -30,7 +30,7 @@ test('repair status: starts like status, then reports the remaining work', async
     '',
   ])
   const json = await run({ health: () => HEALTH }, 'repair', 'status', '--json')
-  expect(JSON.parse(json.stdout)).toEqual(HEALTH)
+  expect(JSON.parse(json.stdout)).toEqual({ ...HEALTH, anonymousSummary: undefined })
   const done = { ...HEALTH, secondsLeft: undefined }
   const healed = await run({ health: () => done }, 'repair', 'status', '--json')
   expect(JSON.parse(healed.stdout)).toMatchObject({ secondsLeft: null })

@@ -456,7 +456,7 @@ describe('mkdir, mv, rm', () => {
     await ok(['put', '-r', await tree()])
     const full = await cli(['rm', '/tree'])
     expect(full).toMatchObject({ code: 1 })
-    expect(full.stderr).toContain('hint: to remove it and everything in it, run: dps-node rm -r')
+    expect(full.stderr).toMatch(/hint: .*: dps-node rm -r \/tree/)
     expect(await ok(['rm', '/tree/a.txt', '/tree/link'])).toBe(
       'removed /tree/a.txt\nremoved /tree/link\n',
     )

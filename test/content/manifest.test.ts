@@ -145,7 +145,7 @@ test('manifest: files with contradictory fields are rejected', () => {
     file({ originalContentSha256: new Uint8Array(31) }),
     /sha2-256 has an invalid length of 31 bytes/,
   )
-  refused(file({ originalContentSha256: undefined }), /fields of a root/)
+  refused(file({ originalContentSha256: undefined }), /has root fields/)
   refused(file({ chunking: undefined }), /chunker is missing/)
   refused(file({ chunking: {} }), /unknown chunker/)
   refused(file({ chunkCount: 5 }), /leaf must not have a chunk count/)

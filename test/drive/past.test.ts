@@ -252,7 +252,7 @@ describe('a non-admin user', () => {
     await ok('trash keep 0 /scratch')
     for (const path of ['/file', '/dir/file', '/trashed']) await put(path, path)
     const height = await seal()
-    expect((await cli('mv /file /.s3-uploads/file')).stderr).toContain('only for uploads')
+    expect((await cli('mv /file /.s3-uploads/file')).stderr).toContain('reserved for S3 uploads')
     for (const line of ['rm /trashed', 'restore /trashed --to /scratch/t', 'rm /scratch/t'])
       await ok(line)
     for (const line of ['mv /file /scratch/f', 'mv /dir /scratch/d', 'rm /scratch/f'])

@@ -224,6 +224,15 @@ test.each(['', 'a'])('health: a machine with the unclear name "%s" is counted', 
   expect(summary).toBe("Some files can't be read: 1 of 3 machines is offline")
 })
 
+test('health: the anonymous summary does not name the machines that a rebuild waits for', () => {
+  const members = new Map([['a', member('a')]])
+  const input = { groups: [extentOn([])], members, rateBytesPerSecond: 0 }
+  expect(filesHealth({ ...input, rebuild: { tooFull: ['nas'] } })).toMatchObject({
+    summary: expect.stringMatching(/needs more free space on nas$/),
+    anonymousSummary: expect.stringMatching(/needs more free space on 1 machine$/),
+  })
+})
+
 test('health: files are readable if each holder is missing a different one', () => {
   const toleratedWith = (...lacked: number[]) => {
     const holders = lacked.map((file, at): Holder => {

@@ -62,7 +62,7 @@ test("only a file that exceeds a folder's quota is rejected", () => {
   expect([put('/a/x/2', 5), put('/a/x/3', 1), put('/b/3', 99)]).toEqual(['OK', FULL, 'OK'])
   const items = [{ from: place('/b/3'), to: place('/a/3') }]
   expect(state.run({ type: 'copy', items }).items).toMatchObject([
-    { message: '/a is full (its limit is 10 B)' },
+    { message: 'no room in /a: its files may have 10 B together' },
   ])
   // Replacing a file frees its space for the new one.
   expect(put('/a/1', 4)).toBe('OK')

@@ -283,8 +283,8 @@ describe('raft codecs: input from other nodes', () => {
   test('raft codecs: out-of-range messages are rejected', () => {
     expect(wire(''), 'no kind').toThrow(DpsError)
     expect(wire('0802'), 'no message').toThrow(DpsError)
-    expect(wire('08021a00'), 'no type').toThrow('type of message: 0')
-    expect(wire('08021a02080d'), 'a type of the future').toThrow('type of message: 13')
+    expect(wire('08021a00'), 'no type').toThrow('message type: 0')
+    expect(wire('08021a02080d'), 'a type of the future').toThrow('message type: 13')
     expect(wire('08021a020807'), 'a snapshot without a configuration').toThrow(DpsError)
     expect(wire('08021a02080a'), 'a read without a name').toThrow(DpsError)
     expect(wire('0806'), 'a kind of the future').toThrow('frame kind: 6')

@@ -155,7 +155,7 @@ export class DeviceGate implements Part {
     const token = find()
     if (token !== undefined) return token
     if (clusterId !== facts.clusterId) return 'otherCluster'
-    if (!facts.hasQuorum) throw new DpsError('UNAVAILABLE', 'the cluster has no quorum')
+    if (!facts.hasQuorum) throw new DpsError('UNAVAILABLE', 'this node has no quorum')
     await people.catchUp({ signal })
     return find() ?? 'unknown'
   }

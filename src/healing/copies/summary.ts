@@ -114,19 +114,21 @@ function summaryOfNodes(outlook: Outlook): string {
   if (isLost && outlook.hasBadDisk)
     return ["Some files can't be read: a disk is damaged or not mounted", ...away].join('. ')
   if (isLost) return ['Some files are lost: no machine has a complete copy', ...away].join('. ')
-  if (rebuild !== undefined)
-    return [
-      `Some files have not been restored yet: ${explainRebuild(rebuild).cause}`,
-      ...away,
-    ].join('. ')
+  if (rebuild !== undefined) {
+    const { cause } = explainRebuild(rebuild, { showsNames: outlook.names !== undefined })
+    return [`Some files have not been restored yet: ${cause}`, ...away].join('. ')
+  }
   return `Some files can't be read: ${away.join('. ') || 'the machines that store them are offline'}`
 }
 
 /** Returns the reason why a rebuild has not finished, and a hint on what to do. */
-export function explainRebuild({ tooFull }: UnfinishedRebuild): { cause: string; hint: string } {
+export function explainRebuild(
+  { tooFull }: UnfinishedRebuild,
+  { showsNames = true } = {},
+): { cause: string; hint: string } {
   if (tooFull.length > 0) {
     return {
-      cause: `the rebuild needs more free space on ${tooFull.join(', ')}`,
+      cause: `the rebuild needs more free space on ${showsNames ? tooFull.join(', ') : nodes(tooFull.length)}`,
       hint: 'keep the files from the old cluster, and add a disk there: dps-node disk add DIR',
     }
   }

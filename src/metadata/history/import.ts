@@ -155,8 +155,9 @@ async function copy(
         continue
       }
       if (outcome.code === 'ALREADY_EXISTS' && (await isThere(into, items[i]!, options))) continue
-      if (onFailure === undefined) throw refusal(outcome)
-      onFailure(items[i]!, outcome.message)
+      const error = refusal(outcome)
+      if (onFailure === undefined) throw error
+      onFailure(items[i]!, error.message)
     }
   })
   const addSegmented = async (item: PutItem, all: readonly Segment[]) => {

@@ -25,6 +25,10 @@ const WORDINGS: readonly (readonly [stored: RegExp | string, shown: string])[] =
   ],
   ['no room: a quota is used up', 'the storage quota has been reached'],
   ['ask an admin for more room', 'ask an admin to raise the quota'],
+  [
+    /^ask an admin for more room in (.+?), or empty your trash, with the earlier versions \(ask an admin for those/s,
+    'ask an admin to raise the quota of $1, or empty your trash, including earlier versions (only an admin can delete those',
+  ],
   [/^ask an admin for more room in /, 'ask an admin to raise the quota of '],
   [
     /^remove files there; see what takes the room:/,
@@ -40,7 +44,7 @@ const WORDINGS: readonly (readonly [stored: RegExp | string, shown: string])[] =
   // Conflicts
   [
     /^(.+) is not at version (\d+) any longer: it is gone$/s,
-    '$1 has been deleted since version $2',
+    '$1 has been moved or deleted since version $2',
   ],
   [
     /^(.+) is not at version (\d+) any longer: it is at version (\d+)$/s,
@@ -68,6 +72,7 @@ const WORDINGS: readonly (readonly [stored: RegExp | string, shown: string])[] =
     'choose a less deeply nested location; a moved folder counts with the greatest depth it has ever had',
   ],
   [/^a bucket can only contain files, no (\w+)$/, "a bucket can't contain a $1, only files"],
+  ['/.s3-uploads is only for uploads of S3', '/.s3-uploads is reserved for S3 uploads'],
   // Restoring
   [/^the cluster no longer keeps (.+)$/s, 'this version of $1 is no longer stored'],
   [/^move it away first:/, 'rename it first:'],

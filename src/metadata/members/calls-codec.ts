@@ -55,14 +55,14 @@ const FOR_NODE = {
   prefix: TOKEN_PREFIX,
   name: 'invitation token',
   other: 'this is not an invitation token',
-  hint: 'ask a member for a token, and copy the whole line: dps-node cluster invite',
+  hint: 'copy the whole token, or create a new one on a member with: dps-node cluster invite',
   use: 'this is an invitation token for a node; to use it, run: dps-node cluster join TOKEN',
 }
 const FOR_DEVICE: typeof FOR_NODE = {
   prefix: 'dpsdevice1',
   name: 'code',
   other: 'this is not a device code',
-  hint: 'on a machine that hosts the drive, create a code and copy the whole line: dps-node device invite',
+  hint: 'copy the whole code, or create a new one on a machine that hosts the drive with: dps-node device invite',
   use: 'this is a device code; to use it, run: dps-node device join CODE',
 }
 const TOKEN_CHARS_MAX = 8192

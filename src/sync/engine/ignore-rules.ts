@@ -173,10 +173,11 @@ export class IgnoreRules {
   }
 
   /**
-   * Saves this computer's own patterns as former patterns, in case its settings are lost.
+   * Records this computer's ignore patterns in {@link FORMER_FILE}, so that if its settings are
+   * lost, sync asks before uploading the files that they ignored.
    *
-   * @param before its patterns in the previous pass. Any that are now missing were removed by the
-   *   user, and are dropped
+   * @param before this computer's patterns in the previous pass. Any that the user has since
+   *   removed are dropped from the file
    */
   async saveOwnPatterns(before: readonly string[], isDryRun: boolean): Promise<void> {
     const lists = [...(await this.#formerWithout(before)), this.#selection.ignore ?? []]

@@ -130,7 +130,8 @@ export class VaultObjects {
   /**
    * Checks that every listing was complete and no object was withheld.
    *
-   * @throws READ_REFUSED if the vault may contain objects that could not be listed or read
+   * @throws UNAVAILABLE with the reason READ_REFUSED if the vault may contain objects that could
+   *   not be listed or read
    */
   checkAllSeen(): void {
     const [error] = this.blindSpots.values()
@@ -140,7 +141,7 @@ export class VaultObjects {
   /**
    * Checks that the last listing of each of these folders was complete.
    *
-   * @throws READ_REFUSED if one of the listings may be incomplete
+   * @throws UNAVAILABLE with the reason READ_REFUSED if one of the listings may be incomplete
    */
   checkListed(folders: readonly VaultFolder[] = VAULT_FOLDERS): void {
     for (const folder of folders) if (this.blindSpots.has(folder)) throw this.blindSpots.get(folder)
@@ -218,7 +219,8 @@ export class VaultObjects {
   /**
    * Looks up the objects that a listing omitted by name, and forgets the ones that are really gone.
    *
-   * @throws READ_REFUSED if one of the objects does exist, or if the store refuses the lookup
+   * @throws UNAVAILABLE with the reason READ_REFUSED if one of the objects does exist, or if the
+   *   store refuses the lookup
    */
   async #askFor(unlisted: readonly string[], options: AbortOptions): Promise<void> {
     await this.checkInPlace(options)

@@ -441,7 +441,7 @@ export class Repository extends VaultObjects {
    * Reads a blob, trying each of its copies until one matches the digest.
    *
    * @throws DATA_LOSS if no copy is intact
-   * @throws READ_REFUSED if the store may be withholding a copy
+   * @throws UNAVAILABLE with the reason READ_REFUSED if the store may be withholding a copy
    * @throws any other error from the store
    */
   async read(digest: Digest, options: BlobReadOptions = {}): Promise<Buffer> {

@@ -92,14 +92,14 @@ export interface ObjectStore {
   /**
    * Looks up one object by name. Returns undefined if the store doesn't have it.
    *
-   * @throws READ_REFUSED if the store refuses to say
+   * @throws UNAVAILABLE with the reason READ_REFUSED if the store refuses to say
    */
   find(name: string, options: AbortOptions): Promise<StoredVersion | undefined>
   /**
    * Reads the bytes from `start` up to but not including `end`.
    *
    * @throws DATA_LOSS only if the store reports that the object is gone or too short
-   * @throws READ_REFUSED for any other error response
+   * @throws UNAVAILABLE with the reason READ_REFUSED for any other error response
    */
   read(object: ObjectRef, start: number, end: number, options: AbortOptions): Promise<Buffer>
   /** Uploads an object, and resolves once it is durable. */

@@ -329,7 +329,7 @@ export class VaultTurn {
    * Checks that the store is no longer withholding anything. It reads the last refused object
    * again, because a store may refuse only some objects.
    *
-   * @throws READ_REFUSED if an object or a listing is still refused
+   * @throws UNAVAILABLE with the reason READ_REFUSED if an object or a listing is still refused
    */
   async checkNothingRefused(): Promise<void> {
     const { repository, options } = this

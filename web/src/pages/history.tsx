@@ -5,7 +5,7 @@ import { type Block, changesSince, listBlocks, restoreAt, seal } from '../api/hi
 import type { ApiError } from '../api/rpc'
 import { KindGlyph } from '../drive/row'
 import { sortEntries } from '../drive/sorting'
-import { nameOf, readErrorOf, report } from '../state/actions'
+import { nameOf, readErrorOf, report, reportReadError } from '../state/actions'
 import { folderStore, readFolder, refreshAround } from '../state/folders'
 import { addressOf, historyOf } from '../state/place'
 import { useStore } from '../state/store'
@@ -59,7 +59,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
   const [height, setHeight] = useState<number>()
   const now = useStore(folderStore(folder))
   const read = useCallback(async () => {
-    await listBlocks({}).then(setBlocks, report)
+    await listBlocks({}).then(setBlocks, reportReadError)
   }, [])
   useEffect(() => {
     void read()

@@ -10,7 +10,7 @@ import {
   sealedInTrash,
 } from '../api/versions'
 import { KindGlyph } from '../drive/row'
-import { nameOf, readErrorOf, report, restoreVersion } from '../state/actions'
+import { nameOf, readErrorOf, report, reportReadError, restoreVersion } from '../state/actions'
 import { folderStore } from '../state/folders'
 import { mayChangeAll, person } from '../state/person'
 import { useStore } from '../state/store'
@@ -46,7 +46,7 @@ export function Trash() {
     read(reading.signal)
     return () => reading.abort()
   }, [read, top])
-  const ask = () => sealedInTrash().then(setSealed, report)
+  const ask = () => sealedInTrash().then(setSealed, reportReadError)
   const empty = async (choice?: 'destroy' | 'keep') => {
     setSealed(undefined)
     await emptyTrash(choice).catch(report)

@@ -45,6 +45,11 @@ export function report(error: unknown): void {
   showToast(error instanceof ApiError ? sentenceOf(error) : String(error))
 }
 
+/** Shows the error of a failed read as a toast. Use {@link report} for failed changes. */
+export function reportReadError(error: unknown): void {
+  showToast(error instanceof ApiError ? readErrorOf(error) : String(error))
+}
+
 /** Returns the user-facing message for a failed read. Use {@link sentenceOf} for failed changes. */
 export function readErrorOf(error: ApiError): string {
   const { code } = error

@@ -1,7 +1,7 @@
 /** The Audit log page, available only to admins. */
 import { useState } from 'react'
 import { type AuditEntry, listAudit } from '../api/people'
-import { nameOf, report } from '../state/actions'
+import { nameOf, reportReadError } from '../state/actions'
 import { titleOf } from '../state/cluster'
 import { useQuery } from '../state/use-query'
 import { formatExactTime, formatTime, plural } from '../ui/format'
@@ -27,7 +27,7 @@ export function Audit({ watched: { cluster, nodes } }: PageProps) {
       const all = [...(more?.entries ?? []), ...next]
       setOlder({ key, entries: all, isEnd: next.length === 0 })
     } catch (thrown) {
-      report(thrown)
+      reportReadError(thrown)
     }
   }
   return (

@@ -8,7 +8,7 @@ import {
   seal,
   verifyHistory,
 } from '../api/history'
-import { report } from '../state/actions'
+import { report, reportReadError } from '../state/actions'
 import { historyOf } from '../state/place'
 import { useQuery } from '../state/use-query'
 import { ForAdmins, ForWriters } from '../ui/allowed'
@@ -28,7 +28,7 @@ export function Blocks() {
     setCheck('running')
     verifyHistory().then(setCheck, (error) => {
       setCheck(undefined)
-      report(error)
+      reportReadError(error)
     })
   }
   return (

@@ -5,11 +5,8 @@
  */
 export function sentenceParts(summary: string): [main: string, rest: string] {
   const [, main = summary, rest = ''] = /^(.*?)(?:[.:,] (.*))?$/.exec(summary) ?? []
-  return [sentenceOf(main), rest && sentenceOf(rest)]
-}
-
-function sentenceOf(text: string): string {
-  return `${capitalised(text)}.`
+  // The headline is not capitalized, because it may start with the name of a machine.
+  return [`${main}.`, rest && `${capitalised(rest)}.`]
 }
 
 /** Capitalizes the first letter of a text, unless the text starts with a URL or a host name. */
