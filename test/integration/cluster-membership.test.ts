@@ -219,7 +219,7 @@ test('membership: after losing two of three members, the third recovers and they
 
   const asked = await a.run(['cluster', 'recover'])
   expect(asked.code).toBe(1)
-  expect(asked.stderr).toContain('changes that exist only on the other voters will be lost')
+  expect(asked.stderr).toContain('changes that have not reached this node will be lost')
   expect((await statusOf(a)).clusterId).toBe(clusterId)
 
   const { stdout } = await a.ok(['cluster', 'recover', '--force', '--json'])

@@ -10,6 +10,7 @@ import {
   buildRecovered,
   openWithFullLog,
 } from '../../src/metadata/cluster/recover.js'
+import { coldTotalsKey, VAULTS_KEY } from '../../src/metadata/contents/cold.js'
 import { listNodes, readCluster, readNode } from '../../src/metadata/index.js'
 import type { Probe } from '../../src/metadata/members/calls-codec.js'
 import { ClusterMembers } from '../../src/metadata/members/members.js'
@@ -25,12 +26,17 @@ const VOTERS = ['m1:1', 'm2:1', 'm3:1', 'm4:1', 'm5:1']
  */
 function assess(
   others: Record<string, Partial<Probe>>,
-  { voters = VOTERS, ...own }: Partial<RunnerStatus> & { voters?: string[] } = {},
+  {
+    voters = VOTERS,
+    machine,
+    ...own
+  }: Partial<RunnerStatus> & { voters?: string[]; machine?: object } = {},
 ) {
   const members = new ClusterMembers('m1')
   members.setConfiguration(configurationOf(voters))
   const membership = {
     members,
+    replica: machine && { machine },
     current: { clusterId: 'c1', nodeId: 'm1:1', removed: false },
     status: () => ({ lastTerm: 3, lastIndex: 20, committed: 18, healing: false, ...own }),
   } as unknown as ClusterMembership
@@ -98,9 +104,26 @@ test("recovery: a node with a corrupt log doesn't count as a voter that could el
 
 test('recovery: warns about possible data loss and unacknowledged entries', async () => {
   const { warnings } = await assess({ m2: {} })
-  expect(warnings[0]).toContain('2 of 5 voters are reachable')
+  expect(warnings[0]).toMatch(/^\S+, \S+, \S+ can't be reached, so changes/)
   expect(warnings.join('\n')).toContain('2 changes that may never have been acknowledged')
 })
+
+test.each([true, false])(
+  'recovery: mentions cold files only if there are any (%s)',
+  async (hasCold) => {
+    const rows = new Map<string, unknown>([[VAULTS_KEY, [{ id: '1', name: 'usb' }]]])
+    if (hasCold) rows.set(coldTotalsKey('usb'), {})
+    const machine = {
+      mark: { timeMs: 0 },
+      get: (key: string) => (rows.has(key) ? { record: () => rows.get(key) } : undefined),
+      range: async function* () {},
+    }
+    const text = (await assess({}, { machine })).warnings.join('\n')
+    expect(text).toContain('all files from that time are available')
+    expect(text.includes('except cold files')).toBe(hasCold)
+    expect(text.includes("don't erase that folder")).toBe(hasCold)
+  },
+)
 
 test('recovery: applies the whole log, and leaves one voter', { tags: 'slow' }, async () => {
   const cluster = new LocalCluster(3)

@@ -29,6 +29,7 @@ import {
 } from '../../raft/index.js'
 import type { MemberClient } from '../client/index.js'
 import { type Command, encodeCommand, handlerOf } from '../commands/index.js'
+import { hasColdContents } from '../contents/index.js'
 import {
   encodeEntry,
   encodeProposal,
@@ -38,6 +39,7 @@ import {
 } from '../machine/index.js'
 import { type Probe, readCluster, readNode } from '../members/index.js'
 import { PAGES_DIRECTORY } from '../replica/index.js'
+import { listVaults } from '../vaults/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
 import { filesMissingFrom } from './only-copies.js'
@@ -146,11 +148,11 @@ export async function assessRecovery(
   }
   const lost = others.map(peerOf).filter((other) => other !== peerId)
   const stopped = [...probes].filter(([, { failed }]) => failed).map(([id]) => peerOf(id))
-  const named = lost.map((other) => members.names().get(other) ?? other)
-  const warnings = warningsOf(own, { voters, up, lost: named })
-  const state = membership.replica?.machine
-  if (state !== undefined && lost.length > 0) {
-    const [changes, files] = await lossesOf(state, [...up].map(peerOf), options)
+  const nameOf = (peer: string) => members.names().get(peer) ?? peer
+  const warnings: string[] = []
+  if (lost.length > 0) {
+    const state = membership.replica?.machine
+    const losses = state && (await lossesOf(state, [...up].map(peerOf), options))
     // With exactly two voters, each of them has every acknowledged change.
     const ownDisks = members.withDisks(peerId)
     const isComplete =
@@ -158,9 +160,26 @@ export async function assessRecovery(
       voters.includes(nodeId) &&
       voters.length === 2 &&
       voters.every((id) => ownDisks.includes(peerOf(id)))
-    if (isComplete) warnings.splice(0, 1, 'no changes made so far will be lost', files)
-    else warnings.splice(1, 0, changes, files)
+    const unreachable = voters.filter((id) => !up.has(id)).map((id) => nameOf(peerOf(id)))
+    const cause = unreachable.length === 0 ? '' : `${unreachable.join(', ')} can't be reached, so `
+    if (losses && isComplete) warnings.push('no changes made so far will be lost')
+    else {
+      warnings.push(`${cause}changes that have not reached this node will be lost`)
+      if (losses) warnings.push(losses.changes)
+    }
+    if (losses) warnings.push(losses.files)
+    const it = lost.length === 1 ? 'it' : 'them'
+    warnings.push(
+      `${lost.map(nameOf).join(', ')} will no longer be part of the drive; don't use ${it} again until you have invited ${it} back`,
+    )
+    if (!losses?.isSelfSufficient) {
+      warnings.push(
+        'files stored only on lost nodes will still be listed, but cannot be read until those nodes rejoin',
+        "if a vault is stored in a folder on a lost node, don't erase that folder: it may hold the only copies of cold files",
+      )
+    }
   }
+  warnings.push(...logWarnings(own))
   if (stopped.length > 0) {
     warnings.push(
       `these members have stopped but are reachable: ${stopped.join(', ')}; restart them first, which may make a recovery unnecessary`,
@@ -173,40 +192,33 @@ export async function assessRecovery(
  * Describes which changes and files the recovered cluster would be missing.
  *
  * @param peerIds the members that are reachable
+ * @returns two sentences, and whether those members store all files themselves
  */
 async function lossesOf(
   state: MetadataMachine,
   peerIds: readonly string[],
   options: AbortOptions,
-): Promise<[changes: string, files: string]> {
+): Promise<{ changes: string; files: string; isSelfSufficient: boolean }> {
   const time = new Date(state.mark.timeMs).toISOString().replace(/T(.*)\..*/, ' $1Z')
   const { count, paths } = await filesMissingFrom(state, peerIds, options)
-  return [
-    `the latest change on this node is from ${time}. Later changes will be lost, including revocations: users, tokens, links and devices that were removed since then will work again, and so will old passwords`,
-    count === 0
-      ? 'all files from that time are available, except cold files, which remain in their vault'
-      : `${plural(count, 'file')} from that time can't be read without the other members, such as ${paths.join(', ')}`,
-  ]
+  const hasCold = listVaults(state).some(({ name }) => hasColdContents(state, name))
+  const exception = hasCold ? ', except cold files, which remain in their vault' : ''
+  return {
+    changes: `the latest change on this node is from ${time}. Later changes will be lost, including revocations: users, tokens, links and devices that were removed since then will work again, and so will old passwords`,
+    files:
+      count === 0
+        ? `all files from that time are available${exception}`
+        : `${plural(count, 'file')} from that time can't be read without the other members, such as ${paths.join(', ')}`,
+    isSelfSufficient: count === 0 && !hasCold,
+  }
 }
 
 function isWell({ failed, healing }: Pick<Probe, 'failed' | 'healing'>): boolean {
   return !failed && !healing
 }
 
-function warningsOf(
-  own: { committed: number; lastIndex: number; healing: boolean },
-  { voters, up, lost }: { voters: readonly NodeId[]; up: ReadonlySet<NodeId>; lost: string[] },
-): string[] {
-  const answering = voters.filter((id) => up.has(id)).length
+function logWarnings(own: { committed: number; lastIndex: number; healing: boolean }): string[] {
   const warnings: string[] = []
-  if (lost.length > 0) {
-    warnings.push(
-      `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable; changes that exist only on the other voters will be lost`,
-      `no longer members: ${lost.join(', ')}; if one of them is still running, don't use it until it has rejoined with an invitation`,
-      'files stored only on lost nodes will still be listed, but cannot be read until those nodes rejoin',
-      "if a vault is stored in a folder on a lost node, don't erase that folder: it may hold the only copies of cold files",
-    )
-  }
   const unsure = own.lastIndex - own.committed
   if (unsure > 0) {
     warnings.push(
