@@ -293,6 +293,16 @@ describe('no node, no data directory', () => {
 
   const needsRepository = ['ls', 'id', 'status', 'diag', 'cat /a', 'get /a', 'gc', 'verify']
   needsRepository.push('pin ls', `stat ${CID}`, 'config set node.zone a', 'config check')
+  test('a device code is recognised by `cluster join` even if no node is running', async () => {
+    const { stderr } = await cli(['cluster', 'join', 'dpsdevice1x', '--data-dir', await tempDir()])
+    expect(stderr).toContain('hint: this is a device code; to use it, run: dps-node device join')
+  })
+
+  test('`vault restore` explains that it needs a location, not a name', async () => {
+    const { stderr } = await cli(['vault', 'restore', 'usb', '--to', join(await tempDir(), 'out')])
+    expect(stderr).toContain("hint: specify the vault's location instead of its name")
+  })
+
   test.each(needsRepository)('no data directory: %s gives exit code 10', async (argv) => {
     const dataDir = join(await tempDir(), 'my data')
     const result = await cli([...argv.split(' '), '--data-dir', dataDir])
@@ -301,7 +311,7 @@ describe('no node, no data directory', () => {
       stdout: '',
       stderr:
         `error: no data directory at ${dataDir}\n` +
-        `hint: create one with: dps-node init --data-dir '${dataDir}'\n`,
+        `hint: to start a drive on this machine, run: dps-node --data-dir '${dataDir}'\n`,
     })
     expect(existsSync(dataDir)).toBe(false)
   })

@@ -79,9 +79,9 @@ test('a month with a spare that is off at night, and once for ten days; then the
     }
     await files.put(server, 2000)
     if (day === 10)
-      expect(await untilStatus(server, /spare copy, complete as of/)).not.toMatch(
-        /has been offline for|problems/,
-      )
+      expect(
+        await untilStatus(server, /spare copy, complete as of .*, and is now offline/),
+      ).not.toMatch(/has been offline for|problems/)
     if (day === 10)
       await eventually('it is offline', async () =>
         /desktop +offline/.test((await server.ok(['node', 'ls'])).stdout),
@@ -95,7 +95,9 @@ test('a month with a spare that is off at night, and once for ten days; then the
   await untilStatus(desktop, /server is offline\. /)
   expect(Date.parse((await spareOn(desktop)).completeAt!)).toBeLessThan(clock.now() - DAY_MS)
   const { stderr: losses } = await desktop.run(['cluster', 'recover'])
-  expect(losses).toMatch(/including revocations[\s\S]*all files from that time are available/)
+  expect(losses).toMatch(/including revocations[\s\S]*all files from that time are available\n/)
+  expect(losses).toContain('server will no longer be part of the drive')
+  expect(losses).not.toMatch(/cannot be read|cold files/)
   await desktop.ok(['cluster', 'recover', '--force'])
   await files.check(desktop, promised)
   const names = (await desktop.ok(['ls'])).stdout.trim().split('\n')

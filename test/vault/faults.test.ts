@@ -75,7 +75,9 @@ test('nothing is written to an empty mount point, and the alert clears when the 
   renameSync(location, `${location}.away`)
   mkdirSync(location)
   await home.put({ b: 'two' })
-  expect((await home.run('vault run')).stderr).toContain('the vault is not at')
+  expect((await home.run('vault run')).stderr).toMatch(
+    /the vault is not at[\s\S]*vault set (?!NAME)/,
+  )
   expect(await home.ok('status')).toContain('The vault v failed')
   expect(readdirSync(location)).toEqual([])
   await home.ok(`vault set v --location ${location}.away`)

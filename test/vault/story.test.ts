@@ -206,7 +206,7 @@ test('invalid recovery words get a specific error, and numbered lines are accept
   const words = home.words.split(' ')
   const cases = [
     [words.with(6, 'xyzzy').join(' '), 'word 7 is misspelt'],
-    [words.slice(1).join(' '), 'found 23 instead'],
+    [words.slice(1).join(' '), 'expected 24, but found 23'],
     ['abandon '.repeat(24), 'a word is wrong'],
     [newWords(), "don't unlock the vault"],
     ['', 'are required'],

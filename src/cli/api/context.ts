@@ -430,7 +430,7 @@ export class CommandContext {
   #sayStale(since: string, offline: boolean): void {
     if (this.#saidStale) return
     this.#saidStale = true
-    const why = offline ? 'the node is not running' : 'the node has no quorum'
+    const why = offline ? 'the node is not running' : "too few of the drive's machines are online"
     const warning = `this may be out of date: ${why}, so changes since ${localTime(since)} may be missing`
     if (this.json) this.err.line(JSON.stringify({ warning, staleSince: since }))
     else this.note(`warning: ${warning}`)
@@ -502,7 +502,7 @@ export function noDataDirError(dataDir: string): DpsError {
     )
   }
   return new DpsError('FAILED_PRECONDITION', `no data directory at ${tilde(dataDir)}`, {
-    hint: 'create one with: dps-node init',
+    hint: 'to start a drive on this machine, run: dps-node',
     exitCode: 10,
   })
 }

@@ -174,6 +174,13 @@ export const invitationRemove: CliCommand = async (context, [id]) => {
  */
 export const clusterJoin: CliCommand = async (context, [argument], options) => {
   context.refuseDevice('cluster join')
+  // Checked here, because someone who has a device code must not be told to start a node.
+  if (String(argument).startsWith('dpsdevice1')) {
+    throw usageError(
+      'this is not an invitation token',
+      'this is a device code; to use it, run: dps-node device join CODE',
+    )
+  }
   const { client } = await context.running()
   const importUnder = (options.importUnder as string | undefined) ?? ''
   const token = argument === '-' ? await firstLine(context) : String(argument)

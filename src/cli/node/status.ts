@@ -16,6 +16,7 @@ import { publicJson, rightsOf } from '../output/public-buckets.js'
 import { showPairs } from '../sync/rows.js'
 import { overflowText, summaryJson, summaryText } from '../vault/status.js'
 
+const NOT_RUNNING = 'no problems found, but the node is not running; start it with: dps-node'
 const STOP_POLL_MS = 25
 // Longer than the node's own timeout for stopping its components.
 const STOP_WAIT_MS = 120_000
@@ -234,7 +235,8 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   if (answer.suggestion !== '') row('Tip', context.hint(answer.suggestion))
   const isAboutSync = health?.problems.some(({ serviceId }) => serviceId === 'sync')
   const warning = isAboutSync ? 'sync needs attention' : 'ok, with warnings'
-  const well: [string, number] = health?.problems.length === 0 ? ['ok', 32] : [warning, 33]
+  const ok: [string, number] = answer.online ? ['ok', 32] : [context.hint(NOT_RUNNING), 33]
+  const well: [string, number] = health?.problems.length === 0 ? ok : [warning, 33]
   const [word, color] = health?.ok ? well : ['problems', 31]
   row('Health', context.colors.out ? `\x1b[${color}m${word}\x1b[0m` : word)
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint: given }) => {

@@ -104,6 +104,7 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   const { claimFolder } = await import('../../sync/index.js')
   await checkSelection(context, pair, options)
   if (pair.direction !== 'download-only') await noteSize(context, pair)
+  const isNew = !existsSync(pair.local)
   const wasClaimed = await claimFolder(pair).catch((thrown) => {
     const { code, message } = toDpsError(thrown)
     throw new DpsError(code, `can't write to ${tilde(pair.local)}: ${message}`, {
@@ -112,6 +113,7 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   })
   await files.write(pair)
   announce(context, 'added', pair)
+  if (isNew) context.note(`${shown(tilde(pair.local))} did not exist, so it was created`)
   context.note('NAS system files such as @eaDir and ._* are ignored; see: dps-node sync ls')
   if (wasClaimed)
     context.noteAsIs(

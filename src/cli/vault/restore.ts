@@ -2,6 +2,7 @@
  * The `vault snapshots`, `vault restore` and `vault rebuild` commands, which need only the vault's
  * location, credentials and recovery words.
  */
+import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { DpsError, isWithin, shellWord } from '../../base/index.js'
 import { packageDir } from '../../config/index.js'
@@ -33,6 +34,12 @@ async function withVault(
   options: Options,
   use: (vault: UnlockedVault) => Promise<number>,
 ): Promise<number> {
+  // The other vault commands take the name of a vault, so users try that here too.
+  if (/^[\w-]+$/.test(String(place)) && !existsSync(String(place))) {
+    throw new DpsError('UNAVAILABLE', `there is no folder '${place}' here`, {
+      hint: "specify the vault's location instead of its name; to see it, run: dps-node vault status",
+    })
+  }
   const { login, ...address } = await accessOf(context, place, options)
   const words = await readRecoveryWords(context)
   const { UnlockedVault } = await import('../../vault/index.js')

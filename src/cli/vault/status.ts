@@ -90,7 +90,8 @@ function screen(context: CommandContext, vault: VaultDetails): void {
       ? 'no complete backup yet'
       : `${moment(completeAtMs)}${exceptText(vault.summary!)}${isCurrent ? '' : ', with newer changes pending'}`,
   )
-  row('Restore tested', checkedAtMs === 0 ? 'not yet' : moment(checkedAtMs))
+  const untested = context.hint(`not yet; to test it, run: dps-node vault check ${name}`)
+  row('Restore tested', checkedAtMs === 0 ? untested : moment(checkedAtMs))
   row('Size', `${humanBytes(storedBytes)}, ${count(vault.snapshots, 'snapshot')}`)
   if (vault.summary!.isOverflow) row('Overflow', overflowText(vault.summary!))
   if (coldBytes > 0) row('Cold', coldText(vault.summary!))

@@ -55,6 +55,8 @@ export interface Principal extends Folders {
   readonly userId?: number | undefined
   /** Id of the token that the principal authenticated with. */
   readonly token?: string | undefined
+  /** Set if that token belongs to a device. */
+  readonly isDevice?: true
   /** Id of the browser session that the principal authenticated with. */
   readonly login?: string | undefined
   /** Time at which the principal's access expires, in milliseconds since the epoch. */
@@ -296,7 +298,7 @@ function unknownCaller(principal: Principal): DpsError {
 }
 
 function forbidden(principal: Principal, verb: Verb): DpsError {
-  const { name } = principal
+  const name = principal.isDevice ? 'this device' : principal.name
   if (verb === 'view' || verb === 'drop') {
     return new DpsError('PERMISSION_DENIED', 'this link does not allow that action')
   }
@@ -330,7 +332,7 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
           'an admin can change this: dps-node user set NAME --role writer',
         ]
   const hintForToken =
-    'the permissions of a device or token are fixed; do this on a node, or ask an admin for another token: dps-node token create'
+    'the permissions of a device or token are fixed; do this on a machine that hosts the drive, or ask an admin for another token: dps-node token create'
   return new DpsError('PERMISSION_DENIED', message, {
     hint: principal.token === undefined ? hintForUser : hintForToken,
   })

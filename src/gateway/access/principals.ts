@@ -151,7 +151,12 @@ export class Principals {
     const firstToken = this.#firstOf(token)
     if (firstToken === undefined) return undefined
     const credential = { kind: 'token' as const, id, version: 0 }
-    const rest = { token: id, credential, ...(expiresAtMs !== 0 && { expiresAtMs }) }
+    const rest = {
+      token: id,
+      credential,
+      ...(token.device && { isDevice: true as const }),
+      ...(expiresAtMs !== 0 && { expiresAtMs }),
+    }
     if (name === '') {
       const party = { name: `token ${firstToken}` }
       return { ...tokenRights(token, undefined), name: `token ${id}`, party, ...rest }

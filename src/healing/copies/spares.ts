@@ -160,7 +160,8 @@ export class Spares extends WorkerPart implements Part {
       if (notedMs > 0 && !isBehind && absence !== 'disk') {
         // Rounded down to the minute, so that dashboards don't receive an update every second.
         const completeAtMs = isCurrent ? Math.max(notedMs, nowMs - (nowMs % 60_000)) : notedMs
-        const message = `${name} keeps a spare copy, complete as of ${timeText(completeAtMs, nowMs)}`
+        const offline = hasQuorum() && !answers ? ', and is now offline' : ''
+        const message = `${name} keeps a spare copy, complete as of ${timeText(completeAtMs, nowMs)}${offline}`
         return { peerId, name, completeAtMs, message }
       }
       const spare = { peerId, name, completeAtMs: 0 }

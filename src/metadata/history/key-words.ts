@@ -32,7 +32,7 @@ export function keyOfWords(words: string): HistoryKey {
 export function secretOfWords(text: string): Uint8Array {
   const words: string[] = text.toLowerCase().match(/\p{L}+/gu) ?? []
   const unknown = words.findIndex((word) => !wordlist.includes(word))
-  if (words.length !== WORDS) throw wrongWords(`found ${words.length} instead`)
+  if (words.length !== WORDS) throw wrongWords(`expected ${WORDS}, but found ${words.length}`)
   if (unknown >= 0) throw wrongWords(`word ${unknown + 1} is misspelt`)
   try {
     return mnemonicToEntropy(words.join(' '), wordlist)
@@ -42,7 +42,7 @@ export function secretOfWords(text: string): Uint8Array {
 }
 
 function wrongWords(why: string): DpsError {
-  return new DpsError('INVALID_ARGUMENT', `these are not the ${WORDS} words of a key: ${why}`, {
+  return new DpsError('INVALID_ARGUMENT', `the words are not valid: ${why}`, {
     hint: 'compare them with the words you wrote down',
   })
 }

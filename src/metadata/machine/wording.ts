@@ -32,7 +32,7 @@ const WORDINGS: readonly (readonly [stored: RegExp | string, shown: string])[] =
   [/^ask an admin for more room in /, 'ask an admin to raise the quota of '],
   [
     /^remove files there; see what takes the room:/,
-    'remove some files there; see what is using the space:',
+    'remove some files there, or ask an admin to raise the limit; to see how much is used, run:',
   ],
   [/^wait until they end,/, 'wait for them to finish,'],
   [/^empty the trash, with the earlier versions:/, 'empty the trash, including earlier versions:'],
@@ -103,7 +103,7 @@ const WORDINGS: readonly (readonly [stored: RegExp | string, shown: string])[] =
 ]
 
 /** Returns the text to show for a stored error message or hint. Other texts are unchanged. */
-export function displayText(text: string): string {
+function displayText(text: string): string {
   for (const [stored, shown] of WORDINGS) {
     if (typeof stored === 'string' ? stored === text : stored.test(text))
       return text.replace(stored, shown)

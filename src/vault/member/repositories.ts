@@ -92,10 +92,11 @@ export class Repositories {
   async #partsOf(id: string, settings: VaultSettings) {
     const { metadata, memberKeys, meter } = this.#components
     const state = () => metadata.read({ stale: true })
-    const recorded = async () =>
-      listVaults(await state()).find((each) => each.id === id)?.state ?? emptyVaultState()
+    const record = async () => listVaults(await state()).find((each) => each.id === id)
+    const recorded = async () => (await record())?.state ?? emptyVaultState()
     return {
       location: settings.location,
+      name: async () => (await record())?.name,
       landmarks: async () => {
         const { keys, newest, catalog } = await recorded()
         return [...keys.map((key) => keyObject(key).name), newest?.name ?? '', catalog].filter(

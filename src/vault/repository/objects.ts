@@ -29,6 +29,8 @@ import { unlessDamaged } from './pack-reader.js'
 export interface VaultObjectsComponents {
   store: ObjectStore
   location: string
+  /** Returns the vault's name in the cluster, if it has one. It is used in hints. */
+  name?(): Promise<string | undefined>
   /**
    * Returns the names of objects that identify this vault. If none of them exists at a location,
    * the vault is not there. The list is empty if no identifying objects are known.
@@ -285,8 +287,9 @@ export class VaultObjects {
       if (version && (await this.store.read(version, 0, 1, options).catch(unlessDamaged))) return
     }
     if (landmarks.length === 0) return
+    const name = (await this.#components.name?.()) ?? 'NAME'
     throw new DpsError('UNAVAILABLE', `the vault is not at ${this.#components.location}`, {
-      hint: 'connect its disk. If it has moved, set the new location: dps-node vault set NAME --location PLACE',
+      hint: `connect its disk to the machine that runs the backups. If it has moved, run this there: dps-node vault set ${name} --location PLACE`,
     })
   }
 

@@ -140,7 +140,7 @@ test('a device cannot publish content, even by fetching the chunks of a private 
   const { cid } = (await namespace.statPath({ path: '/docs/large' })).entry!
   await expect(collect(content.pinAdd({ cid }))).rejects.toMatchObject(DENIED)
   await expect(node.provide({ cid })).rejects.toMatchObject(DENIED)
-  expect(await device.send('POST', '/v1/content')).toContain('is not an admin')
+  expect(await device.send('POST', '/v1/content')).toContain('this device is not an admin')
   const [page] = await collect(content.listChunks({ cid }))
   const chunk = { cid: page!.chunks[0]!.cid }
   await collect(content.fetch(chunk))
