@@ -109,9 +109,10 @@ export const SCENES = [
   },
   {
     name: 'starred',
-    show: async (page) => {
+    show: async (page, { isWide }) => {
       await open(page, HOUSE, 'Drawings')
-      for (const name of ['Drawings', 'Site meeting']) {
+      // The drive stores the stars, so they are added only for the first size.
+      for (const name of isWide ? ['Drawings', 'Site meeting'] : []) {
         await row(page, name).click({ button: 'right' })
         await page.getByRole('menuitem', { name: 'Add to Starred' }).click()
       }
@@ -274,7 +275,7 @@ export const SCENES = [
     name: 'audit',
     show: async (page) => {
       await openSystem(page, '/audit')
-      await page.getByText('Set user mira').first().waitFor()
+      await page.getByText(/ user mira/).first().waitFor()
     },
   },
 ]
