@@ -97,7 +97,6 @@ test('a month with a spare that is off at night, and once for ten days; then the
   const { stderr: losses } = await desktop.run(['cluster', 'recover'])
   expect(losses).toMatch(/including revocations[\s\S]*all files from that time are available\n/)
   expect(losses).toContain('server will no longer be part of the drive')
-  expect(losses).not.toMatch(/cannot be read|cold files/)
   await desktop.ok(['cluster', 'recover', '--force'])
   await files.check(desktop, promised)
   const names = (await desktop.ok(['ls'])).stdout.trim().split('\n')

@@ -121,7 +121,8 @@ test.each([true, false])(
     const text = (await assess({}, { machine })).warnings.join('\n')
     expect(text).toContain('all files from that time are available')
     expect(text.includes('except cold files')).toBe(hasCold)
-    expect(text.includes("don't erase that folder")).toBe(hasCold)
+    // The other members may have moved files to a vault without this node's knowledge.
+    expect(text).toContain("don't erase that folder")
   },
 )
 

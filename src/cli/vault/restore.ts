@@ -35,7 +35,7 @@ async function withVault(
   use: (vault: UnlockedVault) => Promise<number>,
 ): Promise<number> {
   // The other vault commands take the name of a vault, so users try that here too.
-  if (/^[\w-]+$/.test(String(place)) && !existsSync(String(place))) {
+  if (/^[\w-]+$/.test(String(place)) && !existsSync(resolve(context.io.cwd, String(place)))) {
     throw new DpsError('UNAVAILABLE', `there is no folder '${place}' here`, {
       hint: "specify the vault's location instead of its name; to see it, run: dps-node vault status",
     })

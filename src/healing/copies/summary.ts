@@ -93,12 +93,13 @@ const ADVICE = {
  */
 export function summaryOf(outlook: Outlook): string {
   const { disks, failuresTolerated, spareVoters } = outlook
-  if (disks === undefined) return summaryOfNodes(outlook)
-  const { names: _, ...unnamed } = outlook
+  const { names, ...unnamed } = outlook
+  const showsNames = names !== undefined
+  if (disks === undefined) return summaryOfNodes(outlook, showsNames)
   const isWorking = failuresTolerated >= 0 && spareVoters >= 0
   if (isWorking && disks.isConverting)
     return "Files are moving between disks. Until that finishes, the drive can't tolerate the loss of a disk"
-  const ofDisks = summaryOfNodes(unnamed)
+  const ofDisks = summaryOfNodes(unnamed, showsNames)
     .replace('bring the offline machine back, or add another', 'reconnect or replace the disk')
     .replace('has a disk that is not', 'is not')
     .replace('have a disk that is not', 'are not')
@@ -107,7 +108,7 @@ export function summaryOf(outlook: Outlook): string {
   return `${ofDisks}. ${disks.survivesMachine ? 'No files are lost if a whole machine fails' : 'Some files depend on a single machine'}`
 }
 
-function summaryOfNodes(outlook: Outlook): string {
+function summaryOfNodes(outlook: Outlook, showsNames: boolean): string {
   const { failuresTolerated, isLost, rebuild } = outlook
   const away = absences(outlook)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
@@ -115,7 +116,7 @@ function summaryOfNodes(outlook: Outlook): string {
     return ["Some files can't be read: a disk is damaged or not mounted", ...away].join('. ')
   if (isLost) return ['Some files are lost: no machine has a complete copy', ...away].join('. ')
   if (rebuild !== undefined) {
-    const { cause } = explainRebuild(rebuild, { showsNames: outlook.names !== undefined })
+    const { cause } = explainRebuild(rebuild, { showsNames })
     return [`Some files have not been restored yet: ${cause}`, ...away].join('. ')
   }
   return `Some files can't be read: ${away.join('. ') || 'the machines that store them are offline'}`

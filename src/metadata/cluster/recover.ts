@@ -171,13 +171,11 @@ export async function assessRecovery(
     const it = lost.length === 1 ? 'it' : 'them'
     warnings.push(
       `${lost.map(nameOf).join(', ')} will no longer be part of the drive; don't use ${it} again until you have invited ${it} back`,
+      // These always apply, because this node's state may be outdated, and only current files have
+      // been checked.
+      "any files or earlier versions that are stored only there can't be read until then",
+      "if a vault is stored in a folder there, don't erase that folder: it may hold the only copies of some files",
     )
-    if (!losses?.isSelfSufficient) {
-      warnings.push(
-        'files stored only on lost nodes will still be listed, but cannot be read until those nodes rejoin',
-        "if a vault is stored in a folder on a lost node, don't erase that folder: it may hold the only copies of cold files",
-      )
-    }
   }
   warnings.push(...logWarnings(own))
   if (stopped.length > 0) {
@@ -192,13 +190,12 @@ export async function assessRecovery(
  * Describes which changes and files the recovered cluster would be missing.
  *
  * @param peerIds the members that are reachable
- * @returns two sentences, and whether those members store all files themselves
  */
 async function lossesOf(
   state: MetadataMachine,
   peerIds: readonly string[],
   options: AbortOptions,
-): Promise<{ changes: string; files: string; isSelfSufficient: boolean }> {
+): Promise<{ changes: string; files: string }> {
   const time = new Date(state.mark.timeMs).toISOString().replace(/T(.*)\..*/, ' $1Z')
   const { count, paths } = await filesMissingFrom(state, peerIds, options)
   const hasCold = listVaults(state).some(({ name }) => hasColdContents(state, name))
@@ -209,7 +206,6 @@ async function lossesOf(
       count === 0
         ? `all files from that time are available${exception}`
         : `${plural(count, 'file')} from that time can't be read without the other members, such as ${paths.join(', ')}`,
-    isSelfSufficient: count === 0 && !hasCold,
   }
 }
 
