@@ -27,7 +27,7 @@ import { spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
 const FILE_BYTES = 12 * MIB
-const IN_3_SECONDS = expect.stringContaining(' in 3 s')
+const IN_3_SECONDS = expect.stringMatching(/ (with)?in 3 s/)
 // Of anonymous memory over what the node had before: its slabs, its windows, its young heap.
 const GROWTH_BYTES_MAX = 200 * MIB
 

@@ -108,7 +108,7 @@ test('rebuild: all files are readable again after every node loses its metadata'
   expect(after.slice(1)).toEqual(before)
   expect(await eventually('b has all states', () => verified(b))).toMatch(
     new RegExp(
-      `^checked ${after.length} blocks: all are intact\nthe cluster has all files of .*\n$`,
+      `^checked ${after.length} blocks: all are intact\nthe cluster has all files in .*\n$`,
     ),
   )
   const { previous } = Object.fromEntries(
