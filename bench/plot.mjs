@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs'
 /** By the peer, as the lines name it: a title, and the labels of its measures. */
 const GROUPS = {
   seaweedfs: {
-    title: 'S3, beside SeaweedFS',
+    title: 'S3, compared with SeaweedFS',
     labels: {
       'rivals-put-4k-1': 'PUT 4 KiB, one client',
       'rivals-put-4k-64': 'PUT 4 KiB, 64 clients',
@@ -19,14 +19,14 @@ const GROUPS = {
     },
   },
   Syncthing: {
-    title: 'Sync, beside Syncthing',
+    title: 'Sync, compared with Syncthing',
     labels: {
       'sync-large-files': 'first sync of large files',
       'sync-edit': 'a saved edit arrives',
     },
   },
   restic: {
-    title: 'Backup, beside restic',
+    title: 'Backup, compared with restic',
     labels: { 'vault-first-backup': 'first backup', 'vault-restore': 'restore' },
   },
 }
