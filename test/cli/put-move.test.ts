@@ -216,7 +216,7 @@ test.skipIf(!hasDisks)('a vault on another disk counts once it has the files', a
 
   await home.ok('vault set v --no-except')
   fs.renameSync(join(disk, 'vault'), join(disk, 'away'))
-  expect((await untilPaused(home, from)).stderr).toContain('the backup to v has failed')
+  expect((await untilPaused(home, from)).stderr).toContain('the backup to v failed')
   expect(Object.keys(localTree(from))).toContain('sub/deep/video')
 
   fs.renameSync(join(disk, 'away'), join(disk, 'vault'))
