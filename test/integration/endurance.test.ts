@@ -316,7 +316,7 @@ test(
     await expectWholeAt(second)
     stage('four nodes get all six slices')
     await untilTolerated(second, 1, { hasTooFewNodes: true })
-    expect((await second.ok(['status'])).stdout).toMatch(/^\S+ and \S+ are offline\. /)
+    expect((await second.ok(['status'])).stdout).toMatch(/^2 of 6 machines are offline\. /)
 
     stage('the zone returns')
     for (const node of zone) await node.start()
