@@ -1,5 +1,13 @@
 /** The faults that a disk causes in a small file. */
-import { existsSync, readFileSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 
 /** Reading the start of this file fails with EIO. Only Linux has it. */
 const UNREADABLE = '/proc/self/mem'
@@ -26,8 +34,9 @@ const FAULTS: Record<string, (path: string) => void> = {
   'a deletion': (path) => rmSync(path),
   ...(existsSync(UNREADABLE) && {
     'an I/O error': (path: string) => {
-      rmSync(path)
-      symlinkSync(UNREADABLE, path)
+      // Replace the file atomically, because a running process may recreate it at any time.
+      symlinkSync(UNREADABLE, `${path}.fault`)
+      renameSync(`${path}.fault`, path)
     },
   }),
 }
