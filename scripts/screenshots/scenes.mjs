@@ -275,7 +275,10 @@ export const SCENES = [
     name: 'audit',
     show: async (page) => {
       await openSystem(page, '/audit')
-      await page.getByText(/ user mira/).first().waitFor()
+      await page
+        .getByText(/ user mira/)
+        .first()
+        .waitFor()
     },
   },
 ]
