@@ -484,7 +484,7 @@ test('paths: without a data directory, the hint says how to create one', async (
   ]) {
     const { code, stderr } = await bareCli([...argv, '--data-dir', dataDir])
     expect(code).toBe(10)
-    expect(stderr).toContain('hint: to start a drive on this machine, run: dps-node')
+    expect(stderr).toContain('hint: create one with: dps-node init')
   }
 })
 

@@ -311,7 +311,7 @@ describe('no node, no data directory', () => {
       stdout: '',
       stderr:
         `error: no data directory at ${dataDir}\n` +
-        `hint: to start a drive on this machine, run: dps-node --data-dir '${dataDir}'; to only create it, run: dps-node init --data-dir '${dataDir}'\n`,
+        `hint: create one with: dps-node init --data-dir '${dataDir}'\n`,
     })
     expect(existsSync(dataDir)).toBe(false)
   })

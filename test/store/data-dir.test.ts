@@ -14,7 +14,7 @@ test('data dir: a missing directory gives exit code 10 and a hint', async () => 
   await expect(DataDir.open(path, { create: false })).rejects.toMatchObject({
     code: 'FAILED_PRECONDITION',
     exitCode: 10,
-    hint: 'to start a drive on this machine, run: dps-node; to only create it, run: dps-node init',
+    hint: 'create one with: dps-node init',
   })
   expect(await DataDir.exists(path)).toBe(false)
   await expect(stat(path)).rejects.toThrow()

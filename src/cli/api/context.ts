@@ -502,7 +502,7 @@ export function noDataDirError(dataDir: string): DpsError {
     )
   }
   return new DpsError('FAILED_PRECONDITION', `no data directory at ${tilde(dataDir)}`, {
-    hint: 'to start a drive on this machine, run: dps-node; to only create it, run: dps-node init',
+    hint: 'create one with: dps-node init',
     exitCode: 10,
   })
 }

@@ -156,7 +156,7 @@ export class DataDir {
       if (!create && !hasLostFiles) {
         throw new DpsError('FAILED_PRECONDITION', `no data directory at ${paths.root}`, {
           exitCode: EXIT_NO_DATA_DIR,
-          hint: 'to start a drive on this machine, run: dps-node; to only create it, run: dps-node init',
+          hint: 'create one with: dps-node init',
         })
       }
       // If the version file is missing but data exists, the directory is corrupt, not new.
