@@ -207,6 +207,7 @@ export {
   listNodes,
   type MachineReport,
   machineOf,
+  memberTitle,
   type NodeReport,
   REPORTED_DISKS_MAX,
   REPORTED_LINKS_MAX,
