@@ -10,6 +10,8 @@ const DEFINITIONS = `
 export { allHelp } from './src/cli/program/help.ts'
 export { HELP_NOTES } from './src/cli/program/help-notes.ts'
 export { buildProgram } from './src/cli/program/program.ts'
+export { PROBLEM_KINDS } from './src/health/kinds.ts'
+export { ACTIONS } from './src/health/problem.ts'
 export { settingsMarkdown } from './src/config/config.ts'`
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Writes the generated part of each page in `docs/reference/`: everything below its marker. People
- * write the text above it.
+ * Writes the generated part of each page in `docs/reference/` and of the Prometheus rules:
+ * everything below the marker. People write the text above it.
  *
  *   node scripts/reference.mjs          writes the pages
  *   node scripts/reference.mjs --check  writes nothing, and fails if a page is out of date
@@ -10,10 +10,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { apiReference } from './api-reference.mjs'
 import { helpTexts, loadDefinitions } from './help-texts.mjs'
+import { problemReference, problemRules } from './problem-reference.mjs'
 import { generateWire } from './protos.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const MARKER = '<!-- Generated from here on by `npm run reference`. -->\n'
+const MARKER = /(?<=Generated from here on by `npm run reference`.*\n)/
 
 /**
  * An index by subject, the shared options, and the help of each command under a heading with its
@@ -42,17 +43,19 @@ function commandReference(definitions) {
 await generateWire()
 const definitions = await loadDefinitions(ROOT)
 const pages = {
-  'api.md': apiReference(),
-  'commands.md': commandReference(definitions),
-  'settings.md': `## All settings\n\n${definitions.settingsMarkdown()}`,
+  'deploy/monitoring/alerts.yaml': problemRules(definitions),
+  'docs/reference/problems.md': problemReference(definitions),
+  'docs/reference/api.md': apiReference(),
+  'docs/reference/commands.md': commandReference(definitions),
+  'docs/reference/settings.md': `## All settings\n\n${definitions.settingsMarkdown()}`,
 }
 for (const [name, generated] of Object.entries(pages)) {
-  const path = join(ROOT, 'docs', 'reference', name)
+  const path = join(ROOT, name)
   const before = readFileSync(path, 'utf8')
-  const after = `${before.split(MARKER)[0]}${MARKER}\n${generated}`
+  const after = `${before.split(MARKER)[0]}\n${generated}`
   if (after === before) continue
   if (process.argv.includes('--check')) {
-    process.stderr.write(`docs/reference/${name} is out of date; run: npm run reference\n`)
+    process.stderr.write(`${name} is out of date; run: npm run reference\n`)
     process.exitCode = 1
   } else {
     writeFileSync(path, after)

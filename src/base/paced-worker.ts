@@ -101,6 +101,8 @@ export class PacedWorker {
   #withinMs: number | undefined
   /** Number of consecutive failed steps. */
   #failures = 0
+  /** Monotonic time of the first of these failures. */
+  #firstFailureMs = 0
   readonly #totals = { steps: 0, failures: 0, busyMs: 0 }
   /** Monotonic time at which the current step started. */
   #stepStartedMs: number | undefined
@@ -201,7 +203,9 @@ export class PacedWorker {
     if (this.#lastError !== undefined) {
       const { error, atMs } = this.#lastError
       const message = redactSecrets(error.message)
-      status.lastError = { code: error.code, message, ageMs: nowMs - atMs }
+      const { code, hint } = error
+      status.lastError = { code, message, ...(hint && { hint }), ageMs: nowMs - atMs }
+      if (this.#failures > 0) status.failingMs = atMs - this.#firstFailureMs
     }
     return status
   }
@@ -246,6 +250,7 @@ export class PacedWorker {
       if (signal.aborted) return undefined
       this.#totals.failures++
       this.#lastError = { error: toDpsError(error), atMs: this.#components.clock.monotonicMs() }
+      if (this.#failures === 0) this.#firstFailureMs = this.#lastError.atMs
       const { retryMinMs = 1_000, retryMaxMs = retryMinMs, onError } = this.#init
       const retryMs = Math.min(retryMaxMs, retryMinMs * 2 ** this.#failures++)
       onError?.(error, { failures: this.#failures, retryMs })

@@ -29,12 +29,15 @@ export interface WorkerStatus {
   stepMs?: number
   /** Time until the next step. Missing if none is scheduled. */
   nextInMs?: number
+  /** Time from the first to the latest of the consecutive failures. Missing unless `failing`. */
+  failingMs?: number
   /** The most recent error. It is kept even after later steps succeed. */
-  lastError?: { code: ErrorCode; message: string; ageMs: number }
+  lastError?: { code: ErrorCode; message: string; hint?: string; ageMs: number }
 }
 
 interface Reporting {
   status(): WorkerStatus
+  wake(): void
 }
 
 /** Tracks the background workers of a node that have been started and not yet stopped. */
@@ -49,6 +52,11 @@ export class WorkerRegistry {
   /** Unregisters a worker that has stopped. */
   delete(worker: Reporting): void {
     this.#workers.delete(worker)
+  }
+
+  /** Makes the workers whose last step failed try again now. */
+  retryFailing(): void {
+    for (const worker of this.#workers) if (worker.status().state === 'failing') worker.wake()
   }
 
   /** Returns the status of every registered worker, sorted by name. */

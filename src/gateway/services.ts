@@ -50,6 +50,7 @@ import type {
   Verifier,
   WatchedVault,
 } from '../healing/index.js'
+import type { Problem } from '../health/index.js'
 import type {
   AccessDirectory,
   AuthorityStore,
@@ -390,7 +391,10 @@ export interface NodeHealth {
   summary?: string
   /** The same sentence without machine names. */
   anonymousSummary?: string
-  problems: { serviceId: string; message: string; hint: string }[]
+  /** Peer id of the responding node. */
+  peerId?: string
+  /** The unfiltered list of problems. Callers must get it only through `healthFor`. */
+  problems: Problem[]
 }
 
 export interface SwarmPeer {
@@ -430,7 +434,7 @@ export interface NodeControl {
   id(call?: CallOptions): Promise<NodeIdentity>
   /**
    * Returns the node's status. If a scope is given, the result omits totals across all users'
-   * files, local paths and problem messages.
+   * files, and local paths.
    */
   status(call?: CallOptions & ScopeOptions): Promise<NodeStatus>
   /** Returns the node's health. It must be cheap, because probes call it frequently. */

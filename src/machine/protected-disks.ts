@@ -34,7 +34,6 @@ import {
   type Part,
   plural,
   SerialQueue,
-  shellWord,
   systemTime,
   toDpsError,
 } from '../base/index.js'
@@ -45,6 +44,7 @@ import {
   type ExtentOverview,
   holdsExtents,
 } from '../healing/index.js'
+import type { Fact } from '../health/index.js'
 import {
   builtInPolicy,
   type Cluster,
@@ -285,35 +285,31 @@ export class ProtectedDisks {
     const id = diskIdOfMember(peerId)
     const problem = this.#problemOf(disk)
     if (problem !== undefined)
-      return { id, path, ...NO_SPACE, state: problem.code === 'NOT_FOUND' ? 'missing' : 'failing' }
+      return {
+        id,
+        path,
+        ...NO_SPACE,
+        state: problem.code === 'disk-missing' ? 'missing' : 'failing',
+      }
     const reported = this.#components.reports.of(peerId)?.machine?.disks[0]
     const state =
       disk === this.#retiring ? 'retiring' : ((reported?.state ?? 'ok') as DiskInfo['state'])
     return { ...NO_SPACE, ...reported, freeBytes: reported?.leftBytes ?? 0, id, path, state }
   }
 
-  #problemOf(disk: ProtectedDisk): DpsError | undefined {
+  #problemOf(disk: ProtectedDisk): Fact | undefined {
     const { path, peerId = '' } = disk
+    const about = { subject: diskIdOfMember(peerId), disk: path }
     const { failure } = this.#processes.get(path) ?? {}
-    if (failure?.code === 'NOT_FOUND') return failure
-    const hint = `check the disk and make sure that no other node is using it. To replace it, add a new disk and then run: dps-node disk retire ${shellWord(path)}`
-    if (failure !== undefined)
-      return new DpsError(
-        'UNAVAILABLE',
-        `the disk holding ${path} is not working: ${failure.message}`,
-        {
-          hint,
-        },
-      )
+    if (failure?.code === 'NOT_FOUND') return { code: 'disk-missing', ...about, cause: failure }
+    if (failure !== undefined) return { code: 'disk-stopped', ...about, cause: failure }
     const refusal = this.#refusalOf(disk)
-    if (refusal !== undefined || !this.#processes.has(path)) return refusal
+    if (refusal !== undefined) return { code: 'disk-foreign', ...about, cause: refusal }
+    if (!this.#processes.has(path)) return undefined
     const { diskTroubleMs, machine } = this.#components.reports.of(peerId) ?? {}
     const isSilent = this.#recordOf(disk)?.state === 'offline'
     const isFailing = diskTroubleMs !== undefined || machine?.disks[0]?.state === 'failing'
-    if (!isSilent && !isFailing) return undefined
-    return new DpsError('UNAVAILABLE', `the disk holding ${path} is damaged or not responding`, {
-      hint,
-    })
+    return isSilent || isFailing ? { code: 'disk-unresponsive', ...about } : undefined
   }
 
   /**
@@ -326,30 +322,30 @@ export class ProtectedDisks {
   }
 
   /**
-   * Returns the current problems as errors: unusable disks, folders that share a physical disk, and
-   * any persistent failure of the background worker.
+   * Reports unusable disks, folders that share a physical disk, a running restore, and any
+   * persistent failure of the background worker.
    */
-  problems(): DpsError[] {
+  facts(): Fact[] {
     const { disks } = this.#list
-    const problems = disks.flatMap((disk) => this.#problemOf(disk) ?? [])
-    for (const { peerId, diskPath = '' } of this.#unlisted()) {
-      const hint = `mount it and add it again. If it is permanently lost, run: dps-node disk retire ${diskIdOfMember(peerId)}`
-      problems.push(
-        new DpsError('NOT_FOUND', `the disk that was previously at ${diskPath} is missing`, {
-          hint,
-        }),
-      )
-    }
+    const facts = disks.flatMap((disk) => this.#problemOf(disk) ?? [])
+    for (const { peerId, diskPath = '' } of this.#unlisted())
+      facts.push({ code: 'disk-not-restored', subject: diskIdOfMember(peerId), disk: diskPath })
     const used = new Map(this.#hostDrives.map((drive) => [drive, this.#dataDir]))
     for (const disk of disks) {
-      const { drives = [] } = this.#runningOn(disk) ?? {}
+      const { drives = [], peerId = '' } = this.#runningOn(disk) ?? {}
       const other = drives.map((drive) => used.get(drive)).find(Boolean)
-      if (other !== undefined) problems.push(sameDrive(disk.path, other))
+      if (other !== undefined) {
+        const about = { subject: diskIdOfMember(peerId), disk: disk.path }
+        facts.push({ code: 'disks-share-device', ...about, cause: sameDrive(disk.path, other) })
+      }
       for (const drive of drives) used.set(drive, disk.path)
     }
-    // The omitted errors are either transient or caused by a problem that is already reported.
-    const isLasting = !['UNAVAILABLE', 'DEADLINE_EXCEEDED', undefined].includes(this.#failure?.code)
-    return isLasting ? [...problems, this.#failure!] : problems
+    if (this.isRestoring) facts.push({ code: 'restoring' })
+    // The omitted errors are usually transient. If they last, the worker is reported as failing.
+    const cause = this.#failure
+    if (cause !== undefined && !['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(cause.code))
+      facts.push({ code: 'disk-setup-failed', subject: this.worker.serviceId, cause })
+    return facts
   }
 
   // ---- Commands

@@ -33,6 +33,7 @@ import {
   systemClock,
   systemRandom,
 } from '../base/index.js'
+import type { Fact } from '../health/index.js'
 import type { Log } from '../observability/index.js'
 import type { StreamOpener } from './calls/types.js'
 import { parseMultiaddr, parsePeerId, peerIdOf, withoutPeer, withPeer } from './host/address.js'
@@ -374,12 +375,9 @@ export class Host implements Part, StreamOpener {
     })
   }
 
-  /**
-   * Returns network warnings for the node's health report. Having no peers is not a warning,
-   * because most nodes run alone.
-   */
-  problems(): { message: string; hint: string }[] {
-    return this.#neighbours?.problems() ?? []
+  /** Reports whether the search for peers on the local network is broken. */
+  facts(): Fact[] {
+    return this.#neighbours?.facts() ?? []
   }
 
   /** Enables mDNS if the host was started without it. */

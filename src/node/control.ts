@@ -2,18 +2,15 @@
  * Implements the part of the API that concerns the node itself: identity, readiness, status,
  * health, swarm and routing.
  *
- * This class owns almost no state. It gathers facts from the other services, so that `/health`,
- * `diag healthy` and `status` all share one definition of health. A node is unhealthy if it is not
- * working, if the drive cannot be changed, if some files cannot be read, or if any of this is
- * unknown. All other problems are listed as warnings.
+ * This class owns almost no state. What is wrong comes from the list of problems (`src/health`),
+ * and a node is unhealthy if that list has a problem that fails its health.
  *
  * Status and health are needed most when something is broken, so they must respond even then. The
- * health check waits for the disks and for a leader only for a bounded time, and the status omits
- * the figures that depend on hanging or failing disks. Concurrent health checks share one scan for
- * corrupt chunks, because every call that hangs on a disk blocks a thread.
+ * health check waits for reports and for a leader only for a bounded time, and the status omits the
+ * figures that depend on hanging or failing disks.
  *
- * A caller whose access is limited to a scope gets a reduced status. It omits problems and
- * node-wide figures, which could reveal information about other users' files.
+ * A caller whose access is limited to a scope gets a reduced status. It omits the node-wide
+ * figures, which could reveal information about other users' files.
  */
 import os from 'node:os'
 import type { CID } from 'multiformats/cid'
@@ -27,7 +24,7 @@ import {
   type WorkerStatus,
   withDeadline,
 } from '../base/index.js'
-import { cidOf, digestOf, formatCid } from '../content/index.js'
+import { digestOf, formatCid } from '../content/index.js'
 import type { Buckets, Namespace } from '../drive/index.js'
 import type { Reputation } from '../exchange/index.js'
 import type {
@@ -41,34 +38,24 @@ import type {
   PingResult,
   SwarmPeer,
 } from '../gateway/index.js'
-import {
-  type AlertSender,
-  type ClusterWatch,
-  type Collector,
-  isDeviceAlert,
-  type PurgedContents,
-  type SpaceMeter,
-  type Spares,
+import type {
+  ClusterWatch,
+  CorruptChunks,
+  ProblemList,
+  SpaceMeter,
+  Spares,
 } from '../healing/index.js'
+import { isListed, type Problem } from '../health/index.js'
 import type { ProtectedDisks } from '../machine/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
-import type { ChunkStore, DataDir, Disks, References } from '../store/index.js'
-import type { NamespaceParts } from './namespace.js'
+import type { ChunkStore, Disks, References } from '../store/index.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
-import type { SpaceParts } from './space.js'
 
 /** Default number of pings, which are sent sequentially as in ping(8). */
 const PING_COUNT = 4
 /** Minimum length of a peer id prefix. A shorter string could be a node name. */
 const PREFIX_CHARS_MIN = 6
-/** Maximum number of corrupt chunks that are listed individually. */
-const DAMAGED_NAMED_MAX = 3
-/**
- * Maximum time that the health check waits for the disks, so that probes get a response before they
- * time out.
- */
-const DISKS_WAIT_MS = 10_000
 /**
  * Polling interval, in milliseconds, at which a status request that is waiting for the disks checks
  * whether they have hung.
@@ -85,37 +72,26 @@ const UNKNOWN_POLL_MS = 50
  * node is missing. If counting takes longer, a later request shows the result.
  */
 const COUNT_WAIT_MS = 1_000
-/**
- * Ids of the alerts that are left out of the health report, because the summary and the cluster's
- * problems already cover them.
- */
-const REPEATED_ALERTS = ['no-failure-tolerated', 'no-leader']
 
 export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
-  store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
-  disks: Pick<Disks, 'damagedVolumes' | 'problems' | 'warnings' | 'isHanging'>
-  dir: Pick<DataDir, 'exposure'>
-  protectedDisks: Pick<ProtectedDisks, 'list' | 'problems' | 'isRestoring'>
+  store: Pick<ChunkStore, 'stats' | 'has'>
+  disks: Pick<Disks, 'areReadable' | 'isHanging'>
+  protectedDisks: Pick<ProtectedDisks, 'list' | 'isRestoring'>
   spares: Pick<Spares, 'list' | 'count' | 'suggestion'>
-  meta: Record<'problem' | 'damage', () => DpsError | undefined>
   references: Pick<References, 'countKeptRoots' | 'pinOf' | 'placements' | 'share'>
-  cluster: Pick<
-    Cluster,
-    'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting' | 'isSuperseded'
-  >
+  cluster: Pick<Cluster, 'brief' | 'failure' | 'open' | 'isSuperseded'>
   /** Undefined if the settings do not specify a cluster to join. */
-  automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
-  paths: Pick<NamespaceParts, 'problems'> & {
+  automaticJoin: Pick<AutomaticJoin, 'isPending'> | undefined
+  paths: {
     namespace: Pick<Namespace, 'past' | 'publicPaths'>
     buckets: Pick<Buckets, 'public'>
   }
-  space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
-  purged: Pick<PurgedContents, 'problems'>
-  collector: Pick<Collector, 'problems'>
+  space: { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
   watch: Pick<ClusterWatch, 'cluster'>
-  alertSenders: readonly Pick<AlertSender, 'problems'>[]
+  problems: Pick<ProblemList, 'local' | 'current' | 'refresh'>
+  corruptChunks: Pick<CorruptChunks, 'refresh'>
   /** Tracks the reputation of peers. Undefined if this node runs without a network. */
   reputation: Pick<Reputation, 'recordOf'> | undefined
   contribution: { totals(): Contribution }
@@ -137,15 +113,13 @@ export class Control implements NodeControl {
   readonly #init: ControlInit
   readonly #startedAtMs = performance.now()
   #ready = false
-  /**
-   * The running scan for corrupt chunks. All callers share it, because every scan that hangs on a
-   * disk blocks a thread.
-   */
-  #findingDamage: Promise<NodeHealth['problems']> | undefined
+  /** The running refresh of the list of problems. It is shared, because anyone can start one. */
+  #refreshing: Promise<unknown> | undefined
 
   constructor(components: ControlComponents, init: ControlInit) {
     this.#components = components
     this.#init = init
+    components.problems.local.register(() => (this.#ready ? [] : [{ code: 'starting' }]))
   }
 
   /** Records that the node has finished starting up. */
@@ -213,8 +187,8 @@ export class Control implements NodeControl {
     await this.#unlessDisksFail(call, () => cluster.open())
     const place = cluster.brief()
     const space = await ofEverybody(() => this.#components.space.meter.current())
-    // Refresh the report, because it may predate the losses that are listed.
-    if (paths.problems().length > 0) await this.#components.renewReport?.()
+    // Refresh the report, because it may predate the losses and the space that are shown.
+    if (!scope) await this.#components.renewReport?.()
     const health = await this.health(call)
     const ifKnown = <T>(work: () => Promise<T>) =>
       this.#unlessDisksFail(call, work).catch(() => {
@@ -243,7 +217,7 @@ export class Control implements NodeControl {
       peers: host?.peers().length ?? 0,
       disks: ownDisks,
       ...(content && { content }),
-      health: scope ? { ...health, problems: [] } : health,
+      health,
       addrs: host?.addrs() ?? [],
       uptimeMs: performance.now() - this.#startedAtMs,
       providing: {
@@ -279,7 +253,7 @@ export class Control implements NodeControl {
     try {
       return await Promise.race([work(), hang()])
     } catch (error) {
-      if (toDpsError(error).code === 'UNAVAILABLE' && disks.problems().length > 0) return undefined
+      if (toDpsError(error).code === 'UNAVAILABLE' && !disks.areReadable) return undefined
       throw error
     } finally {
       waiting.abort()
@@ -288,124 +262,29 @@ export class Control implements NodeControl {
   }
 
   /**
-   * Combines everything that this node knows about itself and its cluster into the health report
-   * shown by `/health`, `diag healthy` and `status`. `ok` is false if this node is not working, the
-   * drive cannot be changed, some files cannot be read, or any of this is unknown. All other
-   * problems are only warnings.
+   * Returns the health for `/health`, `diag healthy` and `status`, with the unfiltered list of
+   * problems. It waits briefly for an election to end and for the cluster state to load.
    */
   async health(call: CallOptions = {}): Promise<NodeHealth> {
-    const { disks, space, watch } = this.#components
-    const problems: NodeHealth['problems'] = []
-    const add = (serviceId: string, message: string, hint = '') =>
-      problems.push({ serviceId, message, hint })
-    const failing = disks.problems()
-    const meta = this.#components.meta.problem()
-    if (failing.length === 0 && meta !== undefined) failing.push(meta)
-    try {
-      if (!disks.isHanging) problems.push(...(await this.#damage(call)))
-    } catch (error) {
-      call.signal?.throwIfAborted()
-      if (failing.length === 0) failing.push(toDpsError(error))
-    }
-    for (const { message, hint } of failing) add('store', message, hint)
-    const damage = this.#components.meta.damage()
-    if (damage !== undefined) add('store', damage.message, damage.hint)
-    const doesStoreWork = failing.length === 0 && damage === undefined
-    const { cluster, automaticJoin, protectedDisks } = this.#components
-    // `disk restore` waits until no `restore` problems remain. If a second one is listed after this
-    // notice, the command fails with it.
-    const { isRestoring } = protectedDisks
-    if (isRestoring) add('restore', 'the drive is being restored from its disks')
-    for (const { message, hint } of protectedDisks.problems())
-      add(isRestoring ? 'restore' : 'store', message, hint)
-    const unknown = await this.#unknown(call)
-    if (unknown !== undefined) add('cluster', unknown, 'try again in a moment')
-    for (const { message, hint } of [...cluster.problems(), ...(automaticJoin?.problems() ?? [])])
-      add('cluster', message, hint)
-    if (!this.#ready) add('node', 'the node is starting or stopping')
-    const { files, alerts, peerId } = watch.cluster()
-    // Without a running node, nothing is known about the other nodes. This node's own problems were
-    // added above.
-    const ofOthers = this.#init.settings.offline
-      ? []
-      : alerts.filter(({ id, node }) => node !== peerId && !REPEATED_ALERTS.includes(id))
-    const isClusterHurt = ofOthers.some(({ level, node }) => level === 'critical' && node === '')
-    const ok = problems.length === 0 && !isClusterHurt
-    for (const alert of ofOthers)
-      add(isDeviceAlert(alert) ? 'sync' : 'cluster', alert.message, alert.hint)
-    // Copies that are being made are not a problem, and unreadable files have their own alert.
-    const isShort = files && files.underReplicated > 0 && files.secondsLeft === undefined
-    if (isShort && files.failuresTolerated >= 0 && !this.#init.settings.offline)
-      add('files', 'some copies are missing', 'list the affected files: dps-node repair ls')
-    for (const { message, hint } of this.#components.paths.problems()) add('files', message, hint)
-    for (const { message, hint, problem } of cluster.timeWarnings())
-      if (!problem) add('cluster', message, hint)
-    for (const sender of this.#components.alertSenders)
-      for (const { message, hint } of sender.problems()) add('alerts', message, hint)
-    for (const part of [this.#components.purged, this.#components.collector])
-      for (const { message, hint } of part.problems()) add('store', message, hint)
-    for (const { message, hint } of this.#components.host?.problems() ?? [])
-      add('host', message, hint)
-    const { exposure } = this.#components.dir
-    if (exposure !== undefined) add('store', exposure.message, exposure.hint)
-    for (const { message, hint } of disks.warnings()) add('store', message, hint)
-    const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
-    for (const { message, hint } of ofSpace || []) add('store', message, hint)
+    const { watch, problems: list, corruptChunks } = this.#components
+    const untilMs = performance.now() + UNKNOWN_WAIT_MS
+    this.#refreshing ??= Promise.all([list.refresh(), corruptChunks.refresh()]).finally(() => {
+      this.#refreshing = undefined
+    })
+    await this.#refreshing
+    const isPassing = (problem: Problem) =>
+      isListed(problem) && (problem.code === 'electing' || problem.code === 'state-loading')
+    while (list.current().some(isPassing) && performance.now() < untilMs)
+      await delay(UNKNOWN_POLL_MS, call)
+    const { files, problems, peerId } = watch.cluster()
     return {
-      ok,
+      ok: !problems.some(({ failsHealth }) => failsHealth),
       failuresTolerated: files?.failuresTolerated,
       summary: files?.summary ?? '',
       anonymousSummary: files?.anonymousSummary ?? '',
+      peerId,
       problems,
     }
-  }
-
-  /**
-   * Waits briefly for a leader to be elected and for the cluster state to load, and returns a
-   * message describing whichever is still missing. Returns undefined if both are available or
-   * another problem explains their absence.
-   */
-  async #unknown(call: CallOptions): Promise<string | undefined> {
-    const { cluster, watch } = this.#components
-    if (this.#init.settings.offline) return undefined
-    const untilMs = performance.now() + UNKNOWN_WAIT_MS
-    while (this.#ready && cluster.problems().length === 0) {
-      const { isElecting } = cluster
-      if (!isElecting && watch.cluster().files !== undefined) break
-      if (performance.now() >= untilMs) {
-        return isElecting
-          ? 'no leader has been elected yet, so the drive may be read-only'
-          : "the node is still loading the cluster state, so it can't tell yet whether all files are readable"
-      }
-      await delay(UNKNOWN_POLL_MS, call)
-    }
-    return undefined
-  }
-
-  /**
-   * Returns the corrupt volumes and chunks as health problems.
-   * @throws DEADLINE_EXCEEDED if the disks don't respond, or any error that they report
-   */
-  #damage(call: CallOptions): Promise<NodeHealth['problems']> {
-    const find = async () => {
-      const found: NodeHealth['problems'] = []
-      const add = (message: string, hint = '') => found.push({ serviceId: 'store', message, hint })
-      for (const { message, hint } of this.#components.disks.damagedVolumes()) add(message, hint)
-      let damaged = 0
-      for await (const { kind, digest, reason } of this.#components.store.damaged()) {
-        damaged++
-        if (damaged > DAMAGED_NAMED_MAX) continue
-        const name = `${kind} ${formatCid(cidOf(kind, digest))}`
-        add(`${name} is damaged: ${reason}`, 'run: dps-node verify --repair')
-      }
-      if (damaged > DAMAGED_NAMED_MAX) add(`${damaged} chunks are damaged in total`)
-      return found
-    }
-    this.#findingDamage ??= find().finally(() => {
-      this.#findingDamage = undefined
-    })
-    const finding = this.#findingDamage
-    return withDeadline(DISKS_WAIT_MS, 'the disks of this node', () => finding, call)
   }
 
   /** Lists the connected peers with their connection details and reputation. */

@@ -95,7 +95,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     userDelays,
     nodes: () => nodesOf(metadataParts, host, peerId),
     partTimeNodes: () => partTimeNodesOf(metadataParts),
-    hasQuarantined: () => storage.disks.hasQuarantined,
+    hasQuarantined: () => storage.disks.quarantinedCount > 0,
     onStored: (bytes) => metadataParts.contribution.add('storedBytes', bytes),
     keptTable: tableOf(environment, 'kept-folders'),
   })

@@ -31,11 +31,13 @@ import { cidOfBytes } from '../content/index.js'
 import { forgetPicture } from '../gateway/index.js'
 import {
   AlertChannels,
+  AlertTurns,
   Balancer,
   ClusterWatch,
   Collector,
   CopiesCheck,
   CopiesService,
+  CorruptChunks,
   copiesWorker,
   copyMembers,
   Drains,
@@ -45,6 +47,7 @@ import {
   Monitor,
   measureDevices,
   Policies,
+  ProblemList,
   PurgedContents,
   refetcher,
   Scrubber,
@@ -53,7 +56,12 @@ import {
   UncleanStart,
   Verifier,
 } from '../healing/index.js'
-import { isNearlyFull, overflowVaultOf, recordsWithoutLeader } from '../metadata/index.js'
+import {
+  isNearlyFull,
+  memberTitle,
+  overflowVaultOf,
+  recordsWithoutLeader,
+} from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
 import { missingOf } from '../read/index.js'
@@ -63,6 +71,7 @@ import { checkAddresses, receiverOf } from './alerts.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
+import { nodeNameOf } from './settings.js'
 import { spaceParts } from './space.js'
 import type { Storage } from './storage.js'
 import { vaultWritingParts } from './vaults.js'
@@ -332,6 +341,18 @@ export function durabilityPlane(
     },
     { peerId },
   )
+  const { machine = peerId, diskPath } = settings.diskOf ?? {}
+  const problems = new ProblemList({
+    records,
+    self: () => {
+      const name = machine === peerId ? nodeNameOf(settings) : memberTitle(records(), machine)
+      return { member: peerId, machine, name: name || peerId, diskPath }
+    },
+    reports,
+    workers: environment.workers,
+    log,
+    ...systemTime,
+  })
   const watch: ClusterWatch = new ClusterWatch(
     {
       cluster,
@@ -346,8 +367,8 @@ export function durabilityPlane(
       clocks: () =>
         new Map(clock.deviations().map(({ nodeId, aheadMs }) => [peerOf(nodeId), aheadMs])),
       vaults: offSite.watched,
-      devices: () => metadataParts.deviceNotes.watched(),
-      damagedBlocks: () => monitor.damagedBlocks,
+      problems: () => problems.current(),
+      isFull: () => reports.isClusterFull(),
       fullInMs: (freeBytes) => monitor.samples.fullInMs(freeBytes),
     },
     { peerId },
@@ -357,7 +378,8 @@ export function durabilityPlane(
       metadata,
       state: metadataParts.state,
       memberKeys: metadataParts.memberKeys,
-      cluster: () => watch.cluster(),
+      turns: new AlertTurns({ problems, cluster, records, reports }, { peerId }),
+      table: tableOf(environment, 'alerts'),
       check: checkAddresses,
       receiverOf,
       clock: systemClock,
@@ -366,9 +388,9 @@ export function durabilityPlane(
     },
     settings.alerts,
   )
-  const safeguards = async (options?: AbortOptions) =>
+  const safeguards = (channels = alerts.known()) =>
     safeguardsOf({
-      channels: await alerts.list(options),
+      channels,
       nodes: watch.nodes(),
       failuresTolerated: copies.health()?.failuresTolerated,
       survivesMachine: copies.health()?.survivesMachine,
@@ -421,7 +443,7 @@ export function durabilityPlane(
       : [scrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
     ...(settings.offline ? [] : [purged, lastCopies, spares]),
     ...offSite.parts,
-    ...(settings.offline ? [] : [alerts]),
+    ...(settings.offline ? [] : [problems, alerts]),
   ]
   const drains = new Drains({ metadata, overview, members: metadataParts.members, ...systemTime })
   const balancer = new Balancer({ metadata, overview, members, ...systemTime })
@@ -437,6 +459,8 @@ export function durabilityPlane(
     failures,
     alerts,
     safeguards,
+    problems,
+    corruptChunks: new CorruptChunks({ store, disks: storage.disks }),
     offSite,
     purged,
     parts,

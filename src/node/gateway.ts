@@ -42,7 +42,7 @@ export interface GatewayPlaneInit {
  * `parts` to start, and the `ready` part, which must be started last.
  */
 export async function gatewayPlane(environment: Environment, init: GatewayPlaneInit) {
-  const { settings, instanceId, peerId, dir, meta, log, audit, metrics } = environment
+  const { settings, instanceId, peerId, dir, log, audit, metrics } = environment
   const { storage, host, metadataParts, data, durability, protectedDisks, askToStop } = init
   const { disks, store, references } = storage
   const { automaticJoin, cluster, people, history, s3Keys } = metadataParts
@@ -56,20 +56,17 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       host,
       discovery,
       disks,
-      dir: environment.dir,
       protectedDisks,
       spares: durability.spares,
       store,
-      meta,
       references,
       cluster,
       automaticJoin,
       paths,
       space: durability.space,
-      purged: durability.purged,
-      collector,
+      problems: durability.problems,
+      corruptChunks: durability.corruptChunks,
       watch,
-      alertSenders: [alerts],
       reputation,
       contribution: metadataParts.contribution,
       workers: environment.workers,
@@ -108,6 +105,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     pins,
     keptFolders,
     node: control,
+    problems: durability.problems,
     cluster,
     setBacks: metadataParts.setBacks,
     people,
@@ -142,7 +140,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     policies,
     alerts,
     monitor: {
-      safeguards: durability.safeguards,
+      safeguards: async (call?: CallOptions) => durability.safeguards(await alerts.list(call)),
       watch: (call?: CallOptions) => watch.watch(call),
       cluster: () => watch.cluster(),
       nodes: () => watch.nodes(),

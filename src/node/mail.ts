@@ -76,11 +76,13 @@ async function openTransport(server: URL) {
   })
 }
 
-function mailText({ event, level, message, hint, time, cluster }: AlertMessage) {
+function mailText({ event, level, message, hint, time, cluster, related = [] }: AlertMessage) {
   const isOver = event === 'cleared'
+  const advice = (text: string) => (text === '' ? [] : [`What to do: ${text}`])
   const lines = [
     isOver ? `This problem has been resolved: ${message}.` : `${message}.`,
-    ...(isOver || hint === '' ? [] : [`What to do: ${hint}`]),
+    ...(isOver ? [] : advice(hint)),
+    ...related.flatMap((each) => ['', `${each.message}.`, ...advice(each.hint)]),
     '',
     `Time:    ${time}`,
     `Level:   ${level}`,

@@ -41,6 +41,7 @@ import {
   Quotas,
 } from '../drive/index.js'
 import { FormerSlices, HolderFetch, KeptFolders, PlacementSync } from '../healing/index.js'
+import type { Fact } from '../health/index.js'
 import type { KnownFiles } from '../ingest/index.js'
 import {
   type ChangeFeed,
@@ -137,7 +138,7 @@ export interface NamespaceParts {
   noteIncomplete(cids: readonly CID[], options: AbortOptions): Promise<void>
   repairSlice: HolderFetch['repairSlice']
   /** Reports the files that should be stored on this node but that no connected member can send. */
-  problems(): { message: string; hint: string }[]
+  facts(): Fact[]
   lostContents: HolderFetch['lostContents']
   onUnreplaced: HolderFetch['onUnreplaced']
   /**
@@ -317,7 +318,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       const { appliedIndex } = await metadata.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })
     },
-    problems: () => holderFetch.problems({ isAlone: cluster.others().length === 0 }),
+    facts: () => holderFetch.facts({ isAlone: cluster.others().length === 0 }),
     lostContents: () => holderFetch.lostContents(),
     onUnreplaced: (listener) => holderFetch.onUnreplaced(listener),
     restoring: () => ({

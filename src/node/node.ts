@@ -52,6 +52,7 @@ import { type Environment, tableOf } from './environment.js'
 import { gatewayPlane } from './gateway.js'
 import { metadataPlane } from './metadata.js'
 import { watchPool } from './pool-watch.js'
+import { registerProblemSources } from './problems.js'
 import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
 
@@ -176,6 +177,7 @@ export class DpsNode {
  * Roots and leases are always preserved as well.
  */
 const SAVED_BY_REPAIR: SavedRows = {
+  alerts: (value) => value,
   'automatic-join': (value) => value,
   durability: (value, key) => (key === 'unclean' ? value : undefined),
   ipfs: (value) => value,
@@ -304,6 +306,7 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   const durability = durabilityPlane(environment, { storage, host, metadataParts, data })
   const protectedDisks = protectedDisksOf(environment, { storage, host, metadataParts, durability })
   const planes = { storage, host, metadataParts, data, durability, protectedDisks }
+  registerProblemSources(environment, planes)
   const { api, token, ...gateway } = await gatewayPlane(environment, { ...planes, askToStop })
   const parts = [
     // These start concurrently, because some of them wait for the disk while one needs the CPU.

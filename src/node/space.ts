@@ -4,7 +4,7 @@
  */
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskFullError, humanBytes, systemTime } from '../base/index.js'
+import { DiskFullError, systemTime } from '../base/index.js'
 import { PEER_TRANSACTION_PURPOSE } from '../exchange/index.js'
 import {
   type Collector,
@@ -21,7 +21,7 @@ import {
   type SpaceUse,
   type View,
 } from '../metadata/index.js'
-import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
+import { type DataDirPaths, type Lease, TIGHT_BYTES } from '../store/index.js'
 import { canRelieve } from '../vault/index.js'
 import { isTransactionClosed } from '../write/index.js'
 import type { DataPlane } from './data.js'
@@ -40,8 +40,6 @@ export interface SpacePartsInit {
    */
   changes(): number
 }
-
-export type SpaceParts = ReturnType<typeof spaceParts>
 
 /**
  * Creates the space meter, the queue of writes that are waiting for free space, and the functions
@@ -162,34 +160,6 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       }
       const { holds, hint } = await advice(await recentUse(), error.hint ?? MORE_SPACE)
       return new DiskFullError(`${error.message}${holds}`, { hint, cause: error })
-    },
-    /**
-     * Returns low-space warnings for `status` and `/health`. They are only warnings, because
-     * everything except storing more data still works.
-     */
-    problems: async (): Promise<{ message: string; hint: string }[]> => {
-      const stats = await store.stats()
-      // The disk warnings already report the real cause.
-      if (disks.unknownSize() !== undefined) return []
-      // Cache counts as free space, because the node evicts it on demand.
-      const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
-      const own = async () => {
-        const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
-        const message = `the disk is almost full: ${humanBytes(stats.leftBytes)} left${holds}`
-        return { message, hint }
-      }
-      const cluster =
-        'the cluster is full: new files are rejected or get too few copies, and nothing is deleted early to free up space'
-      const problems = [
-        ...(isAlmostFull({ ...stats, leftBytes }) ? [await own()] : []),
-        ...(reports.isClusterFull()
-          ? [{ message: cluster, hint: 'see which nodes are full: dps-node node ls' }]
-          : []),
-      ]
-      // Disks are expected to fill up temporarily while files pass through them on their way to the
-      // vault.
-      const overflow = problems.length > 0 ? await outlook().catch(() => undefined) : undefined
-      return overflow?.canMove && overflow.failure === undefined ? [] : problems
     },
   }
 }

@@ -28,8 +28,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     },
   )
   const store = disks.chunks
-  // A disk that is merely full can still be read.
-  const hasAllDisks = () => disks.problems().every(({ code }) => code === 'RESOURCE_EXHAUSTED')
+  const hasAllDisks = () => disks.areReadable
   const references = new References({ meta, store, hasAllDisks, clock, log }, { serves: isOnline })
   const hashes = new HashPool()
   const known = new KnownFiles({ meta, store })

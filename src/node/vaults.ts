@@ -22,7 +22,7 @@ import {
   VaultReads,
   VaultSetup,
   Vaults,
-  vaultAlerts,
+  vaultFacts,
   vaultMetrics,
   WriterClient,
   watchedVault,
@@ -82,7 +82,7 @@ interface VaultWritingInit extends VaultReadingInit {
 
 /**
  * Creates the services that set up and write to vaults, along with the functions that report their
- * status and alerts.
+ * status and problems.
  */
 export function vaultWritingParts(environment: Environment, init: VaultWritingInit) {
   const { settings, peerId, clock, metrics } = environment
@@ -148,11 +148,13 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
   vaultMetrics(metrics, state, () => clock.now(), trafficOf)
   const watched = () => {
     const view = state()
-    const all = view ? listVaults(view) : []
-    return {
-      vaults: all.map((vault) => watchedVault(view!, vault, trafficOf(vault))),
-      alerts: all.flatMap((vault) => vaultAlerts(view!, vault, clock.now())),
-    }
+    return view ? listVaults(view).map((vault) => watchedVault(view, vault, trafficOf(vault))) : []
+  }
+  const facts = () => {
+    const view = state()
+    return view
+      ? listVaults(view).flatMap((vault) => [...vaultFacts(view, vault, clock.now())])
+      : []
   }
   const backups = () => {
     const view = state()
@@ -169,5 +171,5 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     }
     parts.push(writerServer({ streams: host, log, isMember }, methods))
   }
-  return { vaults, setup, watched, backups, pressure, parts }
+  return { vaults, setup, watched, facts, backups, pressure, parts }
 }

@@ -39,7 +39,7 @@ const STATUS: Status = {
       lastHeardMs: undefined,
     }),
   ],
-  warnings: [{ message: '2 voters', hint: 'invite a third', problem: false }],
+  facts: [{ code: 'no-leader', cause: { message: 'no leader', hint: 'start it' } }],
 }
 
 describe('cluster status', () => {
@@ -61,8 +61,8 @@ describe('cluster status', () => {
         '    peerA  nas  leader   online   up to date   last seen 0s ago',
         '  * peerB  -    voter    online   1 behind     last seen 0s ago',
         '    peerC  -    learner  offline  lag unknown',
-        'Warning    2 voters',
-        '           invite a third',
+        'Warning    no leader',
+        '           start it',
         '',
       ].join('\n'),
     )

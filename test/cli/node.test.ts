@@ -6,6 +6,7 @@ import { DpsError } from '../../src/base/index.js'
 import { formatCid } from '../../src/content/index.js'
 import type { NodeControl, NodeStatus } from '../../src/gateway/index.js'
 import { cidOfBytes } from '../gateway/fakes.js'
+import { problemsOf } from '../support/problems.js'
 import { cli as bare, fakeNode, jsonLines } from './support.js'
 
 const PEER = '12D3KooWGC6TvWhfapngX6wvJHZtMYhFKRKGNhA7tSBKJrjVHFcH'
@@ -139,8 +140,10 @@ describe('status and id', () => {
   })
 
   test('status: lists problems with their hints', async () => {
-    const problems = [{ serviceId: 'store', message: 'disk d1 is full', hint: 'add a disk' }]
-    const status = { ...STATUS, health: { ok: false, problems } }
+    const problems = problemsOf([
+      { code: 'disk-full', cause: { message: 'disk d1 is full', hint: 'add a disk' } },
+    ])
+    const status = { ...STATUS, health: { ok: false, peerId: 'nas', problems } }
     const { stdout } = await run({ status: async () => status }, 'status')
     expect(stdout).toContain('Health     problems\n  store  disk d1 is full; add a disk\n')
     const healthy = await run({ status: async () => status }, 'diag', 'healthy')

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { AccessControl, type AccessControlInit } from '../../src/gateway/access/access-control.js'
+import { problemsOf } from '../support/problems.js'
 import { auth, bytesOf, fileOf, SOME_CID_TEXT, startApi, TOKEN } from './fakes.js'
 
 /** Sends a plain HTTP request, with headers that `fetch` doesn't allow. */
@@ -206,26 +207,30 @@ describe('door: probes need no token', () => {
 
   test('health reports what is wrong', async () => {
     let ok = true
-    const problems = [{ serviceId: 'store', message: 'disk d1 is full', hint: 'add one' }]
+    const cause = { message: 'disk d1 is full', hint: 'add one' }
+    const problems = problemsOf([{ code: 'disk-full', cause }])
     const { url } = await startApi({
-      node: { health: async () => ({ ok, problems: ok ? [] : problems }) },
+      node: { health: async () => ({ ok, peerId: 'nas', problems: ok ? [] : problems }) },
     })
     const well = await ask(url, '/health')
     expect([well.status, JSON.parse(well.text)]).toEqual([200, { ok: true, problems: [] }])
     ok = false
     const ill = await ask(url, '/health', auth())
-    expect([ill.status, JSON.parse(ill.text)]).toEqual([503, { ok: false, problems }])
+    expect([ill.status, JSON.parse(ill.text)]).toMatchObject([
+      503,
+      { ok: false, problems: [{ serviceId: 'store', ...cause }] },
+    ])
   })
 
   test('health shows details only to callers with the token', async () => {
-    const problems = [
-      { serviceId: 'store', message: 'disk of /home/ann/.dps is full', hint: '' },
-      { serviceId: 'store', message: `chunk ${SOME_CID_TEXT} is damaged`, hint: '' },
-      { serviceId: 'cluster', message: 'attic does not answer', hint: 'start attic' },
-      { serviceId: 'alerts', message: 'mail.example.org refuses the login', hint: '' },
-    ]
+    const problems = problemsOf([
+      { code: 'disk-full', cause: { message: 'disk of /home/ann/.dps is full' } },
+      { code: 'chunks-corrupt', count: 1, example: SOME_CID_TEXT, reason: 'its hash differs' },
+      { code: 'machine-offline', name: 'attic', operand: 'attic', isRemovable: false },
+      { code: 'alerts-undeliverable', target: 'mail.example.org', cause: { message: 'refused' } },
+    ])
     const [summary, anonymousSummary] = ['attic is offline', '1 of 3 machines is offline']
-    const health = async () => ({ ok: false, summary, anonymousSummary, problems })
+    const health = async () => ({ ok: false, summary, anonymousSummary, peerId: 'nas', problems })
     const { url } = await startApi({ node: { health } })
     const hidden = {
       message: 'details are only shown with a token',
@@ -237,7 +242,11 @@ describe('door: probes need no token', () => {
       problems: ['store', 'cluster', 'alerts'].map((serviceId) => ({ serviceId, ...hidden })),
     })
     const full = await ask(url, '/health', auth())
-    expect(JSON.parse(full.text)).toEqual({ ok: false, summary, problems })
+    expect(JSON.parse(full.text)).toMatchObject({
+      ok: false,
+      summary,
+      problems: problems.map(({ message }) => ({ message })),
+    })
   })
 
   test('a node that is neither ready nor healthy is still live', async () => {

@@ -27,7 +27,7 @@ const STATUS: Awaited<ReturnType<ClusterControl['status']>> = {
       lastHeardMs: 12,
     },
   ],
-  warnings: [{ message: 'no leader', hint: 'wait', problem: true }],
+  facts: [{ code: 'no-leader', cause: { message: 'no leader', hint: 'wait' } }],
 }
 
 test('cluster API: the status omits the leader and the lag when they are unknown', async () => {

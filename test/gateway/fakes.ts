@@ -40,6 +40,7 @@ import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
 import type { AuthorityControl, IpfsControl, VaultControl } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import type { OpenContent } from '../../src/read/index.js'
+import { problemsOf } from '../support/problems.js'
 import { NEVER_MS } from '../support/temp.js'
 
 export const TOKEN = 'test-token-0123456789'
@@ -137,6 +138,7 @@ export async function startApi(
       keptFolders: scripted(fakes.keptFolders ?? { list: async () => [] }),
       collector: scripted(fakes.collector),
       verifier: scripted(fakes.verifier),
+      problems: { current: (facts = []) => problemsOf(facts) },
       node: scripted(fakes.node),
       cluster: scripted(fakes.cluster),
       authorities: scripted<AuthorityControl>(fakes.authorities, { onChange: () => () => {} }),

@@ -11,6 +11,7 @@ const message: AlertMessage = {
   time: '2026-12-23T09:00:00.000Z',
   cluster: 'R3FR',
   id: 'away/p1',
+  code: 'machine-offline',
   level: 'warning',
   message: 'attic does not answer',
   hint: 'start it, or remove it: dps-node node remove attic',

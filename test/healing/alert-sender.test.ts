@@ -1,82 +1,247 @@
-/** Alerts are sent once when they begin, and once when they end. */
+/** Members notify once when a problem begins and once when it ends, on a simulated clock. */
 import { expect, test } from 'vitest'
-import { AlertSender } from '../../src/healing/index.js'
-import type { Alert } from '../../src/healing/watch/watched-cluster.js'
+import { type AlertMessage, AlertSender, AlertTurns, ProblemList } from '../../src/healing/index.js'
+import { type Fact, isListed } from '../../src/health/index.js'
+import type { NodeRecord, NodeReport } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
+import { listedBy, placeOf } from '../support/problems.js'
 
-const alert: Alert = { id: 'away/p1', level: 'warning', message: 'gone', hint: '', node: 'p1' }
+const cause = { message: 'it is broken' }
+const CORRUPT: Fact = { code: 'meta-corrupt', cause }
+const UNPLUGGED: Fact = { code: 'disk-missing', subject: 'd', cause }
+const NO_REDUNDANCY: Fact = { code: 'no-redundancy', unit: 'disk', reason: 'copies' }
+const UNREADABLE: Fact = { code: 'files-unreadable', hasBadDisk: true }
+const OFFLINE: Fact = {
+  code: 'machine-offline',
+  member: 'b',
+  name: 'b',
+  operand: 'b',
+  isRemovable: true,
+}
 
-test('alerts: a receiver is notified when one fires and resolves, with a retry after a failure', async () => {
+/** Starts the members a, b and c, of which a is the leader. They exchange reports every 5 s. */
+async function cluster() {
   const time = new ManualTime()
-  const cluster = { clusterId: 'c', peerId: 'a', leader: 'a', alerts: [alert] }
-  const sent: string[] = []
-  let isDown = true
-  const sender = new AlertSender({
-    cluster: () => cluster,
-    receiver: {
-      setting: 'alerts.webhook',
-      send: async ({ event, id, time }) => {
-        sent.push(`${event} ${id} ${time}`)
-        if (isDown) throw new Error('it is down')
-      },
-    },
-    clock: { now: () => time.nowMs, monotonicMs: () => time.nowMs },
-    timers: time.timers,
-    log: silentLog,
-  })
-  await sender.start()
-  /** Lets the worker look at this time. */
-  const at = async (seconds: number) => {
-    for (let ms = time.nowMs; ms <= seconds * 1000; ms += 1000) {
-      time.goTo(ms)
-      await new Promise((resolve) => setImmediate(resolve))
-    }
+  const clock = { now: () => time.nowMs, monotonicMs: () => time.nowMs }
+  const shared = { clock, timers: time.timers, log: silentLog }
+  const sent: (AlertMessage & { by: string })[] = []
+  const latest = new Map<string, { atMs: number; report: object }>()
+  const records = ['a', 'b', 'c'].map((peerId) => ({ peerId, state: 'online' }) as NodeRecord)
+  const drive = { leader: 'a' as string | undefined, facts: [] as Fact[] }
+  const of = (peerId: string) => {
+    const found = latest.get(peerId)
+    return found && ({ ...found.report, ageMs: time.nowMs - found.atMs } as NodeReport)
   }
-  await at(25)
-  expect(sent, 'short troubles are not told').toEqual([])
-  await at(35)
-  expect(sent).toEqual(['raised away/p1 1970-01-01T00:00:30.000Z'])
-  expect(sender.problems()).toMatchObject([
-    { message: "can't send alerts to alerts.webhook: it is down" },
-  ])
-  isDown = false
-  await at(60)
-  expect(sent).toHaveLength(2)
-  expect(sender.problems()).toEqual([])
-  cluster.alerts = []
-  await at(100)
-  expect(sent.slice(2).map((text) => text.slice(0, 15))).toEqual(['cleared away/p1'])
+  const memberOf = (record: NodeRecord) => {
+    const { peerId } = record
+    const rows = new Map<string, Uint8Array>()
+    let startedMs = 0
+    const report = async () => {
+      if (record.state !== 'online' || member.isMute) return
+      const health = { problems: problems.toReport(), omitted: 0, claims: member.sender.claims() }
+      const machine = { uptimeMs: time.nowMs - startedMs }
+      latest.set(peerId, {
+        atMs: time.nowMs,
+        report: { machine, ...(!member.isOld && { health }) },
+      })
+    }
+    const views = { records: () => records, reports: { of, refresh: report, pull: report } }
+    const workers = { retryFailing: () => {} }
+    const problems = new ProblemList({ ...shared, ...views, workers, self: () => placeOf(peerId) })
+    problems.local.register(() => member.facts)
+    problems.derived.register(() => [...drive.facts, ...problems.unknownMembers()])
+    const brief = () => ({ id: 'c', leader: drive.leader, role: 'voter' as const })
+    const newSender = (): AlertSender =>
+      new AlertSender({
+        ...shared,
+        turns: new AlertTurns({ ...views, problems, cluster: { brief } }, { peerId }),
+        table: { get: async (key) => rows.get(key), put: async (...row) => void rows.set(...row) },
+        receiver: {
+          setting: 'alerts.webhook',
+          send: async (message) => {
+            if (member.isCutOff) throw new Error('it is down')
+            sent.push({ ...message, by: peerId })
+          },
+        },
+      })
+    const member = {
+      ...{ facts: [] as Fact[], isCutOff: false, isMute: false, isOld: false },
+      sender: newSender(),
+      report,
+      listed: (): string[] =>
+        problems
+          .current()
+          .filter(isListed)
+          .map(({ id }) => id),
+      async start() {
+        Object.assign(record, { state: 'online' })
+        startedMs = time.nowMs
+        member.sender = newSender()
+        await member.sender.start()
+      },
+      async stop() {
+        Object.assign(record, { state: 'offline' })
+        await member.sender.stop()
+      },
+    }
+    return member
+  }
+  const members = records.map(memberOf)
+  /** Lets time pass, and returns what was sent meanwhile. */
+  const pass = async (seconds: number, stepMs = 5_000) => {
+    const before = sent.length
+    for (const endMs = time.nowMs + seconds * 1000; time.nowMs < endMs; ) {
+      await new Promise(setImmediate)
+      for (const { report } of members) void report()
+      time.goTo(time.nowMs + stepMs)
+      await new Promise(setImmediate)
+    }
+    return sent.slice(before).map(({ by, event, code }) => `${by} ${event} ${code}`)
+  }
+  for (const member of members) await member.start()
+  await pass(100)
+  return { a: members[0]!, b: members[1]!, c: members[2]!, drive, sent, pass }
+}
 
-  cluster.leader = 'b'
-  cluster.alerts = [alert]
-  await at(200)
-  expect(sent, 'another node leads').toHaveLength(3)
-  await sender.stop()
+test("the leader raises and clears another member's problem once, but not a brief one", async () => {
+  const { b, pass, sent } = await cluster()
+  b.facts = [CORRUPT]
+  await pass(20)
+  b.facts = []
+  await pass(60)
+  expect(sent).toEqual([])
+  b.facts = [CORRUPT]
+  expect(await pass(40)).toEqual(['a raised meta-corrupt'])
+  expect(sent).toMatchObject([{ message: 'On b, it is broken', node: 'b', level: 'critical' }])
+  expect(await pass(600)).toEqual([])
+  b.facts = []
+  expect(await pass(600)).toEqual(['a cleared meta-corrupt'])
 })
 
-test('alerts: a flapping device causes three messages a day, and persistent problems are still reported', async () => {
-  const time = new ManualTime()
-  const cluster = { clusterId: 'c', peerId: 'a', leader: 'a', alerts: [] as Alert[] }
-  const sent: string[] = []
-  const sender = new AlertSender({
-    cluster: () => cluster,
-    receiver: { setting: 'alerts.mail', send: async ({ event }) => void sent.push(event) },
-    clock: { now: () => time.nowMs, monotonicMs: () => time.nowMs },
-    timers: time.timers,
-    log: silentLog,
-  })
-  await sender.start()
-  for (let look = 0; look <= 100; look++) {
-    cluster.alerts = look % 10 < 6 ? [{ ...alert, id: 'sync/stopped/laptop' }] : []
-    time.goTo(time.nowMs + 10_000)
-    await new Promise(setImmediate)
+test('a failed notification is reported and retried', async () => {
+  const { a, b, c, pass } = await cluster()
+  for (const member of [a, b, c]) member.isCutOff = true
+  a.facts = [CORRUPT]
+  await pass(45)
+  expect(listedBy(a.sender)).toMatchObject([
+    { message: "can't send alerts to alerts.webhook: it is down" },
+  ])
+  a.isCutOff = false
+  expect(await pass(30)).toEqual(['a raised meta-corrupt'])
+  expect(a.sender.facts()).toEqual([])
+})
+
+test("the next member notifies if the leader can't reach the receiver", async () => {
+  const { a, c, pass } = await cluster()
+  a.isCutOff = true
+  c.facts = [CORRUPT]
+  expect(await pass(100)).toEqual(['b raised meta-corrupt'])
+  a.isCutOff = false
+  expect(await pass(900)).toEqual([])
+})
+
+test('without a leader, a machine notifies about its own problems', async () => {
+  const { a, b, c, drive, pass } = await cluster()
+  await Promise.all([a.stop(), b.stop()])
+  drive.leader = undefined
+  c.facts = [CORRUPT]
+  expect(await pass(40)).toEqual(['c raised meta-corrupt'])
+})
+
+test('a restart repeats nothing, and clears a problem only if it has cured it', async () => {
+  const { a, drive, pass } = await cluster()
+  a.facts = [CORRUPT, { code: 'gc-halted', cause }]
+  expect(await pass(40)).toHaveLength(2)
+  await a.stop()
+  drive.leader = 'b'
+  a.facts = []
+  await pass(10)
+  await a.start()
+  expect(await pass(40), 'it has not detected anything yet').toEqual([])
+  a.facts = [CORRUPT]
+  expect(await pass(600)).toEqual(['a cleared gc-halted'])
+})
+
+test('the problem of a member that is off is neither cleared nor raised again', async () => {
+  const { c, pass } = await cluster()
+  c.facts = [CORRUPT]
+  await pass(40)
+  await c.stop()
+  expect(await pass(3_600)).toEqual([])
+  await c.start()
+  expect(await pass(600)).toEqual([])
+})
+
+test('a member that is online but does not report is unknown', async () => {
+  const { a, c, pass } = await cluster()
+  c.isMute = true
+  expect(await pass(200)).toEqual(['a raised member-unknown'])
+  c.isMute = false
+  c.isOld = true
+  expect(await pass(200)).toEqual(['a cleared member-unknown'])
+  expect(a.listed()).toEqual(['member-unsupported/c'])
+})
+
+test('under a leader of 0.3.0, a machine sends only what that leader does not know', async () => {
+  const { a, c, drive, pass } = await cluster()
+  a.isOld = true
+  await a.sender.stop()
+  c.facts = [CORRUPT, UNPLUGGED]
+  drive.facts = [UNREADABLE]
+  expect(await pass(600)).toEqual(['c raised meta-corrupt'])
+})
+
+test('an unplugged disk sends one message with its consequences, and one when it is back', async () => {
+  const { a, drive, pass, sent } = await cluster()
+  a.facts = [UNPLUGGED]
+  drive.facts = [NO_REDUNDANCY, UNREADABLE]
+  expect(await pass(600)).toEqual(['a raised disk-missing'])
+  expect(sent[0]!.related).toMatchObject([{ id: 'unreadable' }])
+  a.facts = []
+  drive.facts = [{ code: 'redundancy-pending', unit: 'disk' }]
+  expect(await pass(3_000)).toEqual(['a cleared disk-missing'])
+})
+
+test('a consequence gets its own message if it begins later than its cause, or outlasts it', async () => {
+  const { a, drive, pass } = await cluster()
+  a.facts = [UNPLUGGED]
+  drive.facts = [{ code: 'no-leader', cause }]
+  await pass(300)
+  drive.facts.push(UNREADABLE)
+  expect(await pass(300)).toEqual(['a raised files-unreadable'])
+  a.facts = []
+  expect(await pass(300)).toEqual(['a cleared disk-missing', 'a raised no-leader'])
+})
+
+test('a reboot sends nothing, and a dead machine sends one message, as urgent as its effect', async () => {
+  const { drive, pass, sent } = await cluster()
+  drive.facts = [OFFLINE, NO_REDUNDANCY]
+  await pass(80)
+  drive.facts = [NO_REDUNDANCY]
+  await pass(30)
+  drive.facts = [OFFLINE, NO_REDUNDANCY]
+  expect(sent).toEqual([])
+  await pass(600)
+  expect(sent).toMatchObject([{ id: 'away/b', level: 'critical' }])
+})
+
+test('a problem is raised again when it becomes critical', async () => {
+  const { drive, pass } = await cluster()
+  const failure = { subject: 'v', completeAtMs: 0, purpose: 'work', cause }
+  drive.facts = [{ code: 'vault-failed', ...failure }]
+  await pass(60)
+  drive.facts = [{ code: 'cold-vault-failed', ...failure }]
+  expect(await pass(600)).toEqual(['a raised cold-vault-failed'])
+})
+
+test('a flapping device causes three messages a day, and a lasting problem is still raised', async () => {
+  const { drive, pass, sent } = await cluster()
+  const device = { subject: 'd', deviceId: 'd', name: 'laptop', user: '', others: 0 }
+  for (let round = 0; round <= 20; round++) {
+    drive.facts = round % 2 === 0 ? [{ code: 'sync-stopped', ...device }] : []
+    await pass(120)
   }
-  expect(sent.join()).toBe('raised,cleared,raised,cleared,raised,cleared')
-  for (let hour = 0; hour < 25; hour++) {
-    time.goTo(time.nowMs + 3_600_000)
-    await new Promise(setImmediate)
-  }
-  expect(sent.slice(6)).toEqual(['raised'])
-  await sender.stop()
+  expect(sent.map(({ event }) => event).join()).toBe('raised,cleared,raised,cleared,raised,cleared')
+  expect(await pass(25 * 3_600, 20_000)).toEqual(['a raised sync-stopped'])
 })

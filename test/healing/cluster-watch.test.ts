@@ -4,6 +4,7 @@ import type { NodeOverview } from '../../src/healing/copies/machines.js'
 import { ClusterWatch, type WatchedVault } from '../../src/healing/index.js'
 import type { NodeReport } from '../../src/metadata/index.js'
 import { ManualTime } from '../support/manual-time.js'
+import { listedBy } from '../support/problems.js'
 import { member } from './copies-support.js'
 
 function node(peerId: string) {
@@ -22,11 +23,10 @@ test('watch: sends everything first, and then only what has changed', async () =
   const watch = new ClusterWatch(
     {
       timers: time.timers,
-      clock: { now: () => time.nowMs },
+      clock: { now: () => time.nowMs, monotonicMs: () => time.nowMs },
       cluster: {
         brief: () => ({ id: 'c', leader: 'a', role: 'voter', mode: '' }),
         term: 3,
-        leaderlessMs: 0,
       },
       records: () => [],
       copies: { health: () => undefined, members: () => nodes },
@@ -34,7 +34,8 @@ test('watch: sends everything first, and then only what has changed', async () =
       members: () => new Map([['a', member('a')]]),
       reportOf: (peerId) => (peerId === 'a' ? report : undefined),
       clocks: () => new Map([['a', 90_000]]),
-      damagedBlocks: () => 0,
+      problems: () => [],
+      isFull: () => false,
       fullInMs: () => undefined,
     },
     { peerId: 'a' },
@@ -71,11 +72,10 @@ test('watch: a nearly full disk raises an alert only if overflow frees no space 
   const watch = new ClusterWatch(
     {
       timers: time.timers,
-      clock: { now: () => time.nowMs },
+      clock: { now: () => time.nowMs, monotonicMs: () => time.nowMs },
       cluster: {
         brief: () => ({ id: 'c', role: 'voter', mode: '' }),
         term: 3,
-        leaderlessMs: 0,
       } as never,
       records: () => [],
       copies: { health: () => undefined, members: () => [{ ...node('a'), ...space }] },
@@ -83,18 +83,23 @@ test('watch: a nearly full disk raises an alert only if overflow frees no space 
       members: () => new Map(),
       reportOf: () => ({ machine }) as unknown as NodeReport,
       clocks: () => new Map(),
-      damagedBlocks: () => 0,
-      vaults: () => ({ vaults: [vault], alerts: [] }),
+      problems: () => [],
+      isFull: () => false,
+      vaults: () => [vault],
       fullInMs: () => 1,
     },
     { peerId: 'a' },
   )
   const alertsAfter = (minutes: number) => {
-    watch.cluster()
+    watch.facts()
     time.goTo(time.nowMs + minutes * 60_000)
-    return watch.cluster().alerts.map(({ message }) => message)
+    return listedBy(watch)
+      .filter(({ code }) => code !== 'state-loading')
+      .map(({ message }) => message)
   }
-  const full = ['The disk on a is nearly full, and files are not moving to cold storage in v']
+  const full = [
+    'The disk holding /d on a is nearly full (9 B left), and files are not moving to cold storage in v',
+  ]
   expect(alertsAfter(60), 'at rest').toEqual([])
   expect(watch.cluster().fullInMs).toBeUndefined()
   space.freeBytes = 1
@@ -105,4 +110,26 @@ test('watch: a nearly full disk raises an alert only if overflow frees no space 
   space.freeBytes = 9
   vault.takesOverflow = false
   expect(alertsAfter(0), 'the vault fails').toEqual(full)
+})
+
+test('watch: a repair is stuck after an hour without progress', () => {
+  const files = { failuresTolerated: 1, leftBytes: 0 }
+  let nowMs = 0
+  const components = {
+    clock: { now: () => nowMs, monotonicMs: () => nowMs },
+    cluster: { brief: () => ({}) },
+    copies: { health: () => files, members: () => [] },
+    overview: {},
+    records: () => [],
+    members: () => new Map(),
+    clocks: () => new Map(),
+    isFull: () => false,
+  }
+  const watch = new ClusterWatch(components as never, { peerId: 'a' })
+  const isStuck = [0, 0, 9, 9, 8, 8, 9, 0].map((leftBytes) => {
+    nowMs += 40 * 60_000
+    files.leftBytes = leftBytes
+    return watch.facts().some(({ code }) => code === 'repair-stuck')
+  })
+  expect(isStuck).toEqual([false, false, false, false, false, false, true, false])
 })

@@ -85,7 +85,7 @@ test('a root missed by the reference counts halts garbage collection until a res
   endBug()
   const halted = { code: 'INTERNAL', message: expect.stringContaining(formatCid(file.cid)) }
   await expect(gc()).rejects.toMatchObject(halted)
-  expect(collector.problems()).toMatchObject([halted])
+  expect(collector.facts()).toMatchObject([{ code: 'gc-halted', cause: halted }])
   references.overlookedRoots = async () => []
   await expect(gc(), 'it stays halted').rejects.toMatchObject(halted)
 

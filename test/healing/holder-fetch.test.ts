@@ -9,6 +9,7 @@ import { randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { collected, NamespaceWorld, type Process, type SoloMetadata } from '../support/namespace.js'
+import { listedBy } from '../support/problems.js'
 import { eventually } from '../support/temp.js'
 
 const MIB = 1024 * 1024
@@ -86,20 +87,20 @@ describe('holders fetch their missing data', () => {
     const { it, other } = await wiped((process) => put(process, '/lost'))
     const node = await it.start()
     const [problem] = await eventually('it is reported', async () => {
-      const problems = node.holderFetch.problems()
+      const problems = listedBy(node.holderFetch)
       return problems.length > 0 && problems
     })
     expect(problem?.message).toBe('/lost is incomplete on this node: no connected member has it')
     expect(it.sessions).toEqual([])
     it.connect(other)
     await eventually('it is complete', () => isComplete(node))
-    expect(node.holderFetch.problems()).toEqual([])
+    expect(listedBy(node.holderFetch)).toEqual([])
   })
 
   test('a lost file is fetched immediately when it is put again on another node', async () => {
     const { it, other } = await wiped((process) => put(process, '/lost'))
     const node = await it.start()
-    await eventually('it is reported', () => node.holderFetch.problems().length > 0)
+    await eventually('it is reported', () => listedBy(node.holderFetch).length > 0)
     // No retry becomes due by itself.
     const clock = vi.spyOn(systemTime.clock, 'monotonicMs').mockReturnValue(0)
     onTestFinished(() => clock.mockRestore())
@@ -135,8 +136,8 @@ describe('holders fetch their missing data', () => {
       if (++requests > 30) throw new DpsError('UNAVAILABLE', 'the cable is cut')
     }
     const first = await it.start()
-    await eventually('a part has arrived', () => first.holderFetch.problems().length > 0)
-    const [problem] = first.holderFetch.problems()
+    await eventually('a part has arrived', () => listedBy(first.holderFetch).length > 0)
+    const [problem] = listedBy(first.holderFetch)
     expect(problem?.message).toMatch(/^\/large is .* has \d+ of its chunks \(\d+\.\d MB\)$/)
     // Chunks that have arrived stay, although only the placement protects them.
     expect(await collected(first)).toBe(0)
@@ -194,7 +195,7 @@ describe('holders fetch their missing data', () => {
     // The database of references is new too, so this node doesn't know that it ever had the file.
     const fresh = await NamespaceWorld.create(it.metadata)
     const node = await fresh.start()
-    await eventually('it is missed', () => node.holderFetch.problems().length > 0)
+    await eventually('it is missed', () => listedBy(node.holderFetch).length > 0)
     expect(node.announced).toEqual([])
     fresh.connect(other)
     await eventually('it is announced', () => node.announced.length > 0)
@@ -231,7 +232,7 @@ describe('holders fetch their missing data', () => {
 
   test('a pending holder confirms a file that was completed by its own put', async () => {
     const { source, it, node, cid, isConfirmed } = await pending()
-    await eventually('it is reported', () => node.holderFetch.problems().length > 0)
+    await eventually('it is reported', () => listedBy(node.holderFetch).length > 0)
     const lease = await node.references.openLease({ ttlMs: 1e6, purpose: 'put' })
     for await (const { digest } of source.store.list()) {
       await it.store.put([{ digest, ...(await source.store.get(digest))! }], { lease })
@@ -275,7 +276,7 @@ describe('holders fetch their missing data', () => {
     const { number, version } = extent()
     const placed = [{ extent: number, version, holders: ['me'] }]
     await metadata.execute({ type: 'placeExtents', extents: placed })
-    await eventually('one file is missing', () => node.holderFetch.problems().length === 1)
+    await eventually('one file is missing', () => listedBy(node.holderFetch).length === 1)
     expect(holders()).toEqual(['me pending', 'other leaving'])
     it.connect(rest)
     await eventually('it is confirmed', () => holders().join() === 'me confirmed')

@@ -1,12 +1,13 @@
 /** Alerts, samples for charts, and the list of moves. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { systemTimers } from '../../src/base/index.js'
-import { alertsOf } from '../../src/healing/watch/alerts.js'
+import { type DriveFactsInput, driveFacts } from '../../src/healing/watch/drive-facts.js'
 import { Monitor } from '../../src/healing/watch/monitor.js'
 import { Moves } from '../../src/healing/watch/moves.js'
 import { type ClusterSample, SAMPLE_EVERY_MS, Samples } from '../../src/healing/watch/samples.js'
 import type { WatchedNode } from '../../src/healing/watch/watched-cluster.js'
 import { silentLog } from '../../src/observability/index.js'
+import { listedBy } from '../support/problems.js'
 
 const HOUR_MS = 3_600_000
 
@@ -50,6 +51,11 @@ const disk = {
   capacityBytes: 100,
 }
 
+function alertsOf(nodes: WatchedNode[], files?: DriveFactsInput['files']) {
+  const input = { files, nodes, members: nodes.length, nowMs: 0, hasLeader: true }
+  return listedBy({ facts: () => driveFacts(input) })
+}
+
 test('alerts: explain what is wrong, most urgent first', () => {
   const files = {
     failuresTolerated: 0,
@@ -65,39 +71,26 @@ test('alerts: explain what is wrong, most urgent first', () => {
   }
   const nodes = [
     node('attic', { state: 'offline' }),
-    node('bench', { clockAheadMs: 120_000, disks: [{ ...disk, leftBytes: 5 }] }),
+    node('bench', { disks: [{ ...disk, leftBytes: 5 }] }),
     node('laptop', { state: 'offline', kind: 'part-time' }),
   ]
-  const alerts = alertsOf({ files, nodes, isLeaderless: false, damagedBlocks: 1 })
-  expect(alerts.map(({ level, message }) => `${level}: ${message}`)).toEqual([
-    "critical: No redundancy: the drive can't tolerate the loss of a machine",
-    "critical: 1 block of the version history can't be verified",
-    'warning: attic is offline or unreachable',
-    'warning: The clock on bench is 2 min fast',
-    'warning: The disk on bench is nearly full',
+  expect(alertsOf(nodes, files).map(({ id, message }) => `${id}: ${message}`)).toEqual([
+    "no-failure-tolerated: No redundancy: the drive can't tolerate the loss of a machine",
+    'full/d/id-bench: The disk holding /d on bench is nearly full (5 B left)',
+    'away/id-attic: attic is offline or unreachable',
   ])
-  expect(new Set(alerts.map(({ id }) => id)).size).toBe(alerts.length)
-  const leaderless = alertsOf({ files, nodes, isLeaderless: true, damagedBlocks: 0 })
-  expect(leaderless.map(({ message }) => message)).not.toContain(
-    "No redundancy: the drive can't tolerate the loss of a machine",
-  )
-  expect(leaderless[0]).toMatchObject({ id: 'no-leader', level: 'critical' })
-  const quiet = {
-    files: { ...files, failuresTolerated: 1 },
-    nodes: [node('a'), node('b')],
-    isLeaderless: false,
-  }
-  expect(alertsOf({ ...quiet, damagedBlocks: 0 })).toEqual([])
-  const alone = { files, nodes: [node('a')], isLeaderless: true, damagedBlocks: 0 }
-  expect(alertsOf(alone), 'a single node needs no warning').toEqual([])
+  const codesOf = (changes: object) =>
+    alertsOf([node('a'), node('b')], { ...files, ...changes }).map(({ code }) => code)
+  expect(codesOf({})).toEqual(['redundancy-pending'])
+  expect(codesOf({ failuresTolerated: 1 }), 'copies are being made').toEqual([])
+  expect(codesOf({ failuresTolerated: 1, secondsLeft: undefined })).toEqual(['copies-missing'])
+  expect(alertsOf([node('a')], files), 'a single node needs no warning').toEqual([])
 })
 
 test('alerts: distinguish two nodes with the same name', () => {
   const nodes = [node('a', { name: 'vm' }), node('b', { name: 'vm', state: 'offline' })]
   const { peerId } = nodes[1]!
-  expect(
-    alertsOf({ files: undefined, nodes, isLeaderless: false, damagedBlocks: 0 }),
-  ).toMatchObject([
+  expect(alertsOf(nodes)).toMatchObject([
     {
       message: `vm (${peerId}) is offline or unreachable`,
       hint: expect.stringContaining(`remove ${peerId}`),
@@ -106,9 +99,7 @@ test('alerts: distinguish two nodes with the same name', () => {
 })
 
 const alertsFor = (...nodes: WatchedNode[]) =>
-  alertsOf({ files: undefined, nodes, isLeaderless: false, damagedBlocks: 0 }).map(
-    ({ message, hint }) => `${message}; ${hint}`,
-  )
+  alertsOf(nodes).map(({ message, hint }) => `${message}; ${hint}`)
 
 test('alerts: list each unresponsive node, even before it counts as offline', () => {
   expect(
@@ -129,7 +120,13 @@ test('alerts: a disk is not nearly full because of its cache', () => {
   const withCache = (cacheBytes: number) =>
     alertsFor(node('a', { disks: [{ ...disk, leftBytes: 5 }], space: { cacheBytes } as never }))
   expect(withCache(6)).toEqual([])
-  expect(withCache(4)).toEqual([expect.stringContaining('The disk on a is nearly full')])
+  expect(withCache(4)).toEqual([expect.stringContaining('on a is nearly full')])
+})
+
+test('alerts: a disk of 4 TB is nearly full with 10 GB left, but not with 300 GB', () => {
+  const alertsAt = (leftBytes: number) =>
+    alertsFor(node('a', { disks: [{ ...disk, capacityBytes: 4e12, leftBytes }] })).length
+  expect([alertsAt(300e9), alertsAt(10e9)]).toEqual([0, 1])
 })
 
 function sample(timeMs: number, usedBytes: number): ClusterSample {

@@ -5,6 +5,7 @@ import { AutomaticJoin } from '../../src/metadata/index.js'
 import { encodeToken } from '../../src/metadata/members/calls-codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
+import { listedBy } from '../support/problems.js'
 import { eventually } from '../support/temp.js'
 
 const token = encodeToken({
@@ -54,14 +55,14 @@ test('automatic join: retries after an error, and reports it until then', async 
   const away = new DpsError('UNAVAILABLE', 'no member answers', { hint: 'start one' })
   const { state, time, start } = node(away)
   const part = await start()
-  await eventually('the error is known', () => part.problems()[0]?.hint === 'start one')
-  expect(part.problems()[0]!.message).toContain('no member answers')
+  await eventually('the error is known', () => listedBy(part)[0]?.hint === 'start one')
+  expect(listedBy(part)[0]!.message).toContain('no member answers')
   expect(part.isPending).toBe(true)
   await eventually('it has joined', async () => {
     time.goTo(time.nowMs + 60_000)
     return !part.isPending
   })
-  expect(part.problems()).toEqual([])
+  expect(listedBy(part)).toEqual([])
   expect(state).toEqual({ clusterId: 'home', joins: 2 })
   await part.stop()
 })

@@ -3,6 +3,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { listedBy } from '../support/problems.js'
 import { canMount, smallDisk } from '../support/small-disk.js'
 import { eventually } from '../support/temp.js'
 import { LocalNodes } from './local-nodes.js'
@@ -32,10 +33,10 @@ test.runIf(canMount())(
     await expect(node.metadata.execute(mkdir('/full'))).rejects.toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
     })
-    expect(node.cluster.problems()).toMatchObject([{ message: expect.stringContaining('full') }])
+    expect(listedBy(node.cluster)).toMatchObject([{ message: expect.stringContaining('full') }])
 
     rmSync(filler)
-    await eventually('it has no problems any more', () => node.cluster.problems().length === 0)
+    await eventually('it has no problems any more', () => listedBy(node.cluster).length === 0)
     await node.metadata.execute(mkdir('/after'))
     await node.metadata.read()
   },

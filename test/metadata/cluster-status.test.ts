@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { problemsOf } from '../support/problems.js'
 import { eventually } from '../support/temp.js'
 import { LocalNodes } from './local-nodes.js'
 
@@ -23,7 +24,7 @@ test('status: without a leader, unresponsive members are offline', async () => {
   await eventually('nobody leads', async () => (await one.cluster.status()).leader === undefined)
   const status = await one.cluster.status()
   expect(states(status)).toEqual({ p1: 'online', p2: 'offline', p3: 'offline' })
-  expect(status.warnings.map(({ message }) => message)).toContain(
+  expect(problemsOf(status.facts).map(({ message }) => message)).toContain(
     '2 of 3 voting nodes are offline: without a majority, the cluster is read-only',
   )
 })

@@ -13,6 +13,7 @@ import { clusterPinOf, listNodes, MetadataClient, statEntry } from '../../src/me
 import { nodeKey } from '../../src/metadata/members/records.js'
 import { configurationOf, LevelLogStore } from '../../src/raft/index.js'
 import { collect } from '../support/files.js'
+import { listedBy } from '../support/problems.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { damage } from './machine-support.js'
@@ -77,7 +78,7 @@ test('cluster: a corrupt state is replaced while the node is running', async () 
   await eventually('it is put aside', () => existsSync(join(raft, 'state.damaged')))
   await back.metadata.execute(mkdir('/after'))
   expect((await listNodes(await back.metadata.read())).length).toBe(3)
-  expect(back.cluster.problems()).toEqual([])
+  expect(listedBy(back.cluster)).toEqual([])
   // The next start doesn't treat the new state as damaged.
   expect(readdirSync(raft)).not.toContain('state-damaged')
 })
@@ -114,7 +115,7 @@ test('cluster: a founder with a short log repairs its state at the next start, a
     expect(existsSync(join(raft, 'state.damaged'))).toBe(true)
     await back.metadata.execute(mkdir(`/after-${round}`))
     expect((await listNodes(await back.metadata.read())).length).toBe(3)
-    await eventually('it is well', () => back.cluster.problems().length === 0)
+    await eventually('it is well', () => listedBy(back.cluster).length === 0)
   }
 })
 
@@ -141,7 +142,7 @@ test('cluster: a node that is cut off from the others can rejoin or continue alo
   const { token } = await b.cluster.invite()
   expect(await lost.cluster.join(token)).toMatchObject({ caughtUp: true, keptAside: '' })
   await lost.metadata.execute(mkdir('/after'))
-  await eventually('it is well', () => lost.cluster.problems().length === 0)
+  await eventually('it is well', () => listedBy(lost.cluster).length === 0)
 
   const again = await lose()
   await expect(again.cluster.recover({ force: true })).rejects.toMatchObject({

@@ -1,12 +1,13 @@
 /** What the state keeps about devices, under a clock that the test moves. */
 import { expect, test } from 'vitest'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'
-import { deviceAlerts } from '../../src/healing/watch/device-alerts.js'
+import { deviceFacts } from '../../src/healing/watch/device-facts.js'
 import { type Command, DeviceNotes, SyncQuestions, tokenSweeper } from '../../src/metadata/index.js'
 import { listQuestions, readQuestionedChanges } from '../../src/metadata/users/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
+import { problemsOf } from '../support/problems.js'
 import { cleanUp } from '../support/temp.js'
 import { entryOf, machineOn, TIME_MS } from './machine-support.js'
 
@@ -74,7 +75,10 @@ async function world() {
     cleanUp(() => notes.stop())
     await notes.start()
     await pass(0)
-    return { notes, alerts: () => deviceAlerts(notes.watched()).map(({ message }) => message) }
+    return {
+      notes,
+      alerts: () => problemsOf(deviceFacts(notes.watched())).map(({ message }) => message),
+    }
   }
   return { machine, components, jump, writes, addDevice, pass, start }
 }

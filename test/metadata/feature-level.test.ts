@@ -6,6 +6,7 @@ import {
   requiredLevel,
 } from '../../src/metadata/machine/feature-level.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
+import { problemsOf } from '../support/problems.js'
 import { eventually } from '../support/temp.js'
 import { LocalNodes } from './local-nodes.js'
 import { entryOf, machineOn } from './machine-support.js'
@@ -56,7 +57,7 @@ test('feature level: a cluster uses a new command once all members are updated',
     code: 'FAILED_PRECONDITION',
     hint: 'to see which members need an update, run: dps-node cluster status',
   })
-  const { warnings } = await updated.cluster.status()
+  const warnings = problemsOf((await updated.cluster.status()).facts)
   expect(warnings.map(({ hint }) => hint)).toEqual(['update dps-node on b', 'update dps-node on c'])
   // What old members know still works.
   handler.leastVersion = () => 1
@@ -65,7 +66,7 @@ test('feature level: a cluster uses a new command once all members are updated',
 
   const { root } = b!
   await nodes.stop('b')
-  const messages = (await updated.cluster.status()).warnings.map(({ message }) => message)
+  const messages = problemsOf((await updated.cluster.status()).facts).map(({ message }) => message)
   expect(messages.join()).toContain('b is not responding and may run an older version of dps-node')
   nodes.older.delete('b')
   await nodes.start('b', root)
@@ -77,7 +78,7 @@ test('feature level: a cluster uses a new command once all members are updated',
       () => false,
     ),
   )
-  expect((await updated.cluster.status()).warnings).toEqual([])
+  expect(problemsOf((await updated.cluster.status()).facts)).toEqual([])
 })
 
 test('feature level: an old node is told to update before it joins', async () => {

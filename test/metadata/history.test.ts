@@ -28,6 +28,7 @@ import { PageStore } from '../../src/metadata/replica/page-store.js'
 import { readSeal } from '../../src/metadata/seals/seal.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
 import { buildTree, rowsOfState, SECRET, SIGNERS, type State } from '../chain/support.js'
+import { listedBy } from '../support/problems.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { putLinks } from './machine-support.js'
@@ -514,7 +515,7 @@ test('history: a state with altered history is rejected, and the status reports 
   const refused =
     'another member sent a state with an altered history: block 1: this node has a different'
   await eventually('it refuses the state', () => errors.some((error) => error.startsWith(refused)))
-  expect(back.cluster.problems().map(({ message }) => message)).toContainEqual(
+  expect(listedBy(back.cluster).map(({ message }) => message)).toContainEqual(
     expect.stringContaining(`this node can't catch up: ${refused}`),
   )
   const [note] = await blocksOf(back, { stale: true })

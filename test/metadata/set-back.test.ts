@@ -2,6 +2,7 @@
 import { cpSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { statEntry } from '../../src/metadata/index.js'
+import { listedBy, problemsOf } from '../support/problems.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 import { ATTRIBUTES, place } from './namespace-support.js'
@@ -45,9 +46,9 @@ test('set back: a member left behind by a restored majority keeps its history, a
   await mkdir(a, '/new')
   let c = await nodes.start('nodeC', first[2]!.root)
   const isAside = () =>
-    c.cluster.problems().some(({ message }) => /stopped participating/.test(message))
+    listedBy(c.cluster).some(({ message }) => /stopped participating/.test(message))
   await eventually('c fences itself', isAside)
-  const { warnings } = await a.cluster.status()
+  const warnings = problemsOf((await a.cluster.status()).facts)
   expect(warnings.map(({ message }) => message).join()).toContain('nodeC has stopped participating')
   const { token } = await a.cluster.invite()
   await expect(c.cluster.join(token)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
@@ -62,5 +63,5 @@ test('set back: a member left behind by a restored majority keeps its history, a
   await c.cluster.recover({ force: true })
   await mkdir(c, '/later')
   expect(await has(c, '/lost')).toBe(true)
-  expect(c.cluster.problems()).toEqual([])
+  expect(listedBy(c.cluster)).toEqual([])
 })

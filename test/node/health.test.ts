@@ -5,35 +5,32 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { loadSettings } from '../../src/config/config.js'
+import { type Fact, ProblemSources } from '../../src/health/index.js'
 import { Control, type ControlComponents } from '../../src/node/control.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
+import { problemsOf } from '../support/problems.js'
 import { tempDir } from '../support/temp.js'
 
 const FILES = { failuresTolerated: 1, summary: '' }
 const never = () => new Promise<never>(() => {})
 
-async function controlWith(given: Partial<Record<keyof ControlComponents, object>>) {
+async function controlWith(
+  facts: () => Fact[],
+  given: Partial<Record<keyof ControlComponents, object>> = {},
+) {
+  const current = () => problemsOf(facts(), 'p')
   const parts = {
-    dir: {},
-    disks: {
-      warnings: () => [],
-      list: async () => [],
-      problems: () => [],
-      damagedVolumes: () => [],
-      isHanging: false,
-    },
+    problems: { local: new ProblemSources(), current, refresh: async () => {} },
+    corruptChunks: { refresh: async () => {} },
+    disks: { areReadable: true, isHanging: false },
     store: new MemoryChunkStore({ capacityBytes: 2 ** 40 }),
-    meta: { problem: () => undefined, damage: () => undefined },
     references: { countKeptRoots: async () => 0 },
     cluster: clusterWith(undefined),
-    paths: { problems: () => [], namespace: { past: { space: async () => undefined } } },
-    watch: { cluster: () => ({ peerId: 'p', alerts: [], files: FILES }) },
-    space: { problems: async () => [], meter: { current: async () => undefined } },
-    purged: { problems: () => [] },
-    collector: { problems: () => [] },
-    protectedDisks: { list: async () => [], problems: () => [], isRestoring: false },
+    paths: { namespace: { past: { space: async () => undefined } } },
+    watch: { cluster: () => ({ peerId: 'p', problems: current(), files: FILES }) },
+    space: { meter: { current: async () => undefined } },
+    protectedDisks: { list: async () => [], isRestoring: false },
     spares: { count: async () => {}, list: () => [], suggestion: () => '' },
-    alertSenders: [],
     ...given,
   }
   const settings = await loadSettings({ dataDir: tempDir(), flags: {}, env: {} })
@@ -47,18 +44,15 @@ function clusterWith(failure: DpsError | undefined) {
   return {
     open: async () => {},
     brief: () => ({ id: 'c1', leader: 'p', role: 'voter' }),
-    problems: () => (failure === undefined ? [] : [{ message: failure.message, hint: '' }]),
-    timeWarnings: () => [],
     failure,
   }
 }
 
 test('health: a hung disk fails health and readiness, and status still responds', async () => {
-  const problems = () => [new DpsError('UNAVAILABLE', 'the disk of /d hangs')]
-  const control = await controlWith({
-    dir: {},
-    disks: { warnings: () => [], list: never, problems, damagedVolumes: () => [], isHanging: true },
-    store: { stats: never, damaged: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }) },
+  const cause = { message: 'the disk of /d hangs' }
+  const control = await controlWith(() => [{ code: 'disk-failing', cause }], {
+    disks: { areReadable: false, isHanging: true },
+    store: { stats: never },
   })
   const { health, content } = await control.status()
   expect(health).toMatchObject({ ok: false, problems: [{ message: 'the disk of /d hangs' }] })
@@ -67,7 +61,8 @@ test('health: a hung disk fails health and readiness, and status still responds'
 
 test('health: a node whose replica has stopped is not ready, unless users must reach it to free space', async () => {
   const stateAfter = async (failure: DpsError | undefined) => {
-    const control = await controlWith({ cluster: clusterWith(failure) })
+    const facts = (): Fact[] => (failure ? [{ code: 'replica-stopped', cause: failure }] : [])
+    const control = await controlWith(facts, { cluster: clusterWith(failure) })
     return { ok: (await control.health()).ok, ready: control.ready() }
   }
   expect(await stateAfter(undefined)).toEqual({ ok: true, ready: true })
@@ -78,34 +73,26 @@ test('health: a node whose replica has stopped is not ready, unless users must r
   })
 })
 
-test.for([
-  [{ id: 'unreadable', level: 'critical', node: '' }, false],
-  [{ id: 'history', level: 'critical', node: '' }, false],
-  [{ id: 'away/q', level: 'warning', node: 'q' }, true],
-  [{ id: 'disk/d/q', level: 'critical', node: 'q' }, true],
-] as const)('health: lists the dashboard alert %o, and stays ready', async ([alert, ok]) => {
-  const alerts = [{ ...alert, message: 'what', hint: 'how' }]
-  const control = await controlWith({
-    watch: { cluster: () => ({ peerId: 'p', alerts, files: FILES }) },
-  })
-  const problems = [{ serviceId: 'cluster', message: 'what', hint: 'how' }]
-  expect(await control.health()).toMatchObject({ ok, problems })
+test.for<[Fact, boolean]>([
+  [{ code: 'files-lost' }, false],
+  [{ code: 'history-corrupt' }, false],
+  [{ code: 'clock-wrong', member: 'p', name: 'p', aheadMs: 1e6 }, false],
+  [{ code: 'clock-wrong', member: 'q', name: 'q', aheadMs: 1e6 }, true],
+  [{ code: 'machine-offline', member: 'q', name: 'q', operand: 'q', isRemovable: true }, true],
+  [{ code: 'disk-unavailable', member: 'q', name: 'q', disk: '/d' }, true],
+  [{ code: 'no-redundancy', unit: 'machine', reason: 'policy' }, true],
+  [{ code: 'copies-missing' }, true],
+])('health: lists %o, and stays ready', async ([fact, ok]) => {
+  const control = await controlWith(() => [fact])
+  expect(await control.health()).toMatchObject({ ok, problems: [{ code: fact.code }] })
   expect(control.ready()).toBe(true)
 })
 
 test.for([
-  [
-    'a leader',
-    { cluster: { ...clusterWith(undefined), isElecting: true } },
-    /^no leader has been elected yet/,
-  ],
-  [
-    'the extents',
-    { watch: { cluster: () => ({ alerts: [] }) } },
-    /still loading the cluster state/,
-  ],
-] as const)('health: is not ok while it is stuck waiting for %s', async ([, parts, message]) => {
-  const control = await controlWith(parts)
+  ['electing', /^no leader has been elected yet/],
+  ['state-loading', /still loading the cluster state/],
+] as const)('health: is not ok while it is stuck in %s', async ([code, message]) => {
+  const control = await controlWith(() => [{ code }])
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   onTestFinished(() => void vi.useRealTimers())
   const health = control.health()
@@ -116,21 +103,8 @@ test.for([
   })
 })
 
-test('health: warns about missing copies, unless they are being created', async () => {
-  const healthWith = async (secondsLeft: number | undefined) => {
-    const files = { ...FILES, failuresTolerated: 0, underReplicated: 1, secondsLeft }
-    return await (await controlWith({ watch: { cluster: () => ({ alerts: [], files }) } })).health()
-  }
-  const problems = [{ message: 'some copies are missing' }]
-  expect(await healthWith(undefined)).toMatchObject({ ok: true, problems })
-  expect(await healthWith(5)).toMatchObject({ ok: true, problems: [] })
-})
-
 test('health: waits for a short election to finish', async () => {
-  let looks = 0
-  const cluster = Object.defineProperty(clusterWith(undefined), 'isElecting', {
-    get: () => ++looks < 2,
-  })
-  expect(await (await controlWith({ cluster })).health()).toMatchObject({ ok: true, problems: [] })
-  expect(looks).toBe(2)
+  let polls = 0
+  const control = await controlWith(() => (++polls < 4 ? [{ code: 'electing' }] : []))
+  expect(await control.health()).toMatchObject({ ok: true, problems: [] })
 })

@@ -5,6 +5,7 @@ import { ApiClient } from '../../src/client/index.js'
 import { loadSettings } from '../../src/config/config.js'
 import { cidOf, formatCid } from '../../src/content/index.js'
 import type { Buckets, Namespace } from '../../src/drive/index.js'
+import { ProblemSources } from '../../src/health/index.js'
 import type { Discovery } from '../../src/network/index.js'
 import { Control } from '../../src/node/control.js'
 import { createNode } from '../../src/node/index.js'
@@ -102,19 +103,12 @@ test('node: only stored content is announced', async () => {
       reputation: undefined,
       contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,
-      protectedDisks: { list: async () => [], problems: () => [], isRestoring: false },
+      protectedDisks: { list: async () => [], isRestoring: false },
       spares: { list: () => [], count: async () => {}, suggestion: () => '' },
-      dir: { exposure: undefined },
-      disks: {
-        problems: () => [],
-        warnings: () => [],
-        damagedVolumes: () => [],
-        isHanging: false,
-      },
+      disks: { areReadable: true, isHanging: false },
       store,
-      meta: { problem: () => undefined, damage: () => undefined },
-      purged: { problems: () => [] },
-      collector: { problems: () => [] },
+      problems: { local: new ProblemSources(), current: () => [], refresh: async () => {} },
+      corruptChunks: { refresh: async () => {} },
       references: {
         countKeptRoots: async () => 0,
         pinOf: async () => undefined,
@@ -124,17 +118,13 @@ test('node: only stored content is announced', async () => {
       cluster: {
         open: async () => {},
         brief: () => ({ id: 'c1', leader: 'p', role: 'voter' }),
-        timeWarnings: () => [],
-        problems: () => [],
         failure: undefined,
-        isElecting: false,
         isSuperseded: false,
       },
       automaticJoin: undefined,
-      paths: { problems: () => [], namespace: {} as Namespace, buckets: {} as Buckets },
-      space: { problems: async () => [], meter: { ageMs: 0, current: async () => undefined } },
+      paths: { namespace: {} as Namespace, buckets: {} as Buckets },
+      space: { meter: { ageMs: 0, current: async () => undefined } },
       watch: { cluster: () => expect.unreachable() },
-      alertSenders: [],
       workers: { list: () => [] },
       askToStop: () => {},
     },

@@ -66,7 +66,7 @@ test('disks: a wiped disk is reported once, nothing is written to its folder, an
   for (const name of await readdir(folder)) await rename(join(folder, name), join(aside, name))
   await eventually('the loss is reported', () => reports === 1)
   expect(await disks.list()).toMatchObject([{ state: 'ok' }, { state: 'missing' }])
-  expect(disks.problems()).toMatchObject([{ code: 'NOT_FOUND' }])
+  expect(disks.facts()).toMatchObject([{ code: 'disk-missing' }])
 
   const lost = (await disks.chunks.has(chunks.map(({ digest }) => digest))).indexOf(false)
   expect(lost, 'chunks were on both disks').toBeGreaterThanOrEqual(0)

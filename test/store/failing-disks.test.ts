@@ -5,6 +5,7 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { randomChunk } from '../support/chunk-store-suite.js'
+import { listedBy } from '../support/problems.js'
 import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
@@ -25,7 +26,7 @@ test.runIf(canMount())('disks: chunks on a full disk remain readable', async () 
   // there is space.
   fillWith(join(root, 'filler'))
   await expect(disks.chunks.barrier()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
-  expect(disks.problems()).toHaveLength(1)
+  expect(listedBy(disks)).toHaveLength(1)
   // A little space is enough for the list of disks.
   await rm(other)
   disks.watch(async () => {})
@@ -53,7 +54,7 @@ test.skipIf(process.platform === 'win32')(
     disks.watch(async () => {})
     try {
       await eventually('it is left out', () => !disks.areLossesReported && !disks.isHanging)
-      expect(disks.problems().map(({ message }) => message)).toEqual([
+      expect(listedBy(disks).map(({ message }) => message)).toEqual([
         expect.stringContaining(`the disk holding ${folder} has not responded`),
       ])
       expect((await disks.list()).map(({ state }) => state)).toEqual(['ok', 'failing'])
@@ -64,7 +65,7 @@ test.skipIf(process.platform === 'win32')(
     }
     await eventually(
       'it is used again',
-      () => disks.areLossesReported && disks.problems().length === 0,
+      () => disks.areLossesReported && listedBy(disks).length === 0,
     )
   },
 )

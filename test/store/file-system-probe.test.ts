@@ -11,6 +11,7 @@ import { levelError } from '../../src/leveldb/index.js'
 import { loadIdentity } from '../../src/network/index.js'
 import { DataDir, PROBE_FOLDER, probeFileSystem } from '../../src/store/index.js'
 import { randomChunk } from '../support/chunk-store-suite.js'
+import { listedBy } from '../support/problems.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 
@@ -118,7 +119,7 @@ test('a disk of unknown size is reported, and stores files once a capacity is se
   }
   untilTestEnds(vi.spyOn(fs, 'statfs').mockImplementation(statfs as never))
   const disks = await openDisks(tempDir())
-  expect(disks.warnings()).toMatchObject([{ hint: expect.stringContaining('store.capacity') }])
+  expect(listedBy(disks)).toMatchObject([{ hint: expect.stringContaining('store.capacity') }])
   expect(disks.unknownSize()).toBeDefined()
   await expect(disks.chunks.put([randomChunk(1000)])).rejects.toMatchObject({ reason: 'DISK_FULL' })
 
@@ -129,6 +130,6 @@ test('a disk of unknown size is reported, and stores files once a capacity is se
     { freeBytes: 0, leftBytes: 0, capacityBytes: 0 },
     { state: 'ok', capacityBytes: 10_000_000 },
   ])
-  expect(disks.warnings()).toHaveLength(1)
+  expect(listedBy(disks)).toHaveLength(1)
   expect(disks.unknownSize()).toBeUndefined()
 })

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { ChunkStore, LevelChunkStore, NewChunk } from '../../src/store/index.js'
 import { all, each, randomChunk } from '../support/chunk-store-suite.js'
+import { listedBy } from '../support/problems.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 import { openStore } from './level-support.js'
@@ -233,7 +234,7 @@ test.runIf(mountable)(
     execFileSync('mount', ['-o', 'remount,ro', path])
     const disks = await openDisks(root, 10_000, options)
     disks.watch(() => Promise.reject(new Error('nothing is lost')))
-    expect(disks.problems()).toMatchObject([{ message: expect.stringContaining('read-only') }])
+    expect(listedBy(disks)).toMatchObject([{ message: expect.stringContaining('read-only') }])
     await expectAll(disks.chunks, chunks)
     chunks.push(randomChunk())
     await disks.chunks.put(chunks.slice(-1))
@@ -241,7 +242,7 @@ test.runIf(mountable)(
     const free = () => disks.chunks.collect(each([chunks[0]!.digest]), { isGarbage: () => true })
     expect(await free()).toMatchObject({ chunks: 0 })
     execFileSync('mount', ['-o', 'remount,rw', path])
-    await eventually('it can be written', () => disks.problems().length === 0)
+    await eventually('it can be written', () => listedBy(disks).length === 0)
     await expectAll(disks.chunks, chunks)
     expect(await free()).toMatchObject({ chunks: 1 })
   },

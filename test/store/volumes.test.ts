@@ -323,7 +323,7 @@ test('volumes: a corrupt volume is reported as a loss, so that its chunks are fe
   const { path } = await filledDisk(join(root, 'disk'))
   breakVolume(lastVolume(path))
   const disks = await openDisks(root, undefined, { checkMs: 10 })
-  expect([disks.problems(), disks.damagedVolumes().length]).toEqual([[], 1])
+  expect(disks.facts()).toMatchObject([{ code: 'volume-corrupt' }])
   expect(disks.areLossesReported).toBe(false)
   const onLost = vi.fn(async () => {})
   disks.watch(onLost)

@@ -14,6 +14,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   filesystem: 1,
   leveldb: 1,
   placement: 1,
+  health: 1,
   parsing: 1,
   chain: 1,
   observability: 1,

@@ -72,7 +72,7 @@ function statusJson(answer: ClusterStatusResponse): Record<string, unknown> {
       lastHeardMs: member.lastHeardMs ?? null,
       wantedRole: member.wantedRole,
     })),
-    warnings: answer.warnings.map(({ message, hint }) => ({ message, hint })),
+    warnings: answer.warnings.map(({ message, hint, code }) => ({ message, hint, code })),
   }
 }
 

@@ -9,6 +9,7 @@ import type { Worker } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { columns, grouped, humanTime, shown } from '../output/format.js'
+import { problemJson } from './status.js'
 
 /** Implements `diag`, `diag healthy` and `diag workers`. */
 export const diag: CliCommand = async (context, [what]) => {
@@ -77,11 +78,7 @@ async function healthy(context: CommandContext): Promise<void> {
   const { client } = await context.running()
   const { health } = await client.node.status({}, { signal: context.signal })
   if (health?.ok) {
-    const problems = health.problems.map(({ serviceId, message, hint }) => ({
-      serviceId,
-      message,
-      hint,
-    }))
+    const problems = health.problems.map(problemJson)
     if (context.json) context.value({ ok: true, problems })
     else {
       context.line('healthy')

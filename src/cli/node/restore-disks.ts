@@ -13,6 +13,8 @@ import { dataLossWarnings } from './reset.js'
 import { stopNode } from './status.js'
 
 const POLL_MS = 250
+/** Codes of the problems that a restore can't overcome by waiting. */
+const BLOCKING = ['disk-missing', 'disk-stopped', 'disks-share-device', 'disk-setup-failed']
 /** Timeout for the restore. It allows enough time to copy a large metadata state from the disks. */
 const RESTORE_MS = 30 * 60_000
 
@@ -90,10 +92,10 @@ async function joinDisks(context: CommandContext): Promise<string[]> {
     client = new ApiClient(node.api)
     for (const untilMs = performance.now() + RESTORE_MS; performance.now() < untilMs; ) {
       const { health, disks } = await client.node.status({}, { signal })
-      const problems = health?.problems.filter(({ serviceId }) => serviceId === 'restore') ?? []
-      if (problems.length === 0)
+      const { problems = [] } = health ?? {}
+      if (problems.every(({ code }) => code !== 'restoring'))
         return disks.filter(({ state }) => state === 'missing').map(({ path }) => path)
-      const { message, hint } = problems[1] ?? {}
+      const { message, hint } = problems.find(({ code }) => BLOCKING.includes(code)) ?? {}
       if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
       await delay(POLL_MS, { signal })
     }

@@ -16,6 +16,8 @@ import { publicJson, rightsOf } from '../output/public-buckets.js'
 import { showPairs } from '../sync/rows.js'
 import { overflowText, summaryJson, summaryText } from '../vault/status.js'
 
+type Health = NonNullable<StatusResponse['health']>
+
 const NOT_RUNNING = 'no problems found, but the node is not running; start it with: dps-node'
 const STOP_POLL_MS = 25
 // Longer than the node's own timeout for stopping its components.
@@ -95,11 +97,8 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
       ok: answer.health?.ok ?? false,
       failuresTolerated: answer.health?.failuresTolerated ?? null,
       summary: answer.health?.summary ?? '',
-      problems: (answer.health?.problems ?? []).map(({ serviceId, message, hint }) => ({
-        serviceId,
-        message,
-        hint,
-      })),
+      problems: (answer.health?.problems ?? []).map(problemJson),
+      advice: (answer.health?.advice ?? []).map(problemJson),
     },
     space:
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
@@ -111,6 +110,13 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }
+}
+
+/** Converts a problem to the form that `--json` prints. */
+export function problemJson(problem: Health['problems'][number]) {
+  const { serviceId, message, hint, code, id, severity, node, disk } = problem
+  const { action = '', commands = [] } = problem.remedy ?? {}
+  return { serviceId, message, hint, code, id, severity, node, disk, remedy: { action, commands } }
 }
 
 function spareJson({ peerId, name, completeAtMs, missingFiles, message }: Spare) {
@@ -233,17 +239,26 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     row('Announcing', `${count(providing.roots, 'root')}${waiting}`)
   }
   if (answer.suggestion !== '') row('Tip', context.hint(answer.suggestion))
-  const isAboutSync = health?.problems.some(({ serviceId }) => serviceId === 'sync')
-  const warning = isAboutSync ? 'sync needs attention' : 'ok, with warnings'
-  const ok: [string, number] = answer.online ? ['ok', 32] : [context.hint(NOT_RUNNING), 33]
-  const well: [string, number] = health?.problems.length === 0 ? ok : [warning, 33]
-  const [word, color] = health?.ok ? well : ['problems', 31]
+  for (const { message, hint } of context.verbose ? (health?.advice ?? []) : [])
+    row('Advice', `${shown(message)}${hint && `; ${context.hint(hint)}`}`)
+  const [word, color] = verdictOf(context, answer)
   row('Health', context.colors.out ? `\x1b[${color}m${word}\x1b[0m` : word)
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint: given }) => {
     const hint = context.hint(given)
     return [`  ${shown(serviceId)}`, `${shown(message)}${hint === '' ? '' : `; ${hint}`}`]
   })
   for (const line of columns(problems)) context.line(line)
+}
+
+/** Returns the word that summarizes the problems, and its ANSI colour. */
+function verdictOf(context: CommandContext, { health, online }: StatusResponse): [string, number] {
+  const { ok = false, problems = [] } = health ?? {}
+  if (!ok || problems.some(({ severity }) => severity === 'critical')) return ['problems', 31]
+  if (problems.length === 0) return online ? ['ok', 32] : [context.hint(NOT_RUNNING), 33]
+  if (problems.some(({ code }) => code === 'member-unknown' || code === 'member-unsupported'))
+    return ['partly unknown', 33]
+  const isAboutSync = problems.some(({ serviceId }) => serviceId === 'sync')
+  return [isAboutSync ? 'sync needs attention' : 'ok, with warnings', 33]
 }
 
 function clusterLine({ peerId, online, cluster }: StatusResponse): string {

@@ -2,6 +2,8 @@
 
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { ClusterService, NodeMode } from '../../contract/index.js'
+import type { ProblemList } from '../../healing/index.js'
+import { warningsFor } from '../access/visible-problems.js'
 import type { AddedSpace, AuthorityControl, ClusterControl, RollbackControl } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
@@ -9,6 +11,7 @@ import { noPaths, type ServiceMethods } from './methods.js'
 
 export interface ClusterServiceComponents {
   cluster: ClusterControl
+  problems: Pick<ProblemList, 'current'>
   setBacks: Pick<RollbackControl, 'record'>
   addedSpace: AddedSpace
   authorities: AuthorityControl
@@ -23,7 +26,14 @@ export interface ClusterServiceComponents {
  *   allowed to sign for
  */
 export function clusterService(
-  { cluster, setBacks, addedSpace, authorities, clock = systemClock }: ClusterServiceComponents,
+  {
+    cluster,
+    problems,
+    setBacks,
+    addedSpace,
+    authorities,
+    clock = systemClock,
+  }: ClusterServiceComponents,
   ownHosts: () => string[],
 ): ServiceMethods<typeof ClusterService> {
   const createAuthority = (hosts: readonly string[]) =>
@@ -32,10 +42,11 @@ export function clusterService(
     clusterStatus: {
       verb: 'read',
       paths: noPaths,
-      async run(_, { options }) {
-        const status = await cluster.status(options)
+      async run(_, { options, principal }) {
+        const { facts, ...status } = await cluster.status(options)
+        const warnings = warningsFor(principal, status.peerId, problems.current(facts))
         // The replicated state stores the mode as a plain string.
-        return { ...status, mode: status.mode as NodeMode }
+        return { ...status, warnings, mode: status.mode as NodeMode }
       },
     },
     invite: {

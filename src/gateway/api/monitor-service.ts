@@ -2,7 +2,7 @@
 
 import { DpsError } from '../../base/index.js'
 import type { MonitorService } from '../../contract/index.js'
-import { clusterFor } from '../access/device-privacy.js'
+import { clusterFor } from '../access/visible-problems.js'
 import type { AlertControl, ClusterMonitor } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 import { LISTING_SIZE } from './sizes.js'

@@ -3,7 +3,7 @@
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
 import { programLevel } from '../../metadata/index.js'
-import { healthFor } from '../access/device-privacy.js'
+import { healthFor } from '../access/visible-problems.js'
 import type { NodeControl } from '../services.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 

@@ -20,6 +20,7 @@ import {
   VersionsService,
 } from '../../contract/index.js'
 import type { Buckets, ResumableUploads } from '../../drive/index.js'
+import type { ProblemList } from '../../healing/index.js'
 import type { AppLogins } from '../access/app-logins.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { LoginLimits } from '../access/login-limits.js'
@@ -105,6 +106,7 @@ export interface Services extends ContentServiceComponents {
   copiesCheck: CopiesCheckControl
   monitor: ClusterMonitor
   alerts: AlertControl
+  problems: Pick<ProblemList, 'current'>
   sessions: BrowserSessions
   s3Keys: S3KeyControl
   buckets: Pick<Buckets, 'public'>

@@ -3,7 +3,7 @@
  * `/admin/summary`. Sizes are in bytes, times are ISO 8601 in UTC, and null means unknown.
  */
 
-import { clusterFor } from '../access/device-privacy.js'
+import { clusterFor } from '../access/visible-problems.js'
 import type { ApiCall } from '../api/api-call.js'
 import { sendJson } from '../http/http.js'
 import type { ClusterMonitor } from '../services.js'

@@ -5,10 +5,10 @@
  */
 import { DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
-import { healthFor } from '../access/device-privacy.js'
 import { authorise, EVERYTHING, isKnown, seesEverything } from '../access/principal.js'
+import { healthFor, redactedHealth } from '../access/visible-problems.js'
 import { send, sendJson } from '../http/http.js'
-import type { NodeControl, NodeHealth } from '../services.js'
+import type { NodeControl } from '../services.js'
 import type { Route } from './routes.js'
 
 export interface ProbeRoutesComponents {
@@ -54,11 +54,10 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     }),
     probe('/health', 'health', async ({ response }, { options, principal }) => {
       try {
-        const health = healthFor(principal, await node.health(options))
-        const { ok, failuresTolerated } = health
-        const { summary, problems } = seesEverything(principal)
-          ? health
-          : { summary: health.anonymousSummary, problems: withoutDetails(health.problems) }
+        const health = await node.health(options)
+        const { ok, failuresTolerated, summary, problems } = seesEverything(principal)
+          ? healthFor(principal, health)
+          : redactedHealth(health)
         sendJson(response, ok ? 200 : 503, { ok, failuresTolerated, summary, problems })
       } catch (thrown) {
         sendJson(response, 500, { ok: false })
@@ -66,19 +65,4 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
       }
     }),
   ]
-}
-
-type Problem = NodeHealth['problems'][number]
-
-/**
- * Redacts problems so that they only show which services are affected. The full messages may
- * contain paths, node names and server names, and behind a proxy even a local caller may be
- * untrusted.
- */
-function withoutDetails(problems: readonly Problem[]): Problem[] {
-  return [...new Set(problems.map(({ serviceId }) => serviceId))].map((serviceId) => ({
-    serviceId,
-    message: 'details are only shown with a token',
-    hint: 'run: dps-node status',
-  }))
 }

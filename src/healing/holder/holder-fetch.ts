@@ -41,6 +41,7 @@ import {
   type HashPool,
   SlabPool,
 } from '../../content/index.js'
+import type { Fact } from '../../health/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
 import {
   contentKey,
@@ -242,26 +243,17 @@ export class HolderFetch implements Part {
    * Reports the files that should be on this node but that no peer could send during the last
    * attempt.
    */
-  problems({ isAlone = false } = {}): { message: string; hint: string }[] {
-    if (this.#lacksRoom && this.#failures.size > 0) {
-      const message = `this node does not have enough free space for its copies of ${this.#failures.size} ${this.#failures.size === 1 ? 'file' : 'files'}`
-      return [{ message, hint: 'give the node more space; see what is using it: dps-node status' }]
-    }
-    const hint = isAlone
-      ? 'see what to do: dps-node repair ls'
-      : 'start the nodes that have the missing data; see: dps-node cluster status'
+  facts({ isAlone = false } = {}): Fact[] {
+    const count = this.#failures.size
+    if (this.#lacksRoom && count > 0) return [{ code: 'no-space-for-copies', count }]
     const named = [...this.#failures.values()].slice(0, NAMED_MAX)
-    const problems = named.flatMap(({ cid, missing, paths, isUnsearched }) => {
+    const examples = named.flatMap(({ cid, missing, paths, isUnsearched = false }) => {
       // The failure is reported shortly, once its paths have been looked up.
       if (paths === undefined) return []
-      const what = `${paths[0] ?? formatCid(cid)} is incomplete on this node`
-      const message = `${what}: no connected member has ${missingText(missing)}`
-      const find = isUnsearched ? `find its path: dps-node verify ${formatCid(cid)}; ` : ''
-      return [{ message, hint: `${find}${hint}` }]
+      return { name: paths[0] ?? formatCid(cid), missing: missingText(missing), isUnsearched }
     })
-    const { size } = this.#failures
-    if (size > NAMED_MAX) problems.push({ message: `${size} files are incomplete in total`, hint })
-    return problems
+    const isKnown = examples.length > 0 || count > NAMED_MAX
+    return isKnown ? [{ code: 'files-incomplete', count, examples, isAlone }] : []
   }
 
   /**

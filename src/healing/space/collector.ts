@@ -41,6 +41,7 @@ import {
   withDeadline,
 } from '../../base/index.js'
 import { cidOf, digestKey, formatCid } from '../../content/index.js'
+import type { Fact } from '../../health/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore, ChunkTotals, References, Sweep } from '../../store/index.js'
 import {
@@ -299,12 +300,10 @@ export class Collector implements Part {
     return Math.max(freed.bytes, freed.reclaimedBytes)
   }
 
-  /**
-   * Returns a list containing the error that halted garbage collection, or an empty list if it has
-   * not halted.
-   */
-  problems(): DpsError[] {
-    return this.#halted === undefined ? [] : [this.#halted]
+  /** Reports whether garbage collection has halted. */
+  facts(): Fact[] {
+    if (this.#halted === undefined) return []
+    return [{ code: 'gc-halted', subject: this.#worker.serviceId, cause: this.#halted }]
   }
 
   /** Runs `work` with exclusive access, so that it never overlaps with a collection. */

@@ -17,6 +17,7 @@ import {
   WorkerPart,
 } from '../../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../../content/index.js'
+import type { Fact } from '../../health/index.js'
 import {
   contentOf,
   contentOfKey,
@@ -98,14 +99,10 @@ export class PurgedContents extends WorkerPart implements Part {
     })
   }
 
-  /**
-   * Returns a list containing the problem that has stalled a purge on this node, or an empty list
-   * if there is none.
-   */
-  problems(): { message: string; hint: string }[] {
+  /** Reports whether a purge has stalled on this node. */
+  facts(): Fact[] {
     if (this.#failure === undefined) return []
-    const { message, hint = '' } = this.#failure
-    return [{ message: `data from purged files may still be on this node: ${message}`, hint }]
+    return [{ code: 'purge-stuck', subject: this.worker.serviceId, cause: this.#failure }]
   }
 
   /**

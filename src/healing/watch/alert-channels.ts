@@ -4,6 +4,7 @@
  * state has no channel of a given kind, this node's own settings apply.
  */
 
+import { createHash } from 'node:crypto'
 import {
   type AbortOptions,
   DpsError,
@@ -14,6 +15,7 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
+import { describe, type Fact } from '../../health/index.js'
 import {
   ALERT_CHANNELS_KEY,
   type Getter,
@@ -21,12 +23,7 @@ import {
   type Metadata,
   readAlertChannels,
 } from '../../metadata/index.js'
-import {
-  type AlertReceiver,
-  AlertSender,
-  type AlertSenderComponents,
-  type SendProblem,
-} from './alert-sender.js'
+import { type AlertReceiver, AlertSender, type AlertSenderComponents } from './alert-sender.js'
 
 const KINDS = ['mail', 'webhook'] as const
 type ChannelKind = (typeof KINDS)[number]
@@ -126,9 +123,14 @@ export class AlertChannels implements Part {
     await Promise.all([...this.#open.values()].map(({ sender }) => sender.stop()))
   }
 
-  /** Returns the problems that currently prevent this node from sending alerts. */
-  problems(): SendProblem[] {
-    return KINDS.flatMap((kind) => this.#problemsOf(kind))
+  /** Reports what currently prevents this node from sending alerts. */
+  facts(): Fact[] {
+    return KINDS.flatMap((kind) => this.#factsOf(kind))
+  }
+
+  /** Returns the claims of all senders, for this member's report. */
+  claims(): number[] {
+    return [...this.#open.values()].flatMap(({ sender }) => sender.claims())
   }
 
   /**
@@ -136,10 +138,16 @@ export class AlertChannels implements Part {
    */
   async list(options: AbortOptions = {}): Promise<AlertChannel[]> {
     await this.#follow(options)
+    return this.known()
+  }
+
+  /** Lists the channels from memory. Unlike {@link list}, it may lag behind a recent change. */
+  known(): AlertChannel[] {
     return KINDS.filter((kind) => this.#open.has(kind) || this.#unreadable.has(kind)).map(
       (kind) => {
         const { target = '', isShared = true } = this.#open.get(kind) ?? {}
-        return { kind, target, isShared, problem: this.#problemsOf(kind)[0]?.message ?? '' }
+        const [fact] = this.#factsOf(kind)
+        return { kind, target, isShared, problem: fact ? describe(fact).message : '' }
       },
     )
   }
@@ -203,16 +211,10 @@ export class AlertChannels implements Part {
     )
   }
 
-  #problemsOf(kind: ChannelKind): SendProblem[] {
-    const error = this.#unreadable.get(kind)
-    if (error === undefined) return this.#open.get(kind)?.sender.problems() ?? []
-    const message = `this node can't read the ${kind} alert settings: ${error.message}`
-    return [
-      {
-        message,
-        hint: 'start the other nodes, or set up the alerts again: dps-node alerts --help',
-      },
-    ]
+  #factsOf(kind: ChannelKind): Fact[] {
+    const cause = this.#unreadable.get(kind)
+    if (cause === undefined) return this.#open.get(kind)?.sender.facts() ?? []
+    return [{ code: 'alerts-unreadable', subject: this.serviceId, channel: kind, cause }]
   }
 
   /**
@@ -250,7 +252,8 @@ export class AlertChannels implements Part {
     await before?.sender.stop()
     if (addresses[kind] === '') return
     const receiver = receiverOf(kind, addresses)
-    const sender = new AlertSender({ ...this.#components, receiver })
+    const channel = createHash('sha256').update(addresses[kind]).digest('base64url')
+    const sender = new AlertSender({ ...this.#components, receiver }, { channel })
     this.#open.set(kind, { kind, target: receiver.title, isShared, sender, version })
     if (this.#isRunning) await sender.start()
   }

@@ -1,20 +1,21 @@
-/**
- * Notifies a user-configured receiver when alerts are raised and cleared. Normally only the leader
- * sends notifications. While there is no leader, every node sends them, because otherwise nobody
- * would report the outage.
- */
+/** Delivers the notifications of one channel, and remembers them across restarts. */
 
+import { createHash } from 'node:crypto'
 import {
   type Clock,
-  DAY_MS,
+  type DpsError,
   PacedWorker,
   type Part,
+  SerialQueue,
+  type Table,
   toDpsError,
   WorkerPart,
+  withDeadline,
 } from '../../base/index.js'
+import type { Alert, Fact } from '../../health/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
-import { isDeviceAlert } from './device-alerts.js'
-import type { Alert, WatchedCluster } from './watched-cluster.js'
+import type { AlertTurns } from './alert-turns.js'
+import { type Notification, Notifications } from './notifications.js'
 
 export interface AlertMessage extends Alert {
   event: 'raised' | 'cleared' | 'test'
@@ -22,6 +23,8 @@ export interface AlertMessage extends Alert {
   time: string
   /** Id of the cluster that the alert is about. */
   cluster: string
+  /** Consequences of the problem, which get no message of their own. Absent if there are none. */
+  related?: Alert[]
 }
 
 /** A destination for alerts, such as a webhook. */
@@ -45,152 +48,155 @@ export interface AlertReceiver {
 }
 
 export interface AlertSenderComponents extends WorkerComponents {
-  cluster(): Pick<WatchedCluster, 'clusterId' | 'peerId' | 'leader' | 'alerts'>
+  turns: Pick<AlertTurns, 'clusterId' | 'situation' | 'exchange'>
+  /** Persists which problems this member has raised. */
+  table: Pick<Table, 'get' | 'put'>
   receiver: AlertReceiver
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
-const LOOK_EVERY_MS = 10_000
-/**
- * Minimum duration of an alert before it is sent. Shorter problems, such as an election or a
- * restart, are not worth a notification.
- */
-const LASTS_MS = 30_000
-/**
- * Maximum number of times per day that the same device alert is sent. Further notifications are
- * delayed. The limit is needed because the device itself controls when its alerts are raised and
- * cleared.
- */
-const DEVICE_ALERTS_A_DAY = 3
+const POLL_MS = 10_000
 const RETRY_MS_MAX = 10 * 60_000
+/** Maximum time to wait for the saved notifications, because the disk may be the problem. */
+const LOAD_MS = 5_000
 
 const TEST: Alert = {
   id: 'test',
+  code: 'test',
   level: 'warning',
   message: 'This is a test. Alerts about your drive will be sent here',
   hint: '',
   node: '',
 }
 
-export interface SendProblem {
-  message: string
-  hint: string
-}
-
-interface Known {
-  alert: Alert
-  sinceMs: number
-  isSent: boolean
-}
-
-/**
- * Service that polls the cluster's alerts and notifies one receiver when an alert is raised or
- * cleared.
- */
+/** Service that polls the list of problems, and notifies one receiver when they begin and end. */
 export class AlertSender extends WorkerPart implements Part {
   readonly serviceId = 'alert-sender'
   readonly #components: AlertSenderComponents
   protected readonly worker: PacedWorker
-  readonly #known = new Map<string, Known>()
-  /** Device alerts raised in the last 24 hours, for rate limiting. */
-  #raised: { id: string; atMs: number }[] = []
+  /** Identifies the channel's addresses. It is the same on all members that use the channel. */
+  readonly #channel: string
+  readonly #saving = new SerialQueue()
+  /** Undefined until the saved notifications have been loaded. */
+  #notifications: Notifications | undefined
   #isChecked = false
-  #problem: SendProblem | undefined
+  #failure: DpsError | undefined
   /**
    * Failure of the last test message. Unlike alerts, tests are not retried, so this stays set until
    * a message is accepted.
    */
-  #testProblem: SendProblem | undefined
+  #testFailure: DpsError | undefined
 
-  constructor(components: AlertSenderComponents) {
+  constructor(components: AlertSenderComponents, { channel = '' } = {}) {
     super()
     this.#components = components
+    this.#channel = channel
     const { setting, title = setting } = components.receiver
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
-    this.worker = new PacedWorker(components, (signal) => this.#look(signal), {
+    this.worker = new PacedWorker(components, (signal) => this.#poll(signal), {
       name: setting.replace('.', '-'),
-      retryMinMs: LOOK_EVERY_MS,
+      retryMinMs: POLL_MS,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) => {
-        this.#problem = this.#problemOf(err)
+        this.#failure = toDpsError(err)
         log.warn({ err, retry_ms: retryMs }, `can't send alerts to ${title}`)
       },
     })
   }
 
-  /**
-   * Returns a list containing the reason why the last message could not be sent, or an empty list
-   * if it was sent.
-   */
-  problems(): SendProblem[] {
-    const problem = this.#problem ?? this.#testProblem
-    return problem === undefined ? [] : [problem]
+  /** Reports whether the last message could not be sent. */
+  facts(): Fact[] {
+    const { setting, title: target = setting } = this.#components.receiver
+    const cause = this.#failure ?? this.#testFailure
+    if (cause === undefined) return []
+    return [{ code: 'alerts-undeliverable', subject: this.worker.serviceId, target, cause }]
+  }
+
+  /** Returns the claims for this member's report, which stop others from raising a problem. */
+  claims(): number[] {
+    return this.#notifications?.claimedIds().map((id) => this.#claimOf(id)) ?? []
   }
 
   /**
-   * Sends a test message. If it fails, {@link problems} reports the failure until a later message
-   * is accepted.
+   * Sends a test message. If it fails, {@link facts} reports the failure until a later message is
+   * accepted.
    * @throws the receiver's error if the message is not accepted
    */
   async test(signal: AbortSignal): Promise<void> {
     try {
-      await this.#send('test', this.#components.cluster().clusterId, TEST, signal)
+      await this.#send({ event: 'test', ...TEST }, signal)
     } catch (error) {
-      if (!signal.aborted) this.#testProblem = this.#problemOf(error)
+      if (!signal.aborted) this.#testFailure = toDpsError(error)
       throw error
     }
     this.worker.wake()
   }
 
-  #problemOf(error: unknown): SendProblem {
-    const { setting, title = setting } = this.#components.receiver
-    const { message, hint = 'send a test alert with: dps-node alerts test' } = toDpsError(error)
-    return { message: `can't send alerts to ${title}: ${message}`, hint }
-  }
-
-  /**
-   * Sends notifications for the alerts that were raised or cleared since the last poll. A failed
-   * send is retried later, so a receiver may get a message twice.
-   */
-  async #look(signal: AbortSignal): Promise<number> {
-    const { clock, cluster, receiver } = this.#components
+  /** Sends the notifications that are due. A failed one is retried, so it may arrive twice. */
+  async #poll(signal: AbortSignal): Promise<number> {
+    const { clock, turns, receiver } = this.#components
+    this.#notifications ??= await this.#load(signal)
+    const notifications = this.#notifications
     if (!this.#isChecked) await receiver.check?.(signal)
     this.#isChecked = true
-    const { clusterId, peerId, leader, alerts } = cluster()
-    const nowMs = clock.monotonicMs()
-    const isResponsible = leader === undefined || leader === peerId
-    this.#raised = this.#raised.filter(({ atMs }) => nowMs - atMs < DAY_MS)
-    const current = new Map(alerts.map((alert) => [alert.id, alert]))
-    for (const [id, alert] of current) {
-      const known = this.#known.get(id) ?? { alert, sinceMs: nowMs, isSent: false }
-      this.#known.set(id, known)
-      if (known.isSent || nowMs - known.sinceMs < LASTS_MS) continue
-      if (this.#raised.filter((one) => one.id === id).length >= DEVICE_ALERTS_A_DAY) continue
-      if (isResponsible) await this.#send('raised', clusterId, alert, signal)
-      if (isDeviceAlert(alert)) this.#raised.push({ id, atMs: nowMs })
-      // Followers mark the alert as sent too, so that they can report it as cleared if they have
-      // become leader by then.
-      known.isSent = true
+    const next = () =>
+      notifications.next(
+        turns.situation((id) => this.#claimOf(id)),
+        clock.monotonicMs(),
+      )
+    // Another member may have sent it since the last reports.
+    const isDue = next() !== undefined
+    if (isDue) await turns.exchange({ signal })
+    for (let due = isDue && next(); due; due = next()) {
+      await this.#send(messageOf(due), signal)
+      notifications.delivered(due, clock.monotonicMs())
+      this.#save(notifications)
+      await turns.exchange({ signal })
     }
-    for (const [id, { alert, isSent }] of this.#known) {
-      if (current.has(id)) continue
-      if (isSent && isResponsible) await this.#send('cleared', clusterId, alert, signal)
-      this.#known.delete(id)
-    }
-    this.#problem = undefined
-    return LOOK_EVERY_MS
+    this.#failure = undefined
+    return POLL_MS
   }
 
-  async #send(
-    event: AlertMessage['event'],
-    cluster: string,
-    alert: Alert,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { clock, receiver } = this.#components
-    const time = new Date(clock.now()).toISOString()
-    await receiver.send({ event, time, cluster, ...alert }, signal)
-    this.#problem = undefined
-    this.#testProblem = undefined
+  #claimOf(id: string): number {
+    return createHash('sha256').update(`${this.#channel} ${id}`).digest().readUInt32BE()
   }
+
+  /** Loads what was raised before a restart. If that fails, those problems are raised again. */
+  async #load(signal: AbortSignal): Promise<Notifications> {
+    const { table, receiver, log } = this.#components
+    try {
+      const read = () => table.get(receiver.setting)
+      const bytes = await withDeadline(LOAD_MS, 'the disk', read, { signal })
+      const saved = bytes && JSON.parse(Buffer.from(bytes).toString())
+      return new Notifications(saved?.channel === this.#channel ? saved.raised : [])
+    } catch (err) {
+      signal.throwIfAborted()
+      log.warn({ err }, 'could not read which alerts have been sent')
+      return new Notifications()
+    }
+  }
+
+  /** Saves in the background, so that a hung disk does not hold up the notifications about it. */
+  #save({ raised }: Notifications): void {
+    const { table, receiver, log } = this.#components
+    const bytes = Buffer.from(JSON.stringify({ channel: this.#channel, raised }))
+    this.#saving
+      .run(() => table.put(receiver.setting, bytes))
+      .catch((err) => log.warn({ err }, 'could not record which alerts have been sent'))
+  }
+
+  async #send(message: Omit<AlertMessage, 'time' | 'cluster'>, signal: AbortSignal): Promise<void> {
+    const { clock, receiver, turns } = this.#components
+    const time = new Date(clock.now()).toISOString()
+    await receiver.send({ ...message, time, cluster: turns.clusterId }, signal)
+    this.#failure = undefined
+    this.#testFailure = undefined
+  }
+}
+
+/** Builds the message for a notification. It is as urgent as the worst problem that it includes. */
+function messageOf({ event, alert, related }: Notification) {
+  if (related.length === 0) return { event, ...alert }
+  const { level } = related.find((each) => each.level === 'critical') ?? alert
+  return { event, ...alert, level, related }
 }

@@ -1,7 +1,8 @@
 /** Streams the state of the cluster to dashboards: first in full, then as incremental changes. */
 
 import { isDeepStrictEqual } from 'node:util'
-import { type AbortOptions, newestVersion, type Timers, type WallClock } from '../../base/index.js'
+import { type AbortOptions, type Clock, HOUR_MS, type Timers } from '../../base/index.js'
+import type { Fact, Problem } from '../../health/index.js'
 import {
   type Cluster,
   DEFAULT_POLICY,
@@ -9,7 +10,6 @@ import {
   type NodeRecord,
   type NodeReport,
   type SpaceUse,
-  type WatchedDevice,
 } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
 import { bytesPerHolder, mapSummaries } from '../copies/health.js'
@@ -19,10 +19,8 @@ import type { ExtentOverview } from '../copies/overview.js'
 import { disksOf } from '../copies/policies.js'
 import type { CopiesService } from '../copies/service.js'
 import type { Spares } from '../copies/spares.js'
-import { alertsOf } from './alerts.js'
-import { deviceAlerts } from './device-alerts.js'
+import { driveFacts } from './drive-facts.js'
 import {
-  type Alert,
   machineOf,
   type WatchedCluster,
   type WatchedDisk,
@@ -31,8 +29,7 @@ import {
 } from './watched-cluster.js'
 
 export interface ClusterWatchComponents {
-  cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> &
-    Partial<Pick<Cluster, 'failure' | 'timeWarnings' | 'quorumLoss' | 'isSuperseded'>>
+  cluster: Pick<Cluster, 'brief' | 'term'> & Partial<Pick<Cluster, 'isElecting' | 'isSuperseded'>>
   records(): readonly NodeRecord[]
   copies: Pick<CopiesService, 'health' | 'members'>
   /**
@@ -48,21 +45,17 @@ export interface ClusterWatchComponents {
    * id.
    */
   clocks(): ReadonlyMap<string, number>
-  /** Returns the number of corrupt blocks found by the last check of the history. */
-  damagedBlocks(): number
+  problems(): Problem[]
+  /** Checks whether too few members have free space for new files. */
+  isFull(): boolean
   /**
-   * Returns the status of the vaults and the alerts about them.
+   * Returns the status of the vaults.
    * @default none
    */
-  vaults?(): { vaults: WatchedVault[]; alerts: Alert[] }
-  /**
-   * Returns the devices that use the drive.
-   * @default none
-   */
-  devices?(): readonly WatchedDevice[]
+  vaults?(): WatchedVault[]
   /** Estimates the time until the nodes are full. Returns undefined if there is no estimate. */
   fullInMs(freeBytes: number): number | undefined
-  clock: WallClock
+  clock: Pick<Clock, 'now' | 'monotonicMs'>
   timers: Pick<Timers, 'after'>
 }
 
@@ -92,11 +85,6 @@ export interface NodeContact {
 const LOOK_EVERY_MS = 1_000
 
 /**
- * Time without a leader after which the cluster counts as leaderless. A normal election takes less.
- */
-const LEADERLESS_MS = 5_000
-
-/**
  * Fraction of free space below which a node counts as low on space. In steady state, an overflow
  * vault keeps twice this fraction free.
  */
@@ -107,7 +95,7 @@ const TIGHT_SHARE = 0.05
  */
 const STUCK_MS = 10 * 60_000
 
-/** Assembles the state of the cluster and its nodes for dashboards, including the alerts. */
+/** Assembles the state of the cluster and its nodes for dashboards and the list of problems. */
 export class ClusterWatch {
   readonly #components: ClusterWatchComponents
   readonly #peerId: string
@@ -116,6 +104,8 @@ export class ClusterWatch {
    * time since which that size has been unchanged.
    */
   #tight = new Map<string, { coldBytes: number; sinceMs: number }>()
+  /** The bytes that remain to be copied, and the monotonic time at which they last decreased. */
+  #repair = { leftBytes: 0, progressMs: 0 }
 
   constructor(components: ClusterWatchComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -148,14 +138,14 @@ export class ClusterWatch {
     }
   }
 
-  /** Returns the current cluster-wide state: the leader, file health, alerts, vaults and spares. */
+  /** Returns the current cluster-wide state: the leader, file health, problems, vaults and spares. */
   cluster(): WatchedCluster {
-    const { cluster, copies, overview, members, damagedBlocks, fullInMs } = this.#components
+    const { cluster, copies, overview, members, problems, fullInMs } = this.#components
     const { id: clusterId, leader: leading } = cluster.brief()
     const leader = leading && (members().get(leading)?.machine ?? leading)
     const health = copies.health()
     const { index } = overview
-    const { vaults = [], alerts: ofVaults } = this.#components.vaults?.() ?? {}
+    const vaults = this.#components.vaults?.() ?? []
     const files = health &&
       index && {
         ...health,
@@ -173,38 +163,48 @@ export class ClusterWatch {
         usableBytes: usableBytes(disksOf(members()), index.policies.of(DEFAULT_POLICY)),
       }
     const nodes = this.nodes()
-    const isLeaderless = cluster.leaderlessMs > LEADERLESS_MS
-    const failure = cluster.failure && {
-      peerId: this.#peerId,
-      message: cluster.failure.message,
-      hint: cluster.failure.hint ?? '',
-    }
-    const [doubt] = cluster.timeWarnings?.() ?? []
-    const timeDoubt = doubt && { ...doubt, peerId: this.#peerId }
     const overflow = vaults.find(({ isOverflow }) => isOverflow)
-    const alerts = alertsOf({
-      overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
-      files,
-      nodes,
-      members: members().size,
-      nowMs: this.#components.clock.now(),
-      isLeaderless,
-      quorumLoss: isLeaderless ? cluster.quorumLoss?.() : undefined,
-      failure,
-      timeDoubt,
-      ofVaults,
-      ofDevices: deviceAlerts(this.#components.devices?.() ?? [], newestVersion(nodes)),
-      damagedBlocks: damagedBlocks(),
-    })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)
     const state = {
       files,
-      alerts,
+      problems: problems(),
       vaults,
       spares: this.#components.spares?.list() ?? [],
       fullInMs: overflow?.takesOverflow ? undefined : fullInMs(freeBytes),
     }
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
+  }
+
+  /**
+   * Returns the facts about the drive's files and machines. Call it regularly, because it also
+   * tracks whether repairs and offloading make progress.
+   */
+  facts(): Fact[] {
+    const { cluster, copies, members, vaults, isFull, clock } = this.#components
+    const [files, nodes] = [copies.health(), this.nodes()]
+    const overflow = vaults?.().find(({ isOverflow }) => isOverflow)
+    const facts = driveFacts({
+      files,
+      nodes,
+      members: members().size,
+      nowMs: clock.now(),
+      hasLeader: cluster.brief().leader !== undefined,
+      isFull: isFull(),
+      overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
+    })
+    if (this.#stalledMs(files?.leftBytes ?? 0) >= HOUR_MS) facts.push({ code: 'repair-stuck' })
+    if (cluster.isElecting) facts.push({ code: 'electing' })
+    if (files === undefined) facts.push({ code: 'state-loading' })
+    return facts
+  }
+
+  /** Returns for how long there have been bytes to copy without their number decreasing. */
+  #stalledMs(leftBytes: number): number {
+    const nowMs = this.#components.clock.monotonicMs()
+    const before = this.#repair
+    const hasProgressed = before.leftBytes === 0 || leftBytes < before.leftBytes
+    this.#repair = { leftBytes, progressMs: hasProgressed ? nowMs : before.progressMs }
+    return nowMs - this.#repair.progressMs
   }
 
   /**

@@ -12,6 +12,7 @@ import {
   type Table,
   untilMultipleOf,
 } from '../../base/index.js'
+import type { Fact } from '../../health/index.js'
 import type { History } from '../../metadata/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { ClusterWatch } from './cluster-watch.js'
@@ -56,8 +57,8 @@ export class Monitor implements Part {
   readonly serviceId = 'monitor'
   readonly moves = new Moves()
   readonly samples = new Samples()
-  /** Number of corrupt history blocks found by the last check. */
-  damagedBlocks = 0
+  /** Whether the last check of the history found corruption, even before a restart. */
+  #isCorrupt = false
   readonly #components: MonitorComponents
   readonly #sampler: PacedWorker
   readonly #verifier: PacedWorker
@@ -82,6 +83,7 @@ export class Monitor implements Part {
   async start(): Promise<void> {
     const saved = await this.#components.table.get(SAMPLES_KEY)
     if (saved !== undefined) this.samples.load(Buffer.from(saved).toString())
+    this.#isCorrupt = (await this.#numberAt(VERIFY_FROM_KEY)) < 0
     this.#sampler.start(SAMPLE_EVERY_MS)
     this.#verifier.start(VERIFY_FIRST_MS)
   }
@@ -97,6 +99,15 @@ export class Monitor implements Part {
    */
   readSamples(rangeMs: number): { stepMs: number; samples: ClusterSample[] } {
     return this.samples.read(rangeMs, this.#components.clock.now())
+  }
+
+  /** Reports whether the history is corrupt. */
+  facts(): Fact[] {
+    return this.#isCorrupt ? [{ code: 'history-corrupt' }] : []
+  }
+
+  async #numberAt(key: string): Promise<number> {
+    return Number(Buffer.from((await this.#components.table.get(key)) ?? '').toString())
   }
 
   async #sample(): Promise<number> {
@@ -125,30 +136,28 @@ export class Monitor implements Part {
 
   async #verify(options: AbortOptions): Promise<number> {
     const { history, table, clock } = this.#components
-    const numberAt = async (key: string) =>
-      Number(Buffer.from((await table.get(key)) ?? '').toString())
-    const dueMs = await numberAt(VERIFIED_KEY)
+    const dueMs = await this.#numberAt(VERIFIED_KEY)
     const leftMs = dueMs - clock.now()
     // More time than the maximum can only remain if the clock was running ahead.
     if (!(leftMs > 0 && leftMs <= VERIFY_REST_MS_MAX)) {
       const startedMs = clock.monotonicMs()
-      const saved = (await numberAt(VERIFY_FROM_KEY)) || 1
+      const saved = (await this.#numberAt(VERIFY_FROM_KEY)) || 1
       const from = Math.abs(saved)
       // Only long checks save a due time, so `dueMs` shows whether the checks are long.
       const days = dueMs > 0 ? VERIFY_REST_MS_MAX / VERIFY_EVERY_MS : 1
       // After corruption is found, everything is checked, even across restarts. Otherwise the alert
       // would disappear when the check moved on to another part.
-      const part = { from: this.damagedBlocks === 0 && saved > 0 ? from : undefined, days }
+      const part = { from: !this.#isCorrupt && saved > 0 ? from : undefined, days }
       for await (const event of history.verify({ ...options, ...part, share: VERIFY_SHARE })) {
         if (event.type !== 'summary') continue
         const { damaged, next = from } = event
-        this.damagedBlocks = damaged
+        this.#isCorrupt = damaged > 0
         const value = damaged === 0 ? next : -from
         if (value !== saved) await table.put(VERIFY_FROM_KEY, Buffer.from(`${value}`))
       }
       const workedMs = (clock.monotonicMs() - startedMs) * VERIFY_SHARE
       const restMs = Math.min(VERIFY_REST_MS_MAX, workedMs * VERIFY_REST_FACTOR)
-      if (workedMs > VERIFY_LONG_MS && this.damagedBlocks === 0)
+      if (workedMs > VERIFY_LONG_MS && !this.#isCorrupt)
         await table.put(VERIFIED_KEY, Buffer.from(`${clock.now() + restMs}`))
     }
     // Aligned with the other periodic work that wakes the disks.

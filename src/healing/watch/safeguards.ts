@@ -5,7 +5,7 @@
 
 import type { Spare } from '../copies/spares.js'
 import type { AlertChannel } from './alert-channels.js'
-import { SPARE_OFF_MS } from './alerts.js'
+import { SPARE_OFF_MS } from './drive-facts.js'
 import type { WatchedNode } from './watched-cluster.js'
 
 /** Status of one safeguard. The fields are described in `protos/dps/api/v1/monitor.proto`. */

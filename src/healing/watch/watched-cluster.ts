@@ -1,4 +1,6 @@
 /** The state of the cluster and its nodes, in the form that dashboards display. */
+
+import type { Problem } from '../../health/index.js'
 import type { NodeReport, SpaceUse, StoreTraffic } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import type { NodeOverview } from '../copies/machines.js'
@@ -12,8 +14,8 @@ export interface WatchedCluster {
   term: number
   /** Health and size of the files. Undefined until this node has loaded the cluster state. */
   files: WatchedFiles | undefined
-  /** Problems that need the user's attention, most urgent first. */
-  alerts: Alert[]
+  /** The unfiltered list of problems. */
+  problems: Problem[]
   /**
    * Estimated time until the nodes are full at the current growth rate. Undefined if there is no
    * estimate.
@@ -59,16 +61,6 @@ export interface WatchedVault {
   excludedPaths: string[]
   /** Traffic of all members in the current month (UTC). Absent for a folder vault. */
   traffic?: StoreTraffic
-}
-
-export interface Alert {
-  /** Identifier that stays the same for as long as the cause persists. */
-  id: string
-  level: 'warning' | 'critical'
-  message: string
-  hint: string
-  /** Peer id of the affected node, or an empty string if the alert is not about a single node. */
-  node: string
 }
 
 export interface WatchedFiles extends FilesHealth {

@@ -1,6 +1,7 @@
 /** Lets a new node join a cluster at startup, using the invitation token in its settings. */
 
 import { type DpsError, PacedWorker, type Part, type Table, WorkerPart } from '../../base/index.js'
+import type { Fact } from '../../health/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { decodeToken, type Token } from '../members/index.js'
 import type { Cluster } from './cluster.js'
@@ -61,15 +62,10 @@ export class AutomaticJoin extends WorkerPart implements Part {
     return this.#isPending
   }
 
-  /**
-   * Returns a status problem while the join is still pending, including the error of the last
-   * attempt.
-   */
-  problems(): { message: string; hint: string }[] {
+  /** Reports a join that is still pending, with the error of the last attempt. */
+  facts(): Fact[] {
     if (!this.#isPending) return []
-    const message = 'this node has not joined its cluster yet'
-    if (this.#failure === undefined) return [{ message, hint: '' }]
-    return [{ message: `${message}: ${this.#failure.message}`, hint: this.#failure.hint ?? '' }]
+    return [{ code: 'join-pending', subject: this.worker.serviceId, cause: this.#failure }]
   }
 
   /**

@@ -33,6 +33,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
+import type { Fact } from '../../health/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type {
@@ -52,7 +53,6 @@ import {
 import type { MemberKeys, SavedHistory } from '../history/index.js'
 import {
   type ClusterStatus,
-  type ClusterWarning,
   type DiskOfMachine,
   diskMembersOf,
   encodeToken,
@@ -83,13 +83,12 @@ import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
 import { planRevocation, type RevocationPlan } from './revocation-plan.js'
 import { revocationWorker } from './revocation-worker.js'
 import {
-  clockWarnings,
+  clockFacts,
   clusterStatus,
   LEADERLESS_MS,
+  replicaFacts,
   replicaFailureOf,
   roleOf,
-  timeWarnings,
-  warningsOf,
 } from './status.js'
 import { ClusterUpkeep } from './upkeep.js'
 
@@ -352,27 +351,12 @@ export class Cluster implements Part {
     return replicaFailureOf(this.#membership)
   }
 
-  /** Returns the problems that this node can detect without contacting other members. */
-  problems(): ClusterWarning[] {
-    return this.#warnings().filter(({ problem }) => problem)
-  }
-
-  /** Returns warnings that explain why the cluster time may be wrong. */
-  timeWarnings(): ClusterWarning[] {
-    return timeWarnings(this.#membership, this.#components.timeDoubt?.())
-  }
-
-  /** Returns the details needed to explain a loss of quorum to the user. */
-  quorumLoss(): QuorumLoss | undefined {
-    return this.#components.quorumLoss?.()
-  }
-
-  #warnings(): ClusterWarning[] {
-    const deviations = this.#components.clockDeviations?.() ?? []
+  /** Returns the facts about the replica and the clocks, without contacting other members. */
+  facts(): Fact[] {
+    const { quorumLoss, clockDeviations, timeDoubt } = this.#components
     return [
-      ...warningsOf(this.#membership, this.quorumLoss()),
-      ...clockWarnings(this.#membership, deviations),
-      ...this.timeWarnings(),
+      ...replicaFacts(this.#membership, quorumLoss),
+      ...clockFacts(this.#membership, clockDeviations?.() ?? [], timeDoubt?.()),
     ]
   }
 
@@ -393,7 +377,6 @@ export class Cluster implements Part {
       mode: this.#init.mode,
       own,
       client: this.#client,
-      warnings: this.#warnings(),
     }
     return clusterStatus(input, options)
   }

@@ -1,11 +1,12 @@
 /**
- * Exchanges disk space reports between members. Every member sends its report to the leader every
+ * Exchanges reports about disk space and problems. Every member sends its own to the leader every
  * few seconds and receives the reports of all other members in the response. This lets each member
  * compute how many node failures the cluster can tolerate, and lets a new leader choose holders
  * immediately. The reports are not part of the replicated state.
  *
  * While there is no leader, members report to all voters, and the age of a report shows which
- * members are still reachable.
+ * members are still reachable. A disk member also reports to its host, so that a machine knows its
+ * own problems regardless of the leader.
  */
 
 import {
@@ -16,6 +17,7 @@ import {
   type Part,
   withoutPauses,
 } from '../../base/index.js'
+import { UPDATE_MS } from '../../health/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
@@ -81,7 +83,18 @@ function nearlyFullBytes({ capacityBytes }: OwnReport): number {
  */
 function isCalm(report: OwnReport): boolean {
   const { clientInRate = 0, clientOutRate = 0, peerRate = 0 } = report.machine ?? {}
+  if (report.health?.problems.some(({ severity }) => severity === 'critical')) return false
   return report.complete && !isNearlyFull(report) && clientInRate + clientOutRate + peerRate === 0
+}
+
+/**
+ * Prepares a report for a member of version 0.3.0, which sends an alert as soon as it sees a newer
+ * version. It learns the version only after the time that an update may take.
+ */
+function forOlderMember(report: NodeReport): NodeReport {
+  const { health, machine } = report
+  if (health === undefined || machine === undefined || machine.uptimeMs >= UPDATE_MS) return report
+  return { ...report, machine: { ...machine, version: '' } }
 }
 
 /**
@@ -137,6 +150,8 @@ export class NodeReports implements Part {
   })
   /** Hook that reports this node's progress in restoring its files after a cluster rebuild. */
   restoring = (): Restoring => ({})
+  /** Hook that returns this node's problems from memory, even while its disks hang. */
+  health = (): NodeReport['health'] => undefined
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -218,7 +233,10 @@ export class NodeReports implements Part {
     this.#learn({ ...own, peerId: peer, ageMs: 0 })
     // Check again for lost files, because they may have been uploaded again in the meantime.
     if (this.#own?.lost !== undefined) await this.renewOwn()
-    return { payload: encodeReports(this.#all()) }
+    const self = this.#latest.get(this.#peerId)
+    if (self !== undefined) self.report = { ...self.report, health: this.health() }
+    const all = this.#all()
+    return { payload: encodeReports(own.health === undefined ? all.map(forOlderMember) : all) }
   }
 
   /**
@@ -233,18 +251,27 @@ export class NodeReports implements Part {
    * Fetches fresh reports from the members that have reported lost files. If a member doesn't
    * respond, its old report is kept.
    */
-  async recheckLosses({ signal = new AbortController().signal }: AbortOptions = {}): Promise<void> {
-    const losers = this.#all().filter(({ lost = [] }) => lost.length > 0)
-    const report = losers.length > 0 ? await this.renewOwn() : undefined
+  async recheckLosses(options: AbortOptions = {}): Promise<void> {
+    const losers = this.#all().flatMap(({ peerId, lost = [] }) => (lost.length > 0 ? peerId : []))
+    if (losers.length > 0) await this.renewOwn()
+    await this.pull(losers, options)
+  }
+
+  /** Exchanges reports directly with the given members. Those that don't respond are skipped. */
+  async pull(
+    peerIds: readonly string[],
+    { signal = new AbortController().signal }: AbortOptions = {},
+  ): Promise<void> {
+    const report = this.of(this.#peerId)
     if (report === undefined) return
     const { id } = this.#components.cluster.brief()
-    await Promise.allSettled(losers.map(({ peerId }) => this.#exchange(peerId, id, report, signal)))
+    await Promise.allSettled(peerIds.map((peerId) => this.#exchange(peerId, id, report, signal)))
   }
 
   /** Regenerates this node's own report without sending it. */
   async renewOwn(): Promise<NodeReport | undefined> {
     const own = await this.#ownReport()
-    const report = own && { ...own, peerId: this.#peerId, ageMs: 0 }
+    const report = own && { ...own, health: this.health(), peerId: this.#peerId, ageMs: 0 }
     if (report !== undefined) this.#learn(report)
     return report
   }
@@ -255,12 +282,14 @@ export class NodeReports implements Part {
     const { id, leader } = cluster.brief()
     if (report === undefined || leader === undefined) this.noteChange()
     if (report === undefined) return RETRY_MS
+    const host = members.records.find(({ peerId }) => peerId === this.#peerId)?.machine
+    const hosts = host === undefined || host === leader ? [] : [host]
     if (leader !== undefined) {
-      await this.#exchange(leader, id, report, signal)
+      await Promise.all([this.#exchange(leader, id, report, signal), this.pull(hosts, { signal })])
       return REPORT_EVERY_MS
     }
     const voters = members.configuration.voters.map(peerOf)
-    await Promise.allSettled(voters.map((voter) => this.#exchange(voter, id, report, signal)))
+    await this.pull([...new Set([...voters, ...hosts])], { signal })
     return RETRY_MS
   }
 
@@ -316,19 +345,25 @@ export class NodeReports implements Part {
   async #exchange(to: string, clusterId: string, report: NodeReport, signal: AbortSignal) {
     const { network } = this.#components
     if (to === this.#peerId || network === undefined) return
-    const payload = encodeReportRequest(clusterId, report)
+    const isOlder = this.#latest.has(to) && this.of(to)?.health === undefined
+    const payload = encodeReportRequest(clusterId, isOlder ? forOlderMember(report) : report)
     const options = { signal, timeoutMs: TIMEOUT_MS }
     const answer = await network.call(to, CLUSTER_METHOD.report, payload, options)
-    for (const each of decodeReports(answer)) if (each.peerId !== this.#peerId) this.#learn(each)
+    for (const each of decodeReports(answer))
+      if (each.peerId !== this.#peerId) this.#learn(each, { isDirect: each.peerId === to })
   }
 
-  #learn(report: NodeReport): void {
+  #learn(report: NodeReport, { isDirect = true } = {}): void {
     for (const peerId of this.#latest.keys())
       if (!this.#isKnown(peerId)) this.#latest.delete(peerId)
     const atMs = this.#components.clock.monotonicMs() - report.ageMs
     if (report.complete && atMs >= this.#startedMs) this.#complete.add(report.peerId)
     const known = this.#latest.get(report.peerId)
-    if (known !== undefined && known.atMs > atMs) return
+    if (known !== undefined && !isDirect) {
+      // A leader of version 0.3.0 drops the problems from the reports that it passes on.
+      const isStripped = known.report.health !== undefined && report.health === undefined
+      if (known.atMs + (isStripped ? CURRENT_MS : 0) > atMs) return
+    }
     if (report.ageMs < CURRENT_MS && !isCalm(report)) this.noteChange()
     if (this.#isKnown(report.peerId)) this.#latest.set(report.peerId, { report, atMs })
   }

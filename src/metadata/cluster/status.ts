@@ -1,6 +1,5 @@
 /**
- * Builds the result of `cluster status`, and the warnings about the cluster that status reports
- * show.
+ * Builds the result of `cluster status`, and reports facts about the replica and the clocks.
  *
  * The status has to work when the cluster doesn't, so it never needs a quorum. It starts from the
  * local replica, probes all other members in parallel with a short timeout, and tolerates any probe
@@ -8,14 +7,10 @@
  * leader may not know yet that it was replaced. Member states normally come from the node records,
  * which the leader maintains. When there is no leader to update them, a member that doesn't respond
  * is shown as offline.
- *
- * Warnings come in two groups. Those from `warningsOf`, `clockWarnings` and `timeWarnings` use only
- * local knowledge, so they are cheap enough for health checks. The others depend on the probes and
- * appear only in `clusterStatus`. A warning has `problem` set only if it makes this node unhealthy,
- * so another member's fault, or a mere risk, doesn't mark this node as unhealthy.
  */
 
 import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
+import type { Fact } from '../../health/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
 import {
@@ -29,8 +24,8 @@ import { readFeatureLevel } from '../machine/index.js'
 import {
   type ClusterMember,
   type ClusterStatus,
-  type ClusterWarning,
   type MemberRole,
+  memberTitle,
   type Probe,
   runsOnOneMachine,
 } from '../members/index.js'
@@ -70,16 +65,14 @@ export interface StatusInput {
   own: Probe | undefined
   /** Client for probing other members, or undefined if this node has no network. */
   client: MemberClient | undefined
-  /** The warnings that this node can determine without contacting other members. */
-  warnings: readonly ClusterWarning[]
 }
 
 /**
- * Probes the other members and returns the cluster's leader, members and warnings. Succeeds even if
+ * Probes the other members and returns the cluster's leader, members and facts. Succeeds even if
  * some members don't respond.
  */
 export async function clusterStatus(
-  { membership, peerId, mode, own, client, warnings: known }: StatusInput,
+  { membership, peerId, mode, own, client }: StatusInput,
   options: AbortOptions = {},
 ): Promise<ClusterStatus> {
   const { current, members } = membership
@@ -110,16 +103,12 @@ export async function clusterStatus(
   const isAway = (nodeId: NodeId) =>
     (leaderId === undefined || client === undefined) && !probes.has(peerOf(nodeId))
   const shown = shownMembers({ membership, probes, led, isAway })
-  const warnings = [
-    ...known,
-    ...(leaderId === undefined ? [] : separateOnes(shown, probes, strangers)),
+  const facts = [
+    ...(leaderId === undefined ? [] : separateOnes(membership, shown, probes, strangers)),
     ...(own?.diverged ? [] : silentOnes(shown)),
     ...(client === undefined ? [] : olderOnes(membership, shown, probes)),
   ]
-  if (client === undefined && shown.length > 1) {
-    const message = 'the node is not running, so this is its last known state'
-    warnings.unshift({ message, hint: 'start it with: dps-node', problem: false })
-  }
+  if (client === undefined && shown.length > 1) facts.push({ code: 'node-stopped' })
   return {
     clusterId,
     mode,
@@ -131,7 +120,7 @@ export async function clusterStatus(
     commitIndex: Math.max(own?.commitIndex ?? 0, led?.commitIndex ?? 0),
     appliedIndex: own?.appliedIndex ?? 0,
     members: shown,
-    warnings,
+    facts,
   }
 }
 
@@ -239,129 +228,42 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
   )
 }
 
-/**
- * Returns the warnings that this node can determine without contacting other members. It is cheap
- * to call.
- */
-export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): ClusterWarning[] {
-  const { current, members } = membership
-  if (current.removed) {
-    return [
-      {
-        message: `this node was removed from cluster ${current.clusterId}`,
-        hint: 'rejoin with an invitation, or continue as a single node: dps-node cluster leave',
-        problem: true,
-      },
-    ]
-  }
-  const status = membership.status()
-  if (current.supersededAt !== undefined) {
-    const message =
-      'another machine has taken over the drive. This node keeps its files, but is now read-only and no longer runs backups'
-    return [{ message, hint: SUPERSEDED_HINT, problem: true }]
-  }
-  if (current.diverged || status?.diverged) {
-    return [
-      {
-        message:
-          'this node has stopped participating in the cluster: it has changes that the majority has lost, probably because other members were restored from backups',
-        hint: DIVERGED_HINT,
-        problem: true,
-      },
-    ]
-  }
-  const warnings: ClusterWarning[] = []
-  if (status === undefined && membership.failure === undefined) return warnings
-  const failure = replicaFailureOf(membership)
-  if (failure !== undefined)
-    warnings.push({ message: failure.message, hint: failure.hint ?? '', problem: true })
-  const awaitsRecovery = status?.healing === true && members.others().length === 0
-  if (status?.healing && !awaitsRecovery) {
-    const cause =
-      status.setBacks > 0
-        ? 'this node was rolled back to an earlier state'
-        : "this node's log was damaged or rolled back"
-    warnings.push({
-      message: `${cause}; it will not vote until it has caught up`,
-      hint: '',
-      problem: true,
-    })
-  }
-  if (status?.conflictWith !== undefined) {
-    warnings.push({
-      message: `this node and ${nameOf(membership, status.conflictWith)} have conflicting histories, and there is no majority to decide between them`,
-      hint: 'start all members; if that does not help, read docs/how-to/recovery.md',
-      problem: true,
-    })
-  }
-  for (const nodeId of membership.replica?.clones ?? []) {
-    const name = nodeId === current.nodeId ? 'this node' : nameOf(membership, nodeId)
-    warnings.push({
-      message: `the data directory of ${name} was cloned: two running nodes have the same identity`,
-      hint: 'stop the copy. To add a node, start it with an empty data directory and invite it: dps-node cluster invite',
-      problem: true,
-    })
-  }
-  const { divergence, refusal, checkpointProblem } = membership.replica ?? {}
-  if (divergence !== undefined) {
-    const message = `the metadata on this node is damaged: ${divergence}`
-    warnings.push({ message, hint: '', problem: true })
-  }
-  if (checkpointProblem !== undefined) {
-    const { message, hint = '' } = checkpointProblem
-    warnings.push({ message, hint, problem: true })
-  }
-  if (refusal !== undefined) {
-    warnings.push({
-      message: `this node can't catch up: ${refusal}`,
-      hint: 'if members were restored from backups, read docs/how-to/recovery.md; to compare their histories, run on each member: dps-node history ls',
-      problem: true,
-    })
-  }
-  const { voters } = members.configuration
-  if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed' && !awaitsRecovery) {
-    const headline =
-      'too few machines are online, so the drive is read-only and files may be out of date'
-    warnings.push({ ...explainNoQuorum(headline, loss), problem: true })
-  }
-  if (voters.length === 2 && !runsOnOneMachine(members.records)) {
-    warnings.push({
-      message: 'there are only 2 voting nodes: if one of them fails, the cluster becomes read-only',
-      hint:
-        members.configuration.learners.length > 0
-          ? 'make a third node a voter: dps-node cluster promote PEER'
-          : 'invite a third node: dps-node cluster invite',
-      problem: false,
-    })
-  }
-  if (current.pendingImport !== undefined) {
-    warnings.push({
-      message: `this node's files are still being imported to ${current.pendingImport.under}`,
-      hint: '',
-      problem: false,
-    })
-  }
-  return warnings
-}
-
-/**
- * Returns a warning for each voter whose clock is wrong. The warning is marked as a problem only if
- * the wrong clock is this node's.
- */
-export function clockWarnings(
+/** Yields the facts about this node's replica and its quorum, from memory. */
+export function* replicaFacts(
   membership: ClusterMembership,
-  deviations: readonly ClockDeviation[],
-): ClusterWarning[] {
-  return deviations.map(({ nodeId, aheadMs }) => {
-    const isOwn = nodeId === membership.current.nodeId
-    const name = nameOf(membership, nodeId)
-    const where = aheadMs > 0 ? 'ahead of' : 'behind'
-    return {
-      message: `the clock of ${isOwn ? 'this node' : name} is ${roughly(Math.abs(aheadMs))} ${where} the other nodes`,
-      hint: `correct ${isOwn ? "this machine's clock" : 'it'}, for example with: timedatectl set-ntp true`,
-      problem: isOwn,
-    }
-  })
+  quorumLoss?: () => QuorumLoss,
+): Generator<Fact> {
+  const { current, members, replica } = membership
+  const status = membership.status()
+  if (current.removed) return yield { code: 'removed', clusterId: current.clusterId }
+  if (current.supersededAt !== undefined)
+    return yield { code: 'taken-over', rejoinHint: SUPERSEDED_HINT }
+  if (current.diverged || status?.diverged)
+    return yield { code: 'diverged', rejoinHint: DIVERGED_HINT }
+  if (status === undefined && membership.failure === undefined) return
+  const failure = replicaFailureOf(membership)
+  if (failure !== undefined) yield { code: 'replica-stopped', cause: failure }
+  const awaitsRecovery = status?.healing === true && members.others().length === 0
+  if (status?.healing && !awaitsRecovery)
+    yield { code: 'catching-up', wasRolledBack: status.setBacks > 0 }
+  if (status?.conflictWith !== undefined)
+    yield { code: 'histories-conflict', name: nameOf(membership, peerOf(status.conflictWith)) }
+  for (const subject of replica?.clones.map(peerOf) ?? [])
+    yield { code: 'cloned', subject, name: nameOf(membership, subject) }
+  const { divergence, refusal, checkpointProblem } = replica ?? {}
+  if (divergence !== undefined) yield { code: 'metadata-corrupt', detail: divergence }
+  if (checkpointProblem !== undefined)
+    yield { code: 'checkpoint-missing', subject: 'checkpoint', cause: checkpointProblem }
+  if (refusal !== undefined) yield { code: 'catch-up-refused', detail: refusal }
+  if (membership.leaderlessMs > LEADERLESS_MS && failure === undefined) {
+    const headline = 'The drive is read-only: too few machines are online'
+    yield { code: 'no-leader', cause: explainNoQuorum(headline, quorumLoss?.()) }
+  }
+  const { voters, learners } = members.configuration
+  if (voters.length === 2 && !runsOnOneMachine(members.records))
+    yield { code: 'two-voters', hasLearners: learners.length > 0 }
+  if (current.pendingImport !== undefined)
+    yield { code: 'import-pending', folder: current.pendingImport.under }
 }
 
 /**
@@ -370,114 +272,78 @@ export function clockWarnings(
  */
 const OFF_MS_USUAL = 3 * DAY_MS
 
-/** Returns warnings that explain why the cluster time may be wrong and how this node handles it. */
-export function timeWarnings(
+/** Yields a fact for each voter whose clock is wrong, and for a doubt about the cluster time. */
+export function* clockFacts(
   membership: ClusterMembership,
+  deviations: readonly ClockDeviation[],
   doubt: TimeDoubt | undefined,
-): ClusterWarning[] {
-  if (doubt === undefined) return []
-  const correct = 'correct it, for example with: timedatectl set-ntp true'
-  if (doubt.kind === 'impossible') {
-    const day = new Date(doubt.clockMs).toISOString().slice(0, 10)
-    return [{ message: `the clock is not set: it shows ${day}`, hint: correct, problem: true }]
+): Generator<Fact> {
+  for (const { nodeId, aheadMs } of deviations) {
+    const member = peerOf(nodeId)
+    yield { code: 'clock-wrong', member, name: nameOf(membership, member), aheadMs }
   }
-  const [size, left] = [roughly(doubt.sizeMs), roughly(doubt.leftMs)]
-  if (doubt.kind === 'behind') {
-    const message = `the clock went back by ${size}; the cluster will ignore the change for another ${left}`
-    const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
-    return [{ message, hint, problem: true }]
-  }
+  if (doubt === undefined) return
+  if (doubt.kind === 'impossible') return yield { code: 'clock-unset', ...doubt }
+  if (doubt.kind === 'behind') return yield { code: 'clock-went-back', ...doubt }
   // Only the leader deletes anything, and a member that returns to a running cluster has not seen
   // the time jump.
   const isLeader = membership.status()?.role === 'leader'
-  if (doubt.isAtStart && (doubt.sizeMs < OFF_MS_USUAL || !isLeader)) return []
-  const what = doubt.isAtStart
-    ? `this node was off for ${size}, or the clock jumped ahead`
-    : `the clock jumped ahead by ${size}`
-  const message = `${what}; for the next ${left}, this will not cause anything to be deleted`
-  const hint = `if the clock is right, there is nothing to do. Otherwise ${correct}`
-  return [{ message, hint, problem: false }]
+  if (doubt.isAtStart && (doubt.sizeMs < OFF_MS_USUAL || !isLeader)) return
+  yield { code: isLeader ? 'clock-jumped' : 'clock-jumped-locally', ...doubt }
 }
 
-function roughly(ms: number): string {
-  const minutes = Math.round(ms / 60_000)
-  if (minutes < 2) return '1 minute'
-  if (minutes < 120) return `${minutes} minutes`
-  return minutes < 2_880
-    ? `${Math.round(minutes / 60)} hours`
-    : `${Math.round(minutes / 1440)} days`
+/** Returns the name of a member's machine. All users see it, so it omits the path of a disk. */
+function nameOf({ members: { records } }: ClusterMembership, peerId: string): string {
+  return memberTitle(records, records.find((each) => each.peerId === peerId)?.machine ?? peerId)
 }
 
-function nameOf(membership: ClusterMembership, nodeId: NodeId): string {
-  return membership.members.recordOf(nodeId)?.name || peerOf(nodeId)
-}
-
-/**
- * Returns warnings for members that are running but not participating, because their history has
- * diverged.
- */
+/** Reports the members that are running but not participating, because their history diverged. */
 function separateOnes(
+  membership: ClusterMembership,
   members: readonly ClusterMember[],
   probes: ReadonlyMap<string, Probe>,
   strangers: readonly string[],
-): ClusterWarning[] {
-  return members.flatMap(({ name, peerId, state }) => {
-    const who = name || peerId
-    if (probes.get(peerId)?.diverged) {
-      const message = `${who} has stopped participating: it has changes that this cluster has lost`
-      return [{ message, hint: `for instructions, run on ${who}: dps-node status`, problem: false }]
-    }
+): Fact[] {
+  return members.flatMap(({ peerId, state }): Fact[] => {
+    const about = { member: peerId, name: nameOf(membership, peerId) }
+    if (probes.get(peerId)?.diverged) return [{ code: 'member-diverged', ...about }]
     // A member that is merely behind learns about the others from the leader, and is online in the
     // meantime.
     if (!strangers.includes(peerId) || state === 'online' || state === 'joining') return []
-    const message = `${who} is running, but does not know this node: it may have been restored from a backup made before this node joined`
-    return [{ message, hint: 'read docs/how-to/recovery.md', problem: false }]
+    return [{ code: 'member-rolled-back', ...about }]
   })
 }
 
 /**
- * Returns warnings for members that block new features because they run an older version.
+ * Reports the members that block new features because they run an older version.
  * Unreachable members are included, because their version is unknown.
  */
 function olderOnes(
-  { replica }: ClusterMembership,
+  membership: ClusterMembership,
   members: readonly ClusterMember[],
   probes: ReadonlyMap<string, Probe>,
-): ClusterWarning[] {
+): Fact[] {
+  const { replica } = membership
   const newest = Math.max(...[...probes.values()].map(({ level }) => level))
   const least = replica === undefined ? newest : readFeatureLevel(replica.machine)
   return members
     .filter(({ peerId }) => (probes.get(peerId)?.level ?? least) < newest)
-    .map(({ name, peerId }) => {
-      const what = probes.has(peerId) ? 'runs' : 'is not responding and may run'
-      return {
-        message: `${name || peerId} ${what} an older version of dps-node; new features are unavailable until it is updated`,
-        hint: `update dps-node on ${name || peerId}`,
-        problem: false,
-      }
-    })
+    .map(({ peerId }) => ({
+      code: 'features-blocked',
+      member: peerId,
+      name: nameOf(membership, peerId),
+      isResponding: probes.has(peerId),
+    }))
 }
 
-function silentOnes(members: readonly ClusterMember[]): ClusterWarning[] {
+function silentOnes(members: readonly ClusterMember[]): Fact[] {
   const voters = members.filter(({ role }) => role === 'voter')
   const up = new Set(voters.filter(({ state }) => state === 'online').map(({ nodeId }) => nodeId))
   const down = voters.filter(({ nodeId }) => !up.has(nodeId))
   if (down.length === 0 || voters.length === 1) return []
   const ids = voters.map(({ nodeId }) => nodeId)
-  const who = `${down.length} of ${voters.length} voting nodes ${down.length === 1 ? 'is' : 'are'} offline`
-  if (!hasMajority(ids, up)) {
-    const message = `${who}: without a majority, the cluster is read-only`
-    return [{ message, hint: '', problem: false }]
-  }
-  // Warn only if one more failure would leave no majority.
-  const [first] = up
-  const spare = new Set([...up].filter((nodeId) => nodeId !== first))
-  if (hasMajority(ids, spare)) return []
-  return [
-    {
-      message: `${who}: if another one fails, the cluster becomes read-only`,
-      hint: 'restart the offline nodes; remove a node only if it is permanently lost: dps-node node remove NAME',
-      problem: false,
-    },
-  ]
+  // Report only if one more failure would leave no majority.
+  if (hasMajority(ids, new Set([...up].slice(1)))) return []
+  const counts = { offline: down.length, voters: voters.length }
+  return [{ code: 'voters-offline', ...counts, hasMajority: hasMajority(ids, up) }]
 }

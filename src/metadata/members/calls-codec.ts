@@ -19,6 +19,7 @@
 import { createHash } from 'node:crypto'
 import { base58btc } from 'multiformats/bases/base58'
 import { DpsError, wireBytes } from '../../base/index.js'
+import { type DescribedProblem, NEVER } from '../../health/index.js'
 import type { NodeId } from '../../raft/index.js'
 import {
   DrillRequest,
@@ -429,6 +430,15 @@ export interface NodeReport {
   lacksRoomToRestore?: boolean | undefined
   /** True if the member may have files from before a rebuild that it has not restored yet. */
   isRestoring?: boolean | undefined
+  /** Undefined if the member, or the leader that passed the report on, runs version 0.3.0. */
+  health?: HealthReport | undefined
+}
+
+/** The fields are described in `protos/dps/cluster/v1/cluster.proto`. */
+interface HealthReport {
+  problems: DescribedProblem[]
+  omitted: number
+  claims: number[]
 }
 
 export interface MachineReport {
@@ -507,18 +517,59 @@ export const REPORTED_DISKS_MAX = 8
 export const REPORTED_LINKS_MAX = 32
 export const REPORTED_PATH_CHARS_MAX = 100
 export const REPORTED_LOST_MAX = 16
+const REPORTED_PROBLEMS_MAX = 8
+const REPORTED_TEXT_CHARS_MAX = 1_000
+const REPORTED_CLAIMS_MAX = 256
+/** The reports are sent in the header of a response, which is limited to 64 KiB. */
+const REPORTS_BYTES_MAX = 60 * 1024
 const REPORT_LIMITS = {
+  health: { problems: REPORTED_PROBLEMS_MAX, claims: REPORTED_CLAIMS_MAX },
   lost: REPORTED_LOST_MAX,
   machine: { disks: REPORTED_DISKS_MAX, links: REPORTED_LINKS_MAX },
 }
 
-function reportToWire({ lost = [], ...report }: NodeReport) {
-  return { ...report, lost: lost.slice(0, REPORTED_LOST_MAX).map(wireBytes) }
+function reportToWire({ lost = [], health, ...report }: NodeReport, problemsMax: number) {
+  return {
+    ...report,
+    lost: lost.slice(0, REPORTED_LOST_MAX).map(wireBytes),
+    ...(health && { health: healthToWire(health, problemsMax) }),
+  }
+}
+
+function healthToWire({ problems, omitted, claims }: HealthReport, problemsMax: number) {
+  return {
+    problems: problems.slice(0, problemsMax).map(({ delayMs, message, hint, ...problem }) => ({
+      ...problem,
+      ...(delayMs !== NEVER && { delayMs }),
+      message: message.slice(0, REPORTED_TEXT_CHARS_MAX),
+      // A truncated command could do something else.
+      hint: hint.length > REPORTED_TEXT_CHARS_MAX ? 'see: dps-node status' : hint,
+    })),
+    omitted: omitted + Math.max(0, problems.length - problemsMax),
+    claims: claims.slice(0, REPORTED_CLAIMS_MAX),
+  }
+}
+
+function reportFromWire({ health, ...report }: ReportReply['nodes'][number]): NodeReport {
+  const problems = health?.problems.map((each) => ({ ...each, delayMs: each.delayMs ?? NEVER }))
+  return {
+    ...report,
+    peerId: idFrom(report.peerId),
+    ...(health && problems && { health: { ...health, problems } }),
+  }
+}
+
+/** Encodes reports with as many problems of each member as fit in a message. */
+function encodeFitting(encode: (problemsMax: number) => Uint8Array): Uint8Array {
+  for (let problemsMax = REPORTED_PROBLEMS_MAX; ; problemsMax >>= 1) {
+    const bytes = encode(problemsMax)
+    if (bytes.length <= REPORTS_BYTES_MAX || problemsMax === 0) return bytes
+  }
 }
 
 /** Encodes the request in which a member sends its own disk space report. */
 export function encodeReportRequest(clusterId: string, own: NodeReport): Uint8Array {
-  return ReportRequest.encode({ clusterId, own: reportToWire(own) })
+  return encodeFitting((max) => ReportRequest.encode({ clusterId, own: reportToWire(own, max) }))
 }
 
 /**
@@ -530,13 +581,17 @@ export function decodeReportRequest(bytes: Uint8Array): { clusterId: string; own
   return read('report', () => {
     const { clusterId, own } = ReportRequest.decode(bytes, { limits: { own: REPORT_LIMITS } })
     if (own === undefined) throw bad('the request is empty')
-    return { clusterId: idFrom(clusterId), own: { ...own, peerId: idFrom(own.peerId) } }
+    return { clusterId: idFrom(clusterId), own: reportFromWire(own) }
   })
 }
 
 /** Encodes the response to a report request. It contains the reports of up to 1,024 members. */
 export function encodeReports(nodes: readonly NodeReport[]): Uint8Array {
-  return ReportReply.encode({ nodes: nodes.slice(0, MEMBERS_MAX).map(reportToWire) })
+  return encodeFitting((max) =>
+    ReportReply.encode({
+      nodes: nodes.slice(0, MEMBERS_MAX).map((each) => reportToWire(each, max)),
+    }),
+  )
 }
 
 /**
@@ -548,7 +603,7 @@ export function decodeReports(bytes: Uint8Array): NodeReport[] {
   return read('reports', () =>
     ReportReply.decode(bytes, {
       limits: { nodes: MEMBERS_MAX, nodes$: REPORT_LIMITS },
-    }).nodes.map((node) => ({ ...node, peerId: idFrom(node.peerId) })),
+    }).nodes.map(reportFromWire),
   )
 }
 

@@ -1,5 +1,6 @@
 /** Types for the cluster's replicated records and for the results of its user-facing operations. */
 
+import type { Fact } from '../../health/index.js'
 import type { NodeId } from '../../raft/index.js'
 import type { NodeKind, NodeState, WantedRole } from '../../wire/state/types.js'
 
@@ -72,18 +73,8 @@ export interface ClusterStatus {
   commitIndex: number
   appliedIndex: number
   members: readonly ClusterMember[]
-  /**
-   * Problems and risks that the user should know about, such as a lost quorum or an unfinished
-   * import.
-   */
-  warnings: readonly ClusterWarning[]
-}
-
-export interface ClusterWarning {
-  message: string
-  hint: string
-  /** True if the warning means that this node is unhealthy. */
-  problem: boolean
+  /** What the probes have shown about the other members, for the list of problems. */
+  facts: readonly Fact[]
 }
 
 export interface Invitation {

@@ -1,6 +1,7 @@
 /** Connects a node to the peers that mDNS finds, and remembers their addresses for later dials. */
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { LRUCache } from 'lru-cache'
+import type { Fact } from '../../health/index.js'
 import type { BackgroundWork } from './background.js'
 import type { HostInit } from './init.js'
 import type { InterfaceAddress } from './interfaces.js'
@@ -89,13 +90,10 @@ export class Neighbours {
     return `mDNS on ${this.#discovery.describe()}: ${count} responded${error ? ` (${error})` : ''}`
   }
 
-  /** Returns a health warning if mDNS fails on every interface. */
-  problems(): { message: string; hint: string }[] {
+  /** Reports whether mDNS fails on every interface. */
+  facts(): Fact[] {
     if (!this.#discovery.isBroken) return []
-    const message = `this node cannot search the local network for peers: ${this.#discovery.describe()}`
-    const hint =
-      'allow UDP port 5353 and restart the node, or turn off local discovery: dps-node config set network.mdns false'
-    return [{ message, hint }]
+    return [{ code: 'discovery-failed', detail: this.#discovery.describe() }]
   }
 
   #found(peerId: string, addrs: readonly string[]): void {

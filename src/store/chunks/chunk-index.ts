@@ -567,9 +567,9 @@ export class ChunkIndex {
     }
   }
 
-  /** Whether any chunk is in quarantine. */
-  get hasQuarantined(): boolean {
-    return this.#quarantine.size > 0
+  /** Number of quarantined chunks. */
+  get quarantinedCount(): number {
+    return this.#quarantine.size
   }
 
   /**

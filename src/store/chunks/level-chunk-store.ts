@@ -261,12 +261,9 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.losses
   }
 
-  /**
-   * Whether any chunk is in quarantine, and would therefore be listed by {@link damaged}. Needs no
-   * I/O.
-   */
-  get hasQuarantined(): boolean {
-    return this.#databases.index.hasQuarantined
+  /** Number of chunks that {@link damaged} would list. Reading it does no I/O. */
+  get quarantinedCount(): number {
+    return this.#databases.index.quarantinedCount
   }
 
   /**
@@ -538,9 +535,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     const key = this.#deleting.size > 0 ? digestKey(digest) : undefined
     if (key !== undefined && this.#deleting.has(key) && !this.#recent.has(key)) return undefined
     // Check the quarantine first, because a repair may release the chunk from it during the lookup.
-    const quarantined = this.hasQuarantined
-      ? this.#databases.index.findQuarantined(digest)
-      : undefined
+    const quarantined =
+      this.quarantinedCount > 0 ? this.#databases.index.findQuarantined(digest) : undefined
     const [at] = this.#locateNow([digest]) ?? (await this.#lookUp([digest]))
     if (at === undefined) return this.#retryQuarantined(digest, quarantined)
     const bytes = this.#reads.readNow(digest, at)

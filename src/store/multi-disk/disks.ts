@@ -39,6 +39,7 @@ import {
   withDeadline,
 } from '../../base/index.js'
 import { cidOf, formatCid } from '../../content/index.js'
+import type { Fact } from '../../health/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
 import type { ChunkInfo, Damage } from '../chunks/chunk-store.js'
@@ -270,27 +271,35 @@ export class Disks implements Part {
     )
   }
 
-  /** Returns an error for each disk that is currently unusable. */
-  problems(): DpsError[] {
-    const found = this.#disks.flatMap(({ opened, problem, stalls }) => {
-      return stalls.problem() ?? opened?.store.problem() ?? problem ?? []
-    })
+  /** True if every disk can be read. A disk that is merely full can. */
+  get areReadable(): boolean {
+    return this.facts().every(({ code }) => code !== 'disk-missing' && code !== 'disk-failing')
+  }
+
+  /** Reports unusable disks, corrupt volumes and limitations of the file systems. */
+  facts(): Fact[] {
+    const facts = this.#disks.flatMap((disk) => [...this.#factsOf(disk)])
     // The data directory is usually on one of the disks, so avoid reporting the same hang twice.
     const isNamed = this.#disks.some(
       ({ listed, stalls }) => isInDataDir(listed) && stalls.problem(),
     )
-    const ofRoot = isNamed ? undefined : this.#rootStalls.problem()
-    return ofRoot === undefined ? found : [ofRoot, ...found]
+    const cause = isNamed ? undefined : this.#rootStalls.problem()
+    if (cause === undefined) return facts
+    return [{ code: 'disk-failing', disk: this.#init.paths.root, cause }, ...facts]
   }
 
-  /**
-   * Returns warnings about file system limitations of the open disks, such as missing permissions
-   * support or an unknown size.
-   */
-  warnings(): DpsError[] {
-    return this.#disks.flatMap((disk) =>
-      [disk.opened?.exposure, this.#unknownSizeOf(disk)].filter((each) => each !== undefined),
-    )
+  *#factsOf(disk: Disk): Generator<Fact> {
+    const { listed, opened, problem, stalls } = disk
+    const about = { subject: opened?.id ?? listed.id ?? '', disk: this.#list.pathOf(listed) }
+    const cause = stalls.problem() ?? opened?.store.problem() ?? problem
+    if (cause?.code === 'NOT_FOUND') yield { code: 'disk-missing', ...about, cause }
+    else if (cause?.code === 'RESOURCE_EXHAUSTED') yield { code: 'disk-full', ...about, cause }
+    else if (cause !== undefined) yield { code: 'disk-failing', ...about, cause }
+    const [damage] = opened?.store.damagedVolumes() ?? []
+    if (damage !== undefined) yield { code: 'volume-corrupt', ...about, cause: damage }
+    if (opened?.exposure) yield { code: 'disk-exposed', ...about, cause: opened.exposure }
+    const unknown = this.#unknownSizeOf(disk)
+    if (unknown !== undefined) yield { code: 'disk-size-unknown', ...about, cause: unknown }
   }
 
   /**
@@ -312,19 +321,11 @@ export class Disks implements Part {
   }
 
   /**
-   * Returns an error for each corrupt volume. The affected disks keep working, and the volumes'
-   * chunks are fetched from other nodes.
+   * Number of quarantined chunks on the open disks, including those that have since been stored
+   * again on another disk.
    */
-  damagedVolumes(): DpsError[] {
-    return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
-  }
-
-  /**
-   * Whether any open disk has a quarantined chunk, even if that chunk has since been stored again
-   * on another disk.
-   */
-  get hasQuarantined(): boolean {
-    return this.#disks.some(({ opened }) => opened?.store.hasQuarantined)
+  get quarantinedCount(): number {
+    return this.#disks.reduce((sum, { opened }) => sum + (opened?.store.quarantinedCount ?? 0), 0)
   }
 
   /** Returns the ids of the disks that have a corrupt volume. */

@@ -3,8 +3,9 @@
  * of the state.
  */
 
-import { DAY_MS, plural, shellWord } from '../../base/index.js'
-import type { Alert, Backup, WatchedVault } from '../../healing/index.js'
+import { DAY_MS, shellWord } from '../../base/index.js'
+import type { Backup, WatchedVault } from '../../healing/index.js'
+import { type Alert, alertOf, describe, type Fact } from '../../health/index.js'
 import {
   blockAt,
   canExclude,
@@ -30,9 +31,6 @@ import { CHECK_EVERY_MS } from './schedule.js'
 /** Maximum time that a sealed change may go without being backed up before an alert is raised. */
 const BEHIND_MS = DAY_MS
 const CHECK_GRACE_MS = 5 * DAY_MS
-
-const LOST_BRANCH = 'lost-branch'
-const NESTED_VAULT = 'nested-vault'
 
 const PURPOSES: Record<VaultTask, string> = {
   backup: 'store a backup',
@@ -85,8 +83,8 @@ function exclusionsOf({ settings, state }: VaultRecord): string[] {
  * Checks whether an alert means that the vault may not be a reliable backup of the drive's current
  * files.
  */
-function isAboutBackup({ id }: Alert): boolean {
-  return ![LOST_BRANCH, NESTED_VAULT].some((what) => id.endsWith(`/${what}`))
+function isAboutBackup({ code }: Alert): boolean {
+  return code !== 'vault-lost-branch' && code !== 'vault-nested'
 }
 
 function copiesAll({ state: { complete, damage } }: VaultRecord): boolean {
@@ -103,121 +101,77 @@ function waitingSinceMs(view: Getter, { state }: VaultRecord): number | undefine
 }
 
 /**
- * Returns the current alerts for a vault. Their ids have the form `vault/<name>/behind`.
- *
+ * Returns the problems of one vault as alerts.
  * @param nowMs the current cluster time
  */
 export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Alert[] {
-  const { name, settings, state } = vault
-  const { complete, newest, damage, checkedAtMs, branchWarning: warning } = state
-  const alerts: Alert[] = []
-  const add = (what: string, message: string, hint: string, isCritical = false) => {
-    const level = isCritical ? 'critical' : 'warning'
-    alerts.push({
-      id: `vault/${name}/${what}`,
-      level,
-      message: `The vault ${name} ${message}`,
-      hint,
-      node: '',
-    })
-  }
-  const coldFiles = coldTotalsOf(view, name).files
-  const hasCold = hasColdContents(view, name)
-  const what = coldFiles > 0 ? plural(coldFiles, 'cold file') : 'parts of files'
-  const cold = hasCold ? ` It has the only copy of ${what}.` : ''
-  const copy = complete
-    ? `Its newest complete backup is from ${minuteOf(complete.timeMs)}`
-    : 'It has no complete backup'
-  const [failure] = state.failures
+  return [...vaultFacts(view, vault, nowMs)].map((fact) => alertOf(describe(fact)))
+}
+
+/**
+ * Yields the facts about a vault for the list of problems.
+ * @param nowMs the current cluster time
+ */
+export function* vaultFacts(view: Getter, vault: VaultRecord, nowMs: number): Generator<Fact> {
+  const { name: subject, settings, state } = vault
+  const { newest, damage, checkedAtMs, branchWarning, failures } = state
+  const isOverflow = settings.isOverflow === true
+  const hasCold = hasColdContents(view, subject)
+  const backup = { subject, completeAtMs: state.complete?.timeMs ?? 0 }
+  const contents = { ...backup, ...(hasCold && { coldFiles: coldTotalsOf(view, subject).files }) }
+  const [failure] = failures
   if (failure !== undefined) {
-    const message = `failed to ${PURPOSES[failure.task as VaultTask]}: ${failure.message.replace(/\.$/, '')}.${cold} ${copy}`
-    add(
-      'failure',
-      message,
-      failure.hint,
-      hasCold && state.failures.some(({ isUnreadable }) => isUnreadable),
-    )
+    const blocksFiles = hasCold && failures.some(({ isUnreadable }) => isUnreadable)
+    const code = blocksFiles ? 'cold-vault-failed' : 'vault-failed'
+    yield { code, ...contents, purpose: PURPOSES[failure.task as VaultTask], cause: failure }
   }
   if (isFolderOffline(view, vault)) {
-    const { what, hint } = describeOfflineFolder(view, vault)
-    add('writer', `${what}.${cold} ${copy}`, hint, hasCold)
+    const { what: message, hint } = describeOfflineFolder(view, vault)
+    const writer = readNode(view, vault.writer)
+    const isSpareOff = writer?.kind === 'part-time' && writer.state === 'offline'
+    const code = isSpareOff ? 'vault-on-offline-spare' : 'vault-offline'
+    yield { code: hasCold ? 'cold-vault-offline' : code, ...contents, cause: { message, hint } }
   }
   const { lost } = coldHealthOf(view, [vault])
-  if (lost > 0) {
-    const hint =
-      'if this is an older copy of the vault, connect the right disk. To list the affected files, run: dps-node repair ls'
-    add('lost', `has lost the only copy of ${plural(lost, 'cold file')}`, hint, true)
-  }
-  if (damage !== undefined) {
-    const isRepaired = damage.isTreated && !damage.hasLosses
-    const hasFailed = state.failures.some(({ task }) => task === 'backup')
-    const repairedText = hasFailed
-      ? 'had a fault'
-      : 'had a fault and was repaired with the data that the cluster still has'
-    const what = isRepaired ? repairedText : 'is damaged'
-    add(
-      'damage',
-      `${what}: ${damage.message}`,
-      `check the whole vault: dps-node vault check ${name} --all`,
-      damage.hasLosses,
-    )
+  if (lost > 0) yield { code: 'cold-files-lost', subject, count: lost }
+  if (damage?.hasLosses) {
+    yield { code: 'vault-data-lost', subject, detail: damage.message }
+  } else if (damage !== undefined) {
+    const outcome = failures.some(({ task }) => task === 'backup') ? 'failed' : 'done'
+    const repair = damage.isTreated ? outcome : 'pending'
+    yield { code: 'vault-corrupt', subject, detail: damage.message, repair }
   }
   if (settings.isReadOnly) {
-    const hint = `if the previous cluster is permanently gone, run: dps-node vault take-over ${name}`
-    add(
-      'read-only',
-      `receives no new backups${settings.lockMs > 0 ? ' or lock renewals' : ''} from this cluster, which was rebuilt from it${settings.isOverflow ? '. No files are moved there, so writes will fail when the disks are full' : ''}`,
-      hint,
-    )
+    yield { code: 'vault-read-only', subject, hasLocks: settings.lockMs > 0, isOverflow }
   } else if (newest !== undefined && newest.missing > 0) {
-    add(
-      'incomplete',
-      `is missing files or folders in its newest snapshot (${newest.missing} in total). ${copy}`,
-      `list them: dps-node vault run ${name}`,
-    )
+    yield { code: 'vault-incomplete', ...backup, count: newest.missing }
   } else if (failure === undefined && nowMs - (waitingSinceMs(view, vault) ?? nowMs) > BEHIND_MS) {
-    add(
-      'behind',
-      `is more than a day behind. ${copy}`,
-      `see what it is doing: dps-node vault status ${name}`,
-    )
+    yield { code: 'vault-behind', ...backup }
   }
-  if (nowMs - (checkedAtMs || state.addedAtMs) > CHECK_EVERY_MS + CHECK_GRACE_MS) {
-    const since = checkedAtMs > 0 ? `since ${minuteOf(checkedAtMs)}` : 'yet'
-    add(
-      'unchecked',
-      `has not had a test restore ${since}`,
-      `run one with: dps-node vault check ${name}`,
-    )
+  if (nowMs - (checkedAtMs || state.addedAtMs) > CHECK_EVERY_MS + CHECK_GRACE_MS)
+    yield { code: 'vault-unchecked', subject, checkedAtMs }
+  if (branchWarning !== undefined) {
+    const hint = branchWarning.hint.replaceAll('restore LOCATION', () => restoreCommand(vault))
+    yield { code: 'vault-lost-branch', subject, cause: { ...branchWarning, hint } }
   }
-  if (warning !== undefined) {
-    const { location, endpoint, region, ca } = settings
-    const place = [
-      `restore ${shellWord(location)}`,
-      endpoint && `--endpoint ${shellWord(endpoint)}`,
-      region && `--region ${shellWord(region)}`,
-      ca && '--endpoint-ca FILE',
-    ]
-    const hint = warning.hint.replaceAll('restore LOCATION', () => place.filter(Boolean).join(' '))
-    add(LOST_BRANCH, warning.message, hint)
-  }
-  // The alert clears as soon as the folder is excluded, without waiting for the next backup.
-  const nested = [...new Set(state.nestedVaults?.map(folderOfNestedVault))].filter((folder) =>
+  // The problem ends as soon as the folder is excluded, without waiting for the next backup.
+  const folders = [...new Set(state.nestedVaults?.map(folderOfNestedVault))].filter((folder) =>
     canExclude(settings, folder),
   )
-  if (nested.length > 0) {
-    const flags = [...(settings.excludedPaths ?? []), ...nested].map(
-      (path) => `--except ${shellWord(path)}`,
-    )
-    add(
-      NESTED_VAULT,
-      `backs up what looks like another vault, in ${nested.join(', ')}. If two drives back up each other's vaults, both will grow endlessly`,
-      hasCold || settings.isOverflow
-        ? "a vault that stores cold files can't use --except, so move the other vault off this drive"
-        : `if you don't need a backup of anything there, exclude it: dps-node vault set ${name} ${flags.join(' ')}`,
-    )
+  if (folders.length > 0) {
+    const excluded = settings.excludedPaths ?? []
+    yield { code: 'vault-nested', subject, folders, excluded, storesCold: hasCold || isOverflow }
   }
-  return alerts
+}
+
+function restoreCommand({ settings: { location, endpoint, region, ca } }: VaultRecord): string {
+  const words = [
+    `restore ${shellWord(location)}`,
+    endpoint && `--endpoint ${shellWord(endpoint)}`,
+    region && `--region ${shellWord(region)}`,
+    ca && '--endpoint-ca FILE',
+  ]
+  return words.filter(Boolean).join(' ')
 }
 
 /**
@@ -257,10 +211,6 @@ export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backu
     hasColdContents(view, name) &&
     !listVaults(view).filter(worksElsewhere).some(copiesAll)
   return { name, doubt, isOverflow, isFolder, isOnlyMachine, excludedPaths: exclusionsOf(vault) }
-}
-
-function minuteOf(timeMs: number): string {
-  return `${new Date(timeMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`
 }
 
 /**

@@ -12,7 +12,8 @@ import {
   type Part,
   systemTime,
 } from '../../base/index.js'
-import type { Alert, WatchedVault } from '../../healing/index.js'
+import type { WatchedVault } from '../../healing/index.js'
+import type { Alert } from '../../health/index.js'
 import {
   asObserved,
   type Getter,

@@ -23,13 +23,17 @@ interface SideProps {
 }
 
 /**
- * Returns the state for the logo. It warns about an offline member or unreadable files, but not
+ * Returns the state for the logo. It warns about an offline member or a critical problem, but not
  * about having only one machine.
  */
 function markOf({ status, cluster }: System): MarkState {
-  if ((status.health?.failuresTolerated ?? 0) < 0) return 'away'
+  if ((status.health?.failuresTolerated ?? 0) < 0 || isCritical(status)) return 'away'
   const { members = [] } = cluster
   return members.every(({ state }) => state === 'online') ? 'whole' : 'away'
+}
+
+function isCritical({ health }: System['status']): boolean {
+  return health?.problems.some(({ severity }) => severity === 'critical') === true
 }
 
 const PLACES = [
@@ -120,6 +124,7 @@ function State({ system: { status, cluster, lacking } }: { system: System }) {
   const [isAdding, setAdding] = useState(false)
   const hasNodes = seesEverything(useStore(person))
   const { health, disks = [] } = status
+  const problems = health?.problems.filter(({ remedy }) => remedy?.action !== 'wait') ?? []
   const all = disks.reduce((sum, { capacityBytes = 0 }) => sum + capacityBytes, 0)
   const free = disks.reduce((sum, { freeBytes = 0 }) => sum + freeBytes, 0)
   const text = `${formatBytes(free)} free on ${status.name}${overflowNote(status.vaults)}`
@@ -133,6 +138,12 @@ function State({ system: { status, cluster, lacking } }: { system: System }) {
         ) : (
           <p>{health.summary}</p>
         ))}
+      {problems.length > 0 && (
+        <a className={`note problems ${isCritical(status) ? 'bad' : 'warn'}`} href="#system">
+          <Icon name={isCritical(status) ? 'error' : 'alert'} small />
+          {plural(problems.length, 'problem')} to check
+        </a>
+      )}
       {cluster.members?.length === 1 && (
         <ForAdmins>
           <button type="button" className="link small" onClick={() => setAdding(true)}>

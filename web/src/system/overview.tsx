@@ -26,9 +26,11 @@ import { WorthKnowing } from './worth-knowing'
 export function Overview({ watched }: PageProps) {
   const { cluster, nodes } = watched
   const { files, leader } = cluster
-  const isEndangered = cluster.alerts.some(
-    ({ id }) => id === 'unreadable' || id === 'no-failure-tolerated',
-  )
+  const isEndangered =
+    (files?.failuresTolerated ?? 1) <= 0 &&
+    cluster.alerts.some(({ id }) =>
+      ['unreadable', 'no-failure-tolerated', 'disk'].includes(id.split('/')[0]!),
+    )
   const coldFaults = cluster.vaults.map((each) => [each.lostColdFiles, each.unavailableColdFiles])
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort()
   return (

@@ -1,0 +1,72 @@
+import { type AbortOptions, withDeadline } from '../../base/index.js'
+import { cidOf, formatCid } from '../../content/index.js'
+import type { Fact } from '../../health/index.js'
+import type { ChunkStore, Disks } from '../../store/index.js'
+
+export interface CorruptChunksComponents {
+  store: Pick<ChunkStore, 'damaged' | 'nextSequence'>
+  disks: Pick<Disks, 'quarantinedCount' | 'isHanging'>
+}
+
+/** Maximum time that a health check waits for the list of quarantined chunks. */
+const SCAN_WAIT_MS = 3_000
+
+/**
+ * Remembers which quarantined chunks have not been stored again. It reads the quarantine only if
+ * that is not empty and the store has changed, so it never wakes an idle disk.
+ */
+export class CorruptChunks {
+  readonly #components: CorruptChunksComponents
+  #facts: Fact[] = []
+  /** Identifies the contents of the store at the last scan. */
+  #version = ''
+  /** The running scan. Callers share it, because a scan that hangs on a disk blocks a thread. */
+  #scanning: Promise<void> | undefined
+
+  constructor(components: CorruptChunksComponents) {
+    this.#components = components
+  }
+
+  /** Returns the result of the last scan, and starts another one if it is outdated. */
+  facts(): Fact[] {
+    this.#scanIfChanged()
+    return this.#facts
+  }
+
+  /** Waits a few seconds at most for {@link facts} to become current. */
+  async refresh(options: AbortOptions = {}): Promise<void> {
+    this.#scanIfChanged()
+    const scanning = this.#scanning
+    if (scanning === undefined || this.#components.disks.isHanging) return
+    await withDeadline(SCAN_WAIT_MS, 'the disks', () => scanning, options).catch(() => {})
+  }
+
+  #scanIfChanged(): void {
+    const { store, disks } = this.#components
+    const version = `${disks.quarantinedCount} ${store.nextSequence}`
+    if (version === this.#version || this.#scanning !== undefined) return
+    this.#version = version
+    if (disks.quarantinedCount === 0) {
+      this.#facts = []
+      return
+    }
+    this.#scanning = this.#scan()
+      .catch((cause) => {
+        this.#facts = [{ code: 'check-failed', cause }]
+        this.#version = ''
+      })
+      .finally(() => {
+        this.#scanning = undefined
+      })
+  }
+
+  async #scan(): Promise<void> {
+    let first: { example: string; reason: string } | undefined
+    let count = 0
+    for await (const { kind, digest, reason } of this.#components.store.damaged()) {
+      first ??= { example: `${kind} ${formatCid(cidOf(kind, digest))}`, reason }
+      count++
+    }
+    this.#facts = first === undefined ? [] : [{ code: 'chunks-corrupt', count, ...first }]
+  }
+}

@@ -1,0 +1,81 @@
+/** Coordinates the members that send notifications, through their reports. */
+import { type AbortOptions, MINUTE_MS } from '../../base/index.js'
+import { NEVER, type Problem } from '../../health/index.js'
+import type { Cluster, NodeRecord, NodeReports } from '../../metadata/index.js'
+import type { Situation } from './notifications.js'
+import type { ProblemList } from './problem-list.js'
+
+export interface AlertTurnsComponents {
+  problems: Pick<ProblemList, 'current' | 'confirmsEnd'>
+  cluster: Pick<Cluster, 'brief'>
+  records(): readonly NodeRecord[]
+  reports: Pick<NodeReports, 'of' | 'refresh'>
+}
+
+/** How long each member waits for the one before it. It covers a poll and a slow receiver. */
+const TURN_MS = 25_000
+/** Members further back share the last turn, so that a large cluster does not wait for hours. */
+const TURNS_MAX = 6
+/**
+ * How long the claims of a silent member are respected. After that, another member raises its
+ * problems again, and so becomes the one that clears them.
+ */
+const CLAIM_MS = 15 * MINUTE_MS
+
+/** Tells an alert sender when it is this member's turn, and what the others have raised. */
+export class AlertTurns {
+  readonly #components: AlertTurnsComponents
+  readonly #peerId: string
+
+  constructor(components: AlertTurnsComponents, { peerId }: { peerId: string }) {
+    this.#components = components
+    this.#peerId = peerId
+  }
+
+  /** Id of the cluster that the notifications are about. */
+  get clusterId(): string {
+    return this.#components.cluster.brief().id
+  }
+
+  /** Exchanges reports now, if possible, so that the claims on both sides are current. */
+  async exchange(options: AbortOptions): Promise<void> {
+    await this.#components.reports.refresh(options).catch(() => options.signal?.throwIfAborted())
+  }
+
+  /**
+   * Returns the current situation.
+   * @param claimOf returns the number that stands for a problem on the sender's channel
+   */
+  situation(claimOf: (id: string) => number): Situation {
+    const { problems: list, records, reports } = this.#components
+    const problems = list.current()
+    const claims = records().flatMap(({ peerId }) => {
+      const report = peerId === this.#peerId ? undefined : reports.of(peerId)
+      return report !== undefined && report.ageMs < CLAIM_MS ? (report.health?.claims ?? []) : []
+    })
+    return {
+      problems,
+      turnMs: (problem) => this.#turnMs(problem),
+      isRaisedElsewhere: (id) => claims.includes(claimOf(id)),
+      confirmsEnd: (raised) => list.confirmsEnd(raised, problems),
+    }
+  }
+
+  #turnMs({ origin, place, id }: Problem): number {
+    const { cluster, records, reports } = this.#components
+    const { leader } = cluster.brief()
+    const ofLeader = leader === undefined ? undefined : reports.of(leader)
+    // A leader of version 0.3.0 sends the alerts that it knows itself, and passes on no claims.
+    if (ofLeader !== undefined && ofLeader.health === undefined) {
+      const isOwn = origin !== 'drive' && place?.machine === this.#peerId
+      return isOwn && !id.startsWith('disk/') ? 0 : NEVER
+    }
+    const rank = ({ peerId, machine, kind }: NodeRecord) =>
+      machine !== undefined ? 3 : peerId === leader ? 0 : kind === 'part-time' ? 2 : 1
+    const order = records()
+      .filter(({ peerId, state }) => state === 'online' || peerId === this.#peerId)
+      .sort((a, b) => rank(a) - rank(b) || (a.peerId < b.peerId ? -1 : 1))
+    const turn = order.findIndex(({ peerId }) => peerId === this.#peerId)
+    return Math.min(TURNS_MAX, Math.max(0, turn)) * TURN_MS
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Decides which notifications are due on one channel, without any I/O.
+ *
+ * A problem is raised once it has lasted for the delay of its kind, and cleared by the member that
+ * raised it. Members list what they have raised in their reports, and take turns: each waits longer
+ * than the one before it, and skips what another one has raised. A notification therefore arrives
+ * once if all is well, and still arrives if the leader is gone, hung or can't reach the receiver.
+ */
+import { DAY_MS } from '../../base/index.js'
+import {
+  type Alert,
+  alertOf,
+  isListed,
+  NEVER,
+  PROBLEM_KINDS,
+  type Problem,
+} from '../../health/index.js'
+
+/** A problem that this member has raised and not cleared yet. It is saved as JSON. */
+export interface RaisedAlert extends Pick<Problem, 'origin' | 'place'> {
+  alert: Alert
+  /** Ids of the consequences that the notification included, for as long as they last. */
+  includes: string[]
+}
+
+export interface Notification extends RaisedAlert {
+  event: 'raised' | 'cleared'
+  /** The consequences that began together with the problem. */
+  related: Alert[]
+}
+
+/** What a member knows when it decides about notifications. */
+export interface Situation {
+  /** All current problems, including superseded ones. */
+  problems: readonly Problem[]
+  /** Returns how long this member waits for those before it, in milliseconds. May be infinite. */
+  turnMs(problem: Problem): number
+  isRaisedElsewhere(id: string): boolean
+  /** Checks whether a problem that is no longer listed is known to have ended. */
+  confirmsEnd(raised: RaisedAlert): boolean
+}
+
+/** A problem that disappears for less time than this has not ended. It spans two polls. */
+const GAP_MS = 15_000
+/**
+ * Maximum number of times per day that the same problem of a device is raised, because the device
+ * itself controls when its problems begin and end.
+ */
+const DEVICE_ALERTS_A_DAY = 3
+
+/** Tracks how long each problem has lasted, and which ones were raised on one channel. */
+export class Notifications {
+  readonly #raised: Map<string, RaisedAlert>
+  /** For each id, when its delay began and when the problem was last seen. */
+  readonly #seen = new Map<string, { sinceMs: number; lastMs: number }>()
+  #deviceAlerts: { id: string; atMs: number }[] = []
+
+  constructor(raised: readonly RaisedAlert[] = []) {
+    this.#raised = new Map(raised.map((each) => [each.alert.id, each]))
+  }
+
+  /** The problems that this member has raised and not cleared yet. */
+  get raised(): RaisedAlert[] {
+    return [...this.#raised.values()]
+  }
+
+  /** Returns the ids that no member should raise now. */
+  claimedIds(): string[] {
+    const recent = this.#deviceAlerts.map(({ id }) => id)
+    const limited = recent.filter(
+      (id) => recent.filter((other) => other === id).length >= DEVICE_ALERTS_A_DAY,
+    )
+    const raised = this.raised.flatMap(({ alert, includes }) => [alert.id, ...includes])
+    return [...new Set([...raised, ...limited])]
+  }
+
+  /**
+   * Records the current problems, and returns the next notification that is due.
+   * @param nowMs monotonic time
+   */
+  next(situation: Situation, nowMs: number): Notification | undefined {
+    const { problems, turnMs, isRaisedElsewhere, confirmsEnd } = situation
+    this.#deviceAlerts = this.#deviceAlerts.filter(({ atMs }) => nowMs - atMs < DAY_MS)
+    const claimed = new Set(this.claimedIds())
+    const unsent = problems.filter(
+      (problem) =>
+        isListed(problem) &&
+        problem.delayMs !== NEVER &&
+        (this.#hasEscalated(problem) ||
+          !(claimed.has(problem.id) || isRaisedElsewhere(problem.id))),
+    )
+    const causes = unsent.filter((problem) => !unsent.some((other) => follows(problem, other)))
+    this.#track(problems, causes, nowMs)
+    const due = causes.find(
+      (problem) => nowMs - this.#seen.get(problem.id)!.sinceMs >= problem.delayMs + turnMs(problem),
+    )
+    if (due !== undefined) {
+      const { origin, place } = due
+      const related = unsent.filter((each) => follows(each, due)).map((each) => alertOf(each))
+      const includes = related.map(({ id }) => id)
+      return { event: 'raised', alert: alertOf(due), origin, place, includes, related }
+    }
+    const known = this.raised.filter(confirmsEnd)
+    for (const raised of known) raised.includes = raised.includes.filter((id) => this.#seen.has(id))
+    const ended = known.find(({ alert }) => !this.#seen.has(alert.id))
+    return ended && { ...ended, event: 'cleared', related: [] }
+  }
+
+  /** Records that the receiver has accepted a notification. */
+  delivered({ event, related: _related, ...raised }: Notification, nowMs: number): void {
+    const { id, code } = raised.alert
+    if (event === 'cleared') {
+      this.#raised.delete(id)
+      return
+    }
+    this.#raised.set(id, raised)
+    if (PROBLEM_KINDS.get(code)?.serviceId === 'sync') this.#deviceAlerts.push({ id, atMs: nowMs })
+  }
+
+  #hasEscalated({ id, severity }: Problem): boolean {
+    return severity === 'critical' && this.#raised.get(id)?.alert.level === 'warning'
+  }
+
+  /** Restarts the delay of every problem that is not waiting for a notification of its own. */
+  #track(problems: readonly Problem[], waiting: readonly Problem[], nowMs: number): void {
+    const waitingIds = new Set(waiting.map(({ id }) => id))
+    for (const { id } of problems) {
+      const sinceMs = waitingIds.has(id) ? (this.#seen.get(id)?.sinceMs ?? nowMs) : nowMs
+      this.#seen.set(id, { sinceMs, lastMs: nowMs })
+    }
+    for (const [id, { lastMs }] of this.#seen) if (nowMs - lastMs >= GAP_MS) this.#seen.delete(id)
+  }
+}
+
+function follows(consequence: Problem, cause: Problem): boolean {
+  return PROBLEM_KINDS.get(consequence.code)?.notifiedWith.includes(cause.code) === true
+}

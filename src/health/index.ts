@@ -1,0 +1,24 @@
+/**
+ * The list of problems: the only place that decides what is wrong, how serious it is and who is
+ * told.
+ *
+ * Components report facts. The table in `kinds.ts` gives each fact its severity, message and
+ * remedy, and `currentProblems` merges them with the reports of other members. `status`, `/health`,
+ * the web app, notifications and metrics only filter the result.
+ *
+ * Non-goals: detecting or repairing anything. This module does no I/O.
+ *
+ * See docs/internals/health.md.
+ */
+export { currentProblems, describe, type ProblemsInput } from './current.js'
+export { type Fact, PROBLEM_KINDS, type ProblemCode, UPDATE_MS } from './kinds.js'
+export { type Alert, alertOf, isListed, textOn, visibleTo } from './outlets.js'
+export {
+  type Audience,
+  type Cause,
+  type DescribedProblem,
+  NEVER,
+  type Place,
+  type Problem,
+} from './problem.js'
+export { ProblemSources } from './sources.js'
