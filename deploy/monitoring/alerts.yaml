@@ -203,7 +203,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "A machine's list of files does not match the signed history."
+          summary: "A machine's list of files is corrupt, and has not been rebuilt yet."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsReplicaStopped
@@ -211,7 +211,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "A machine's list of files is corrupt or can't be written."
+          summary: "A machine's list of files can't be opened or written."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsCatchingUp

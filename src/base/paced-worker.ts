@@ -52,6 +52,12 @@ export interface PacedWorkerInit {
    */
   slowsWhenIdle?: boolean
   /**
+   * Whether the task depends on strangers or a router, so that it may fail for a long time although
+   * nothing is wrong with the drive. It is then not reported as a problem.
+   * @default false
+   */
+  isBestEffort?: boolean
+  /**
    * Delay, in milliseconds, between `start` and the first step, unless `wake` is called earlier.
    * @default 0
    */
@@ -205,7 +211,8 @@ export class PacedWorker {
       const message = redactSecrets(error.message)
       const { code, hint } = error
       status.lastError = { code, message, ...(hint && { hint }), ageMs: nowMs - atMs }
-      if (this.#failures > 0) status.failingMs = atMs - this.#firstFailureMs
+      if (this.#failures > 0 && !this.#init.isBestEffort)
+        status.failingMs = atMs - this.#firstFailureMs
     }
     return status
   }

@@ -29,7 +29,10 @@ export interface WorkerStatus {
   stepMs?: number
   /** Time until the next step. Missing if none is scheduled. */
   nextInMs?: number
-  /** Time from the first to the latest of the consecutive failures. Missing unless `failing`. */
+  /**
+   * Time from the first to the latest of the consecutive failures. Missing unless the worker is
+   * `failing`, and for a best-effort task.
+   */
   failingMs?: number
   /** The most recent error. It is kept even after later steps succeed. */
   lastError?: { code: ErrorCode; message: string; hint?: string; ageMs: number }

@@ -310,14 +310,15 @@ const KINDS = {
       'this node has stopped participating in the cluster: it has changes that the majority has lost, probably because other members were restored from backups',
     hint: ({ rejoinHint }) => rejoinHint,
   }),
-  'metadata-corrupt': replica<{ detail: string }>({
-    summary: "A machine's list of files does not match the signed history.",
+  'metadata-corrupt': replica<{ divergence: string | undefined }>({
+    summary: "A machine's list of files is corrupt, and has not been rebuilt yet.",
     action: 'restart',
-    message: ({ detail }) => `the metadata on this node is damaged: ${detail}`,
+    message: ({ divergence = 'a checksum does not match' }) =>
+      `the metadata on this node is damaged: ${divergence}`,
     hint: () => 'restart the node. If the problem returns, read docs/how-to/recovery.md',
   }),
   'replica-stopped': replica({
-    summary: "A machine's list of files is corrupt or can't be written.",
+    summary: "A machine's list of files can't be opened or written.",
     id: 'replica/MEMBER',
     notifiedWith: [...DISK_OUTAGES, 'disk-full', 'metadata-corrupt'],
     action: 'review',

@@ -251,7 +251,8 @@ export function* replicaFacts(
   for (const subject of replica?.clones.map(peerOf) ?? [])
     yield { code: 'cloned', subject, name: nameOf(membership, subject) }
   const { divergence, refusal, checkpointProblem } = replica ?? {}
-  if (divergence !== undefined) yield { code: 'metadata-corrupt', detail: divergence }
+  if (divergence !== undefined || (failure === undefined && replica?.machine.isDamaged))
+    yield { code: 'metadata-corrupt', divergence }
   if (checkpointProblem !== undefined)
     yield { code: 'checkpoint-missing', subject: 'checkpoint', cause: checkpointProblem }
   if (refusal !== undefined) yield { code: 'catch-up-refused', detail: refusal }

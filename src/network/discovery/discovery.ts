@@ -140,6 +140,7 @@ export class Discovery implements Part {
     const context = { clock: this.#clock, timers: systemTimers, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#announceDue(signal), {
       name: 'dht-announcements',
+      isBestEffort: true,
       follow: () => [this.#host.onConnect(() => this.#notifyWorker())],
       retryMinMs: RETRY_MIN_MS,
       retryMaxMs: RETRY_MAX_MS,

@@ -55,6 +55,7 @@ export class PortForwarder {
     const context = { ...systemTime, log: parts.log }
     this.#worker = new PacedWorker(context, (signal) => this.#renew(signal), {
       name: 'port-forwarding',
+      isBestEffort: true,
       retryMinMs: RETRY_MIN_MS,
       retryMaxMs: RENEW_MS,
       onError: (error) => {

@@ -64,6 +64,7 @@ export class Reachability {
     const context = { ...systemTime, log }
     this.#worker = new PacedWorker(context, (signal) => this.#check(signal), {
       name: 'reachability',
+      isBestEffort: true,
       retryMinMs: CHECK_MIN_MS,
       onError: (err) => log.debug({ err }, 'could not check whether this node is reachable'),
     })

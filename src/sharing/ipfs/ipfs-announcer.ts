@@ -44,6 +44,7 @@ export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker 
   const dueMs = new Map<string, number>()
   const worker = new PacedWorker(components, (signal) => step(signal), {
     name: 'ipfs-announcements',
+    isBestEffort: true,
     retryMinMs: RETRY_MIN_MS,
     retryMaxMs: HOUR_MS,
     onError: (error) => {
