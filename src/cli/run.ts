@@ -1,6 +1,7 @@
 /**
  * Runs one command: parses the arguments, loads the settings, calls the handler and reports errors.
  */
+
 import { setMaxListeners } from 'node:events'
 import { type Command, CommanderError } from 'commander'
 import { AssertionError, DpsError, shellWord, toDpsError } from '../base/index.js'
@@ -22,6 +23,7 @@ import {
   StopError,
   usageError,
 } from './output/errors.js'
+import { failedDiskError } from './output/failed-disk.js'
 import type { HintContext } from './output/hints.js'
 import { type Io, Output } from './output/io.js'
 import { buildProgram, commandPath, type Invocation } from './program/program.js'
@@ -137,6 +139,16 @@ async function parse(program: Command, argv: readonly string[]): Promise<void> {
 }
 
 async function execute(invocation: Invocation, context: RunContext): Promise<number> {
+  try {
+    return await runCommand(invocation, context)
+  } catch (error) {
+    const { dataDir } = invocation.command.optsWithGlobals<{ dataDir?: string }>()
+    const source = { env: context.io.env, ...(dataDir !== undefined && { dataDir }) }
+    throw failedDiskError(error, dataDirOf(source)) ?? error
+  }
+}
+
+async function runCommand(invocation: Invocation, context: RunContext): Promise<number> {
   const { command, spec } = invocation
   const { io, out, err, signal, style } = context
   const globals = command.optsWithGlobals<{ dataDir?: string; node?: string; verbose?: true }>()
