@@ -29,6 +29,7 @@ import {
   History,
   MemberKeys,
   MetadataClient,
+  memberTitles,
   NodeReports,
   NoTransport,
   type OwnReport,
@@ -83,20 +84,15 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const timers = systemTimers
   const random = systemRandom
   const quorumLoss = (): QuorumLoss => {
-    const names = members.names()
-    const absent = members.configuration.voters
-      .map(peerOf)
-      .filter((other) => other !== peerId && !host?.isConnected(other))
-    // These names are visible to all users, so they must not contain folder paths.
-    const nameOf = (other: string) => {
-      const { machine = other, diskPath } =
-        members.records.find((each) => each.peerId === other) ?? {}
-      const name = names.get(machine) || machine
-      const isMachineOn = machine === peerId || host?.isConnected(machine)
-      return isMachineOn && diskPath !== undefined ? `a disk on ${name}` : name
-    }
+    const isAbsent = (other: string) => other !== peerId && !host?.isConnected(other)
+    const voters = members.configuration.voters.map(peerOf).filter(isAbsent)
+    const hosts = members.records.flatMap(
+      (each) => (voters.includes(each.peerId) && each.machine) || [],
+    )
     return {
-      absent: [...new Set(absent.map(nameOf))],
+      absent: memberTitles(members.records, [...voters, ...hosts.filter(isAbsent)], {
+        hidesPaths: true,
+      }),
       readersLeftMs: settings.api.staleReadsMs - quorumContact.ageMs,
       isSuperseded: cluster.isSuperseded,
     }

@@ -56,6 +56,7 @@ import {
   isPrivate,
   type MemberKeys,
   type Metadata,
+  memberTitles,
   type NodeReports,
   namespaceJanitor,
   overflowVaultOf,
@@ -434,7 +435,7 @@ export function nodesOf(
     }
     const isCounted = (record?.kind ?? 'full-time') === 'full-time' && !record?.draining
     const hasLosses = (reports.of(peerId)?.lost?.length ?? 0) > 0
-    const name = record?.name ?? ''
+    const [name = ''] = memberTitles(members.records, [peerId], { hidesPaths: true })
     const place = {
       peerId,
       name,

@@ -24,7 +24,7 @@ import {
   hasBytes,
   isSameFile,
   isSlice,
-  readNode,
+  memberTitles,
   type StateReader,
   segmentsOf,
   type View,
@@ -320,14 +320,15 @@ export class ExtentSession implements ContentSession {
       const here = await store.has(cids.map(digestOf))
       for (const { slice = 0, peerId } of holders) {
         if (here[slice] || members[slice]!.length > 0) continue
-        away.add((view && readNode(view, peerId)?.name) || peerId)
+        away.add(peerId)
       }
     }
     const what = "the file can't be read: too many nodes that store parts of it are offline"
+    const names = memberTitles(view ?? [], [...away], { hidesPaths: true })
     const detail = cause === undefined ? '' : ` (${toDpsError(cause).message})`
-    return new DpsError('DATA_LOSS', `${what}: ${[...away].join(', ')}${detail}`, {
+    return new DpsError('DATA_LOSS', `${what}: ${names.join(', ')}${detail}`, {
       cause,
-      hint: 'start one of these nodes; see: dps-node cluster status',
+      hint: 'start or reconnect one of them; see: dps-node cluster status',
     })
   }
 }

@@ -17,12 +17,12 @@ import {
   isSlice,
   KeptFiles,
   listVaults,
+  memberTitles,
   namesOfPath,
   type PolicyLookup,
   pathOfNames,
   policiesOf,
   ROOT_DIRECTORY,
-  readNode,
   type ScopeOptions,
   statEntry,
   storedAs,
@@ -55,7 +55,7 @@ export interface EndangeredFile {
   state: 'lost' | 'unavailable' | 'at-risk'
   /** Peer ids of the members that store part of the file and are not responding. */
   away: string[]
-  /** Names of the members in `away`, in the same order. */
+  /** Titles of the members in `away`, in the same order. The disks of a machine may share one. */
   awayNames: string[]
   /**
    * Name of the vault that stores the file or its cold segments. A cold file is lost if no vault
@@ -105,7 +105,7 @@ export async function* endangeredFiles(
   { scope, ...options }: AbortOptions & ScopeOptions = {},
 ): AsyncGenerator<EndangeredFile[]> {
   const { view } = input
-  const strictly = judgeOf(input, policiesOf(view))
+  const strictly = judgeOf(input, policiesOf(view), { hidesPaths: scope !== undefined })
   const judge: typeof strictly = (fileId, policy) => {
     const found = strictly(fileId, policy)
     const mayReturn = found?.state === 'lost' && !found.vault && input.withBadDisk?.length
@@ -196,7 +196,7 @@ export function whyUnreadable(
   const found = judgeOf({ ...input, observed: input.view }, policiesOf(view))(fileId, '')
   // Reads of a cold file always try the vaults, because they may be reachable again.
   if (found === undefined || found.state === 'at-risk' || found.vault) return undefined
-  const { state, away, awayNames } = found
+  const { state, away } = found
   if (state === 'lost' && withBadDisk.length > 0) {
     const names = withBadDisk.join(', ')
     const what = `the file can't be read: a disk on ${names} is damaged or not mounted`
@@ -215,25 +215,32 @@ export function whyUnreadable(
     const what = `the file has not been restored yet: ${cause}`
     return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
   }
-  const isOne = away.length === 1
-  const what = `the file is on ${awayNames.join(', ')}, which ${isOne ? 'is' : 'are'} not responding`
-  const hint = `start ${isOne ? awayNames[0] : 'those machines'}; see: dps-node node ls`
+  const names = memberTitles(view, away, { hidesPaths: true })
+  const areMachines = names.join() === memberTitles(view, away).join()
+  const isOne = (areMachines ? names : away).length === 1
+  const what = `the file is on ${names.join(', ')}, which ${isOne ? 'is' : 'are'} not responding`
+  const hint = areMachines
+    ? `start ${isOne ? names[0] : 'those machines'}; see: dps-node node ls`
+    : 'see what to do: dps-node status'
   return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
 }
 
 function judgeOf(
   { view, observed = view, members, lost, rebuild }: EndangeredInput,
   policyOf: PolicyLookup,
+  { hidesPaths = true } = {},
 ) {
   const keyOf = (fileId: FileId) => Buffer.from(fileId).toString('latin1')
   const reported = new Set(lost.map(keyOf))
   const vaults = listVaults(view)
   const counted = countedMembers(members)
   const answers = (peerId: string) => members.get(peerId)?.answers === true
+  const counts = (peerId: string) =>
+    answers(peerId) && counted.has(peerId) && !counted.get(peerId)!.overlaps
   const stateOf = (fileId: FileId, policy: string): EndangeredFile['state'] | undefined => {
     if (coldVaultOf(view, fileId) !== undefined) return undefined
     if (storedAs(view, fileId).some((part) => reported.has(keyOf(part)))) return 'lost'
-    const copies = copiesCount(view, fileId, (peerId) => answers(peerId) && counted.has(peerId))
+    const copies = copiesCount(view, fileId, counts)
     if (copies > 1) return undefined
     const hasNoHolder = (part: FileId) =>
       coldVaultOf(view, part) === undefined && holdersOf(view, part).length === 0
@@ -250,7 +257,7 @@ function judgeOf(
     const { state, vault } = cold ?? { state: local, vault: undefined }
     if (state === undefined) return undefined
     const away = holdersOf(view, fileId).filter((peerId) => members.has(peerId) && !answers(peerId))
-    const awayNames = away.map((peerId) => readNode(view, peerId)?.name || peerId)
+    const awayNames = away.flatMap((peerId) => memberTitles(observed, [peerId], { hidesPaths }))
     return { cid: formatCid(cidOfBytes(fileId)), state, away, awayNames, ...(vault && { vault }) }
   }
 }

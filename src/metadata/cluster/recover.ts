@@ -37,7 +37,7 @@ import {
   MetadataMachine,
   NO_ACTOR,
 } from '../machine/index.js'
-import { type Probe, readCluster, readNode } from '../members/index.js'
+import { memberTitle, memberTitles, type Probe, readCluster, readNode } from '../members/index.js'
 import { PAGES_DIRECTORY } from '../replica/index.js'
 import { listVaults } from '../vaults/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
@@ -138,8 +138,8 @@ export async function assessRecovery(
     const isAhead =
       theirs.term > mine.term || (theirs.term === mine.term && theirs.index > mine.index)
     if (!isAhead) continue
-    const name = members.recordOf(id)?.name ?? ''
-    const who = name === '' ? peerOf(id) : `${peerOf(id)} (${name})`
+    const name = memberTitle(members.records, peerOf(id))
+    const who = name === peerOf(id) ? name : `${peerOf(id)} (${name})`
     throw new DpsError(
       'FAILED_PRECONDITION',
       `${who} has a more complete log: term ${theirs.term} index ${theirs.index}, compared with term ${mine.term} index ${mine.index} on this node`,
@@ -148,7 +148,7 @@ export async function assessRecovery(
   }
   const lost = others.map(peerOf).filter((other) => other !== peerId)
   const stopped = [...probes].filter(([, { failed }]) => failed).map(([id]) => peerOf(id))
-  const nameOf = (peer: string) => members.names().get(peer) ?? peer
+  const titlesOf = (peerIds: string[]) => memberTitles(members.records, peerIds)
   const warnings: string[] = []
   if (lost.length > 0) {
     const state = membership.replica?.machine
@@ -160,7 +160,7 @@ export async function assessRecovery(
       voters.includes(nodeId) &&
       voters.length === 2 &&
       voters.every((id) => ownDisks.includes(peerOf(id)))
-    const unreachable = voters.filter((id) => !up.has(id)).map((id) => nameOf(peerOf(id)))
+    const unreachable = titlesOf(voters.filter((id) => !up.has(id)).map(peerOf))
     const cause = unreachable.length === 0 ? '' : `${unreachable.join(', ')} can't be reached, so `
     if (losses && isComplete) warnings.push('no changes made so far will be lost')
     else {
@@ -168,9 +168,9 @@ export async function assessRecovery(
       if (losses) warnings.push(losses.changes)
     }
     if (losses) warnings.push(losses.files)
-    const it = lost.length === 1 ? 'it' : 'them'
+    const it = titlesOf(lost).length === 1 ? 'it' : 'them'
     warnings.push(
-      `${lost.map(nameOf).join(', ')} will no longer be part of the drive; don't use ${it} again until you have invited ${it} back`,
+      `${titlesOf(lost).join(', ')} will no longer be part of the drive; don't use ${it} again until you have invited ${it} back`,
       // These always apply, because this node's state may be outdated, and only current files have
       // been checked.
       "any files or earlier versions that are stored only there can't be read until then",

@@ -163,7 +163,7 @@ function shownMembers({ membership, probes, led, isAway }: Shown): ClusterMember
       role: roleOf(membership, nodeId),
       state: stateOf(record, isAway(nodeId)),
       wantedRole: record?.wantedRole ?? 'auto',
-      ...(record?.machine !== undefined && { machine: record.machine }),
+      ...(record?.machine !== undefined && { machine: record.machine, diskPath: record.diskPath }),
       // A match index of 0 means that the leader has not heard from the member yet.
       appliedIndex: probe?.nodeId === nodeId ? probe.appliedIndex : of?.matchIndex || undefined,
       lastHeardMs: of?.agoMs,

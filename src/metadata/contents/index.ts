@@ -109,6 +109,7 @@ export {
   builtInPolicy,
   codeWanted,
   copiesWanted,
+  failuresToleratedByPolicies,
   failuresToleratedByPolicy,
   isCodeWanted,
   isPublicPolicy,

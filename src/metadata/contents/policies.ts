@@ -121,6 +121,15 @@ export function failuresToleratedByPolicy({
   return shards - needed
 }
 
+/** Returns how many node failures the strictest of an extent's policies is meant to tolerate. */
+export function failuresToleratedByPolicies(
+  names: readonly string[],
+  policyOf: PolicyLookup = BUILT_IN,
+): number {
+  const policies = lookUpAll(names.length === 0 ? ['default'] : names, policyOf)
+  return Math.max(...policies.map(failuresToleratedByPolicy))
+}
+
 /**
  * Returns how many full copies an extent with these policies should have. This also applies to
  * erasure-coded policies, because small files are initially stored as full copies.

@@ -52,7 +52,7 @@ export {
 export { CLUSTER_COMMANDS } from './commands.js'
 export * from './device-codec.js'
 export * from './machines.js'
-export { memberTitle } from './member-title.js'
+export { memberTitle, memberTitles } from './member-title.js'
 export { ClusterMembers } from './members.js'
 export {
   CLUSTER_KEY,

@@ -48,6 +48,8 @@ export interface ClusterMember {
   wantedRole: WantedRole
   /** Peer id of the host on this member's machine. It is set only for a disk member. */
   machine?: string
+  /** Folder of a disk member's disk. */
+  diskPath?: string | undefined
   /**
    * The applied log index that the member reported or, failing that, the highest index that the
    * leader knows it has. Undefined if neither is known.
