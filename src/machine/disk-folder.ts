@@ -11,17 +11,17 @@ import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, delay, MirroredFile, shellWord, writeFileDurably } from '../base/index.js'
 import { loadIdentity } from '../network/index.js'
-import { PROBE_FOLDER, probeFileSystem } from '../store/index.js'
+import { MEMBER_FOLDER, PROBE_FOLDER, probeFileSystem } from '../store/index.js'
 
 /** Files in the host's data directory that are copied to every protected disk. */
 export const HOST_FILES = ['identity.key', 'identity.key.copy', 'config.toml', 'config.toml.copy']
-const OWN_NAMES = ['member', 'machine']
+const OWN_NAMES = [MEMBER_FOLDER, 'machine']
 const MARKER = 'machine.json'
 const CHECK_MS = 2_000
 
 /** Returns the data directory of the member that runs on a protected disk. */
 export function memberDirOf(folder: string): string {
-  return join(folder, 'member')
+  return join(folder, MEMBER_FOLDER)
 }
 
 /**

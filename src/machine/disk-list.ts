@@ -88,7 +88,7 @@ export async function prepareRestore(
   }
   if (!files.has('identity.key') && !files.has('identity.key.copy')) {
     throw new DpsError('DATA_LOSS', "none of these disks contains the machine's identity key", {
-      hint: 'to recover the files, pass the "member" folder of each disk to: dps-node salvage DIR --to OUT',
+      hint: 'to recover the files, pass all of these folders to: dps-node salvage DIR --to OUT',
     })
   }
   return async (dataDir, { force }) => {

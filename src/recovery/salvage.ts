@@ -13,7 +13,7 @@ import {
   coldParts,
   type FileId,
   holdersOf,
-  readNode,
+  memberTitles,
   readSavedMetadata,
   type SavedMetadata,
   type SavedState,
@@ -25,14 +25,14 @@ import {
   type FilesNetwork,
   OpenExtents,
 } from '../read/index.js'
-import { DataDir, diskIdOf, openSavedDisk } from '../store/index.js'
+import { DataDir, diskIdOf, MEMBER_FOLDER, openSavedDisk } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
 
 export interface SalvageInit {
-  /** The nodes' data directories, or the directories of individual disks. */
+  /** The nodes' data directories, or the folders of individual disks, protected or not. */
   directories: readonly string[]
   /**
    * An empty folder for the temporary files of the databases. The caller removes it after
@@ -152,7 +152,7 @@ export class Salvage {
    */
   #otherHolders(fileId: FileId): string[] {
     const others = holdersOf(this.#view, fileId).filter((peerId) => !this.#given.has(peerId))
-    return [...new Set(others.map((peerId) => readNode(this.#view, peerId)?.name || peerId))]
+    return memberTitles(this.#view, others)
   }
 
   /**
@@ -211,6 +211,11 @@ const NO_PEERS: Pick<FilesNetwork, 'openSession' | 'membersWith'> = {
 
 async function openDirectory(path: string, scratch: string, opened: Opened): Promise<void> {
   const names = await readdir(path)
+  if (names.includes(MEMBER_FOLDER)) {
+    await openDirectory(join(path, MEMBER_FOLDER), join(scratch, MEMBER_FOLDER), opened)
+    // A disk that was added with `disk add` keeps its chunks until it has been converted.
+    if (!names.includes('chunks')) return
+  }
   await DataDir.checkFormat(path)
   const user = await DataDir.processUsing(path)
   if (user !== undefined) {

@@ -73,6 +73,9 @@ export interface DataDirPaths {
   audit: string
 }
 
+/** Name of the data directory in the folder of a protected disk. */
+export const MEMBER_FOLDER = 'member'
+
 /** A data directory that this process has locked. */
 export class DataDir {
   readonly paths: DataDirPaths
