@@ -29,6 +29,7 @@ function section(defaults: Defaults & Pick<ProblemKind, 'origin' | 'serviceId' |
     severity: 'warning',
     audience: 'readers',
     failsHealth: false,
+    weakensCopies: false,
     delayMs: SETTLED_MS,
     supersededBy: [],
     supersededAnywhereBy: [],
@@ -156,6 +157,7 @@ const KINDS = {
   }),
   'disks-share-device': disk({
     summary: 'Two protected folders are on the same physical disk.',
+    weakensCopies: true,
     id: 'CODE/SUBJECT/MACHINE',
     action: 'review',
     ...FROM_CAUSE,
@@ -229,6 +231,7 @@ const KINDS = {
   }),
   'chunks-corrupt': store<{ count: number; example: string; reason: string }>({
     summary: 'File data on a disk is corrupt, and has not been replaced yet.',
+    weakensCopies: true,
     ...FATAL,
     notifiedWith: DISK_OUTAGES,
     action: 'run',
@@ -427,7 +430,7 @@ const KINDS = {
     severity: 'critical',
     id: 'no-failure-tolerated',
     delayMs: REBOOT_MS,
-    supersededAnywhereBy: [...DISK_OUTAGES, 'no-leader'],
+    supersededAnywhereBy: [...DISK_OUTAGES, 'no-leader', 'chunks-corrupt', 'disks-share-device'],
     notifiedWith: ['machine-offline'],
     action: 'review',
     message: ({ unit }) => `No redundancy: the drive can't tolerate the loss of a ${unit}`,
@@ -477,7 +480,7 @@ const KINDS = {
       'The cluster is full: new files are rejected or get too few copies, and nothing is deleted early to free up space',
     hint: () => 'see which nodes are full: dps-node node ls',
   }),
-  'copies-missing': drive({
+  'copies-missing': drive<{ isAtRisk: boolean }>({
     summary: 'Some files have fewer copies than their policy requires, and none are being made.',
     serviceId: 'files',
     delayMs: HOUR_MS,
@@ -485,7 +488,7 @@ const KINDS = {
     notifiedWith: ['no-redundancy', 'drive-full'],
     action: 'review',
     message: () => 'Some copies are missing',
-    hint: () => LIST_FILES,
+    hint: ({ isAtRisk }) => (isAtRisk ? LIST_FILES : 'see why: dps-node repair status'),
   }),
   'repair-stuck': drive({
     summary: 'The amount of data that still has to be copied has not fallen for an hour.',
@@ -930,6 +933,7 @@ const KINDS = {
   }),
   'voters-offline': membership<{ offline: number; voters: number; hasMajority: boolean }>({
     summary: '`cluster status` has found that no other voter may fail.',
+    supersededAnywhereBy: DISK_OUTAGES,
     action: 'start-machine',
     message: ({ offline, voters, hasMajority }) =>
       `${offline} of ${voters} voting nodes ${offline === 1 ? 'is' : 'are'} offline: ${hasMajority ? 'if another one fails, the cluster becomes' : 'without a majority, the cluster is'} read-only`,

@@ -69,6 +69,8 @@ export interface ProblemKind<Args = never> {
   serviceId: string
   /** Whether it fails `/health` on its own machine, or on all machines if it is about the drive. */
   failsHealth: boolean
+  /** Whether the member's copies may not be what it has confirmed, so that they don't count. */
+  weakensCopies: boolean
   /** How long it must last before a notification is sent, in milliseconds, or {@link NEVER}. */
   delayMs: number
   /** Kinds that hide this one on the same member. If both have a subject, it must be the same. */

@@ -238,7 +238,7 @@ export function durabilityPlane(
     log,
     ...systemTime,
   })
-  const verifier = new Verifier({
+  const verifier: Verifier = new Verifier({
     store,
     references,
     refetch: refetcher({
@@ -262,6 +262,7 @@ export function durabilityPlane(
       reports.noteChange()
     },
     checkPurged: (cid, options) => purged.check(cid, options),
+    spreadParts: (cid, options) => copies.spreadParts(cid, options),
   })
   const table = tableOf(environment, 'durability')
   const scrubber = new Scrubber(
@@ -291,6 +292,7 @@ export function durabilityPlane(
   const worker = copiesWorker({ metadata, overview, members, log, ...systemTime })
   const copies = new CopiesService({
     peerId,
+    isDiskMember: settings.diskOf !== undefined,
     metadata,
     state: metadataParts.state,
     overview,
@@ -333,6 +335,7 @@ export function durabilityPlane(
       overview,
       records,
       members,
+      coldBytes: () => offSite.watched().reduce((sum, { coldBytes }) => sum + coldBytes, 0),
       hasQuorum: () => cluster.brief().leader !== undefined,
       onLoss: (listener) => references.incomplete.onLoss(listener),
       clock,

@@ -40,7 +40,7 @@ test('a missing disk is one problem, with the id that version 0.3.0 gave it', ()
   const disk = { subject: 'd1', disk: '/a' }
   const listed = onNas({
     nas: [
-      { code: 'copies-missing' },
+      { code: 'copies-missing', isAtRisk: true },
       { code: 'no-redundancy', unit: 'disk', reason: 'copies' },
       { code: 'disk-unavailable', member: 'nas', name: 'nas', ...disk },
       { code: 'disk-missing', cause, ...disk },

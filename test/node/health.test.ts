@@ -81,7 +81,7 @@ test.for<[Fact, boolean]>([
   [{ code: 'machine-offline', member: 'q', name: 'q', operand: 'q', isRemovable: true }, true],
   [{ code: 'disk-unavailable', member: 'q', name: 'q', disk: '/d' }, true],
   [{ code: 'no-redundancy', unit: 'machine', reason: 'policy' }, true],
-  [{ code: 'copies-missing' }, true],
+  [{ code: 'copies-missing', isAtRisk: true }, true],
 ])('health: lists %o, and stays ready', async ([fact, ok]) => {
   const control = await controlWith(() => [fact])
   expect(await control.health()).toMatchObject({ ok, problems: [{ code: fact.code }] })

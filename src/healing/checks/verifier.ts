@@ -87,6 +87,12 @@ export interface VerifierComponents {
   checkMetadata?(options: AbortOptions): Promise<void>
   /** Throws if the object with this CID was deliberately purged. */
   checkPurged?(cid: CID, options: AbortOptions): Promise<void>
+  /**
+   * Returns the segments and slices of a file that is spread over the machine's protected disks.
+   * Each member then verifies only those that it keeps. Returns undefined if the whole file should
+   * be here.
+   */
+  spreadParts?(cid: CID, options: AbortOptions): Promise<CID[] | undefined>
 }
 
 export interface VerifyOptions extends AbortOptions {
@@ -308,6 +314,8 @@ class VerifyRun {
   readonly #options: AbortOptions
   /** The CID to verify, or undefined to verify everything. */
   readonly #asked: CID | undefined
+  /** Whether only the kept parts of that CID are verified. */
+  #isSpread = false
   readonly #damages = new Map<string, Damage>()
   /** Number of blocks visited under the roots so far. */
   followed = 0
@@ -402,7 +410,12 @@ class VerifyRun {
         yield ref
       }
     }
-    yield* this.#checkEach(counted(this.#walk(await this.#rootOf(cid))), () => found)
+    const parts = await this.#components.spreadParts?.(cid, this.#options)
+    this.#isSpread = parts !== undefined
+    const roots = parts
+      ? await this.#components.references.keptAmong([cid, ...parts])
+      : [await this.#rootOf(cid)]
+    for (const root of roots) yield* this.#checkEach(counted(this.#walk(root)), () => found)
   }
 
   /**
@@ -581,7 +594,7 @@ class VerifyRun {
     if (refetch === undefined || damage.repaired) return
     const cid = cidOf(ref.kind, ref.digest)
     const membersOnly = !(await this.#isPublic(ref, roots))
-    const given = this.#asked === undefined ? [] : [this.#asked]
+    const given = this.#asked === undefined || this.#isSpread ? [] : [this.#asked]
     const parts = [...given, ...roots.map((root) => root.cid)]
     for (const root of parts.length === 0 ? [cid] : parts.slice(0, ROOTS_MAX)) {
       const attempt = `${formatCid(root)} ${membersOnly}`
@@ -603,7 +616,7 @@ class VerifyRun {
     if (roots.length > 0) return roots.some((root) => root.isPublic)
     // The user asked for a CID that is not kept on this node. A `get` would also search for it
     // publicly.
-    if (this.#asked !== undefined) return true
+    if (this.#asked !== undefined && !this.#isSpread) return true
     const [isPublic = false] = await this.#components.references.arePublic([digest], {
       ...this.#options,
       waitMs: 0,

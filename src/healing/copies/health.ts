@@ -4,11 +4,12 @@
  */
 import { majorityOf } from '../../base/index.js'
 import {
+  builtInPolicy,
   type ColdHealth,
   copiesWanted,
   DEFAULT_POLICY,
   type ExtentGroup,
-  failuresToleratedByPolicy,
+  failuresToleratedByPolicies,
   isOnlyPast,
   lossesOfSlices,
   lossesToDestroy,
@@ -103,6 +104,11 @@ export interface HealthInput {
   /** True if some member has a damaged or missing disk. */
   hasBadDisk?: boolean
   /**
+   * Number of members whose confirmed copies may be useless, for example because some of them are
+   * corrupt. It is not known which, so each of these members counts as one failure.
+   */
+  doubtful?: number
+  /**
    * Extent groups known to contain only deleted files and earlier versions, although their policies
    * do not indicate this.
    */
@@ -129,12 +135,14 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
   let failuresTolerated = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
   const hasDisks = all.some(({ machine }) => machine !== undefined)
-  // An empty drive must not report more redundancy than its first file will get.
-  if (hasDisks && policyOf !== undefined && groups.length === 0)
-    failuresTolerated = Math.min(
-      failuresTolerated,
-      failuresToleratedByPolicy(policyOf(DEFAULT_POLICY)),
-    )
+  const machines = new Set(staying.map(({ peerId, machine = peerId }) => machine)).size
+  // Small files start as three copies even under a 2+1 policy, and surplus copies are released.
+  // Nothing is promised beyond what will last, and an empty drive gets what its first file will.
+  const lasting = (policies: readonly string[]) => failuresToleratedByPolicies(policies, policyOf)
+  if (groups.length === 0) failuresTolerated = Math.min(failuresTolerated, lasting([]))
+  // `disk protect` is about to replace the built-in policy by one that tolerates a single failure.
+  if (hasDisks && machines === 1 && policyOf?.(DEFAULT_POLICY) === builtInPolicy(DEFAULT_POLICY))
+    failuresTolerated = Math.min(failuresTolerated, 1)
   let failuresToleratedAfterRepair = failuresTolerated
   let isLost = input.hasLosses === true
   let isUnrestored = false
@@ -158,14 +166,17 @@ export function filesHealth(input: HealthInput): FilesHealth {
       isPastUnreadable = true
       continue
     }
-    if (now === 0) weaknesses.add(weaknessOf(group, policyOf))
+    const promised = lasting(group.policies)
+    if (Math.min(now, promised) === 0) weaknesses.add(weaknessOf(group, policyOf))
     if (holders.length === 0 && rebuild !== undefined) isUnrestored = true
     else isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
     const later = now < 0 ? now : Math.max(now, failuresToleratedLater(group, input))
     const copies = Math.min(copiesWanted(group.policies, policyOf), staying.length)
-    const wanted = isWhole(group) ? copies - 1 : sliceCount(group) - group.needed
-    failuresTolerated = Math.min(failuresTolerated, now)
-    failuresToleratedAfterRepair = Math.min(failuresToleratedAfterRepair, later)
+    // As with full copies, a single member is not expected to provide redundancy.
+    const parity = Math.min(sliceCount(group) - group.needed, staying.length - 1)
+    const wanted = isWhole(group) ? copies - 1 : parity
+    failuresTolerated = Math.min(failuresTolerated, now, promised)
+    failuresToleratedAfterRepair = Math.min(failuresToleratedAfterRepair, later, promised)
     if (now < wanted) health.underReplicated += extents
     if (later < wanted) short.push({ group, nodes: isWhole(group) ? copies : sliceCount(group) })
     if (later === now) continue
@@ -182,6 +193,11 @@ export function filesHealth(input: HealthInput): FilesHealth {
     health.leftBytes = 0
     failuresToleratedAfterRepair = failuresTolerated
     lacksRoom = true
+  }
+  const { doubtful: unreliable = 0 } = input
+  if (unreliable > 0 && failuresTolerated > 0) {
+    failuresTolerated = Math.max(0, failuresTolerated - unreliable)
+    weaknesses.add('doubt')
   }
   const hasCapacity = canHeal(input)
   const rate = rateBytesPerSecond || SLOW_BYTES_PER_SECOND
@@ -212,8 +228,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
   // counts neither as a spare voter nor as a lost one.
   const spare = voters.filter(({ answers }) => answers).length - majority
   const doubtful = voters.filter(({ absence }) => absence === 'disk').length
-  const survivesMachine = hasDisks && groups.every((group) => isOnTwoMachines(group, members))
-  const machines = new Set(staying.map(({ peerId, machine = peerId }) => machine)).size
+  const survivesMachine =
+    hasDisks && unreliable === 0 && groups.every((group) => isOnTwoMachines(group, members))
   const outlook: Outlook = {
     ...(hasDisks && {
       disks: { machines, survivesMachine, isConverting: all.some(({ overlaps }) => overlaps) },
@@ -227,7 +243,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
     weakness:
       countedMembers(members).size === 1
         ? 'part-time'
-        : (['copies', 'past', 'policy'] as const).find((each) => weaknesses.has(each)),
+        : (['doubt', 'copies', 'past', 'policy'] as const).find((each) => weaknesses.has(each)),
     isLost,
     hasBadDisk: input.hasBadDisk === true,
     rebuild: isUnrestored ? rebuild : undefined,

@@ -1,20 +1,28 @@
 /**
  * Reports the state of the copies for the whole cluster, for each node, and for individual files.
  */
+
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import { PROBLEM_KINDS } from '../../health/index.js'
 import {
   asObserved,
   coldHealthOf,
   coldStateOf,
   copiesCount,
+  diskMembersOf,
   type ExtentRecord,
   extentWith,
   type Getter,
   groupHolder,
+  holdersOf,
   isLastHolder,
   isPlacedOn,
   type Metadata,
+  machineOf,
+  memberTitle,
+  memberTitles,
   mostHoldersMissing,
   type NodeRecord,
   type NodeReport,
@@ -49,6 +57,8 @@ import type { UnfinishedRebuild } from './summary.js'
 export interface CopiesServiceComponents {
   /** Peer id of this node. */
   peerId: string
+  /** Whether this node is the member of a protected disk. */
+  isDiskMember?: boolean
   /** Returns the objects in which a read on this node has found a corrupt chunk. */
   damagedHere(options: AbortOptions): Promise<CID[]>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
@@ -213,15 +223,25 @@ export class CopiesService {
     }
   }
 
-  /** Returns the names of the members that have a damaged or missing disk. */
+  /** Returns the names of the machines that have a damaged or missing disk. */
   #withBadDisk(): string[] {
     const { records, reportOf } = this.#components
-    return records()
+    const machines = records()
       .filter(
         ({ peerId, state }) =>
           state !== 'removed' && reportOf(peerId)?.machine?.disks.some(needsRepair),
       )
-      .map(({ peerId, name }) => name || peerId)
+      .map(machineOf)
+    return memberTitles(records(), machines)
+  }
+
+  /** Counts the reported problems that make a member's confirmed copies unreliable. */
+  #doubtful(): number {
+    const { records, reportOf } = this.#components
+    return records()
+      .filter(({ state, kind }) => state === 'online' && kind !== 'part-time')
+      .flatMap(({ peerId }) => reportOf(peerId)?.health?.problems ?? [])
+      .filter(({ code }) => PROBLEM_KINDS.get(code)?.weakensCopies).length
   }
 
   #rebuild(): UnfinishedRebuild | undefined {
@@ -233,15 +253,16 @@ export class CopiesService {
     })
     if (restoring.length === 0 && !isRestoring()) return undefined
     const tooFull = restoring.filter(({ peerId }) => reportOf(peerId)?.lacksRoomToRestore)
-    return { tooFull: tooFull.map(({ peerId, name }) => name || peerId) }
+    return { tooFull: memberTitles(records(), tooFull.map(machineOf)) }
   }
 
   /** Returns the members that have lost files for which they were the last holder. */
   #losses() {
     const { records, reportOf } = this.#components
-    return records().flatMap(({ peerId, name }) => {
+    return records().flatMap(({ peerId }) => {
       const { lost = [], lostCount = 0 } = reportOf(peerId) ?? {}
-      return lostCount + lost.length === 0 ? [] : { node: name || peerId, lost, lostCount }
+      if (lostCount + lost.length === 0) return []
+      return { node: memberTitle(records(), peerId), lost, lostCount }
     })
   }
 
@@ -305,6 +326,39 @@ export class CopiesService {
     return isPastUnreadable ? -1 : failuresTolerated
   }
 
+  /**
+   * Checks whether a file can be read from this machine's protected disks alone. Always false on a
+   * machine that has none.
+   */
+  async isOnProtectedDisks(cid: CID, options: AbortOptions = {}): Promise<boolean> {
+    const own = this.#ownMembers()
+    if (own.length === 0) return false
+    const { metadata, members } = this.#components
+    const current = members()
+    const counts = (peerId: string) => own.includes(peerId) && current.get(peerId)?.answers === true
+    return copiesCount(await metadata.read({ ...options, stale: true }), cid.bytes, counts) > 0
+  }
+
+  /** Implements `VerifierComponents.spreadParts`. */
+  async spreadParts(cid: CID, options: AbortOptions = {}): Promise<CID[] | undefined> {
+    const { metadata, isDiskMember } = this.#components
+    const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
+    const own = this.#ownMembers()
+    const isSpread = view && holdersOf(view, cid.bytes).some((peerId) => own.includes(peerId))
+    if (!isSpread) return isDiskMember ? [] : undefined
+    const parts = storedAs(view, cid.bytes)
+    const slices = parts.flatMap((part) => extentWith(view, part)?.coding?.slices ?? [])
+    return [...parts, ...slices].map((fileId) => cidOfBytes(fileId))
+  }
+
+  /** Returns the peer ids of the members on this machine, or none if it has no protected disks. */
+  #ownMembers(): string[] {
+    const { peerId, records } = this.#components
+    const machine = records().find((each) => each.peerId === peerId)?.machine ?? peerId
+    const disks = diskMembersOf(records(), machine)
+    return disks.length === 0 ? [] : [machine, ...disks.map((each) => each.peerId)]
+  }
+
   #healthOf(files: Omit<HealthInput, 'members' | 'policyOf' | 'rateBytesPerSecond'>): FilesHealth {
     const { members, overview } = this.#components
     return filesHealth({
@@ -312,6 +366,7 @@ export class CopiesService {
       members: members(),
       rebuild: this.#rebuild(),
       hasBadDisk: this.#withBadDisk().length > 0,
+      doubtful: this.#doubtful(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })

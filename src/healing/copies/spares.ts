@@ -43,6 +43,7 @@ export interface Spare {
   name: string
   completeAtMs: number
   missingFiles?: number
+  coldBytes?: number
   message: string
 }
 
@@ -55,6 +56,8 @@ export interface SparesComponents extends WorkerComponents {
    * Subscribes to the loss of a disk or volume on this node. Returns a function that unsubscribes.
    */
   onLoss(listener: () => void): () => void
+  /** Returns the total size of the files that are only in vaults, which no spare stores. */
+  coldBytes(): number
   /** Returns false while this node has no leader, in which case its state may be stale. */
   hasQuorum(): boolean
   clock: Clock
@@ -142,7 +145,10 @@ export class Spares extends WorkerPart implements Part {
     const groups = overview.index?.groups()
     if (groups === undefined) return []
     const nowMs = clock.now()
-    return this.#spareRecords().map((record) => {
+    const records = this.#spareRecords()
+    const coldBytes = records.length === 0 ? 0 : this.#components.coldBytes()
+    const cold = `${humanBytes(coldBytes)} of files that are only in cold storage`
+    const statusOf = (record: NodeRecord): Spare => {
       const { peerId, completeAtMs: notedMs = 0, stateSinceMs } = record
       const name = record.name || peerId
       const missingBytes = bytesMissingOn(groups, peerId)
@@ -161,13 +167,20 @@ export class Spares extends WorkerPart implements Part {
         // Rounded down to the minute, so that dashboards don't receive an update every second.
         const completeAtMs = isCurrent ? Math.max(notedMs, nowMs - (nowMs % 60_000)) : notedMs
         const offline = hasQuorum() && !answers ? ', and is now offline' : ''
-        const message = `${name} keeps a spare copy, complete as of ${timeText(completeAtMs, nowMs)}${offline}`
+        const asOf = `as of ${timeText(completeAtMs, nowMs)}`
+        const what =
+          coldBytes === 0
+            ? `a spare copy, complete ${asOf}`
+            : `a partial spare copy ${asOf}, without ${cold}`
+        const message = `${name} keeps ${what}${offline}`
         return { peerId, name, completeAtMs, message }
       }
       const spare = { peerId, name, completeAtMs: 0 }
       if (absence === 'disk') return { ...spare, message: `A disk on ${name} is not responding` }
-      if (missingBytes === 0)
-        return { ...spare, missingFiles: 0, message: `${name} has a copy of every file` }
+      if (missingBytes === 0) {
+        const what = coldBytes === 0 ? 'has a copy of every file' : `is missing ${cold}`
+        return { ...spare, missingFiles: 0, message: `${name} ${what}` }
+      }
       const missingFiles = this.#counts.get(peerId)?.files
       const size = humanBytes(missingBytes)
       const what = missingFiles ? `${plural(missingFiles, 'file')} (${size})` : size
@@ -175,7 +188,8 @@ export class Spares extends WorkerPart implements Part {
       const why = !answers ? 'is offline' : isFull ? 'is full' : 'is still copying'
       const message = `${name} is missing ${what} and ${why}`
       return { ...spare, ...(missingFiles !== undefined && { missingFiles }), message }
-    })
+    }
+    return records.map((record) => ({ ...statusOf(record), ...(coldBytes > 0 && { coldBytes }) }))
   }
 
   /**

@@ -76,6 +76,7 @@ export interface Outlook {
  * for `copies`.
  */
 const WEAKNESSES = {
+  doubt: 'Some files may have no redundancy: not all of their copies are reliable',
   copies: 'Some files have no redundancy',
   past: 'Some deleted files or earlier versions have no redundancy',
   policy: 'Some files have no redundancy: their policy keeps only one copy',

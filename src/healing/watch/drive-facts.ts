@@ -68,7 +68,7 @@ function* fileFacts(files: FilesHealth, { nodes, members }: DriveFactsInput): Ge
     yield isPending ? { code: 'redundancy-pending', unit } : { code: 'no-redundancy', unit, reason }
   }
   if (files.underReplicated > 0 && !isCopying && failuresTolerated >= 0)
-    yield { code: 'copies-missing' }
+    yield { code: 'copies-missing', isAtRisk: failuresTolerated === 0 }
   if (files.isPastUnreadable) yield { code: 'versions-unreadable' }
 }
 

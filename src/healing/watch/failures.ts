@@ -141,7 +141,7 @@ export class Failures {
       )
     }
     const forMs = durationMs || DRILL_MS
-    await drills.run(peerId, forMs, options)
+    await Promise.all(records.withDisks(peerId).map((each) => drills.run(each, forMs, options)))
     return { peerId, untilMs: clock.now() + forMs }
   }
 

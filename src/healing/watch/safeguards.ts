@@ -82,12 +82,12 @@ export function safeguardsOf(input: SafeguardsInput): Safeguard[] {
   ]
 }
 
-function disks({ survivesMachine, failuresTolerated = 0 }: SafeguardsInput): Finding {
+function disks({ survivesMachine, failuresTolerated = 0, backups }: SafeguardsInput): Finding {
   if (survivesMachine === undefined)
     return ['missing', 'The drive will stop working if a disk in this machine fails.']
   if (failuresTolerated < 1)
     return ['weak', 'Some files are not currently stored on two working disks.']
-  return ['done', 'Your files can survive the loss of one disk.']
+  return coldWeakness(backups) ?? ['done', 'Your files can survive the loss of one disk.']
 }
 
 function machines(input: SafeguardsInput): Finding {
@@ -97,7 +97,8 @@ function machines(input: SafeguardsInput): Finding {
     const [newest] = [...spares].sort((a, b) => b.completeAtMs - a.completeAtMs)
     if (newest !== undefined) {
       const isRecent = newest.completeAtMs > 0 && nowMs - newest.completeAtMs < SPARE_OFF_MS
-      return [isRecent ? 'done' : 'weak', `${newest.message}.`]
+      if (!isRecent) return ['weak', `${newest.message}.`]
+      return coldWeakness(backups) ?? ['done', `${newest.message}.`]
     }
     const witness = has('witness') > 0 ? ' A witness does not store any files.' : ''
     return ['missing', `Your files are stored on one machine only.${witness}`]
@@ -106,13 +107,17 @@ function machines(input: SafeguardsInput): Finding {
     return ['weak', 'Still checking how many copies your files have.']
   if (failuresTolerated < 1 || survivesMachine === false)
     return ['weak', 'Some files don’t have a copy on a second machine that is online.']
+  return coldWeakness(backups) ?? ['done', 'Your files can survive the loss of one machine.']
+}
+
+/** Cold files are on no member, so neither protected disks nor other machines safeguard them. */
+function coldWeakness(backups: readonly Backup[]): Finding | undefined {
   const only = backups.find(({ isOnlyMachine }) => isOnlyMachine)
-  if (only !== undefined)
-    return [
-      'weak',
-      `Files in cold storage exist only in ${only.name}, which is a folder on a single machine.`,
-    ]
-  return ['done', 'Your files can survive the loss of one machine.']
+  if (only === undefined) return undefined
+  return [
+    'weak',
+    `Files in cold storage exist only in ${only.name}, which is a folder on a single machine.`,
+  ]
 }
 
 function backup({ backups, sealsByItself }: SafeguardsInput): Finding {
