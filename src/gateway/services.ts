@@ -51,6 +51,7 @@ import type {
   WatchedVault,
 } from '../healing/index.js'
 import type { Problem } from '../health/index.js'
+import type { DiskConnection } from '../machine/index.js'
 import type {
   AccessDirectory,
   AuthorityStore,
@@ -254,6 +255,8 @@ export type BalanceControl = Pick<Balancer, 'status' | 'run'>
 export type DrainControl = Pick<Drains, 'drain' | 'undrain'>
 export interface DiskControl {
   list(call?: CallOptions): Promise<DiskStatus[]>
+  /** Returns the connections to the members of the protected disks. */
+  connections(call?: CallOptions): Promise<DiskConnection[]>
   /**
    * Adds a disk to the node. Returns its status and, if known, how many additional bytes of files
    * the cluster can store.
@@ -307,6 +310,7 @@ export type CopiesControl = Pick<
   | 'isIntact'
   | 'whyUnreadable'
   | 'failuresToleratedBy'
+  | 'isOnProtectedDisks'
   | 'nodes'
   | 'noteIfStale'
 >

@@ -10,5 +10,13 @@
  */
 export { memberDirOf, missingDisk, watchOwnDisk } from './disk-folder.js'
 export { type ProtectedDisk, prepareRestore } from './disk-list.js'
+export {
+  type DiskConnection,
+  type DiskResult,
+  type FanOutCall,
+  fanOut,
+  fanOutStream,
+  isUnreadable,
+} from './fan-out.js'
 export type { MemberMessage } from './member-process.js'
 export { ProtectedDisks } from './protected-disks.js'

@@ -57,7 +57,7 @@ import {
   readFeatureLevel,
   runsOnOneMachine,
 } from '../metadata/index.js'
-import type { Log } from '../observability/index.js'
+import { type Log, silentLog } from '../observability/index.js'
 import {
   type DiskInfo,
   type Disks,
@@ -74,6 +74,7 @@ import {
   markFolder,
 } from './disk-folder.js'
 import { type DiskListContent, diskListOf, type ProtectedDisk, saveDiskList } from './disk-list.js'
+import type { DiskConnection } from './fan-out.js'
 import { layoutOf, type MachineLayout, SCHEMES } from './layout.js'
 import { MemberProcess, type RunningMember } from './member-process.js'
 import { rejoin } from './restore.js'
@@ -98,6 +99,11 @@ export interface ProtectedDisksComponents {
         connect(addr: string, options: AbortOptions): Promise<unknown>
       }
     | undefined
+  /**
+   * Set if a command is using the data directory of a stopped node. The members then run without a
+   * network too, and only if the command needs them.
+   */
+  offline: { spawn(disk: ProtectedDisk): ChildProcess; startMs: number } | undefined
   log: Log
 }
 
@@ -207,23 +213,31 @@ export class ProtectedDisks {
     const warning = await repair()
     if (warning !== undefined) this.#log.warn(warning)
     this.#list = value ?? this.#list
-    for (const disk of this.#list.disks) this.#run(disk)
-    const untilMs = performance.now() + START_MS
-    const isStarting = ({ running, failure }: MemberProcess) => !running && !failure
-    while ([...this.#processes.values()].some(isStarting) && performance.now() < untilMs)
-      await delay(POLL_MS)
+    if (this.#components.runtime === undefined) return
+    await this.#runAll(START_MS, {})
     await this.#introduce({})
   }
 
+  /** Starts the members that have no process yet, and waits until each is running or has failed. */
+  async #runAll(timeoutMs: number, options: AbortOptions): Promise<void> {
+    for (const disk of this.#list.disks) if (!this.#processes.has(disk.path)) this.#run(disk)
+    const untilMs = performance.now() + timeoutMs
+    const isStarting = ({ running, failure }: MemberProcess) => !running && !failure
+    while ([...this.#processes.values()].some(isStarting) && performance.now() < untilMs)
+      await delay(POLL_MS, options)
+  }
+
   #run(disk: ProtectedDisk): void {
-    const { runtime } = this.#components
+    const { offline } = this.#components
+    const runtime = offline ?? this.#components.runtime
     if (runtime === undefined) return
     const spawn = () => {
       // Another program may have taken the port.
       const keepsPort = (member.failure?.code ?? 'NOT_FOUND') !== 'FAILED_PRECONDITION'
       return runtime.spawn(keepsPort ? disk : { ...disk, port: 0 })
     }
-    const log = this.#log.child({ disk: disk.path })
+    // A command reports the failures of disks itself.
+    const log = offline ? silentLog : this.#log.child({ disk: disk.path })
     const member: MemberProcess = new MemberProcess({
       spawn,
       onChange: () => this.worker.wake(),
@@ -265,15 +279,46 @@ export class ProtectedDisks {
   /** Lists all disks of the machine, starting with the host's own disks. */
   async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
     const own = await this.#components.disks.list(options)
-    const listed = this.#list.disks.map((disk) => {
-      const info = this.#infoOf(disk)
-      const usedBytes = own.find(({ path }) => path === disk.path)?.usedBytes ?? 0
+    const listed = this.listed().map((info) => {
+      const usedBytes = own.find(({ path }) => path === info.path)?.usedBytes ?? 0
       return { ...info, usedBytes: info.usedBytes + usedBytes }
     })
     const unlisted = this.#unlisted().map(({ peerId, diskPath = '' }): DiskInfo => {
       return { id: diskIdOfMember(peerId), path: diskPath, ...NO_SPACE, state: 'missing' }
     })
     return [...own.filter((disk) => !this.#isListed(disk)), ...listed, ...unlisted]
+  }
+
+  /** Lists the protected disks as they have last reported themselves. */
+  listed(): DiskInfo[] {
+    return this.#list.disks.map((disk) => this.#infoOf(disk))
+  }
+
+  /** Returns a connection to the member of each protected disk, or the reason why there is none. */
+  async connections(options: AbortOptions = {}): Promise<DiskConnection[]> {
+    const { offline } = this.#components
+    if (offline !== undefined) await this.#runAll(offline.startMs, options)
+    const missing = (path: string) => ({
+      path,
+      failure: new DpsError('NOT_FOUND', 'it is missing'),
+    })
+    const listed = this.#list.disks.map((disk): DiskConnection => {
+      const { path } = disk
+      const { running, failure } = this.#processes.get(path) ?? {}
+      if (running !== undefined)
+        return { path, client: running.client, isOffline: () => this.#isOffline(disk) }
+      if (failure?.code === 'NOT_FOUND') return missing(path)
+      return { path, failure: failure ?? new DpsError('UNAVAILABLE', 'it has not started yet') }
+    })
+    const unlisted = this.#unlisted()
+      .map(({ diskPath = '' }) => missing(diskPath))
+      .filter((disk) => !this.#isListed(disk))
+    return [...listed, ...unlisted]
+  }
+
+  /** The state of a stopped node says nothing about its disks now. */
+  #isOffline(disk: ProtectedDisk): boolean {
+    return this.#components.offline === undefined && this.#recordOf(disk)?.state === 'offline'
   }
 
   #isListed({ path }: { path: string }): boolean {
@@ -307,9 +352,8 @@ export class ProtectedDisks {
     if (refusal !== undefined) return { code: 'disk-foreign', ...about, cause: refusal }
     if (!this.#processes.has(path)) return undefined
     const { diskTroubleMs, machine } = this.#components.reports.of(peerId) ?? {}
-    const isSilent = this.#recordOf(disk)?.state === 'offline'
     const isFailing = diskTroubleMs !== undefined || machine?.disks[0]?.state === 'failing'
-    return isSilent || isFailing ? { code: 'disk-unresponsive', ...about } : undefined
+    return this.#isOffline(disk) || isFailing ? { code: 'disk-unresponsive', ...about } : undefined
   }
 
   /**

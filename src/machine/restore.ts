@@ -50,7 +50,11 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
         (each) => each.role === 'voter' && !present.includes(each.peerId),
       )
       if (missing.length > 0 && !force) {
-        const names = missing.map(({ name, peerId }) => name || peerId).join(' and ')
+        const names = missing
+          .map(
+            ({ name, peerId, diskPath }) => (diskPath && `the disk ${diskPath}`) || name || peerId,
+          )
+          .join(' and ')
         throw new DpsError('FAILED_PRECONDITION', `the drive can't continue without ${names}`, {
           hint: 'specify all disks and start the other machines. To discard the changes and files that exist only there, add: --force',
         })

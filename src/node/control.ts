@@ -190,11 +190,14 @@ export class Control implements NodeControl {
     // Refresh the report, because it may predate the losses and the space that are shown.
     if (!scope) await this.#components.renewReport?.()
     const health = await this.health(call)
-    const ifKnown = <T>(work: () => Promise<T>) =>
-      this.#unlessDisksFail(call, work).catch(() => {
+    const ifKnown = async <T>(work: () => Promise<T>) => {
+      // These figures are about the whole drive, so a disk member leaves them to its host.
+      if (settings.diskOf !== undefined) return undefined
+      return await this.#unlessDisksFail(call, work).catch(() => {
         call.signal?.throwIfAborted()
         return undefined
       })
+    }
     const past = scope ? undefined : await ifKnown(() => paths.namespace.past.space(call))
     const publicBuckets = await ifKnown(() =>
       paths.buckets.public.list({ ...call, stale: true, scope }),
@@ -205,7 +208,7 @@ export class Control implements NodeControl {
     // Scoped users must not see the used bytes. Those do not grow when a put stores data that the
     // node already has, which would confirm a guess about another user's files.
     const ownDisks = (await ofEverybody(() => protectedDisks.list(call))) ?? []
-    if (!scope)
+    if (!scope && settings.diskOf === undefined)
       await withDeadline(COUNT_WAIT_MS, 'a count', () => spares.count(), call).catch(() => {})
     const reachability = host?.reachability()
     return {

@@ -3,7 +3,7 @@
  * members.
  */
 import { MEMORY_BYTES_MIN } from '../base/index.js'
-import { memberDirOf, type ProtectedDisk, ProtectedDisks } from '../machine/index.js'
+import { isUnreadable, memberDirOf, type ProtectedDisk, ProtectedDisks } from '../machine/index.js'
 import type { Host } from '../network/index.js'
 import type { DurabilityPlane } from './durability.js'
 import type { Environment } from './environment.js'
@@ -23,28 +23,57 @@ interface Planes {
  * for the `-diskN` suffix within the 63-character limit.
  */
 const NAME_CHARS_MAX = 54
+/** How long a command on a stopped node waits for the disks to spin up and open. */
+const OFFLINE_START_MS = 60_000
 
 /**
  * Creates the service that runs a disk member for each protected disk, and registers it with the
  * machine report.
  */
 export function protectedDisksOf(
-  { settings, peerId, log }: Environment,
+  { settings, peerId, log, metrics }: Environment,
   { storage, host, metadataParts, durability }: Planes,
 ): ProtectedDisks {
   const { spawnDiskMember, dataDir } = settings
   const { cluster, members, reports, machine } = metadataParts
   const { drains, collector, overview } = durability
-  const runtime = host &&
-    spawnDiskMember && {
-      spawn: (disk: ProtectedDisk) => spawnDiskMember(memberSettings(settings, peerId, disk)),
-      connect: host.connect.bind(host),
-    }
+  const spawn =
+    spawnDiskMember &&
+    ((disk: ProtectedDisk) => spawnDiskMember(memberSettings(settings, peerId, disk)))
+  const runtime = host && spawn && { spawn, connect: host.connect.bind(host) }
+  // A repair rebuilds corrupt databases while the member starts, which can take hours.
+  const startMs = settings.repair ? Number.POSITIVE_INFINITY : OFFLINE_START_MS
+  const offline = settings.offline && spawn ? { spawn, startMs } : undefined
   const disks = new ProtectedDisks(
-    { cluster, members, reports, disks: storage.disks, drains, collector, overview, runtime, log },
+    {
+      cluster,
+      members,
+      reports,
+      disks: storage.disks,
+      drains,
+      collector,
+      overview,
+      runtime,
+      offline,
+      log,
+    },
     { peerId, dataDir },
   )
   machine.protectedDisks = disks
+  metrics.gauge({
+    name: 'dps_disk_free_bytes',
+    help: 'Space left for files on each working disk of this machine, protected or not.',
+    labelNames: ['disk'],
+    collect: (gauge) => {
+      // Unlike the disks themselves, the last report never hangs.
+      const own = reports.of(peerId)?.machine?.disks ?? []
+      gauge.reset()
+      for (const { id, leftBytes } of [...own, ...disks.listed()].filter(
+        (each) => !isUnreadable(each),
+      ))
+        gauge.set({ disk: id }, leftBytes)
+    },
+  })
   return disks
 }
 
@@ -61,11 +90,11 @@ function memberSettings(
   const [listen = '/ip4/127.0.0.1/tcp/0'] = network.listen.filter((addr) =>
     /\/tcp\/\d+$/.test(addr),
   )
-  // `acceptsLoss` is not passed on, because a member can be restarted at any time and would then
-  // accept later losses too.
-  const { save: _save, spawnDiskMember: _spawn, acceptsLoss: _loss, ...shared } = settings
+  const { save: _save, spawnDiskMember: _spawn, ...shared } = settings
   return {
     ...shared,
+    // A running node can restart a member at any time, which would then accept later losses too.
+    acceptsLoss: settings.offline && settings.acceptsLoss === true,
     dataDir: memberDirOf(path),
     diskOf: { machine, diskPath: path, hostDir: settings.dataDir },
     node: {

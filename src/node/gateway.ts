@@ -164,6 +164,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     },
     disks: {
       list: (call?: CallOptions) => protectedDisks.list(call),
+      connections: (call?: CallOptions) => protectedDisks.connections(call),
       protect: async (paths: readonly string[], call?: CallOptions) => {
         const layout = await protectedDisks.protect(paths, call)
         return { layout, disks: await protectedDisks.list(call) }

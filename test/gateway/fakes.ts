@@ -155,7 +155,7 @@ export async function startApi(
       policies: scripted(fakes.policies),
       quotas: scripted(fakes.quotas),
       scrubber: scripted(fakes.scrubber),
-      disks: scripted(fakes.disks),
+      disks: scripted(fakes.disks, { list: async () => [], connections: async () => [] }),
       devices: scripted(fakes.devices),
       questions: scripted(undefined),
       setBacks: scripted(fakes.setBacks),
@@ -167,6 +167,7 @@ export async function startApi(
       pathLocks: scripted(undefined),
       s3Keys: scripted(fakes.s3Keys),
       copies: scripted({
+        isOnProtectedDisks: async () => false,
         failuresToleratedBy: async () => undefined,
         noteIfStale: async () => {},
         ...fakes.copies,

@@ -357,7 +357,9 @@ export class CommandContext {
     // directory explains how to recreate it.
     if (!acceptsLoss && !hasDataDir(dataDir)) throw noDataDirError(dataDir)
     const { createNode } = await import('../../node/index.js')
-    const settings: Settings = { ...this.settings, offline: true, reportsDamage }
+    const { diskMemberSpawner } = await import('./disk-member-spawner.js')
+    const spawnDiskMember = diskMemberSpawner(this)
+    const settings: Settings = { ...this.settings, offline: true, reportsDamage, spawnDiskMember }
     // The command prints its own messages, so the in-process node logs only warnings and errors.
     if (!['flag', 'env'].includes(this.sources.get('log.level') ?? '')) {
       settings.log = { ...settings.log, level: 'warn' }

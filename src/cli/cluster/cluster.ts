@@ -22,6 +22,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { ClusterStatusResponse, MemberOutcome } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
+import { displayName } from '../api/node-names.js'
 import { tilde, usageError } from '../output/errors.js'
 import {
   count,
@@ -81,7 +82,8 @@ function statusScreen(context: CommandContext, answer: ClusterStatusResponse): v
   const { members, leader, commitIndex } = answer
   row('Cluster', answer.clusterId)
   const led = members.find(({ peerId }) => peerId === leader)
-  const name = led === undefined || led.name === '' ? '' : ` (${shown(led.name)})`
+  const nameOf = (member: (typeof members)[number]) => displayName(context, members, member)
+  const name = led === undefined || led.name === '' ? '' : ` (${nameOf(led)})`
   const labelOf = context.peerLabels(members.map(({ peerId }) => peerId))
   row('Leader', leader === undefined ? 'none' : `${labelOf(leader)}${name}`)
   if (context.verbose) {
@@ -89,9 +91,12 @@ function statusScreen(context: CommandContext, answer: ClusterStatusResponse): v
     row('Committed', grouped(commitIndex))
     row('Applied', `${grouped(answer.appliedIndex)} on this node (${answer.role})`)
   }
-  const rows = members.map((member) => [
+  const withDisks = members
+    .filter(({ machine }) => members.every(({ peerId }) => peerId !== machine))
+    .flatMap((host) => [host, ...members.filter(({ machine }) => machine === host.peerId)])
+  const rows = withDisks.map((member) => [
     `  ${member.peerId === answer.peerId ? '*' : ' '} ${labelOf(member.peerId)}`,
-    shown(member.name) || '-',
+    nameOf(member) || '-',
     ...(context.verbose ? [member.peerId === leader ? 'leader' : member.role] : []),
     member.state,
     lagOf(member.appliedIndex, commitIndex),

@@ -6,6 +6,7 @@ import { incompleteStreamError } from '../api/unfinished.js'
 import { hasUnknownSize } from '../output/disk-size.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
+import { warnOfSkipped } from '../output/skipped-disks.js'
 import { confirmLoss } from '../questions.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
@@ -19,12 +20,10 @@ const HOURS_OF_YEAR = 8766
  */
 export const diskList: CliCommand = async (context) => {
   const { client } = await context.node()
-  const { disks } = await client.disks.listDisks({}, { signal: context.signal })
-  if (context.json) {
-    for (const disk of disks) context.value(disk)
-    return
-  }
-  printDisks(context, disks)
+  const listed = await client.disks.listDisks({}, { signal: context.signal })
+  if (context.json) for (const disk of listed.disks) context.value(disk)
+  else printDisks(context, listed.disks)
+  return warnOfSkipped(context, listed)
 }
 
 function printDisks(context: CommandContext, disks: readonly NodeDisk[]): void {

@@ -2,6 +2,7 @@
 
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { memberNames } from '../api/node-names.js'
 import { expectedOf } from '../options.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, humanTime, shown } from '../output/format.js'
@@ -19,7 +20,7 @@ export const policyList: CliCommand = async (context) => {
     for (const policy of policies) context.value(jsonOf(policy))
     return
   }
-  context.table(policies.map(rowOf), 1)
+  await printPolicies(context, policies)
   context.note('other numbers work too: 1-copies to 9-copies, and erasure codes from 2+1 to 16+4')
   context.note(
     'with too few nodes, files get fewer copies, or full copies instead of erasure coding',
@@ -31,7 +32,7 @@ export const policyList: CliCommand = async (context) => {
 export const policyShow: CliCommand = async (context, [name]) => {
   const { client } = await context.running()
   const { signal } = context
-  show(context, await client.durability.showPolicy({ name: String(name) }, { signal }))
+  await show(context, await client.durability.showPolicy({ name: String(name) }, { signal }))
 }
 
 /**
@@ -71,7 +72,7 @@ export const policySet: CliCommand = async (context, [name], options) => {
     ...(vault !== undefined && { cold: { vault, afterMs: coldAfter } }),
   }
   const { client } = await context.running()
-  show(context, await client.durability.setPolicy(policy, { signal: context.signal }))
+  await show(context, await client.durability.setPolicy(policy, { signal: context.signal }))
   if (vault !== undefined)
     context.note(
       `warning: cold files have no copy on the nodes. If the vault ${vault} is lost, so are they`,
@@ -105,7 +106,7 @@ export const policyApply: CliCommand = async (context, [path, name], options) =>
     signal,
     timeoutMs: APPLY_TIMEOUT_MS,
   })
-  show(context, applied)
+  await show(context, applied)
   context.note(
     'this policy is now being applied to the files under this path; check the progress with: dps-node repair status',
   )
@@ -126,9 +127,17 @@ export const policyRemove: CliCommand = async (context, [name]) => {
   else context.line(`removed the policy ${shown(String(name))}`)
 }
 
-function show(context: CommandContext, policy: Policy): void {
+async function show(context: CommandContext, policy: Policy): Promise<void> {
   if (context.json) context.value(jsonOf(policy))
-  else context.table([rowOf(policy)], 1)
+  else await printPolicies(context, [policy])
+}
+
+async function printPolicies(context: CommandContext, policies: readonly Policy[]): Promise<void> {
+  const unit = (await memberNames(context)).hasDisks ? 'disk' : 'node'
+  context.table(
+    policies.map((policy) => rowOf(policy, unit)),
+    1,
+  )
 }
 
 function jsonOf(policy: Policy) {
@@ -155,7 +164,7 @@ function jsonOf(policy: Policy) {
   }
 }
 
-function rowOf(policy: Policy): string[] {
+function rowOf(policy: Policy, unit: string): string[] {
   const { name, needed, shards, announce, minCopies, zones, nodes, usableBytes } = policy
   const times = Number((shards / needed).toFixed(1))
   const details = [
@@ -171,10 +180,10 @@ function rowOf(policy: Policy): string[] {
   return [
     name,
     details.join(', '),
-    shards === needed ? 'no redundancy' : `can lose ${count(shards - needed, 'node')}`,
+    shards === needed ? 'no redundancy' : `can lose ${count(shards - needed, unit)}`,
     times === 1 ? 'no extra space' : `${times} times the size`,
     nodes >= shards
       ? `${humanBytes(usableBytes)} available${policy.overflows ? ', plus the overflow vault' : ''}`
-      : `${count(shards - nodes, 'more node')} needed`,
+      : `${count(shards - nodes, `more ${unit}`)} needed`,
   ]
 }

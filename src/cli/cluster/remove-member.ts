@@ -2,9 +2,11 @@
  * Removes a member from the cluster after confirming the consequences. This is the final step of
  * `cluster remove` and `node remove`.
  */
+
 import { DpsError } from '../../base/index.js'
-import type { Credential, MemberOutcome } from '../../contract/index.js'
+import type { ClusterStatusResponse, Credential, MemberOutcome } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
+import { displayName } from '../api/node-names.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
@@ -160,11 +162,12 @@ const READABLE = [
 function reportLockOut(
   context: CommandContext,
   removal: MemberOutcome,
-  members: readonly { name: string; peerId: string; state: string }[],
+  members: ClusterStatusResponse['members'],
 ): undefined {
   const { authorities } = removal
   if (authorities === undefined) throw incompleteStreamError()
-  const nameOf = ({ name, peerId }: { name: string; peerId: string }) => name || peerId
+  const nameOf = (member: (typeof members)[number]) =>
+    displayName(context, members, member) || member.peerId
   const away = members.filter(({ state }) => state !== 'online').map(nameOf)
   const keptOf = (kind: string) =>
     removal.kept.flatMap((each) => (each.kind === kind ? each.id : []))

@@ -3,15 +3,15 @@ import { formatDuration } from '../../config/index.js'
 import type { ScrubStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { reportVerify } from '../content/content.js'
-import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, localTime } from '../output/format.js'
+import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 
 /**
  * Runs `scrub status`: shows the scrub's schedule and progress, and when the last scrub finished.
  */
 export const scrubStatus: CliCommand = async (context) => {
   const { client } = await context.running()
-  showStatus(context, await client.durability.scrubStatus({}, { signal: context.signal }))
+  return showStatus(context, await client.durability.scrubStatus({}, { signal: context.signal }))
 }
 
 /** Runs `scrub pause`: pauses the background scrub on this node. */
@@ -21,31 +21,34 @@ export const scrubResume: CliCommand = (context) => pause(context, false)
 
 /**
  * Runs `scrub run`: scrubs all chunks on this node now. Exits with code 3 if any corrupt chunk
- * could not be repaired.
+ * could not be repaired, or a disk was skipped.
  */
 export const scrubRun: CliCommand = async (context) => {
   const { client } = await context.running()
   const { signal, progressHz } = context
   const events = client.durability.runScrub({ progressHz }, { signal })
-  const left = await reportVerify(context, events)
-  if (left === 0) return 0
-  if (!context.json)
+  const { remaining, code } = await reportVerify(context, events)
+  if (remaining > 0 && !context.json)
     context.note('the node will keep trying to repair the remaining chunks; see: dps-node status')
-  return EXIT_PARTIAL
+  return code
 }
 
-async function pause(context: CommandContext, paused: boolean): Promise<void> {
+async function pause(context: CommandContext, paused: boolean): Promise<number> {
   const { client } = await context.running()
-  showStatus(context, await client.durability.pauseScrub({ paused }, { signal: context.signal }))
+  return showStatus(
+    context,
+    await client.durability.pauseScrub({ paused }, { signal: context.signal }),
+  )
 }
 
-function showStatus(context: CommandContext, status: ScrubStatus): void {
+function showStatus(context: CommandContext, status: ScrubStatus): number {
   const { state, periodMs, startedMs, done, checked, damaged, lastEndedMs } = status
   const time = (ms: number) => new Date(ms).toISOString()
   if (context.json) {
     const lastEnded = lastEndedMs === undefined ? null : time(lastEndedMs)
-    context.value({ state, periodMs, started: time(startedMs), done, checked, damaged, lastEnded })
-    return
+    const progress = { started: time(startedMs), done, checked, damaged, lastEnded }
+    context.value({ state, periodMs, ...progress, ...skippedField(status) })
+    return warnOfSkipped(context, status)
   }
   const each =
     periodMs === 0
@@ -59,4 +62,5 @@ function showStatus(context: CommandContext, status: ScrubStatus): void {
   const found = damaged === 0 ? 'none damaged' : `${damaged} damaged`
   row('Progress', `${Math.floor(done * 100)} %, ${count(checked, 'chunk')} read, ${found}`)
   row('Last check', lastEndedMs === undefined ? 'none yet' : localTime(lastEndedMs))
+  return warnOfSkipped(context, status)
 }

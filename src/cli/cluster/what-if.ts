@@ -2,8 +2,10 @@
  * The `node what-if` command, which predicts the effect of failures, and `node drill`, which
  * simulates a failure on the live cluster.
  */
+
 import { DpsError } from '../../base/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { memberNames } from '../api/node-names.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, humanTime, shown } from '../output/format.js'
 
@@ -70,13 +72,12 @@ export const nodeWhatIf: CliCommand = async (context, [given], options) => {
       ? `, ${failuresToleratedAfterRepair} after the repair`
       : ''
   row('Can lose', `${Math.max(0, failuresTolerated)} more${later}`)
-  const { nodes: all } = await client.durability.listNodes({}, { signal: context.signal })
-  const names = receivers.map((id) => all.find(({ peerId }) => peerId === id)?.name || id)
+  const { names } = await memberNames(context)
   row(
     'To copy',
     seconds === null
       ? 'nothing'
-      : `${humanBytes(copyBytes)} to ${names.map(shown).join(', ')}, done in about ${humanTime(seconds * 1000)}`,
+      : `${humanBytes(copyBytes)} to ${receivers.map((id) => names.get(id) ?? id).join(', ')}, done in about ${humanTime(seconds * 1000)}`,
   )
   row(
     'Free space',

@@ -2,6 +2,7 @@
 
 import type { NodeCheck } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
+import { memberNames } from '../api/node-names.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
 import { reportUnreadable } from './lost-files.js'
@@ -28,8 +29,9 @@ export async function checkCopies(context: CommandContext): Promise<number> {
     context.value({ event: 'summary', ...total })
   } else {
     const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
+    const { names } = await memberNames(context)
     context.table(
-      nodes.map((node) => [labelOf(node.peerId), ...resultOf(node)]),
+      nodes.map((node) => [names.get(node.peerId) ?? labelOf(node.peerId), ...resultOf(node)]),
       1,
     )
   }

@@ -3,6 +3,7 @@
 import type { ApiClient } from '../../client/index.js'
 import { isClusterPath } from '../../client/index.js'
 import type { CommandContext, Options } from '../api/context.js'
+import { memberNames } from '../api/node-names.js'
 import { entryAt, readStateOf } from '../api/paths.js'
 import { parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
@@ -19,13 +20,8 @@ export async function listChunks(
   const { signal, settings } = context
   const { client } = await context.node()
   const cid = await fileOf(context, client, given, options)
-  const { nodes } = await client.durability.listNodes({}, { signal })
-  const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
-  const nameOf = (peerId: string) => {
-    const name = nodes.find((node) => node.peerId === peerId)?.name
-    const isUnique = name && nodes.filter((node) => node.name === name).length === 1
-    return isUnique ? shown(name) : labelOf(peerId)
-  }
+  const { names } = await memberNames(context)
+  const nameOf = (peerId: string) => names.get(peerId) ?? peerId
   const request = { cid, timeoutMs: settings.get.timeoutMs }
   for await (const { chunks } of client.content.listChunks(request, { signal })) {
     for (const { index, cid, offset, sizeBytes, holders } of chunks) {

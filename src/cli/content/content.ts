@@ -19,14 +19,15 @@ import { isClusterPath } from '../../client/index.js'
 import type { FetchEvent, LeasedSpace, PinListResponse, VerifyEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { introducePublisher } from '../api/fetching.js'
-import { nodeNames } from '../api/node-names.js'
+import { memberNames } from '../api/node-names.js'
 import { canonicalCid, parseTarget } from '../api/target.js'
 import { TICKET_PREFIX } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
 import { statJson, statScreen } from '../namespace/stat.js'
-import { EXIT_PARTIAL, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, tilde, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
+import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 import { confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
@@ -149,7 +150,7 @@ export const stat: CliCommand = async (context, [given], options) => {
     { signal: context.signal, timeoutMs: STAT_MS_MAX },
   )
   if (context.json) context.value(statJson(answer))
-  else statScreen(context, answer, await nodeNames(context))
+  else statScreen(context, answer, await memberNames(context))
 }
 
 /**
@@ -282,26 +283,33 @@ export const gc: CliCommand = async (context, _args, options) => {
   // `--force` skips it, so that the space can still be freed.
   if (request.former && !dryRun && options.force !== true) await confirmFormer(context)
   context.progress.start('checking')
-  let done = false
   for await (const { event } of client.content.collect(request, { signal: context.signal })) {
     if (event.case === 'progress') {
       context.progress.updateCount(event.value.checked, event.value.total, 'chunks')
     } else if (event.case === 'summary') {
-      done = true
       const { chunks, bytes, reclaimedBytes, leased, formerContents } = event.value
       if (formerContents > 0) context.note(`note: not counted: ${formerText(formerContents)}`)
       if (context.json) {
         const kept = leased.map(leasedJson)
-        context.value({ event: 'summary', chunks, bytes, reclaimedBytes, dryRun, leased: kept })
+        context.value({
+          event: 'summary',
+          chunks,
+          bytes,
+          reclaimedBytes,
+          dryRun,
+          leased: kept,
+          ...skippedField(event.value),
+        })
       } else {
         const what = `${count(chunks, 'chunk')}, ${humanBytes(bytes)}`
         const back = dryRun ? '' : ` (${humanBytes(reclaimedBytes)} of disk space reclaimed)`
         context.line(`${dryRun ? 'would free' : 'freed'} ${what}${back}`)
         noteLeased(context, leased)
       }
+      return warnOfSkipped(context, event.value)
     }
   }
-  if (!done) throw incompleteStreamError()
+  throw incompleteStreamError()
 }
 
 async function confirmFormer(context: CommandContext): Promise<void> {
@@ -309,7 +317,15 @@ async function confirmFormer(context: CommandContext): Promise<void> {
   const call = { signal: context.signal }
   let contents = 0
   for await (const { event } of client.content.collect({ former: true, dryRun: true }, call))
-    if (event.case === 'summary') contents = event.value.formerContents
+    if (event.case === 'summary') {
+      contents = event.value.formerContents
+      // A disk that can't be asked now may still respond to the deletion.
+      if (warnOfSkipped(context, event.value) !== 0) {
+        throw new DpsError('UNAVAILABLE', 'could not count what would be deleted on every disk', {
+          hint: 'to delete it anyway, add: --force',
+        })
+      }
+    }
   if (contents === 0) return
   await confirmLoss(context, {
     warning: `this permanently deletes ${formerText(contents)}. They may be the last copies`,
@@ -344,8 +360,8 @@ function noteLeased(context: CommandContext, leased: readonly LeasedSpace[]): vo
 
 /**
  * Runs `verify`: checks stored chunks against their hashes, and repairs them with `--repair`. Exits
- * with code 3 if corrupt chunks remain or files are unreadable. Repaired chunks are listed but
- * don't count as a failure.
+ * with code 3 if corrupt chunks remain, a disk was skipped or files are unreadable. Repaired chunks
+ * are listed but don't count as a failure.
  */
 export const verify: CliCommand = async (context, [given], options) => {
   const cid = given === undefined ? '' : await canonicalCid(String(given))
@@ -362,44 +378,47 @@ export const verify: CliCommand = async (context, [given], options) => {
     throw usageError('--force works only on a stopped node', 'on its machine, run: dps-node stop')
   const request = { cid, repair, progressHz: context.progressHz }
   const events = client.content.verify(request, { signal: context.signal })
-  const remaining = await reportVerify(context, events)
+  const { remaining, code } = await reportVerify(context, events)
   if (remaining > 0 && !context.json) {
     context.note(`hint: ${repairHint({ repair, offline })}`)
   }
-  if (remaining > 0) return EXIT_PARTIAL
-  if (cid !== '') return 0
+  if (remaining > 0 || cid !== '') return code
   // Even if all chunks on this node are intact, some of the cluster's files may be unreadable.
   const { reportUnreadable } = await import('./lost-files.js')
-  return (await reportUnreadable(context)) ? EXIT_PARTIAL : 0
+  return (await reportUnreadable(context)) ? EXIT_PARTIAL : code
 }
 
 /**
- * Displays the progress and results of a verification, and returns the number of chunks that are
- * still corrupt.
+ * Displays the progress and results of a verification. Returns the number of chunks that are still
+ * corrupt, and the exit code.
  */
 export async function reportVerify(
   context: CommandContext,
   events: AsyncIterable<VerifyEvent>,
-): Promise<number> {
+): Promise<{ remaining: number; code: number }> {
   context.progress.start('verifying')
   for await (const { event } of events) {
     if (event.case === 'progress') {
       const { checked, total, bytes } = event.value
       context.progress.updateCount(checked, total, `chunks, ${humanBytes(bytes)}`)
     } else if (event.case === 'damaged') {
-      const { cid, reason, repaired, files } = event.value
-      if (context.json) context.value({ event: 'damaged', cid, reason, repaired, files })
-      else
-        context.line(
-          `damaged ${cid} ${shown(reason)}${repaired ? ' (repaired)' : ''}${needed(files)}`,
-        )
-    } else if (event.case === 'summary') {
-      const { checked, damaged, repaired } = event.value
-      if (context.json) context.value({ event: 'summary', checked, damaged, repaired })
+      const { cid, reason, repaired, files, disk } = event.value
+      if (context.json)
+        context.value({ event: 'damaged', cid, reason, repaired, files, ...(disk && { disk }) })
       else {
-        context.line(`${count(checked, 'chunk')} checked, ${damaged} damaged, ${repaired} repaired`)
+        const where = disk === '' ? '' : ` on ${shown(tilde(disk))}:`
+        const outcome = `${shown(reason)}${repaired ? ' (repaired)' : ''}`
+        context.line(`damaged ${cid}${where} ${outcome}${needed(files)}`)
       }
-      return damaged - repaired
+    } else if (event.case === 'summary') {
+      const { checked, damaged, repaired, skippedDisks } = event.value
+      const totals = `${count(checked, 'chunk')} checked, ${damaged} damaged, ${repaired} repaired`
+      const paths = skippedDisks.map(({ path }) => shown(tilde(path))).join(', ')
+      const summary = { checked, damaged, repaired, ...skippedField(event.value) }
+      if (context.json) context.value({ event: 'summary', ...summary })
+      else context.line(paths === '' ? totals : `${totals}; not fully checked: ${paths}`)
+      const code = warnOfSkipped(context, event.value)
+      return { remaining: damaged - repaired, code: damaged > repaired ? EXIT_PARTIAL : code }
     }
   }
   throw incompleteStreamError()

@@ -30,10 +30,10 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   showFiles(context, files)
   const isWhole = unlisted === 0 && !files.some(isUnreadable)
   if (context.json) return isWhole ? 0 : EXIT_PARTIAL
-  if (files.length === 0 && isWhole) context.line('no files are lost or at risk')
+  if (files.length === 0 && isWhole) await explainEmptyList(context)
   const waiting = files.filter(({ state }) => state === 'unavailable')
   if (waiting.some(({ away }) => away.length > 0))
-    context.note('hint: start the nodes listed above; see: dps-node node ls')
+    context.note('hint: start or reconnect what these files are waiting for; see: dps-node status')
   if (files.some(({ vault }) => vault !== ''))
     context.note('hint: see what is wrong with the vault: dps-node vault status')
   if (waiting.some(({ away, vault }) => away.length === 0 && vault === ''))
@@ -46,6 +46,22 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
     )
   }
   return isWhole ? 0 : EXIT_PARTIAL
+}
+
+/** Says that no file is listed, and why `status` may still report missing copies. */
+async function explainEmptyList(context: CommandContext): Promise<void> {
+  context.line('no files are lost or at risk')
+  const { client } = await context.running()
+  // Users with limited access may not ask about the whole drive.
+  const health = await client.durability
+    .repairStatus({}, { signal: context.signal })
+    .catch(() => {})
+  if (!health?.underReplicated) return
+  const which =
+    health.failuresTolerated > 0
+      ? 'some files have fewer copies than they should, but each can survive another failure'
+      : 'copies are missing for data that is not listed here, such as earlier versions'
+  context.note(`note: ${which}; see: dps-node repair status`)
 }
 
 /**
@@ -195,8 +211,8 @@ export async function reportUnreadable(context: CommandContext): Promise<boolean
  */
 async function reportColdFiles(context: CommandContext): Promise<boolean> {
   const { client } = await context.node()
-  const listed = await client.vaults.listVaults({}, { signal: context.signal })
-  const vaults = listed.vaults.map(({ summary }) => summary!)
+  // Unlike the list of vaults, the status is available without a quorum and on a stopped node.
+  const { vaults } = await client.node.status({}, { signal: context.signal })
   for (const vault of vaults.filter(({ coldBytes }) => coldBytes > 0)) {
     context.note(
       `note: the vault ${vault.name} was not checked: ${coldText(vault)}; check it with: dps-node vault check ${vault.name}`,
@@ -247,7 +263,7 @@ function showFiles(context: CommandContext, files: readonly EndangeredFile[]): v
     path === '' ? `pin ${cid}` : shown(path),
     awayNames.length === 0
       ? vault && `cold, in the vault ${vault}`
-      : `waiting for ${shown(awayNames.join(', '))}`,
+      : `waiting for ${shown([...new Set(awayNames)].join(', '))}`,
   ])
   context.table(rows, 2)
 }

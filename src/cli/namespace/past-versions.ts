@@ -22,7 +22,7 @@ import type {
   UndoResponse_Restored,
 } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { nodeNames } from '../api/node-names.js'
+import { memberNames } from '../api/node-names.js'
 import { isoTime, ownFolders } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sinceOf } from '../options.js'
@@ -128,7 +128,7 @@ export const versions: CliCommand = async (context, [given]) => {
     return
   }
   const authors = [now?.putBy ?? '', ...versions.flatMap(({ putBy, endedBy }) => [putBy, endedBy])]
-  const who = authorLabels(context, authors, await nodeNames(context))
+  const who = authorLabels(context, authors, (await memberNames(context)).names)
   const current = now?.entry
     ? [
         [
@@ -202,7 +202,7 @@ function versionNumber(text: string, path: string): number {
 export const trashList: CliCommand = async (context, _, options) => {
   const all = options.all === true
   const { client } = await context.node()
-  const names = context.json ? new Map() : await nodeNames(context)
+  const names = context.json ? new Map() : (await memberNames(context)).names
   for await (const { versions } of client.versions.listTrash({ all }, { signal: context.signal })) {
     if (context.json) for (const version of versions) context.value(versionJson(version))
     else {

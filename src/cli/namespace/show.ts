@@ -3,7 +3,7 @@
 import { toDpsError } from '../../base/index.js'
 import type { StatPathResponse, StatResponse } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
-import { nodeNames } from '../api/node-names.js'
+import { type MemberNames, memberNames } from '../api/node-names.js'
 import {
   entryJson,
   isBucket,
@@ -84,7 +84,7 @@ export async function statPath(
           })
       : undefined
   if (!context.json) {
-    screen(context, answer, content, await nodeNames(context))
+    screen(context, answer, content, await memberNames(context))
     return
   }
   const { name: _, ...known } = entryJson(entry)
@@ -105,7 +105,7 @@ function screen(
   context: CommandContext,
   { entry, policy, policyFrom, holders, failuresTolerated, vault }: StatPathResponse,
   content: StatResponse | undefined,
-  names: ReadonlyMap<string, string>,
+  { names, hasDisks }: MemberNames,
 ): void {
   if (entry === undefined) return
   const print = (label: string, text: string) => row(context, label, text)
@@ -120,7 +120,8 @@ function screen(
     else if (vault !== undefined)
       print('SHA-256', entry.sha256 || 'unknown; the file is verified by its CID')
     print('Policy', policyText)
-    if (failuresTolerated !== undefined) print('Redundancy', redundancyText(failuresTolerated))
+    if (failuresTolerated !== undefined)
+      print('Redundancy', redundancyText(failuresTolerated, { hasDisks }))
     if (vault !== undefined)
       print('Cold', `${holders.length > 0 ? 'partly ' : ''}stored only in the vault ${vault}`)
     for (const holder of holders) print('Stored on', names.get(holder) ?? holder)

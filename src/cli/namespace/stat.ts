@@ -2,6 +2,7 @@
 
 import type { StatResponse } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
+import type { MemberNames } from '../api/node-names.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
 
 /** Prints one line of `stat` output, with the label padded to a fixed width. */
@@ -38,15 +39,11 @@ export function statJson(answer: StatResponse): Record<string, unknown> {
   }
 }
 
-/**
- * Prints the response of `stat` for a CID as labelled rows.
- *
- * @param names node names by peer id
- */
+/** Prints the response of `stat` for a CID as labelled rows. */
 export function statScreen(
   context: CommandContext,
   answer: StatResponse,
-  names: ReadonlyMap<string, string>,
+  { names, hasDisks }: MemberNames,
 ): void {
   row(context, 'CID', answer.cid)
   row(context, 'Kind', answer.kind)
@@ -59,7 +56,7 @@ export function statScreen(
   row(context, 'Here', exactSize(answer.localBytes))
   row(context, 'Pinned', pinnedText(answer))
   if (answer.failuresTolerated !== undefined)
-    row(context, 'Redundancy', redundancyText(answer.failuresTolerated))
+    row(context, 'Redundancy', redundancyText(answer.failuresTolerated, { hasDisks }))
   if (answer.copies.length === 0) row(context, 'Copies', 'none known')
   for (const { peerId, where } of answer.copies)
     row(context, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
@@ -71,15 +68,19 @@ function pinnedText({ pinned, policy }: StatResponse): string {
 }
 
 /**
- * Describes how many machines can fail before a file becomes unreadable. A negative number means
+ * Describes how many machines or disks can fail before a file becomes unreadable. A negative number means
  * that the file is already unreadable.
  */
-export function redundancyText(failuresTolerated: number): string {
+export function redundancyText(
+  failuresTolerated: number,
+  { hasDisks }: { hasDisks: boolean },
+): string {
+  const unit = hasDisks ? 'disk' : 'machine'
   if (failuresTolerated < 0)
     return "none: the file can't be read right now; run `status` to see why"
   return failuresTolerated === 0
-    ? "none: can't tolerate the loss of any machine"
-    : `can tolerate the loss of ${count(failuresTolerated, 'machine')}`
+    ? `none: can't tolerate the loss of any ${unit}`
+    : `can tolerate the loss of ${count(failuresTolerated, unit)}`
 }
 
 /**

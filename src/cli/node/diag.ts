@@ -7,8 +7,9 @@ import { DpsError } from '../../base/index.js'
 import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
 import type { Worker } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { usageError } from '../output/errors.js'
+import { tilde, usageError } from '../output/errors.js'
 import { columns, grouped, humanTime, shown } from '../output/format.js'
+import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 import { problemJson } from './status.js'
 
 /** Implements `diag`, `diag healthy` and `diag workers`. */
@@ -22,9 +23,14 @@ export const diag: CliCommand = async (context, [what]) => {
   )
 }
 
-async function workers(context: CommandContext): Promise<void> {
+async function workers(context: CommandContext): Promise<number> {
   const { client } = await context.running()
-  const { workers } = await client.node.listWorkers({}, { signal: context.signal })
+  const listed = await client.node.listWorkers({}, { signal: context.signal })
+  printWorkers(context, listed.workers)
+  return warnOfSkipped(context, listed)
+}
+
+function printWorkers(context: CommandContext, workers: readonly Worker[]): void {
   if (context.json) {
     for (const {
       name,
@@ -35,6 +41,7 @@ async function workers(context: CommandContext): Promise<void> {
       stepMs,
       nextInMs,
       lastError: last,
+      disk,
     } of workers) {
       const lastError = last ? { code: last.code, message: last.message, ageMs: last.ageMs } : null
       context.value({
@@ -46,12 +53,13 @@ async function workers(context: CommandContext): Promise<void> {
         stepMs: stepMs ?? null,
         nextInMs: nextInMs ?? null,
         lastError,
+        ...(disk && { disk }),
       })
     }
     return
   }
   const rows = workers.map((worker) => [
-    worker.name,
+    worker.disk === '' ? worker.name : `${worker.name} (${shown(tilde(worker.disk))})`,
     stateOf(worker),
     grouped(worker.steps),
     grouped(worker.failures),
@@ -76,8 +84,8 @@ function stateOf({ state, stepMs, nextInMs }: Worker): string {
  */
 async function healthy(context: CommandContext): Promise<void> {
   const { client } = await context.running()
-  const { health } = await client.node.status({}, { signal: context.signal })
-  if (health?.ok) {
+  const { health, skippedDisks } = await client.node.status({}, { signal: context.signal })
+  if (health?.ok && skippedDisks.length === 0) {
     const problems = health.problems.map(problemJson)
     if (context.json) context.value({ ok: true, problems })
     else {
@@ -89,6 +97,7 @@ async function healthy(context: CommandContext): Promise<void> {
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint }) => {
     return `${serviceId}: ${message}${hint === '' ? '' : `; ${context.hint(hint)}`}`
   })
+  if (health?.ok) problems.push(...skippedDisks.map(({ path, reason }) => `${path}: ${reason}`))
   throw new DpsError('UNAVAILABLE', `not healthy: ${problems.join('. ') || 'no response'}`, {
     hint: 'see: dps-node status',
   })
@@ -98,9 +107,9 @@ async function healthy(context: CommandContext): Promise<void> {
  * Prints the diagnostic report as JSON. It never reads the identity key or the API token, so that
  * neither can leak into a bug report.
  */
-async function bundle(context: CommandContext): Promise<void> {
+async function bundle(context: CommandContext): Promise<number> {
   const { client, offline } = await context.node()
-  const { json } = await client.node.diagnose({}, { signal: context.signal })
+  const diagnosis = await client.node.diagnose({}, { signal: context.signal })
   const { settings, sources } = context
   const changed: Record<string, unknown> = {}
   for (const { key } of settingsTable()) {
@@ -115,10 +124,12 @@ async function bundle(context: CommandContext): Promise<void> {
     memory: { totalBytes: totalmem(), freeBytes: freemem() },
     running: !offline,
     settings: changed,
-    node: parsed(json),
+    node: parsed(diagnosis.json),
+    ...skippedField(diagnosis),
   }
   if (context.json) context.value(report)
   else context.out.line(JSON.stringify(report, null, 2))
+  return warnOfSkipped(context, diagnosis)
 }
 
 function parsed(json: string): unknown {

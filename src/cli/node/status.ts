@@ -13,6 +13,7 @@ import { hasUnknownSize } from '../output/disk-size.js'
 import { EXIT_PARTIAL, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
+import { skippedField } from '../output/skipped-disks.js'
 import { showPairs } from '../sync/rows.js'
 import { overflowText, summaryJson, summaryText } from '../vault/status.js'
 
@@ -45,7 +46,7 @@ export const id: CliCommand = async (context) => {
 
 /**
  * Implements `status`: prints the health and state of the node or device. Exits with 3 if any files
- * are unreadable.
+ * are unreadable, or a disk does not respond.
  */
 export const status: CliCommand = async (context) => {
   if (context.isDevice) return await deviceStatus(context)
@@ -56,7 +57,8 @@ export const status: CliCommand = async (context) => {
     statusScreen(context, answer)
     if (!context.isRemote) await showPairs(context)
   }
-  return (answer.health?.failuresTolerated ?? 0) < 0 ? EXIT_PARTIAL : 0
+  const isUnreadable = (answer.health?.failuresTolerated ?? 0) < 0
+  return isUnreadable || answer.skippedDisks.length > 0 ? EXIT_PARTIAL : 0
 }
 
 function statusJson(answer: StatusResponse): Record<string, unknown> {
@@ -108,6 +110,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     ...(answer.vaults.length > 0 && { vaults: answer.vaults.map(summaryJson) }),
     ...(answer.spares.length > 0 && { spares: answer.spares.map(spareJson) }),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
+    ...skippedField(answer),
     instanceId: answer.instanceId,
   }
 }
@@ -119,9 +122,9 @@ export function problemJson(problem: Health['problems'][number]) {
   return { serviceId, message, hint, code, id, severity, node, disk, remedy: { action, commands } }
 }
 
-function spareJson({ peerId, name, completeAtMs, missingFiles, message }: Spare) {
+function spareJson({ peerId, name, completeAtMs, missingFiles, message, coldBytes }: Spare) {
   const completeAt = completeAtMs === 0 ? null : new Date(completeAtMs).toISOString()
-  return { peerId, name, completeAt, missingFiles: missingFiles ?? null, message }
+  return { peerId, name, completeAt, missingFiles: missingFiles ?? null, coldBytes, message }
 }
 
 function publicPathsJson({ publicPaths }: StatusResponse) {
@@ -213,6 +216,14 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   }
   if (answer.online) row('Peers', `${grouped(answer.peers)} connected`)
   for (const disk of answer.disks) {
+    const skipped = answer.skippedDisks.find(({ path }) => path === disk.path)
+    if (skipped !== undefined) {
+      row(
+        'Disk',
+        `${tilde(disk.path)}  ${disk.state === 'ok' ? shown(skipped.reason) : disk.state}`,
+      )
+      continue
+    }
     if (hasUnknownSize(disk)) {
       row('Disk', `${tilde(disk.path)}  ${humanBytes(disk.usedBytes)} used, size unknown`)
       continue
@@ -251,12 +262,15 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
 }
 
 /** Returns the word that summarizes the problems, and its ANSI colour. */
-function verdictOf(context: CommandContext, { health, online }: StatusResponse): [string, number] {
+function verdictOf(context: CommandContext, answer: StatusResponse): [string, number] {
+  const { health, online, skippedDisks } = answer
   const { ok = false, problems = [] } = health ?? {}
   if (!ok || problems.some(({ severity }) => severity === 'critical')) return ['problems', 31]
+  const isUnknown = problems.some(({ code }) =>
+    ['member-unknown', 'member-unsupported'].includes(code),
+  )
+  if (isUnknown || skippedDisks.length > 0) return ['partly unknown', 33]
   if (problems.length === 0) return online ? ['ok', 32] : [context.hint(NOT_RUNNING), 33]
-  if (problems.some(({ code }) => code === 'member-unknown' || code === 'member-unsupported'))
-    return ['partly unknown', 33]
   const isAboutSync = problems.some(({ serviceId }) => serviceId === 'sync')
   return [isAboutSync ? 'sync needs attention' : 'ok, with warnings', 33]
 }

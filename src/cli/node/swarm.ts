@@ -2,12 +2,15 @@
  * The `swarm`, `routing` and `ping` commands. All except `swarm contribution` require a running
  * node.
  */
+
 import { DpsError } from '../../base/index.js'
 import type { SwarmPeer } from '../../gateway/index.js'
 import type { CliCommand } from '../api/context.js'
+import { memberNames } from '../api/node-names.js'
 import { canonicalCid } from '../api/target.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
+import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 
 /**
  * Implements `swarm peers`: lists the connected peers with their addresses and connection quality.
@@ -30,13 +33,20 @@ export const swarmPeers: CliCommand = async (context) => {
     // The address ends with the peer id, which the first column already shows.
     return context.out.isTTY ? addr.replace(`/p2p/${peerId}`, '') : addr
   }
+  // Disk members announce their internal names.
+  const isNamed = ({ agent }: SwarmPeer) => /-disk\d+$/.test(agent)
+  const names = peers.some(isNamed) ? (await memberNames(context)).names : undefined
+  const agentOf = ({ peerId, agent }: SwarmPeer) => {
+    const name = names?.get(peerId)
+    return name === undefined ? agent : agent.replace(/ name\/.*/, () => ` name/${name}`)
+  }
   const rows = peers.map((peer) => [
     labelOf(peer.peerId),
     wayTo(peer),
     peer.direction,
     qualityOf(peer),
     humanTime(peer.connectedMs),
-    shown(peer.agent),
+    shown(agentOf(peer)),
   ])
   context.table(rows, 5)
   if (peers.length === 0) context.note('no peers are connected')
@@ -57,10 +67,14 @@ export const swarmContribution: CliCommand = async (context) => {
   const { client } = await context.node()
   const totals = await client.node.swarmContribution({}, { signal: context.signal })
   const { storedBytes, servedBytes, provenRanges } = totals
-  if (context.json) return context.value({ storedBytes, servedBytes, provenRanges })
-  context.line(`stored for others      ${humanBytes(storedBytes)}`)
-  context.line(`served to others       ${humanBytes(servedBytes)}`)
-  context.line(`storage proofs passed  ${grouped(provenRanges)}`)
+  if (context.json)
+    context.value({ storedBytes, servedBytes, provenRanges, ...skippedField(totals) })
+  else {
+    context.line(`stored for others      ${humanBytes(storedBytes)}`)
+    context.line(`served to others       ${humanBytes(servedBytes)}`)
+    context.line(`storage proofs passed  ${grouped(provenRanges)}`)
+  }
+  return warnOfSkipped(context, totals)
 }
 
 /** Implements `swarm addrs`: lists all known peers and their addresses. */

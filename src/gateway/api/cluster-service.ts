@@ -3,6 +3,7 @@
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { ClusterService, NodeMode } from '../../contract/index.js'
 import type { ProblemList } from '../../healing/index.js'
+import { seesEverything } from '../access/principal.js'
 import { warningsFor } from '../access/visible-problems.js'
 import type { AddedSpace, AuthorityControl, ClusterControl, RollbackControl } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
@@ -45,8 +46,11 @@ export function clusterService(
       async run(_, { options, principal }) {
         const { facts, ...status } = await cluster.status(options)
         const warnings = warningsFor(principal, status.peerId, problems.current(facts))
+        const members = status.members.map((member) =>
+          seesEverything(principal) ? member : { ...member, diskPath: '' },
+        )
         // The replicated state stores the mode as a plain string.
-        return { ...status, warnings, mode: status.mode as NodeMode }
+        return { ...status, members, warnings, mode: status.mode as NodeMode }
       },
     },
     invite: {

@@ -16,9 +16,7 @@ import {
 import type {
   CallOptions,
   ContentFiles,
-  ContentVerifier,
   CopiesControl,
-  GarbageCollector,
   IpfsControl,
   KeptFolderControl,
   PinControl,
@@ -37,17 +35,16 @@ import {
 import { requestPath, type ServiceMethods, topFolder } from './methods.js'
 import { map, throttleProgress } from './progress.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
+import type { WholeMachine } from './whole-machine.js'
 
 const SMALL_FILES_MAX = 64
 const SMALL_FILE_BYTES_MAX = 32 * 1024
 
 export interface ContentServiceComponents {
   files: ContentFiles
-  collector: GarbageCollector
-  verifier: ContentVerifier
   pins: PinControl
   keptFolders: KeptFolderControl
-  copies: Pick<CopiesControl, 'failuresToleratedBy'>
+  copies: Pick<CopiesControl, 'failuresToleratedBy' | 'isOnProtectedDisks'>
   /** Control of IPFS publishing. Undefined if this node does not serve public content. */
   ipfs?: IpfsControl | undefined
 }
@@ -56,15 +53,10 @@ export interface ContentServiceComponents {
  * Implements the `ContentService`: publishing, fetching, pinning, garbage collection and
  * verification.
  */
-export function contentService({
-  files,
-  collector,
-  verifier,
-  pins,
-  keptFolders,
-  copies,
-  ipfs,
-}: ContentServiceComponents): ServiceMethods<typeof ContentService> {
+export function contentService(
+  { files, pins, keptFolders, copies, ipfs }: ContentServiceComponents,
+  machine: WholeMachine,
+): ServiceMethods<typeof ContentService> {
   const publishPaths = (
     request: PublishPathsRequest,
     filter: { hidden: boolean } | { unfiltered: true },
@@ -147,6 +139,7 @@ export function contentService({
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
         const { target, root } = await targetOf(files, cid, options)
         const stat = await files.stat(target, { ...options, root })
+        if (await copies.isOnProtectedDisks(target, call.options)) stat.localBytes = stat.sizeBytes
         const policy = await pins.policyOf(target, call.options)
         if (policy === undefined) return stat
         const failuresTolerated = await copies.failuresToleratedBy(target, call.options)
@@ -242,14 +235,13 @@ export function contentService({
     },
     collect: {
       verb: 'manage',
-      run: ({ dryRun, former, all }, call) =>
-        map(collector.collect({ dryRun, former, all, ...call.options }), eventToWire),
+      run: (request, call) => map(machine.collect(request, call.options), eventToWire),
     },
     verify: {
       verb: 'manage',
       run({ cid, repair, progressHz }, call) {
-        const scope = cid === '' ? { checksMetadata: true } : { cid: parseCid(cid) }
-        const events = verifier.verify({ ...scope, repair, ...call.options })
+        const scope = cid !== '' && { cid: parseCid(cid) }
+        const events = machine.verify({ ...scope, repair, ...call.options })
         return map(throttleProgress(events, progressHz), eventToWire)
       },
     },

@@ -3,14 +3,15 @@
 import type { DiskService } from '../../contract/index.js'
 import type { DiskControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
+import type { WholeMachine } from './whole-machine.js'
 
 /** Implements the `DiskService` by delegating to `disks`. */
-export function diskService(disks: DiskControl): ServiceMethods<typeof DiskService> {
+export function diskService(
+  disks: DiskControl,
+  machine: WholeMachine,
+): ServiceMethods<typeof DiskService> {
   return {
-    listDisks: {
-      verb: 'read',
-      run: async (_, { options }) => ({ disks: await disks.list(options) }),
-    },
+    listDisks: { verb: 'read', run: (_, { options }) => machine.listDisks(options) },
     addDisk: {
       verb: 'local',
       run: ({ path, capacityBytes }, { options }) => disks.add(path, { ...options, capacityBytes }),

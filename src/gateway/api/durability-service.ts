@@ -13,7 +13,6 @@ import type {
   CopiesControl,
   DrainControl,
   PolicyControl,
-  ScrubControl,
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { eventToWire } from './codec.js'
@@ -22,6 +21,7 @@ import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'
 import { LISTING_SIZE } from './sizes.js'
 import { requireOwnerToken } from './vault-service.js'
+import type { WholeMachine } from './whole-machine.js'
 
 export interface DurabilityServiceComponents {
   copies: CopiesControl
@@ -29,7 +29,6 @@ export interface DurabilityServiceComponents {
   balancer: BalanceControl
   cluster: Pick<ClusterControl, 'setNode'>
   policies: PolicyControl
-  scrubber: ScrubControl
   copiesCheck: CopiesCheckControl
 }
 
@@ -37,15 +36,10 @@ export interface DurabilityServiceComponents {
  * Implements the `DurabilityService`. Callers limited to certain folders get results that reveal
  * nothing about other users' files.
  */
-export function durabilityService({
-  copies,
-  drains,
-  balancer,
-  cluster,
-  policies,
-  scrubber,
-  copiesCheck,
-}: DurabilityServiceComponents): ServiceMethods<typeof DurabilityService> {
+export function durabilityService(
+  { copies, drains, balancer, cluster, policies, copiesCheck }: DurabilityServiceComponents,
+  machine: WholeMachine,
+): ServiceMethods<typeof DurabilityService> {
   return {
     repairStatus: {
       verb: 'read',
@@ -149,18 +143,15 @@ export function durabilityService({
         return { cids: cids.filter((_, at) => areProven[at]) }
       },
     },
-    scrubStatus: { verb: 'read', run: async () => scrubber.status() },
+    scrubStatus: { verb: 'read', run: (_, { options }) => machine.scrubStatus(options) },
     runScrub: {
       verb: 'manage',
       run: ({ progressHz }, { options }) =>
-        map(throttleProgress(scrubber.run(options), progressHz), eventToWire),
+        map(throttleProgress(machine.scrub(options), progressHz), eventToWire),
     },
     pauseScrub: {
       verb: 'manage',
-      async run({ paused }) {
-        await scrubber.setPaused(paused)
-        return scrubber.status()
-      },
+      run: ({ paused }, { options }) => machine.scrubStatus({ ...options, paused }),
     },
     setNode: {
       verb: 'manage',

@@ -3,15 +3,18 @@
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
 import { programLevel } from '../../metadata/index.js'
-import { healthFor } from '../access/visible-problems.js'
 import type { NodeControl } from '../services.js'
 import { noPaths, type ServiceMethods } from './methods.js'
+import type { WholeMachine } from './whole-machine.js'
 
 /** Delay before the node shuts down, so that the response to `stop` can still be sent. */
 const STOP_DELAY_MS = 50
 
 /** Implements the `NodeService`: identity, status, shutdown, swarm connections and diagnostics. */
-export function nodeService(node: NodeControl): ServiceMethods<typeof NodeService> {
+export function nodeService(
+  node: NodeControl,
+  machine: WholeMachine,
+): ServiceMethods<typeof NodeService> {
   return {
     id: {
       verb: 'read',
@@ -21,14 +24,7 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
         programLevel: programLevel(),
       }),
     },
-    status: {
-      verb: 'read',
-      paths: noPaths,
-      async run(_, { options, scope, principal }) {
-        const status = await node.status({ ...options, scope })
-        return { ...status, health: healthFor(principal, status.health) }
-      },
-    },
+    status: { verb: 'read', paths: noPaths, run: (_, call) => machine.status(call) },
     stop: {
       verb: 'manage',
       run() {
@@ -42,7 +38,7 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
         return { peers: await node.swarmPeers(options) }
       },
     },
-    swarmContribution: { verb: 'read', run: (_, { options }) => node.swarmContribution(options) },
+    swarmContribution: { verb: 'read', run: (_, { options }) => machine.contribution(options) },
     swarmAddrs: {
       verb: 'read',
       async run(_, { options }) {
@@ -83,18 +79,11 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
       verb: 'manage',
       run: ({ peer, count }, { options }) => node.ping(peer, { count, ...options }),
     },
-    diagnose: {
-      verb: 'manage',
-      async run(_, { options }) {
-        return { json: JSON.stringify(await node.diagnose(options)) }
-      },
-    },
+    diagnose: { verb: 'manage', run: (_, { options }) => machine.diagnose(options) },
     listWorkers: {
       // Admins only, because worker errors can mention any path.
       verb: 'manage',
-      async run(_, { options }) {
-        return { workers: await node.workers(options) }
-      },
+      run: (_, { options }) => machine.workers(options),
     },
   }
 }

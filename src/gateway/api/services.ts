@@ -33,12 +33,14 @@ import type {
   BalanceControl,
   ClusterControl,
   ClusterMonitor,
+  ContentVerifier,
   CopiesCheckControl,
   CopiesControl,
   DeviceControl,
   DiskControl,
   DrainControl,
   FileEditing,
+  GarbageCollector,
   HistoryControl,
   KeptFolderControl,
   NamespaceFiles,
@@ -74,6 +76,7 @@ import { s3Service } from './s3-service.js'
 import { syncService } from './sync-service.js'
 import { vaultService } from './vault-service.js'
 import { versionsService } from './versions-service.js'
+import { WholeMachine } from './whole-machine.js'
 
 export interface Services extends ContentServiceComponents {
   /**
@@ -101,6 +104,8 @@ export interface Services extends ContentServiceComponents {
   quotas: QuotaControl
   pins: PinControl
   keptFolders: KeptFolderControl
+  collector: GarbageCollector
+  verifier: ContentVerifier
   scrubber: ScrubControl
   disks: DiskControl
   copiesCheck: CopiesCheckControl
@@ -122,17 +127,18 @@ export function apiMethods(
   services: Services & { limits: LoginLimits; appLogins: AppLogins },
   addresses: NodeAddresses,
 ): ApiMethod[] {
+  const machine = new WholeMachine(services)
   const methods = [
-    ...methodsOf(NodeService, nodeService(services.node)),
-    ...methodsOf(ContentService, contentService(services)),
+    ...methodsOf(NodeService, nodeService(services.node, machine)),
+    ...methodsOf(ContentService, contentService(services, machine)),
     ...methodsOf(BytesService, bytesService(services.namespace)),
     ...methodsOf(ClusterService, clusterService(services, addresses.authorityHosts)),
     ...methodsOf(NamespaceService, namespaceService(services)),
-    ...methodsOf(DurabilityService, durabilityService(services)),
+    ...methodsOf(DurabilityService, durabilityService(services, machine)),
     ...methodsOf(EditService, editService(services.editing)),
     ...methodsOf(MonitorService, monitorService(services.monitor, services.alerts)),
     ...methodsOf(DeviceService, deviceService(services, addresses)),
-    ...methodsOf(DiskService, diskService(services.disks)),
+    ...methodsOf(DiskService, diskService(services.disks, machine)),
     ...methodsOf(VaultService, vaultService(services.vaults, services.vaultSetup)),
     ...methodsOf(HistoryService, historyService(services.history, services.archive)),
     ...methodsOf(VersionsService, versionsService(services.namespace.past, services.clock)),

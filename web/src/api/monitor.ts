@@ -70,10 +70,10 @@ export async function readEndangered(limit: number, signal: AbortSignal) {
 export type Worker = ResponseOf<'NodeService/ListWorkers'>['workers'][number]
 
 /**
- * Lists this node's background workers, sorted by name. Requires the admin role.
+ * Lists this node's background workers, and those of its protected disks. Requires the admin role.
  *
  * @throws ApiError
  */
-export async function listWorkers(signal: AbortSignal): Promise<Worker[]> {
-  return (await call('NodeService/ListWorkers', {}, { signal })).workers
+export function listWorkers(signal: AbortSignal): Promise<ResponseOf<'NodeService/ListWorkers'>> {
+  return call('NodeService/ListWorkers', {}, { signal })
 }

@@ -49,6 +49,7 @@ export async function setNode(node: string, changes: NodeSettings): Promise<void
 }
 
 export type ScrubStatus = ResponseOf<'DurabilityService/ScrubStatus'>
+export type SkippedDisk = ScrubStatus['skippedDisks'][number]
 
 /** Fetches the progress of this node's background scrub. */
 export function readScrub(options: Options): Promise<ScrubStatus> {
@@ -66,6 +67,8 @@ export interface CheckProgress {
   damaged: number
   repaired: number
   isFinished: boolean
+  /** The disks that were not fully checked. Set once the check has finished. */
+  skippedDisks?: SkippedDisk[]
 }
 
 /**
@@ -80,8 +83,8 @@ export async function* runScrub(options: Options): AsyncGenerator<CheckProgress>
     }
     if (event.case === 'damaged') progress = { ...progress, damaged: progress.damaged + 1 }
     if (event.case === 'summary') {
-      const { damaged, repaired } = event.value
-      progress = { done: 1, damaged, repaired, isFinished: true }
+      const { damaged, repaired, skippedDisks } = event.value
+      progress = { done: 1, damaged, repaired, skippedDisks, isFinished: true }
     }
     yield progress
   }

@@ -165,7 +165,10 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
  * Describes a file's redundancy or cold storage state for the user. Returns undefined if there is
  * nothing to report.
  */
-function outlookOf({ holders, failuresTolerated, vault }: Known): string | undefined {
+function outlookOf(
+  { holders, failuresTolerated, vault }: Known,
+  places: string,
+): string | undefined {
   if (vault !== undefined && failuresTolerated === -1)
     return `This file is missing from cold storage (“${vault}”).`
   if (vault !== undefined && holders.length > 0)
@@ -177,14 +180,19 @@ function outlookOf({ holders, failuresTolerated, vault }: Known): string | undef
   if (failuresTolerated < 0)
     return 'This file can’t be read right now. See the drive’s status for details.'
   if (failuresTolerated === 0) return `${copies}, but currently no redundancy.`
-  return `${copies}. This file can tolerate the loss of any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these machines.`
+  return `${copies}. This file can tolerate the loss of any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these ${places}.`
 }
 
 function CopyPlaces(known: Known) {
   const { holders, pendingHolders } = known
   const members = useStore(system)?.cluster.members ?? []
-  const outlook = outlookOf(known)
-  const byId = new Map(members.map((member) => [member.peerId, member]))
+  const byId = new Map(
+    members.map((each) => [each.peerId, { ...each, name: nameOf(each, members) }]),
+  )
+  const outlook = outlookOf(
+    known,
+    holders.some((id) => byId.get(id)?.machine) ? 'disks' : 'machines',
+  )
   return (
     <section>
       <h2>Stored on</h2>
@@ -203,6 +211,12 @@ function CopyPlaces(known: Known) {
       </ul>
     </section>
   )
+}
+
+/** Returns a member's name. A protected disk is shown as its machine and folder. */
+function nameOf({ name, machine, diskPath }: Member, members: readonly Member[]): string {
+  const host = members.find(({ peerId }) => peerId === machine)
+  return host === undefined ? name : `${host.name} (${diskPath || 'one of its disks'})`
 }
 
 function Holder({ id, member }: { id: string; member: Member | undefined }) {

@@ -13,6 +13,7 @@ import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import type { PageProps } from './pages'
+import { SkippedDisks } from './skipped-disks'
 
 /** Shows the progress of replication and of the scrub, and the state of Raft consensus. */
 export function Healing({ watched }: PageProps) {
@@ -111,7 +112,7 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
         All stored data is checked periodically, and damaged data is replaced.{' '}
         {lastEndedMs === undefined
           ? 'The first check hasn’t finished yet.'
-          : `Everything was last checked ${formatTimeInSentence(lastEndedMs)}.`}
+          : `${scrub.skippedDisks.length > 0 ? 'The working disks were' : 'Everything was'} last checked ${formatTimeInSentence(lastEndedMs)}.`}
         {damaged > 0 && ` ${plural(damaged, 'damaged chunk')} found.`}
       </p>
       <div className="check">
@@ -140,10 +141,11 @@ function Check({ watched: { cluster, nodes } }: { watched: Watched }) {
           </button>
         )}
       </div>
+      <SkippedDisks disks={running?.skippedDisks ?? scrub.skippedDisks} />
       {running?.isFinished && (
         <p className={running.damaged > running.repaired ? 'warn' : 'muted'} role="status">
           {running.damaged === 0
-            ? 'No damage was found on this node.'
+            ? `No damage was found on ${running.skippedDisks?.length ? 'the other disks' : 'this node'}.`
             : `${plural(running.damaged, 'damaged chunk')} found, ${running.repaired} repaired.`}
         </p>
       )}

@@ -1,16 +1,19 @@
 /** The Workers page, available only to admins. */
+
 import { useState } from 'react'
 import { listWorkers, type Worker } from '../api/monitor'
 import { titleOf } from '../state/cluster'
 import { useQuery } from '../state/use-query'
 import { formatDuration } from '../ui/format'
 import type { PageProps } from './pages'
+import { SkippedDisks } from './skipped-disks'
 
 const READ_EVERY_MS = 2_000
 
 /** Lists this node's background workers with their state and last error, failing workers first. */
 export function Workers({ watched: { cluster, nodes } }: PageProps) {
-  const { value: workers, error } = useQuery(listWorkers, 'workers', READ_EVERY_MS)
+  const { value, error } = useQuery(listWorkers, 'workers', READ_EVERY_MS)
+  const workers = value?.workers
   const [errorsOnly, setErrorsOnly] = useState(false)
   const shown = failingFirst(workers ?? []).filter(({ lastError }) => !errorsOnly || lastError)
   const own = nodes.find(({ peerId }) => peerId === cluster.peerId)
@@ -39,6 +42,7 @@ export function Workers({ watched: { cluster, nodes } }: PageProps) {
           </label>
         </div>
         {error && <p className="warn">{error}</p>}
+        <SkippedDisks disks={value?.skippedDisks} />
         {workers && shown.length === 0 && <p>No worker has had an error since the node started.</p>}
         {shown.length > 0 && (
           <table className="plain">
@@ -52,7 +56,7 @@ export function Workers({ watched: { cluster, nodes } }: PageProps) {
             </thead>
             <tbody>
               {shown.map((worker) => (
-                <Row key={worker.name} worker={worker} />
+                <Row key={`${worker.name} ${worker.disk}`} worker={worker} />
               ))}
             </tbody>
           </table>
@@ -68,11 +72,11 @@ function failingFirst(workers: Worker[]): Worker[] {
 }
 
 function Row({ worker }: { worker: Worker }) {
-  const { name, state, steps, failures, stepMs, nextInMs, lastError } = worker
+  const { name, disk, state, steps, failures, stepMs, nextInMs, lastError } = worker
   return (
     <tr>
       <th scope="row">
-        <b>{name}</b>
+        <b>{name}</b> {disk && <span className="caption">on {disk}</span>}
         {lastError && (
           <div className="caption">
             Last error, {formatDuration(lastError.ageMs)} ago: {lastError.message}

@@ -1,0 +1,36 @@
+/** Starts the `start --disk-member` process of a protected disk. */
+import type { NodeSettings } from '../../node/index.js'
+import type { Io } from '../output/io.js'
+import { runtimeEnvironment } from '../output/runtime-options.js'
+import { ownCommand } from './own-command.js'
+
+/**
+ * V8 options for disk members. They favour low memory use over speed, because a machine runs one
+ * process per disk.
+ */
+const RUNTIME_OPTIONS = { semiSpaceBytes: 4 * 2 ** 20, heapBytes: 0 }
+
+/** Returns the function that a node calls to spawn a disk member process. */
+export function diskMemberSpawner({
+  io,
+  settings,
+}: {
+  io: Io
+  settings: { dataDir: string }
+}): NodeSettings['spawnDiskMember'] & {} {
+  const [program, ...script] = ownCommand()
+  const words = [...script, 'start', '--disk-member', '--data-dir', settings.dataDir]
+  return (memberSettings) => {
+    // Load the module lazily, because most nodes never need it.
+    const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
+      env: { ...runtimeEnvironment(io.env, RUNTIME_OPTIONS), DPS_NODE: '', DPS_TOKEN: '' },
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      serialization: 'advanced',
+      windowsHide: true,
+    })
+    // Send the settings over IPC rather than as arguments, because they contain secrets. If sending
+    // fails, the process has exited, which is handled elsewhere.
+    child.send(memberSettings, () => {})
+    return child
+  }
+}
