@@ -310,6 +310,14 @@ groups:
           summary: "The drive has several machines or protected disks, but some files depend on one."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsRedundancyPending
+        expr: max by (job, code) (dps_problem{code="redundancy-pending"}) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "Some files have no redundancy until the copies in progress are complete."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsMachineOffline
         expr: max by (job, code) (dps_problem{code="machine-offline"}) > 0
         for: 90s

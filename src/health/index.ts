@@ -11,7 +11,14 @@
  * See docs/internals/health.md.
  */
 export { currentProblems, describe, type ProblemsInput } from './current.js'
-export { type Fact, PROBLEM_KINDS, type ProblemCode, UPDATE_MS } from './kinds.js'
+export {
+  type Fact,
+  OFFLOAD_STUCK_MS,
+  PROBLEM_KINDS,
+  type ProblemCode,
+  REPAIR_STUCK_MS,
+  UPDATE_MS,
+} from './kinds.js'
 export { type Alert, alertOf, isListed, textOn, visibleTo } from './outlets.js'
 export {
   type Audience,

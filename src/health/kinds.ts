@@ -19,6 +19,13 @@ const SETTLED_MS = 30_000
 const REBOOT_MS = 90_000
 /** Time allowed for updating all machines, before older versions cause a notification. */
 export const UPDATE_MS = DAY_MS
+/** Time without any progress after which copying counts as stuck. */
+export const REPAIR_STUCK_MS = HOUR_MS
+/**
+ * Time within which files must move to the overflow vault while a node is low on space. If no files
+ * move, either the remaining ones must stay local or offloading is stuck.
+ */
+export const OFFLOAD_STUCK_MS = 10 * MINUTE_MS
 
 type Defaults = Partial<Omit<ProblemKind, 'message' | 'hint'>>
 type Row<Args> = Defaults & Pick<ProblemKind<Args>, 'summary' | 'action' | 'message' | 'hint'>
@@ -30,6 +37,7 @@ function section(defaults: Defaults & Pick<ProblemKind, 'origin' | 'serviceId' |
     audience: 'readers',
     failsHealth: false,
     weakensCopies: false,
+    detectionMs: 0,
     delayMs: SETTLED_MS,
     supersededBy: [],
     supersededAnywhereBy: [],
@@ -185,6 +193,7 @@ const KINDS = {
       }
   >({
     summary: 'A disk has less than a tenth of its capacity left, and less than 16 GiB.',
+    detectionMs: OFFLOAD_STUCK_MS,
     serviceId: 'store',
     id: 'full/SUBJECT/MACHINE',
     supersededBy: ['disk-size-unknown'],
@@ -445,8 +454,8 @@ const KINDS = {
   'redundancy-pending': drive<{ unit: 'disk' | 'machine' }>({
     summary: 'Some files have no redundancy until the copies in progress are complete.',
     id: 'no-failure-tolerated',
-    // `repair-stuck` notifies if the copies make no progress.
-    delayMs: NEVER,
+    // `repair-stuck` notifies sooner if the copies make no progress at all.
+    delayMs: DAY_MS,
     supersededAnywhereBy: OUTAGES,
     action: 'wait',
     message: ({ unit }) =>
@@ -473,6 +482,7 @@ const KINDS = {
   }),
   'drive-full': drive({
     summary: 'Too few machines have free space for new files.',
+    detectionMs: OFFLOAD_STUCK_MS,
     serviceId: 'store',
     notifiedWith: ['disk-nearly-full', 'disk-full', ...DISK_OUTAGES],
     action: 'free-space',
@@ -492,6 +502,7 @@ const KINDS = {
   }),
   'repair-stuck': drive({
     summary: 'The amount of data that still has to be copied has not fallen for an hour.',
+    detectionMs: REPAIR_STUCK_MS,
     serviceId: 'files',
     delayMs: REBOOT_MS,
     supersededAnywhereBy: OUTAGES,
@@ -822,7 +833,8 @@ const KINDS = {
       'alerts-undeliverable',
       'alerts-unreadable',
     ],
-    supersededAnywhereBy: [...OUTAGES, 'disk-full', 'cloned'],
+    supersededAnywhereBy: [...DISK_OUTAGES, 'no-leader', 'disk-full', 'cloned'],
+    notifiedWith: ['machine-offline'],
     action: 'review',
     message: ({ subject, cause }) =>
       `the background task ${subject} keeps failing: ${cause.message}`,

@@ -71,6 +71,8 @@ export interface ProblemKind<Args = never> {
   failsHealth: boolean
   /** Whether the member's copies may not be what it has confirmed, so that they don't count. */
   weakensCopies: boolean
+  /** How long its source must observe it before reporting it, in milliseconds. */
+  detectionMs: number
   /** How long it must last before a notification is sent, in milliseconds, or {@link NEVER}. */
   delayMs: number
   /** Kinds that hide this one on the same member. If both have a subject, it must be the same. */

@@ -344,7 +344,8 @@ export class ProtectedDisks {
 
   #problemOf(disk: ProtectedDisk): Fact | undefined {
     const { path, peerId = '' } = disk
-    const about = { subject: diskIdOfMember(peerId), disk: path }
+    // A disk whose member has never started has no id yet.
+    const about = { subject: diskIdOfMember(peerId) || `${disk.number}`, disk: path }
     const { failure } = this.#processes.get(path) ?? {}
     if (failure?.code === 'NOT_FOUND') return { code: 'disk-missing', ...about, cause: failure }
     if (failure !== undefined) return { code: 'disk-stopped', ...about, cause: failure }

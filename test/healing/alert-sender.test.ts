@@ -245,3 +245,46 @@ test('a flapping device causes three messages a day, and a lasting problem is st
   expect(sent.map(({ event }) => event).join()).toBe('raised,cleared,raised,cleared,raised,cleared')
   expect(await pass(25 * 3_600, 20_000)).toEqual(['a raised sync-stopped'])
 })
+
+test('a second loss of redundancy is raised while the first machine is still offline', async () => {
+  const { b, drive, pass } = await cluster()
+  await b.stop()
+  drive.facts = [OFFLINE, NO_REDUNDANCY]
+  expect(await pass(300)).toEqual(['a raised machine-offline'])
+  drive.facts = [OFFLINE]
+  await pass(300)
+  drive.facts = [OFFLINE, NO_REDUNDANCY]
+  expect(await pass(300)).toEqual(['a raised no-redundancy'])
+})
+
+test('a restart does not clear a problem that takes an hour to detect again', async () => {
+  const { a, drive, pass } = await cluster()
+  drive.facts = [{ code: 'repair-stuck' }]
+  expect(await pass(300)).toEqual(['a raised repair-stuck'])
+  await a.stop()
+  await a.start()
+  drive.facts = []
+  expect(await pass(3_600)).toEqual([])
+  expect(await pass(300)).toEqual(['a cleared repair-stuck'])
+})
+
+test("a member that can't clear its problem does not mute a recurrence", async () => {
+  const { a, drive, pass } = await cluster()
+  drive.facts = [UNREADABLE]
+  expect(await pass(300)).toEqual(['a raised files-unreadable'])
+  a.facts = [{ code: 'check-failed', cause }]
+  drive.facts = []
+  expect(await pass(1_000)).toEqual(['a raised check-failed'])
+  await a.sender.stop()
+  drive.facts = [UNREADABLE]
+  expect(await pass(300)).toEqual(['b raised files-unreadable'])
+})
+
+test("under a leader of 0.3.0, another machine's outage does not swallow a problem", async () => {
+  const { a, b, c, pass } = await cluster()
+  a.isOld = true
+  await a.sender.stop()
+  b.facts = [UNPLUGGED]
+  c.facts = [{ code: 'replica-stopped', cause }]
+  expect(await pass(600)).toEqual(['c raised replica-stopped'])
+})

@@ -20,6 +20,8 @@ import { overflowText, summaryJson, summaryText } from '../vault/status.js'
 type Health = NonNullable<StatusResponse['health']>
 
 const NOT_RUNNING = 'no problems found, but the node is not running; start it with: dps-node'
+/** Codes of the problems that stand for other problems, which are not known. */
+const UNKNOWN = ['member-unknown', 'member-unsupported', 'problems-omitted']
 const STOP_POLL_MS = 25
 // Longer than the node's own timeout for stopping its components.
 const STOP_WAIT_MS = 120_000
@@ -266,9 +268,7 @@ function verdictOf(context: CommandContext, answer: StatusResponse): [string, nu
   const { health, online, skippedDisks } = answer
   const { ok = false, problems = [] } = health ?? {}
   if (!ok || problems.some(({ severity }) => severity === 'critical')) return ['problems', 31]
-  const isUnknown = problems.some(({ code }) =>
-    ['member-unknown', 'member-unsupported'].includes(code),
-  )
+  const isUnknown = problems.some(({ code }) => UNKNOWN.includes(code))
   if (isUnknown || skippedDisks.length > 0) return ['partly unknown', 33]
   if (problems.length === 0) return online ? ['ok', 32] : [context.hint(NOT_RUNNING), 33]
   const isAboutSync = problems.some(({ serviceId }) => serviceId === 'sync')

@@ -5,11 +5,13 @@ import type { ChunkStore, Disks } from '../../store/index.js'
 
 export interface CorruptChunksComponents {
   store: Pick<ChunkStore, 'damaged' | 'nextSequence'>
-  disks: Pick<Disks, 'quarantinedCount' | 'isHanging'>
+  disks: Pick<Disks, 'quarantinedCount' | 'isHanging' | 'areReadable'>
 }
 
 /** Maximum time that a health check waits for the list of quarantined chunks. */
 const SCAN_WAIT_MS = 3_000
+/** Minimum interval between the scans that no health check has asked for. */
+const SCAN_EVERY_MS = 15_000
 
 /**
  * Remembers which quarantined chunks have not been stored again. It reads the quarantine only if
@@ -22,6 +24,7 @@ export class CorruptChunks {
   #version = ''
   /** The running scan. Callers share it, because a scan that hangs on a disk blocks a thread. */
   #scanning: Promise<void> | undefined
+  #scannedMs = Number.NEGATIVE_INFINITY
 
   constructor(components: CorruptChunksComponents) {
     this.#components = components
@@ -29,7 +32,7 @@ export class CorruptChunks {
 
   /** Returns the result of the last scan, and starts another one if it is outdated. */
   facts(): Fact[] {
-    this.#scanIfChanged()
+    if (performance.now() - this.#scannedMs >= SCAN_EVERY_MS) this.#scanIfChanged()
     return this.#facts
   }
 
@@ -38,12 +41,16 @@ export class CorruptChunks {
     this.#scanIfChanged()
     const scanning = this.#scanning
     if (scanning === undefined || this.#components.disks.isHanging) return
-    await withDeadline(SCAN_WAIT_MS, 'the disks', () => scanning, options).catch(() => {})
+    await withDeadline(SCAN_WAIT_MS, 'the disks', () => scanning, options).catch((cause) => {
+      // Chunks were quarantined, and it is not known yet whether they have been replaced.
+      if (this.#facts.length === 0 && !options.signal?.aborted)
+        this.#facts = [{ code: 'check-failed', cause }]
+    })
   }
 
   #scanIfChanged(): void {
     const { store, disks } = this.#components
-    const version = `${disks.quarantinedCount} ${store.nextSequence}`
+    const version = `${disks.quarantinedCount} ${store.nextSequence} ${disks.areReadable}`
     if (version === this.#version || this.#scanning !== undefined) return
     this.#version = version
     if (disks.quarantinedCount === 0) {
@@ -57,6 +64,7 @@ export class CorruptChunks {
       })
       .finally(() => {
         this.#scanning = undefined
+        this.#scannedMs = performance.now()
       })
   }
 

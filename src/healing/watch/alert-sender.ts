@@ -114,7 +114,7 @@ export class AlertSender extends WorkerPart implements Part {
 
   /** Returns the claims for this member's report, which stop others from raising a problem. */
   claims(): number[] {
-    return this.#notifications?.claimedIds().map((id) => this.#claimOf(id)) ?? []
+    return this.#notifications?.claimsForOthers().map((id) => this.#claimOf(id)) ?? []
   }
 
   /**

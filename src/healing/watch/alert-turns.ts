@@ -6,7 +6,7 @@ import type { Situation } from './notifications.js'
 import type { ProblemList } from './problem-list.js'
 
 export interface AlertTurnsComponents {
-  problems: Pick<ProblemList, 'current' | 'confirmsEnd'>
+  problems: Pick<ProblemList, 'current' | 'isInformed' | 'confirmsEnd'>
   cluster: Pick<Cluster, 'brief'>
   records(): readonly NodeRecord[]
   reports: Pick<NodeReports, 'of' | 'refresh'>
@@ -57,7 +57,8 @@ export class AlertTurns {
       problems,
       turnMs: (problem) => this.#turnMs(problem),
       isRaisedElsewhere: (id) => claims.includes(claimOf(id)),
-      confirmsEnd: (raised) => list.confirmsEnd(raised, problems),
+      isInformed: list.isInformed(problems),
+      confirmsEnd: ({ alert, ...raised }) => list.confirmsEnd({ ...raised, code: alert.code }),
     }
   }
 
@@ -68,7 +69,7 @@ export class AlertTurns {
     // A leader of version 0.3.0 sends the alerts that it knows itself, and passes on no claims.
     if (ofLeader !== undefined && ofLeader.health === undefined) {
       const isOwn = origin !== 'drive' && place?.machine === this.#peerId
-      return isOwn && !id.startsWith('disk/') ? 0 : NEVER
+      return isOwn && !/^(disk|full)\//.test(id) ? 0 : NEVER
     }
     const rank = ({ peerId, machine, kind }: NodeRecord) =>
       machine !== undefined ? 3 : peerId === leader ? 0 : kind === 'part-time' ? 2 : 1

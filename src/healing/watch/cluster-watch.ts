@@ -1,8 +1,8 @@
 /** Streams the state of the cluster to dashboards: first in full, then as incremental changes. */
 
 import { isDeepStrictEqual } from 'node:util'
-import { type AbortOptions, type Clock, HOUR_MS, type Timers } from '../../base/index.js'
-import type { Fact, Problem } from '../../health/index.js'
+import type { AbortOptions, Clock, Timers } from '../../base/index.js'
+import { type Fact, OFFLOAD_STUCK_MS, type Problem, REPAIR_STUCK_MS } from '../../health/index.js'
 import {
   type Cluster,
   DEFAULT_POLICY,
@@ -89,11 +89,6 @@ const LOOK_EVERY_MS = 1_000
  * vault keeps twice this fraction free.
  */
 const TIGHT_SHARE = 0.05
-/**
- * Time within which files must move to the overflow vault while a node is low on space. If no files
- * move, either the remaining ones must stay local or offloading is stuck.
- */
-const STUCK_MS = 10 * 60_000
 
 /** Assembles the state of the cluster and its nodes for dashboards and the list of problems. */
 export class ClusterWatch {
@@ -192,7 +187,8 @@ export class ClusterWatch {
       isFull: isFull(),
       overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
     })
-    if (this.#stalledMs(files?.leftBytes ?? 0) >= HOUR_MS) facts.push({ code: 'repair-stuck' })
+    if (this.#stalledMs(files?.leftBytes ?? 0) >= REPAIR_STUCK_MS)
+      facts.push({ code: 'repair-stuck' })
     if (cluster.isElecting) facts.push({ code: 'electing' })
     if (files === undefined) facts.push({ code: 'state-loading' })
     return facts
@@ -224,7 +220,7 @@ export class ClusterWatch {
       const sinceMs = last?.coldBytes === coldBytes ? Math.min(last.sinceMs, nowMs) : nowMs
       const isTight = freeBytes + (space?.cacheBytes ?? 0) < TIGHT_SHARE * (usedBytes + freeBytes)
       if (isTight) this.#tight.set(peerId, { coldBytes, sinceMs })
-      if (!isTight || nowMs - sinceMs < STUCK_MS) relieved.add(peerId)
+      if (!isTight || nowMs - sinceMs < OFFLOAD_STUCK_MS) relieved.add(peerId)
     }
     return relieved
   }

@@ -6,7 +6,7 @@
  * than the one before it, and skips what another one has raised. A notification therefore arrives
  * once if all is well, and still arrives if the leader is gone, hung or can't reach the receiver.
  */
-import { DAY_MS } from '../../base/index.js'
+import { DAY_MS, MINUTE_MS } from '../../base/index.js'
 import {
   type Alert,
   alertOf,
@@ -36,12 +36,16 @@ export interface Situation {
   /** Returns how long this member waits for those before it, in milliseconds. May be infinite. */
   turnMs(problem: Problem): number
   isRaisedElsewhere(id: string): boolean
+  /** Whether this member has been running for long enough, and can see the drive. */
+  isInformed: boolean
   /** Checks whether a problem that is no longer listed is known to have ended. */
   confirmsEnd(raised: RaisedAlert): boolean
 }
 
 /** A problem that disappears for less time than this has not ended. It spans two polls. */
 const GAP_MS = 15_000
+/** Longer than a restart, during which a member keeps its claims without seeing the problems. */
+const BLIND_MS = 15 * MINUTE_MS
 /**
  * Maximum number of times per day that the same problem of a device is raised, because the device
  * itself controls when its problems begin and end.
@@ -54,6 +58,9 @@ export class Notifications {
   /** For each id, when its delay began and when the problem was last seen. */
   readonly #seen = new Map<string, { sinceMs: number; lastMs: number }>()
   #deviceAlerts: { id: string; atMs: number }[] = []
+  /** When this member could last see the drive, and for how long it has not. */
+  #informedAtMs: number | undefined
+  #blindMs = 0
 
   constructor(raised: readonly RaisedAlert[] = []) {
     this.#raised = new Map(raised.map((each) => [each.alert.id, each]))
@@ -64,8 +71,15 @@ export class Notifications {
     return [...this.#raised.values()]
   }
 
-  /** Returns the ids that no member should raise now. */
-  claimedIds(): string[] {
+  /**
+   * Returns the ids that no other member should raise now. A member that is unable to clear its
+   * problems stops claiming those that it no longer sees, so that a recurrence is not muted.
+   */
+  claimsForOthers(): string[] {
+    return this.#claimedIds().filter((id) => this.#blindMs < BLIND_MS || this.#seen.has(id))
+  }
+
+  #claimedIds(): string[] {
     const recent = this.#deviceAlerts.map(({ id }) => id)
     const limited = recent.filter(
       (id) => recent.filter((other) => other === id).length >= DEVICE_ALERTS_A_DAY,
@@ -79,13 +93,15 @@ export class Notifications {
    * @param nowMs monotonic time
    */
   next(situation: Situation, nowMs: number): Notification | undefined {
-    const { problems, turnMs, isRaisedElsewhere, confirmsEnd } = situation
+    const { problems, turnMs, isRaisedElsewhere, isInformed, confirmsEnd } = situation
     this.#deviceAlerts = this.#deviceAlerts.filter(({ atMs }) => nowMs - atMs < DAY_MS)
-    const claimed = new Set(this.claimedIds())
+    if (isInformed || this.#informedAtMs === undefined) this.#informedAtMs = nowMs
+    this.#blindMs = nowMs - this.#informedAtMs
+    const claimed = new Set(this.#claimedIds())
     const unsent = problems.filter(
       (problem) =>
         isListed(problem) &&
-        problem.delayMs !== NEVER &&
+        problem.delayMs + turnMs(problem) !== NEVER &&
         (this.#hasEscalated(problem) ||
           !(claimed.has(problem.id) || isRaisedElsewhere(problem.id))),
     )
@@ -100,9 +116,9 @@ export class Notifications {
       const includes = related.map(({ id }) => id)
       return { event: 'raised', alert: alertOf(due), origin, place, includes, related }
     }
-    const known = this.raised.filter(confirmsEnd)
-    for (const raised of known) raised.includes = raised.includes.filter((id) => this.#seen.has(id))
-    const ended = known.find(({ alert }) => !this.#seen.has(alert.id))
+    if (!isInformed) return undefined
+    for (const each of this.raised) each.includes = each.includes.filter((id) => this.#seen.has(id))
+    const ended = this.raised.find((each) => !this.#seen.has(each.alert.id) && confirmsEnd(each))
     return ended && { ...ended, event: 'cleared', related: [] }
   }
 

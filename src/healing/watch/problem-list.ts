@@ -13,6 +13,7 @@ import {
   type DescribedProblem,
   type Fact,
   type Place,
+  PROBLEM_KINDS,
   type Problem,
   ProblemSources,
 } from '../../health/index.js'
@@ -107,22 +108,30 @@ export class ProblemList extends WorkerPart implements Part {
     )
   }
 
+  /** Checks whether this member's view is complete enough to tell that any problem has ended. */
+  isInformed(current: readonly Problem[]): boolean {
+    if (this.#uptimeMs(this.#components.self().member) < REDETECT_MS) return false
+    return !current.some(({ code, isReported }) => !isReported && BLINDING.includes(code))
+  }
+
   /**
-   * Checks whether a problem that is absent from `current` has really ended. It may only be absent
+   * Checks whether a problem that is no longer listed has really ended. It may only be absent
    * because the member that would detect it is offline or has just started.
    */
-  confirmsEnd({ origin, place }: Pick<Problem, 'origin' | 'place'>, current: Problem[]): boolean {
+  confirmsEnd({ code, origin, place }: Pick<Problem, 'code' | 'origin' | 'place'>): boolean {
     const { records, self } = this.#components
-    const hasSettled = (member: string) =>
-      (this.#reportOf(member)?.machine?.uptimeMs ?? 0) >= REDETECT_MS
-    if (!hasSettled(self().member)) return false
-    if (current.some(({ code, isReported }) => !isReported && BLINDING.includes(code))) return false
+    const redetectMs = REDETECT_MS + (PROBLEM_KINDS.get(code)?.detectionMs ?? 0)
+    if (this.#uptimeMs(self().member) < redetectMs) return false
     const record = records().find(({ peerId }) => peerId === place?.member)
     if (record === undefined || record.state === 'removed') return true
     if (record.peerId === self().member) return true
     const report = record.state === 'online' ? this.#reportOf(record.peerId) : undefined
     if (origin === 'drive') return report !== undefined
-    return report?.health?.omitted === 0 && hasSettled(record.peerId)
+    return report?.health?.omitted === 0 && this.#uptimeMs(record.peerId) >= redetectMs
+  }
+
+  #uptimeMs(member: string): number {
+    return this.#reportOf(member)?.machine?.uptimeMs ?? 0
   }
 
   #merge(facts: Fact[], reports: Map<string, readonly DescribedProblem[]>): Problem[] {
