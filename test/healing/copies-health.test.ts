@@ -1,6 +1,6 @@
 /** The number of nodes that may fail, and the sentence about it in `status`. */
 import { expect, test } from 'vitest'
-import { type FilesHealth, filesHealth } from '../../src/healing/copies/health.js'
+import { type FilesHealth, filesHealth, type HealthInput } from '../../src/healing/copies/health.js'
 import type { CopyMember } from '../../src/healing/copies/members.js'
 import {
   type ExtentGroup,
@@ -19,7 +19,12 @@ const GB = 1e9
  * confirmed on a and pending on b. `2abc` has slices on a, b and c, two of which are needed. `a!`
  * has a policy with one copy.
  */
-function healthOf(members: string, extents: string[], rateBytesPerSecond = 0): FilesHealth {
+function healthOf(
+  members: string,
+  extents: string[],
+  rateBytesPerSecond = 0,
+  input: Partial<HealthInput> = {},
+): FilesHealth {
   const all = new Map<string, CopyMember>()
   for (const word of members.split(' ')) {
     const peerId = word.replace(/\W/g, '')
@@ -50,7 +55,7 @@ function healthOf(members: string, extents: string[], rateBytesPerSecond = 0): F
       sizeBytes: GB,
     }
   })
-  return filesHealth({ groups, members: all, rateBytesPerSecond })
+  return filesHealth({ groups, members: all, rateBytesPerSecond, ...input })
 }
 
 const MISSING_NODE = 'Some copies are missing: bring the offline machine back, or add another'
@@ -254,4 +259,25 @@ test('health: lost files that are only in the trash are reported separately', ()
   })
   const mixed = healthWith(extentOn(['gone'], { policies: ['default', ...past] }))
   expect(mixed).toMatchObject({ failuresTolerated: -1, unreadable: 'lost' })
+})
+
+test('copies beyond what the policy keeps are neither counted nor promised', () => {
+  const coded = { policyOf: () => ({ needed: 2, shards: 3, announce: false }) }
+  expect(healthOf('a b c d e', ['abc'], 0, coded).failuresTolerated).toBe(1)
+  expect(healthOf('a b c d e', ['ab?c?'], 0, coded).failuresToleratedAfterRepair).toBe(1)
+  expect(healthOf('a b c', ['abc!']).failuresTolerated).toBe(0)
+  expect(healthOf('a b c d e', []).failuresTolerated, 'as for its first file').toBe(2)
+})
+
+test('a member with unreliable copies counts as a failure', () => {
+  expect(healthOf('a b c', ['abc'], 0, { doubtful: 1 }).failuresTolerated).toBe(1)
+  expect(healthOf('a b c', ['2abc'], 0, { doubtful: 2 })).toMatchObject({
+    failuresTolerated: 0,
+    summary: 'Some files may have no redundancy: not all of their copies are reliable',
+  })
+})
+
+test('a single machine is not missing the slices that it could not spread', () => {
+  expect(healthOf('a', ['2aax']).underReplicated).toBe(0)
+  expect(healthOf('a b', ['2aax']).underReplicated).toBe(1)
 })

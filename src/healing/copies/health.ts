@@ -15,6 +15,7 @@ import {
   lossesToDestroy,
   type PolicyLookup,
   regularHolders,
+  UNKNOWN_SPACE,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { failuresToleratedBy, isWaitingForSpace } from './plan.js'
@@ -135,13 +136,17 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
   let failuresTolerated = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
   const hasDisks = all.some(({ machine }) => machine !== undefined)
-  const machines = new Set(staying.map(({ peerId, machine = peerId }) => machine)).size
+  const countMachines = (some: readonly CopyMember[]) =>
+    new Set(some.map(({ peerId, machine = peerId }) => machine)).size
+  const machines = countMachines(staying)
   // Small files start as three copies even under a 2+1 policy, and surplus copies are released.
   // Nothing is promised beyond what will last, and an empty drive gets what its first file will.
   const lasting = (policies: readonly string[]) => failuresToleratedByPolicies(policies, policyOf)
   if (groups.length === 0) failuresTolerated = Math.min(failuresTolerated, lasting([]))
   // `disk protect` is about to replace the built-in policy by one that tolerates a single failure.
-  if (hasDisks && machines === 1 && policyOf?.(DEFAULT_POLICY) === builtInPolicy(DEFAULT_POLICY))
+  // A new disk member looks like another machine at first, but has not reported yet.
+  const isOneMachine = countMachines(staying.filter(hasReported)) === 1
+  if (hasDisks && isOneMachine && policyOf?.(DEFAULT_POLICY) === builtInPolicy(DEFAULT_POLICY))
     failuresTolerated = Math.min(failuresTolerated, 1)
   let failuresToleratedAfterRepair = failuresTolerated
   let isLost = input.hasLosses === true
@@ -342,6 +347,10 @@ function weaknessOf({ policies }: Group, policyOf: HealthInput['policyOf']): Out
   return isOnlyPast(policies) ? 'past' : 'copies'
 }
 
+function hasReported({ capacityBytes }: CopyMember): boolean {
+  return capacityBytes !== UNKNOWN_SPACE.capacityBytes
+}
+
 function hasCopy({ peerId }: CopyMember, { holders }: Group): boolean {
   return holders.some(
     (each) => each.peerId === peerId && each.state !== 'pending' && each.isComplete,
@@ -370,13 +379,14 @@ export function bytesPerHolder({ sizeBytes, needed }: Pick<Group, 'sizeBytes' | 
  */
 function failuresToleratedLater(group: Group, { members, policyOf }: HealthInput): number {
   let found = 0
-  for (const { peerId, answers, keeps, takes, freeBytes } of countedMembers(members).values()) {
+  for (const member of countedMembers(members).values()) {
+    const { peerId, answers, keeps, takes, freeBytes } = member
     const holder = group.holders.find((each) => each.peerId === peerId)
     const willHold =
       holder === undefined
         ? takes && freeBytes > 0
         : answers && keeps && !isWaitingForSpace(holder, members)
-    if (willHold) found++
+    if (willHold && hasReported(member)) found++
   }
   if (isWhole(group)) return Math.min(copiesWanted(group.policies, policyOf), found) - 1
   const slices = sliceCount(group)
