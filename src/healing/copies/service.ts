@@ -19,6 +19,7 @@ import {
   holdersOf,
   isLastHolder,
   isPlacedOn,
+  listNodes,
   type Metadata,
   machineOf,
   memberTitle,
@@ -331,7 +332,7 @@ export class CopiesService {
    * machine that has none.
    */
   async isOnProtectedDisks(cid: CID, options: AbortOptions = {}): Promise<boolean> {
-    const own = this.#ownMembers()
+    const own = this.#ownMembers(this.#components.records())
     if (own.length === 0) return false
     const { metadata, members } = this.#components
     const current = members()
@@ -343,7 +344,8 @@ export class CopiesService {
   async spreadParts(cid: CID, options: AbortOptions = {}): Promise<CID[] | undefined> {
     const { metadata, isDiskMember } = this.#components
     const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
-    const own = this.#ownMembers()
+    // A stopped node has only just opened its replica, and has not loaded the records yet.
+    const own = this.#ownMembers(view ? await listNodes(view, options) : [])
     const isSpread = view && holdersOf(view, cid.bytes).some((peerId) => own.includes(peerId))
     if (!isSpread) return isDiskMember ? [] : undefined
     const parts = storedAs(view, cid.bytes)
@@ -352,10 +354,10 @@ export class CopiesService {
   }
 
   /** Returns the peer ids of the members on this machine, or none if it has no protected disks. */
-  #ownMembers(): string[] {
-    const { peerId, records } = this.#components
-    const machine = records().find((each) => each.peerId === peerId)?.machine ?? peerId
-    const disks = diskMembersOf(records(), machine)
+  #ownMembers(records: readonly NodeRecord[]): string[] {
+    const { peerId } = this.#components
+    const machine = records.find((each) => each.peerId === peerId)?.machine ?? peerId
+    const disks = diskMembersOf(records, machine)
     return disks.length === 0 ? [] : [machine, ...disks.map((each) => each.peerId)]
   }
 
