@@ -371,6 +371,7 @@ const KINDS = {
   }),
   'checkpoint-missing': replica({
     summary: "The second copy of a machine's list of files can't be written.",
+    supersededBy: ['metadata-corrupt', 'replica-stopped'],
     notifiedWith: [...DISK_OUTAGES, 'disk-full'],
     action: 'check-disk',
     message: FROM_CAUSE.message,
