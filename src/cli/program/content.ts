@@ -222,7 +222,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'verify [cid]',
-      'read and check every chunk on this machine's disks; exits with 3 if anything is damaged or a disk was skipped',
+      'read and check every chunk on all disks; exits with 3 if anything is damaged or a disk was skipped',
       'verify --repair',
     )
       .option(
