@@ -211,7 +211,7 @@ export class PacedWorker {
       const message = redactSecrets(error.message)
       const { code, hint } = error
       status.lastError = { code, message, ...(hint && { hint }), ageMs: nowMs - atMs }
-      if (this.#failures > 0 && !this.#init.isBestEffort)
+      if (this.#failures > 1 && !this.#init.isBestEffort)
         status.failingMs = atMs - this.#firstFailureMs
     }
     return status

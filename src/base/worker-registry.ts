@@ -30,8 +30,8 @@ export interface WorkerStatus {
   /** Time until the next step. Missing if none is scheduled. */
   nextInMs?: number
   /**
-   * Time from the first to the latest of the consecutive failures. Missing unless the worker is
-   * `failing`, and for a best-effort task.
+   * Time from the first to the latest of the consecutive failures. Missing unless there are at
+   * least two, and for a best-effort task.
    */
   failingMs?: number
   /** The most recent error. It is kept even after later steps succeed. */

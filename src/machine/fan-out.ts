@@ -40,14 +40,14 @@ export interface FanOutCall<T> {
  * A call has no deadline, because it may read terabytes. Instead, a member that has sent nothing
  * for `idleMs` must respond to a probe within `probeMs`.
  */
-export interface Liveness {
+interface ProbeTimes {
   idleMs: number
   probeMs: number
 }
 
-const OF_STREAMS: Liveness = { idleMs: 10_000, probeMs: 20_000 }
+const OF_STREAMS: ProbeTimes = { idleMs: 10_000, probeMs: 20_000 }
 /** A person is waiting for these calls, and loses nothing by repeating one. */
-const OF_UNARY_CALLS: Liveness = { idleMs: 2_000, probeMs: 5_000 }
+const OF_UNARY_CALLS: ProbeTimes = { idleMs: 2_000, probeMs: 5_000 }
 
 /**
  * Runs a streaming call everywhere at once, and yields the results as they arrive. A disk whose
@@ -58,7 +58,7 @@ const OF_UNARY_CALLS: Liveness = { idleMs: 2_000, probeMs: 5_000 }
 export function fanOutStream<T>(
   disks: readonly DiskConnection[],
   call: FanOutCall<AsyncIterable<T>>,
-  { signal, liveness = OF_STREAMS }: AbortOptions & { liveness?: Liveness } = {},
+  { signal, probes = OF_STREAMS }: AbortOptions & { probes?: ProbeTimes } = {},
 ): AsyncGenerator<DiskResult<T> | SkippedDisk> {
   return streamEvents<DiskResult<T> | SkippedDisk>(
     async (push, signal) => {
@@ -67,7 +67,7 @@ export function fanOutStream<T>(
       }
       const member = async (disk: DiskConnection) => {
         try {
-          for await (const value of callMember(disk, call, liveness, signal))
+          for await (const value of callMember(disk, call, probes, signal))
             await push({ disk: disk.path, value })
         } catch (error) {
           const { message, hint = '' } = toDpsError(error)
@@ -103,7 +103,7 @@ export async function fanOut<Own, Member = Own>(
   }
   const values = new Map<string, unknown>()
   const skipped = new Map<string, SkippedDisk>()
-  for await (const each of fanOutStream(disks, streams, { ...options, liveness: OF_UNARY_CALLS })) {
+  for await (const each of fanOutStream(disks, streams, { ...options, probes: OF_UNARY_CALLS })) {
     if ('value' in each) values.set(each.disk, each.value)
     else skipped.set(each.path, each)
   }
@@ -127,7 +127,7 @@ export function isUnreadable(disk: { state: string; capacityBytes: number }): bo
 async function* callMember<T>(
   disk: DiskConnection,
   call: FanOutCall<AsyncIterable<T>>,
-  { idleMs, probeMs }: Liveness,
+  { idleMs, probeMs }: ProbeTimes,
   parent: AbortSignal,
 ): AsyncGenerator<T> {
   if ('failure' in disk) throw disk.failure

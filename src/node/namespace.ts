@@ -435,7 +435,9 @@ export function nodesOf(
     }
     const isCounted = (record?.kind ?? 'full-time') === 'full-time' && !record?.draining
     const hasLosses = (reports.of(peerId)?.lost?.length ?? 0) > 0
-    const [name = ''] = memberTitles(members.records, [peerId], { hidesPaths: true })
+    const [name = ''] = record?.name
+      ? memberTitles(members.records, [peerId], { hidesPaths: true })
+      : []
     const place = {
       peerId,
       name,

@@ -65,6 +65,7 @@ export const status: CliCommand = async (context) => {
 
 function statusJson(answer: StatusResponse): Record<string, unknown> {
   const { peerId, name, version, mode, cluster, peers, addrs, online, uptimeMs } = answer
+  const { advice = [] } = answer.health ?? {}
   return {
     peerId,
     name,
@@ -102,7 +103,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
       failuresTolerated: answer.health?.failuresTolerated ?? null,
       summary: answer.health?.summary ?? '',
       problems: (answer.health?.problems ?? []).map(problemJson),
-      advice: (answer.health?.advice ?? []).map(problemJson),
+      ...(advice.length > 0 && { advice: advice.map(problemJson) }),
     },
     space:
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
