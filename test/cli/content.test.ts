@@ -972,6 +972,7 @@ describe('ls, stat, pin, gc, verify', () => {
     async (damaged, repaired, exit) => {
       const { cli } = await fakeNode({
         copies: { health: () => ({ failuresTolerated: 0 }) as never },
+        node: { status: async () => ({ disks: [], health: { problems: [] } }) as never },
         verifier: {
           async *verify() {
             for (let at = 0; at < damaged; at++) {

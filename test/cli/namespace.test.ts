@@ -29,7 +29,14 @@ async function node() {
   const { cli } = await fakeNode({
     namespace: { ...bound(namespace), sync: namespace.sync },
     files: bound(files),
-    node: { status: async () => ({ past: await namespace.past.space() }) as NodeStatus },
+    node: {
+      status: async () =>
+        ({
+          past: await namespace.past.space(),
+          disks: [],
+          health: { problems: [] },
+        }) as unknown as NodeStatus,
+    },
   })
   /** Runs a command that must go well; its stdout. */
   const ok = async (argv: readonly string[], options?: CliOptions) => {

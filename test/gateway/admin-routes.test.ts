@@ -1,6 +1,8 @@
 /** The state of the cluster as JSON for scripts. */
+
 import { expect, test } from 'vitest'
 import type { ClusterMonitor } from '../../src/gateway/index.js'
+import { problemsOf } from '../support/problems.js'
 import { startApi, TOKEN } from './fakes.js'
 
 const node = { peerId: 'p1', name: 'nas', zone: 'attic', capacityBytes: 10, freeBytes: 4 }
@@ -25,7 +27,7 @@ const monitor = {
   ],
   cluster: () => ({
     leader: 'p1',
-    alerts: [{ id: 'x', level: 'warning', message: 'm', hint: '', node: '' }],
+    problems: problemsOf([{ code: 'repair-stuck' }]),
     files: {
       sizeBytes: 100,
       underReplicated: 2,
@@ -78,7 +80,7 @@ test('admin: nodes, rebalances and a summary for scripts', async () => {
     under_replicated: 2,
     failures_tolerated: 1,
     summary: 'The drive can tolerate the loss of 1 machine',
-    alerts: [{ level: 'warning', message: 'm' }],
+    alerts: [{ level: 'warning', message: expect.stringContaining('no progress') }],
   })
   expect((await fetch(`${url}/admin/nodes`)).status, 'without the token').toBe(401)
 })

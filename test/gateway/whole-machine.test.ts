@@ -281,7 +281,7 @@ describe('a member that sends nothing', () => {
     const results = fanOutStream<unknown>(
       [{ ...disk, isOffline: () => isOffline }],
       { own: async function* () {}, member: (client, call) => client.content.verify({}, call) },
-      { liveness: { idleMs: 10, probeMs: 1_000 } },
+      { probes: { idleMs: 10, probeMs: 1_000 } },
     )
     return (await collect(results)).at(-1)
   }

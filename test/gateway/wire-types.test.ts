@@ -61,6 +61,7 @@ describe.each([
     expect(status).toEqual({
       $typeName: 'dps.api.v1.ScrubStatus',
       state: ScrubState.PAUSED,
+      skippedDisks: [],
       periodMs: BigInt(LARGEST),
       startedMs: 1_800_000_000_001n,
       done: 0.25,

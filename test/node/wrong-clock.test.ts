@@ -66,7 +66,7 @@ test('a clock that was ahead removes nothing, and leaves no dates in the future'
   const during = await client.access.createToken({ label: 'during', ttlMs: HOUR_MS })
   expect(await problemsOf(peer)).toContain('the clock jumped ahead by 400 days')
   const page = await request(peer, '/admin/summary')
-  expect(await page.text()).toContain('The clock jumped ahead')
+  expect(await page.text()).toMatch(/On \S+, the clock jumped ahead/)
   expect(await statusOf(peer, '/during', before.secret)).toBe(401)
   // What begins after the jump ends on time. The janitor has passed the older expiry on its way.
   await put(peer, '/brief', 'x')

@@ -1,0 +1,27 @@
+/** Builds a released version from the history of this clone. */
+import { execFile, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { ROOT } from './processes.js'
+
+const COMMITS = { '0.3.0': '55ab828d' }
+type Release = keyof typeof COMMITS
+
+/** Checks whether this clone has the release. A shallow clone doesn't. */
+export function hasRelease(version: Release): boolean {
+  return spawnSync('git', ['cat-file', '-e', COMMITS[version]], { cwd: ROOT }).status === 0
+}
+
+/** Installs the release with its own packages, keeps it for later runs, and returns its program. */
+export async function buildRelease(version: Release): Promise<string> {
+  const run = promisify(execFile)
+  const cwd = join(ROOT, 'node_modules', '.cache', `release-${version}`)
+  if (!existsSync(join(cwd, 'dist', 'node.cjs'))) {
+    mkdirSync(cwd, { recursive: true })
+    await run('git', ['archive', '--output', join(cwd, 'tar'), COMMITS[version]], { cwd: ROOT })
+    await run('tar', ['-xf', 'tar'], { cwd })
+    await run('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
+  }
+  return join(cwd, 'bin', 'dps-node.cjs')
+}
