@@ -10,19 +10,16 @@
  *
  * See docs/internals/health.md.
  */
-export { currentProblems, describe, type ProblemsInput } from './current.js'
+export { currentProblems, describe } from './current.js'
 export {
   type Fact,
   OFFLOAD_STUCK_MS,
   PROBLEM_KINDS,
-  type ProblemCode,
   REPAIR_STUCK_MS,
   UPDATE_MS,
 } from './kinds.js'
 export { type Alert, alertOf, isListed, textOn, visibleTo } from './outlets.js'
 export {
-  type Audience,
-  type Cause,
   type DescribedProblem,
   NEVER,
   type Place,
