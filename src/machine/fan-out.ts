@@ -38,16 +38,18 @@ export interface FanOutCall<T> {
 
 /**
  * A call has no deadline, because it may read terabytes. Instead, a member that has sent nothing
- * for `idleMs` must respond to a probe within `probeMs`.
+ * for `idleMs` is probed, and must respond within `probeMs`. It is given up after `attempts` failed
+ * probes in a row.
  */
 interface ProbeTimes {
   idleMs: number
   probeMs: number
+  attempts: number
 }
 
-const OF_STREAMS: ProbeTimes = { idleMs: 10_000, probeMs: 20_000 }
+const OF_STREAMS: ProbeTimes = { idleMs: 10_000, probeMs: 20_000, attempts: 4 }
 /** A person is waiting for these calls, and loses nothing by repeating one. */
-const OF_UNARY_CALLS: ProbeTimes = { idleMs: 2_000, probeMs: 5_000 }
+const OF_UNARY_CALLS: ProbeTimes = { idleMs: 2_000, probeMs: 5_000, attempts: 1 }
 
 /**
  * Runs a streaming call everywhere at once, and yields the results as they arrive. A disk whose
@@ -127,21 +129,23 @@ export function isUnreadable(disk: { state: string; capacityBytes: number }): bo
 async function* callMember<T>(
   disk: DiskConnection,
   call: FanOutCall<AsyncIterable<T>>,
-  { idleMs, probeMs }: ProbeTimes,
+  { idleMs, probeMs, attempts }: ProbeTimes,
   parent: AbortSignal,
 ): AsyncGenerator<T> {
   if ('failure' in disk) throw disk.failure
   const controller = childController(parent)
   const { signal } = controller
   let isIdle = true
+  const isWorking = async () => {
+    if (disk.isOffline()) return false
+    const { disks } = await disk.client.disks.listDisks({}, { signal, timeoutMs: probeMs })
+    return !disks.some(isUnreadable)
+  }
   const watch = async () => {
-    while (true) {
+    for (let failures = 0; failures < attempts; ) {
       isIdle = true
       await delay(idleMs, { signal })
-      if (!isIdle) continue
-      if (disk.isOffline()) return
-      const { disks } = await disk.client.disks.listDisks({}, { signal, timeoutMs: probeMs })
-      if (disks.some(isUnreadable)) return
+      failures = !isIdle || (await isWorking().catch(() => false)) ? 0 : failures + 1
     }
   }
   const giveUp = () => controller.abort(new DpsError('UNAVAILABLE', 'it is not responding'))

@@ -5,8 +5,8 @@ import { ApiClient } from '../client/index.js'
 import type { Log } from '../observability/index.js'
 
 /**
- * IPC message from a member's process to its host, which reports either that the member is ready or
- * why it is exiting.
+ * IPC message from a member's process to its host, which reports that the member is ready or busy,
+ * or why it is exiting.
  */
 export type MemberMessage =
   | {
@@ -17,6 +17,8 @@ export type MemberMessage =
         drives: string[]
       }
     }
+  /** The member is still starting, and has read or written its disk since the last message. */
+  | { isBusy: true }
   | { failure: { code: ErrorCode; message: string; hint?: string | undefined } }
 
 export interface RunningMember {
@@ -62,19 +64,23 @@ export class MemberProcess {
    * running.
    */
   failure: DpsError | undefined
+  /** Monotonic time at which the process was started, or last showed progress in starting. */
+  activeMs = 0
   readonly #components: MemberProcessComponents
+  readonly #restarts: boolean
   #child: ChildProcess | undefined
   #timer: NodeJS.Timeout | undefined
   #retryMs = RETRY_MS_MIN
   #isStopped = false
 
-  constructor(components: MemberProcessComponents) {
+  constructor(components: MemberProcessComponents, { restarts = true } = {}) {
     this.#components = components
+    this.#restarts = restarts
   }
 
   /**
-   * Starts the process unless one already exists. The process is restarted whenever it exits, until
-   * {@link stop} is called.
+   * Starts the process unless one already exists. Unless `restarts` is off, it is restarted
+   * whenever it exits, until {@link stop} is called.
    */
   start(): void {
     if (this.#child !== undefined || this.#isStopped) return
@@ -83,8 +89,11 @@ export class MemberProcess {
     const child = spawn()
     const startedMs = performance.now()
     this.#child = child
+    this.activeMs = startedMs
     let reported: DpsError | undefined
     child.on('message', (message: MemberMessage) => {
+      this.activeMs = performance.now()
+      if ('isBusy' in message) return
       if ('failure' in message) {
         const { code, message: text, hint } = message.failure
         reported = new DpsError(code, text, { ...(hint !== undefined && { hint }) })
@@ -105,7 +114,7 @@ export class MemberProcess {
         log.error({ err: failure }, 'a disk has stopped working')
       this.failure = failure
       if (performance.now() - startedMs > RETRY_MS_MAX) this.#retryMs = RETRY_MS_MIN
-      this.#timer = setTimeout(() => this.start(), this.#retryMs)
+      if (this.#restarts) this.#timer = setTimeout(() => this.start(), this.#retryMs)
       this.#retryMs = Math.min(RETRY_MS_MAX, 2 * this.#retryMs)
       onChange()
     }

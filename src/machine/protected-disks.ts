@@ -101,9 +101,9 @@ export interface ProtectedDisksComponents {
     | undefined
   /**
    * Set if a command is using the data directory of a stopped node. The members then run without a
-   * network too, and only if the command needs them.
+   * network too, only if the command needs them, and only once.
    */
-  offline: { spawn(disk: ProtectedDisk): ChildProcess; startMs: number } | undefined
+  offline: { spawn(disk: ProtectedDisk): ChildProcess } | undefined
   log: Log
 }
 
@@ -112,6 +112,11 @@ export interface ProtectedDisksComponents {
  * background.
  */
 const START_MS = 15_000
+/**
+ * How long a command on a stopped node waits for a starting member that shows no progress. The whole
+ * start can take hours, because it includes the repair of corrupt databases.
+ */
+const START_IDLE_MS = 60_000
 /** How long a command waits for a new member to join. */
 const JOIN_MS = 120_000
 const CALL_MS = 5_000
@@ -214,17 +219,23 @@ export class ProtectedDisks {
     if (warning !== undefined) this.#log.warn(warning)
     this.#list = value ?? this.#list
     if (this.#components.runtime === undefined) return
-    await this.#runAll(START_MS, {})
+    const untilMs = performance.now() + START_MS
+    await this.#runAll(() => untilMs, {})
     await this.#introduce({})
   }
 
-  /** Starts the members that have no process yet, and waits until each is running or has failed. */
-  async #runAll(timeoutMs: number, options: AbortOptions): Promise<void> {
+  /**
+   * Starts the members that have no process yet, and waits until each is running, has failed or is
+   * past its deadline.
+   */
+  async #runAll(
+    deadlineOf: (member: MemberProcess) => number,
+    options: AbortOptions,
+  ): Promise<void> {
     for (const disk of this.#list.disks) if (!this.#processes.has(disk.path)) this.#run(disk)
-    const untilMs = performance.now() + timeoutMs
-    const isStarting = ({ running, failure }: MemberProcess) => !running && !failure
-    while ([...this.#processes.values()].some(isStarting) && performance.now() < untilMs)
-      await delay(POLL_MS, options)
+    const isAwaited = (member: MemberProcess) =>
+      !member.running && !member.failure && performance.now() < deadlineOf(member)
+    while ([...this.#processes.values()].some(isAwaited)) await delay(POLL_MS, options)
   }
 
   #run(disk: ProtectedDisk): void {
@@ -238,11 +249,14 @@ export class ProtectedDisks {
     }
     // A command reports the failures of disks itself.
     const log = offline ? silentLog : this.#log.child({ disk: disk.path })
-    const member: MemberProcess = new MemberProcess({
-      spawn,
-      onChange: () => this.worker.wake(),
-      log,
-    })
+    const member: MemberProcess = new MemberProcess(
+      {
+        spawn,
+        onChange: () => this.worker.wake(),
+        log,
+      },
+      { restarts: offline === undefined },
+    )
     this.#processes.set(disk.path, member)
     member.start()
   }
@@ -297,7 +311,8 @@ export class ProtectedDisks {
   /** Returns a connection to the member of each protected disk, or the reason why there is none. */
   async connections(options: AbortOptions = {}): Promise<DiskConnection[]> {
     const { offline } = this.#components
-    if (offline !== undefined) await this.#runAll(offline.startMs, options)
+    if (offline !== undefined)
+      await this.#runAll(({ activeMs }) => activeMs + START_IDLE_MS, options)
     const missing = (path: string) => ({
       path,
       failure: new DpsError('NOT_FOUND', 'it is missing'),
@@ -305,6 +320,8 @@ export class ProtectedDisks {
     const listed = this.#list.disks.map((disk): DiskConnection => {
       const { path } = disk
       const { running, failure } = this.#processes.get(path) ?? {}
+      const refusal = this.#refusalOf(disk)
+      if (refusal !== undefined) return { path, failure: refusal }
       if (running !== undefined)
         return { path, client: running.client, isOffline: () => this.#isOffline(disk) }
       if (failure?.code === 'NOT_FOUND') return missing(path)

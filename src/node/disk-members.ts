@@ -23,8 +23,6 @@ interface Planes {
  * for the `-diskN` suffix within the 63-character limit.
  */
 const NAME_CHARS_MAX = 54
-/** How long a command on a stopped node waits for the disks to spin up and open. */
-const OFFLINE_START_MS = 60_000
 
 /**
  * Creates the service that runs a disk member for each protected disk, and registers it with the
@@ -41,9 +39,7 @@ export function protectedDisksOf(
     spawnDiskMember &&
     ((disk: ProtectedDisk) => spawnDiskMember(memberSettings(settings, peerId, disk)))
   const runtime = host && spawn && { spawn, connect: host.connect.bind(host) }
-  // A repair rebuilds corrupt databases while the member starts, which can take hours.
-  const startMs = settings.repair ? Number.POSITIVE_INFINITY : OFFLINE_START_MS
-  const offline = settings.offline && spawn ? { spawn, startMs } : undefined
+  const offline = settings.offline && spawn ? { spawn } : undefined
   const disks = new ProtectedDisks(
     {
       cluster,
@@ -93,7 +89,7 @@ function memberSettings(
   const { save: _save, spawnDiskMember: _spawn, ...shared } = settings
   return {
     ...shared,
-    // A running node can restart a member at any time, which would then accept later losses too.
+    // A running node restarts its members, which would then accept later losses too.
     acceptsLoss: settings.offline && settings.acceptsLoss === true,
     dataDir: memberDirOf(path),
     diskOf: { machine, diskPath: path, hostDir: settings.dataDir },

@@ -223,7 +223,7 @@ test('pausing the scrub pauses every disk, and one paused disk shows', async () 
   expect((await (await startHost(connections)).durability.scrubStatus({})).state).toBe('paused')
 })
 
-test('a disk that fails halfway keeps its findings, and the host fails only after the disks', async () => {
+test('a disk that fails halfway keeps its findings, and a failing host does not hide the disks', async () => {
   const { verify } = processWith(10).verifier
   async function* failing() {
     for await (const event of verify()) if (event.type !== 'summary') yield event
@@ -245,6 +245,14 @@ test('a disk that fails halfway keeps its findings, and the host fails only afte
   }
   await expect(reading()).rejects.toMatchObject({ code: 'DATA_LOSS' })
   expect(seen).toEqual(['', '/a'])
+
+  const working = [await connectionTo('/a', processWith(10))]
+  const list = async () => [{ id: 'd', path: '/own', ...NO_SPACE, state: 'ok' as const }]
+  const partly = await startHost(working, { verifier: { verify: failing }, disks: { list } })
+  expect(await summaryOf(partly.content.verify({}))).toMatchObject({
+    checked: 10,
+    skippedDisks: [{ path: '/own', reason: 'the metadata is corrupt' }],
+  })
 })
 
 test("a disk that its process can't read is skipped, whether it is protected or not", async () => {
@@ -281,7 +289,7 @@ describe('a member that sends nothing', () => {
     const results = fanOutStream<unknown>(
       [{ ...disk, isOffline: () => isOffline }],
       { own: async function* () {}, member: (client, call) => client.content.verify({}, call) },
-      { probes: { idleMs: 10, probeMs: 1_000 } },
+      { probes: { idleMs: 10, probeMs: 500, attempts: 2 } },
     )
     return (await collect(results)).at(-1)
   }
@@ -289,6 +297,8 @@ describe('a member that sends nothing', () => {
 
   test('is awaited for as long as it responds to probes', async () => {
     expect(await verifyDuring(async () => [])).toMatchObject({ disk: '/a' })
+    const responses = [[], [{ state: 'failing' }]]
+    expect(await verifyDuring(async () => responses.pop() ?? [])).toMatchObject({ disk: '/a' })
   })
 
   test('is skipped if its process or its disk hangs, or the cluster has lost it', async () => {

@@ -15,7 +15,7 @@ const GB = 1e9
 
 /**
  * Members: `a` is an online voter, `a*` is briefly offline, `a!` is offline for too long, `(a)`
- * doesn't vote, `a=` is full. Capital letters are part-time nodes. Extents of 1 GB: `ab?` is
+ * doesn't vote, `a=` is full, `a?` has corrupt chunks. Capital letters are part-time nodes. Extents of 1 GB: `ab?` is
  * confirmed on a and pending on b. `2abc` has slices on a, b and c, two of which are needed. `a!`
  * has a policy with one copy.
  */
@@ -37,6 +37,7 @@ function healthOf(
       kind: /[A-Z]/.test(word) ? ('part-time' as const) : ('full-time' as const),
       graceLeftMs: word.includes('*') ? 10 * MINUTE_MS : 0,
       ...(word.includes('=') && { freeBytes: 0 }),
+      ...(word.includes('?') && { isDoubtful: true as const }),
       ...(word.includes('~') && { freeBytes: 1e6 }),
     }
     all.set(peerId, member(peerId, facts))
@@ -270,8 +271,10 @@ test('copies beyond what the policy keeps are neither counted nor promised', () 
 })
 
 test('a member with unreliable copies counts as a failure', () => {
-  expect(healthOf('a b c', ['abc'], 0, { doubtful: 1 }).failuresTolerated).toBe(1)
-  expect(healthOf('a b c', ['2abc'], 0, { doubtful: 2 })).toMatchObject({
+  expect(healthOf('a b c?', ['abc']).failuresTolerated).toBe(1)
+  expect(healthOf('a b c d?', ['abc']).failuresTolerated, 'it has no copy').toBe(2)
+  expect(healthOf('a b? c?', ['2abc'])).toMatchObject({
+    failuresToleratedAfterRepair: 0,
     failuresTolerated: 0,
     summary: 'Some files may have no redundancy: not all of their copies are reliable',
   })

@@ -85,6 +85,11 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await untilStatus(server, PROTECTED)
     await expectFound(rotten)
     await untilStatus(server, /^Some files may have no redundancy/)
+    expect((await server.ok(['repair', 'ls'])).stdout).toMatch(/at-risk .* \/video/)
+    const { id } = (await statusOf(server)).disks.find(
+      ({ path }: { path: string }) => folders.includes(path) && path !== rotten,
+    )
+    expect((await server.ok(['node', 'what-if', '--disk', id])).stdout).toContain('might be lost')
     expect((await server.ok(['scrub', 'run'])).stdout).toContain('1 damaged, 1 repaired')
     await untilStatus(server, PROTECTED)
 

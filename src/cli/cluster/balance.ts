@@ -4,6 +4,7 @@
 
 import type { BalanceStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { memberNames } from '../api/node-names.js'
 import { humanBytes, humanTime, shown } from '../output/format.js'
 
 /** Runs `rebalance status`: shows how much data still has to move, and how full each node is. */
@@ -24,13 +25,14 @@ export const balanceStatus: CliCommand = async (context) => {
     context.line(`${humanBytes(allBytes)} left to move to other nodes${rate}${time}`)
   }
   const { nodes } = await client.durability.listNodes({}, { signal })
-  const labelOf = context.peerLabels(nodes.map(({ peerId }) => peerId))
-  const loads = new Map(status.nodes.map(({ peerId, load }) => [peerId, load]))
-  const rows = nodes.flatMap(({ peerId, name, placedBytes }) => {
-    const load = loads.get(peerId)
-    if (load === undefined) return []
-    const text = `${humanBytes(placedBytes)} of files, ${Math.round(load * 100)} % of its space`
-    return [[labelOf(peerId), shown(name) || '-', text]]
+  const { names, hasDisks } = await memberNames(context)
+  const labelOf = context.peerLabels(status.nodes.map(({ peerId }) => peerId))
+  const rows = status.nodes.map(({ peerId, load }) => {
+    // The sizes are known only for whole machines, whereas each disk has its own load.
+    const node = hasDisks ? undefined : nodes.find((each) => each.peerId === peerId)
+    const size = node === undefined ? '' : `${humanBytes(node.placedBytes)} of files, `
+    const name = names.get(peerId) ?? (shown(node?.name ?? '') || '-')
+    return [labelOf(peerId), name, `${size}${Math.round(load * 100)} % of its space`]
   })
   context.table(rows, 1)
 }

@@ -14,6 +14,7 @@ import { usageError } from '../output/errors.js'
  * signal all processes at once, but the host needs its members until it has finished stopping.
  */
 const HOST_STOP_MS = 10_000
+const BUSY_MS = 5_000
 
 /**
  * Runs the member for one disk until its host closes the IPC channel or the disk disappears.
@@ -40,7 +41,8 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
   try {
     const { gone } = await watchOwnDisk(diskPath, { machine, dataDir: hostDir })
     void gone.then(() => fail(missingDisk(diskPath))).then(io.exit)
-    await node.start()
+    const stopReporting = whileDiskIsActive(() => void send({ isBusy: true }))
+    await node.start().finally(stopReporting)
     const { drives } = await locationOf([diskPath])
     await send({ ready: { peerId: node.peerId, addrs: node.addrs(), api: node.api, drives } })
     const signalled = signal.aborted ? Promise.resolve() : once(signal, 'abort')
@@ -51,4 +53,18 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
   } finally {
     await node.stop().catch(() => {})
   }
+}
+
+/**
+ * Calls `report` every few seconds in which this process has read or written a disk. Returns a
+ * function that stops it.
+ */
+function whileDiskIsActive(report: () => void): () => void {
+  let last = 0
+  const timer = setInterval(() => {
+    const { fsRead, fsWrite } = process.resourceUsage()
+    if (fsRead + fsWrite !== last) report()
+    last = fsRead + fsWrite
+  }, BUSY_MS)
+  return () => clearInterval(timer)
 }

@@ -3,7 +3,9 @@
  * and on the member of every protected disk, and merges the results. A disk that a result does not
  * cover is listed in its `skippedDisks`.
  */
+
 import type { CID } from 'multiformats/cid'
+import { toDpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type {
   CollectRequest,
@@ -239,18 +241,26 @@ export class WholeMachine {
     const progress = new Map<string, { checked: number; total: number; bytes?: number }>()
     const summaries: DiskResult<Summary<Event>>[] = []
     const failed: SkippedDisk[] = []
-    for await (const each of fanOutStream(disks, call, options)) {
-      if (!('value' in each)) {
-        failed.push(each)
-        continue
+    try {
+      for await (const each of fanOutStream(disks, call, options)) {
+        if (!('value' in each)) {
+          failed.push(each)
+          continue
+        }
+        const { disk, value } = each
+        onEvent?.(value)
+        if (value.type === 'summary') summaries.push({ disk, value: value as Summary<Event> })
+        else if (value.type === 'progress') {
+          progress.set(disk, value)
+          yield { ...value, ...sumOf([...progress.values()], ['checked', 'total', 'bytes']) }
+        } else yield { ...value, disk }
       }
-      const { disk, value } = each
-      onEvent?.(value)
-      if (value.type === 'summary') summaries.push({ disk, value: value as Summary<Event> })
-      else if (value.type === 'progress') {
-        progress.set(disk, value)
-        yield { ...value, ...sumOf([...progress.values()], ['checked', 'total', 'bytes']) }
-      } else yield { ...value, disk }
+    } catch (error) {
+      // The host's error must not hide what the disks have found or deleted.
+      if (summaries.length === 0 || options.signal?.aborted) throw error
+      const { message: reason, hint = '' } = toDpsError(error)
+      const [own] = await this.#components.disks.list(options)
+      failed.unshift({ path: own!.path, reason, hint })
     }
     const members = summaries.filter(({ disk }) => disk !== '')
     return {

@@ -235,8 +235,10 @@ function judgeOf(
   const vaults = listVaults(view)
   const counted = countedMembers(members)
   const answers = (peerId: string) => members.get(peerId)?.answers === true
-  const counts = (peerId: string) =>
-    answers(peerId) && counted.has(peerId) && !counted.get(peerId)!.overlaps
+  const counts = (peerId: string) => {
+    const member = counted.get(peerId)
+    return member?.answers === true && !member.overlaps && !member.isDoubtful
+  }
   const stateOf = (fileId: FileId, policy: string): EndangeredFile['state'] | undefined => {
     if (coldVaultOf(view, fileId) !== undefined) return undefined
     if (storedAs(view, fileId).some((part) => reported.has(keyOf(part)))) return 'lost'

@@ -105,11 +105,6 @@ export interface HealthInput {
   /** True if some member has a damaged or missing disk. */
   hasBadDisk?: boolean
   /**
-   * Number of members whose confirmed copies may be useless, for example because some of them are
-   * corrupt. It is not known which, so each of these members counts as one failure.
-   */
-  doubtful?: number
-  /**
    * Extent groups known to contain only deleted files and earlier versions, although their policies
    * do not indicate this.
    */
@@ -172,7 +167,11 @@ export function filesHealth(input: HealthInput): FilesHealth {
       continue
     }
     const promised = lasting(group.policies)
-    if (Math.min(now, promised) === 0) weaknesses.add(weaknessOf(group, policyOf))
+    const doubt = doubtfulHolders(group, members)
+    const claimed = (failures: number) =>
+      failures < 0 ? failures : Math.min(promised, Math.max(0, failures - doubt))
+    if (claimed(now) === 0)
+      weaknesses.add(Math.min(now, promised) === 0 ? weaknessOf(group, policyOf) : 'doubt')
     if (holders.length === 0 && rebuild !== undefined) isUnrestored = true
     else isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
     const later = now < 0 ? now : Math.max(now, failuresToleratedLater(group, input))
@@ -180,8 +179,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
     // As with full copies, a single member is not expected to provide redundancy.
     const parity = Math.min(sliceCount(group) - group.needed, staying.length - 1)
     const wanted = isWhole(group) ? copies - 1 : parity
-    failuresTolerated = Math.min(failuresTolerated, now, promised)
-    failuresToleratedAfterRepair = Math.min(failuresToleratedAfterRepair, later, promised)
+    failuresTolerated = Math.min(failuresTolerated, claimed(now))
+    failuresToleratedAfterRepair = Math.min(failuresToleratedAfterRepair, claimed(later))
     if (now < wanted) health.underReplicated += extents
     if (later < wanted) short.push({ group, nodes: isWhole(group) ? copies : sliceCount(group) })
     if (later === now) continue
@@ -198,11 +197,6 @@ export function filesHealth(input: HealthInput): FilesHealth {
     health.leftBytes = 0
     failuresToleratedAfterRepair = failuresTolerated
     lacksRoom = true
-  }
-  const { doubtful: unreliable = 0 } = input
-  if (unreliable > 0 && failuresTolerated > 0) {
-    failuresTolerated = Math.max(0, failuresTolerated - unreliable)
-    weaknesses.add('doubt')
   }
   const hasCapacity = canHeal(input)
   const rate = rateBytesPerSecond || SLOW_BYTES_PER_SECOND
@@ -233,8 +227,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
   // counts neither as a spare voter nor as a lost one.
   const spare = voters.filter(({ answers }) => answers).length - majority
   const doubtful = voters.filter(({ absence }) => absence === 'disk').length
-  const survivesMachine =
-    hasDisks && unreliable === 0 && groups.every((group) => isOnTwoMachines(group, members))
+  const survivesMachine = hasDisks && groups.every((group) => isOnTwoMachines(group, members))
   const outlook: Outlook = {
     ...(hasDisks && {
       disks: { machines, survivesMachine, isConverting: all.some(({ overlaps }) => overlaps) },
@@ -326,6 +319,16 @@ export function failuresToleratedNow(group: Group, members: HealthInput['members
   return there.length > (group.lackingMax ?? there.length) ? 0 : failuresTolerated
 }
 
+/**
+ * Counts the responding holders of a group whose copies may be useless. Each is treated as a failure
+ * that has already happened.
+ */
+export function doubtfulHolders({ holders }: Group, members: HealthInput['members']): number {
+  return [...new Set(holders.map(({ peerId }) => members.get(peerId)))].filter(
+    (member) => member?.answers && member.isDoubtful && member.kind !== 'part-time',
+  ).length
+}
+
 type Group = HealthInput['groups'][number]
 
 /**
@@ -334,8 +337,14 @@ type Group = HealthInput['groups'][number]
  */
 function isOnTwoMachines({ holders, needed }: Group, members: HealthInput['members']): boolean {
   const onMachines = holders.flatMap(({ peerId, state, isComplete, isSpare, slice }) => {
-    const { answers, kind, machine = peerId } = members.get(peerId) ?? {}
-    const counts = answers && kind !== 'part-time' && state !== 'pending' && isComplete && !isSpare
+    const { answers, isDoubtful, kind, machine = peerId } = members.get(peerId) ?? {}
+    const counts =
+      answers &&
+      !isDoubtful &&
+      kind !== 'part-time' &&
+      state !== 'pending' &&
+      isComplete &&
+      !isSpare
     return counts ? { peerId: machine, ...(slice !== undefined && { slice }) } : []
   })
   return lossesToDestroy(onMachines, needed) > 1

@@ -1,4 +1,6 @@
 /** Pure functions that derive the member properties on which copy placement depends. */
+
+import { PROBLEM_KINDS } from '../../health/index.js'
 import {
   diskMembersOf,
   failureDomainsOf,
@@ -8,6 +10,7 @@ import {
   type NodeReport,
   UNKNOWN_SPACE,
 } from '../../metadata/index.js'
+import { diskIdOfMember } from './machines.js'
 
 export interface CopyMember {
   peerId: string
@@ -25,6 +28,11 @@ export interface CopyMember {
    * do not count towards redundancy.
    */
   overlaps?: true
+  /**
+   * Set if the member has a problem that may make its confirmed copies useless, such as corrupt
+   * chunks. It affects only what is claimed about redundancy, and not the placement.
+   */
+  isDoubtful?: true
   /**
    * Kind of node. Copies on part-time nodes are extras: they never count towards redundancy and are
    * not replaced when lost.
@@ -80,7 +88,9 @@ export interface MemberInput {
   reportOf(
     peerId: string,
   ):
-    | (Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs'> & { usedBytes?: number })
+    | (Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs' | 'health'> & {
+        usedBytes?: number
+      })
     | undefined
   /** Current time, according to the same clock as the timestamps in the records. */
   nowMs: number
@@ -112,6 +122,12 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
   const { records, voters, reportOf, nowMs, graceMs } = input
   const members = new Map<string, CopyMember>()
   const domains = failureDomainsOf(records)
+  // A host reports some problems of its disks, with the disk's id as their subject.
+  const doubtful = records.flatMap(({ peerId }) =>
+    (reportOf(peerId)?.health?.problems ?? [])
+      .filter(({ code }) => PROBLEM_KINDS.get(code)?.weakensCopies)
+      .map(({ subject }) => subject || diskIdOfMember(peerId)),
+  )
   for (const record of records) {
     const { peerId, kind, state, stateSinceMs, leaving, draining } = record
     if (state === 'removed') continue
@@ -128,6 +144,7 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
       zone: domains.get(peerId)!,
       ...((isHost || record.machine !== undefined) && { machine: machineOf(record) }),
       ...(isHost && draining && { overlaps: true }),
+      ...(doubtful.includes(diskIdOfMember(peerId)) && { isDoubtful: true }),
       kind,
       answers,
       ...(state === 'joining' && { absence: state }),

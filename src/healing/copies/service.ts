@@ -5,7 +5,6 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
-import { PROBLEM_KINDS } from '../../health/index.js'
 import {
   asObserved,
   coldHealthOf,
@@ -236,15 +235,6 @@ export class CopiesService {
     return memberTitles(records(), machines)
   }
 
-  /** Counts the reported problems that make a member's confirmed copies unreliable. */
-  #doubtful(): number {
-    const { records, reportOf } = this.#components
-    return records()
-      .filter(({ state, kind }) => state === 'online' && kind !== 'part-time')
-      .flatMap(({ peerId }) => reportOf(peerId)?.health?.problems ?? [])
-      .filter(({ code }) => PROBLEM_KINDS.get(code)?.weakensCopies).length
-  }
-
   #rebuild(): UnfinishedRebuild | undefined {
     const { records, reportOf, isRestoring } = this.#components
     const restoring = records().filter(({ peerId, state }) => {
@@ -343,7 +333,11 @@ export class CopiesService {
   /** Implements `VerifierComponents.spreadParts`. */
   async spreadParts(cid: CID, options: AbortOptions = {}): Promise<CID[] | undefined> {
     const { metadata, isDiskMember } = this.#components
-    const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
+    const view = await metadata.read({ ...options, stale: true }).catch((error) => {
+      // A disk member would otherwise check nothing, and report success.
+      if (isDiskMember) throw error
+      return undefined
+    })
     // A stopped node has only just opened its replica, and has not loaded the records yet.
     const own = this.#ownMembers(view ? await listNodes(view, options) : [])
     const isSpread = view && holdersOf(view, cid.bytes).some((peerId) => own.includes(peerId))
@@ -368,7 +362,6 @@ export class CopiesService {
       members: members(),
       rebuild: this.#rebuild(),
       hasBadDisk: this.#withBadDisk().length > 0,
-      doubtful: this.#doubtful(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })

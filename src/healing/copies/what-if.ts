@@ -2,7 +2,7 @@
 import { majorityOf } from '../../base/index.js'
 import { DEFAULT_POLICY, type ExtentGroup, type PolicyLookup } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
-import { filesHealth, withColdFiles } from './health.js'
+import { doubtfulHolders, filesHealth, withColdFiles } from './health.js'
 import type { CopyMember } from './members.js'
 import { failuresToleratedBy } from './plan.js'
 import { disksOf } from './policies.js'
@@ -99,7 +99,11 @@ export function whatIf(input: WhatIfInput): FailureOutcome {
     usableBytes: room(now),
     usableBytesThen: canChange ? room(members) : 0,
   }
-  return { summary: sentenceOf(outcome), ...outcome }
+  const isInDoubt = groups.some((group) => {
+    const left = failuresToleratedBy(group, members)
+    return left >= 0 && left < doubtfulHolders(group, members)
+  })
+  return { summary: sentenceOf(outcome, { isInDoubt }), ...outcome }
 }
 
 function membersAfter({ members, failed, disk, graceMs }: WhatIfInput): Map<string, CopyMember> {
@@ -133,7 +137,10 @@ function receiversOf(groups: readonly ExtentGroup[], members: WhatIfInput['membe
     .map(({ node }) => node)
 }
 
-function sentenceOf(outcome: Omit<FailureOutcome, 'summary'>): string {
+function sentenceOf(
+  outcome: Omit<FailureOutcome, 'summary'>,
+  { isInDoubt }: { isInDoubt: boolean },
+): string {
   const {
     unreadableBytes,
     votersLeft,
@@ -147,6 +154,8 @@ function sentenceOf(outcome: Omit<FailureOutcome, 'summary'>): string {
       ? 'Some files would be unreadable until the failed hardware is back online'
       : 'The drive would become read-only, and some files would be unreadable'
   }
+  if (isInDoubt)
+    return 'Some files might be lost, because not all of their other copies are reliable'
   if (!canChange) return 'No files would be lost, but the drive would become read-only'
   if (failuresTolerated > 0) return 'No files would be lost, and the drive would keep working'
   return failuresToleratedAfterRepair > failuresTolerated

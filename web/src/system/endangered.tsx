@@ -56,5 +56,5 @@ function stateOf({ state, awayNames, vault }: EndangeredFile): string {
   if (vault)
     return `${STATES[state]}: ${state === 'lost' ? 'was stored in' : 'waiting for'} the vault ${vault}`
   if (state === 'lost' || awayNames.length === 0) return STATES[state]
-  return `${STATES[state]}: waiting for ${awayNames.join(', ')}`
+  return `${STATES[state]}: waiting for ${[...new Set(awayNames)].join(', ')}`
 }

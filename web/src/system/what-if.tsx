@@ -160,7 +160,12 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
       ? ` (${failuresToleratedAfterRepair} after ${time})`
       : ''
   const names = nodes
-    .filter(({ peerId }) => receivers.includes(peerId))
+    // The id of a protected disk is the end of its member's peer id.
+    .filter(({ peerId, disks }) =>
+      receivers.some(
+        (each) => each === peerId || disks.some(({ id }) => id !== '' && each.endsWith(id)),
+      ),
+    )
     .map((node) => titleOf(node))
     .join(', ')
   const votes = `Not possible: ${plural(votersLeft, 'vote is', 'votes are')} left, but ${plural(votersNeeded, 'is', 'are')} needed`
