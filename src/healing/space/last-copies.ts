@@ -3,7 +3,7 @@
  * copy that was released when the file was erasure-coded.
  *
  * The collector never frees a chunk of a file that cannot be read from its holders, or that its
- * vault is known to have lost. Unless this node is short of space, it also keeps the files of an
+ * vault is known to have lost, or whose vault is a folder on a former member. Unless this node is short of space, it also keeps the files of an
  * extent that it no longer holds while they are waiting for their second copy.
  *
  * If a file's holders are no longer members, for example after `cluster recover`, and this node has
@@ -28,7 +28,9 @@ import {
   extentsAwaitingCopy,
   type FileId,
   faultyColdContents,
+  isInS3,
   isSlice,
+  listVaults,
   type Metadata,
   REPORTED_LOST_MAX,
   readNode,
@@ -181,7 +183,11 @@ export class LastCopies extends WorkerPart implements Part {
       .flatMap(lostBy)
       .filter((fileId) => contentOf(view, fileId))
     const lost = new Set(reported.map(keyOf))
-    for await (const fileId of faultyColdContents(view, options)) lost.add(keyOf(fileId))
+    const lostVaults = listVaults(view)
+      .filter(({ settings, writer }) => !isInS3(settings) && !members().has(writer))
+      .map(({ name }) => name)
+    for await (const fileId of faultyColdContents(view, { ...options, lostVaults }))
+      lost.add(keyOf(fileId))
     return lost
   }
 

@@ -86,13 +86,18 @@ export async function* tierGroups(view: View, options: AbortOptions): AsyncGener
   }
 }
 
-/** Yields the ids of the cold files that their vaults have lost or may have lost. */
+/**
+ * Yields the ids of the cold files that their vaults have lost or may have lost.
+ * @param options.lostVaults vaults that may themselves be lost, and so all of their files
+ */
 export async function* faultyColdContents(
   view: View,
-  options: AbortOptions,
+  { lostVaults = [], ...options }: AbortOptions & { lostVaults?: readonly string[] },
 ): AsyncGenerator<FileId> {
-  for await (const { sample, contents } of tierGroups(view, options))
-    if (sample.fault !== undefined) for await (const { fileId } of contents()) yield fileId
+  for await (const { sample, contents } of tierGroups(view, options)) {
+    if (sample.fault === undefined && !lostVaults.includes(sample.vault ?? '')) continue
+    for await (const { fileId } of contents()) yield fileId
+  }
 }
 
 /**
