@@ -22,7 +22,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { ClusterStatusResponse, MemberOutcome } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
-import { displayName } from '../api/node-names.js'
+import { displayName, memberNames } from '../api/node-names.js'
 import { tilde, usageError } from '../output/errors.js'
 import {
   count,
@@ -407,6 +407,8 @@ export const clusterRestored: CliCommand = async (context) => {
 export const clusterRecover: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const force = options.force === true
+  // The former members are unknown afterwards.
+  const names = force && !context.json ? (await memberNames(context)).names : undefined
   const answer = await client.cluster.recover({ force }, longCall(context))
   const { clusterId, formerClusterId, keptAside, lost, warnings } = answer
   if (context.json && force) {
@@ -420,7 +422,7 @@ export const clusterRecover: CliCommand = async (context, _, options) => {
     })
   }
   context.line(`recovered ${formerClusterId} as ${clusterId}, with this node as its only member`)
-  for (const peerId of lost) context.line(`no longer a member: ${peerId}`)
+  for (const peerId of lost) context.line(`no longer a member: ${names?.get(peerId) ?? peerId}`)
   noteKept(context, keptAside)
   if (lost.length === 0) return
   context.note('if one of them was lost or stolen, lock it out: dps-node node remove --lost NAME')

@@ -222,22 +222,37 @@ export function filesHealth(input: HealthInput): FilesHealth {
     failuresTolerated < 0 || silent.some(({ kind, votes }) => kind !== 'part-time' || votes)
   const away = matters ? silent : []
   const troubled = away.filter(({ absence }) => absence === 'disk')
-  const offline = away.filter(({ absence }) => absence !== 'disk')
+  const allOffline = away.filter(({ absence }) => absence !== 'disk')
   // A voter with an unresponsive disk can still vote, unless its log is on that disk. It therefore
   // counts neither as a spare voter nor as a lost one.
   const spare = voters.filter(({ answers }) => answers).length - majority
   const doubtful = voters.filter(({ absence }) => absence === 'disk').length
   const survivesMachine = hasDisks && groups.every((group) => isOnTwoMachines(group, members))
+  const spareVoters = Math.max(spare, Math.min(0, spare + doubtful))
+  // If the drive has stopped only because whole machines are off, their disks are beside the point.
+  const hostOf = ({ peerId, machine = peerId }: CopyMember) => members.get(machine)
+  const offlineHosts = allOffline.filter((member) => hostOf(member) === member)
+  const blamesMachines =
+    (failuresTolerated < 0 || spareVoters < 0) &&
+    offlineHosts.length > 0 &&
+    troubled.length === 0 &&
+    allOffline.every((member) => offlineHosts.includes(hostOf(member)!))
+  const offline = blamesMachines ? offlineHosts : allOffline
   const outlook: Outlook = {
-    ...(hasDisks && {
-      disks: { machines, survivesMachine, isConverting: all.some(({ overlaps }) => overlaps) },
-    }),
+    ...(hasDisks &&
+      !blamesMachines && {
+        disks: { machines, survivesMachine, isConverting: all.some(({ overlaps }) => overlaps) },
+      }),
     failuresTolerated,
     failuresToleratedAfterRepair,
     secondsLeft,
-    spareVoters: Math.max(spare, Math.min(0, spare + doubtful)),
+    spareVoters,
     members: all.length,
-    absent: { of: joined.length, offline: offline.length, troubled: troubled.length },
+    absent: {
+      of: blamesMachines ? countMachines(joined) : joined.length,
+      offline: offline.length,
+      troubled: troubled.length,
+    },
     weakness:
       countedMembers(members).size === 1
         ? 'part-time'
