@@ -124,8 +124,8 @@ export class MemberProcess {
     )
   }
 
-  /** Stops the process. Resolves when it has exited, or has been killed after a timeout. */
-  async stop(): Promise<void> {
+  /** Stops the process. Resolves when it has exited, or has been killed after `timeoutMs`. */
+  async stop(timeoutMs = STOP_MS): Promise<void> {
     this.#isStopped = true
     clearTimeout(this.#timer)
     const child = this.#child
@@ -134,7 +134,7 @@ export class MemberProcess {
       const timer = setTimeout(() => {
         child.kill('SIGKILL')
         resolve()
-      }, STOP_MS)
+      }, timeoutMs)
       child.once('exit', () => {
         clearTimeout(timer)
         resolve()

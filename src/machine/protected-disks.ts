@@ -116,7 +116,7 @@ const START_MS = 15_000
  * How long a command on a stopped node waits for a starting member that shows no progress. The whole
  * start can take hours, because it includes the repair of corrupt databases.
  */
-const START_IDLE_MS = 60_000
+const START_IDLE_MS = 30_000
 /** How long a command waits for a new member to join. */
 const JOIN_MS = 120_000
 const CALL_MS = 5_000
@@ -171,11 +171,13 @@ export class ProtectedDisks {
     this.#peerId = init.peerId
     this.#dataDir = init.dataDir
     this.#log = components.log.child({ component: 'store', service_id: 'protected-disks' })
+    // A command has already waited for a member that hangs while it starts.
+    const stop = (member: MemberProcess) =>
+      member.stop(components.offline && !member.running ? 0 : undefined)
     this.processes = {
       serviceId: 'disk-members',
       start: () => this.#start(),
-      stop: async () =>
-        void (await Promise.all([...this.#processes.values()].map((each) => each.stop()))),
+      stop: async () => void (await Promise.all([...this.#processes.values()].map(stop))),
     }
     const step = async (signal: AbortSignal) => {
       const waitMs = await this.#step({ signal })
@@ -325,7 +327,7 @@ export class ProtectedDisks {
       if (running !== undefined)
         return { path, client: running.client, isOffline: () => this.#isOffline(disk) }
       if (failure?.code === 'NOT_FOUND') return missing(path)
-      return { path, failure: failure ?? new DpsError('UNAVAILABLE', 'it has not started yet') }
+      return { path, failure: failure ?? new DpsError('UNAVAILABLE', 'it is not responding yet') }
     })
     const unlisted = this.#unlisted()
       .map(({ diskPath = '' }) => missing(diskPath))

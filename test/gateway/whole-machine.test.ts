@@ -278,7 +278,8 @@ describe('a member that sends nothing', () => {
       finish = resolve
     })
     const list = () => {
-      if (++probes === 3) finish()
+      // Each probe lists the disks twice.
+      if (++probes === 7) finish()
       return probe() as never
     }
     async function* verify({ signal }: { signal?: AbortSignal } = {}) {

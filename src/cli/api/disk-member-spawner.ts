@@ -24,10 +24,12 @@ export function diskMemberSpawner({
     // Load the module lazily, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
       env: { ...runtimeEnvironment(io.env, RUNTIME_OPTIONS), DPS_NODE: '', DPS_TOKEN: '' },
-      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      // A process that hangs on its disk can't be killed, and must not hold a command's pipe open.
+      stdio: ['ignore', 'ignore', memberSettings.offline ? 'pipe' : 'inherit', 'ipc'],
       serialization: 'advanced',
       windowsHide: true,
     })
+    child.stderr?.on('data', (bytes: Buffer) => process.stderr.write(bytes))
     // Send the settings over IPC rather than as arguments, because they contain secrets. If sending
     // fails, the process has exited, which is handled elsewhere.
     child.send(memberSettings, () => {})
