@@ -54,6 +54,14 @@ groups:
           summary: "A protected disk belongs to a different drive."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsDiskReadOnly
+        expr: max by (job, code) (dps_problem{code="disk-read-only"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "A file system has become read-only, which usually follows an error on its disk."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsDiskFailing
         expr: max by (job, code) (dps_problem{code="disk-failing"}) > 0
         for: 30s

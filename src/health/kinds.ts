@@ -66,6 +66,7 @@ const DISK_OUTAGES = [
   'disk-missing',
   'disk-not-restored',
   'disk-stopped',
+  'disk-read-only',
   'disk-failing',
   'disk-unresponsive',
   'disk-unavailable',
@@ -127,6 +128,13 @@ const KINDS = {
     summary: 'A protected disk belongs to a different drive.',
     action: 'review',
     ...FROM_CAUSE,
+  }),
+  'disk-read-only': disk<OnDisk>({
+    summary: 'A file system has become read-only, which usually follows an error on its disk.',
+    action: 'check-disk',
+    message: ({ disk }) => `the file system of ${disk} is read-only, probably after a disk error`,
+    hint: () =>
+      'look for errors in the system log. Stop the node, check the file system and mount it again, or replace the disk',
   }),
   'disk-failing': disk({
     summary: 'A disk returns errors or has hung.',
@@ -228,7 +236,7 @@ const KINDS = {
   'meta-unwritable': store({
     summary: "The `meta/` database can't be written.",
     ...FATAL,
-    supersededBy: ['disk-failing', 'disk-full'],
+    supersededBy: ['disk-read-only', 'disk-failing', 'disk-full'],
     action: 'check-disk',
     ...FROM_CAUSE,
   }),
@@ -263,6 +271,7 @@ const KINDS = {
   'no-space-for-copies': store<{ count: number }>({
     summary: 'A machine has no space for the copies that it should store.',
     serviceId: 'files',
+    supersededBy: ['disk-full'],
     notifiedWith: ['disk-nearly-full', 'disk-full'],
     action: 'free-space',
     message: ({ count }) =>
@@ -277,6 +286,7 @@ const KINDS = {
   }>({
     summary: "A machine can't fetch files that it should store.",
     serviceId: 'files',
+    supersededBy: ['disk-read-only', 'disk-full', 'no-space-for-copies', 'replica-stopped'],
     // Its cause or its consequence notifies: an outage, unreadable files, or a stuck repair.
     delayMs: NEVER,
     action: 'review',
@@ -332,6 +342,7 @@ const KINDS = {
   'replica-stopped': replica({
     summary: "A machine's list of files can't be opened or written.",
     id: 'replica/MEMBER',
+    supersededBy: ['disk-read-only'],
     notifiedWith: [...DISK_OUTAGES, 'disk-full', 'metadata-corrupt'],
     action: 'review',
     ...FROM_CAUSE,
@@ -371,7 +382,7 @@ const KINDS = {
   }),
   'checkpoint-missing': replica({
     summary: "The second copy of a machine's list of files can't be written.",
-    supersededBy: ['metadata-corrupt', 'replica-stopped'],
+    supersededBy: ['disk-read-only', 'metadata-corrupt', 'replica-stopped'],
     notifiedWith: [...DISK_OUTAGES, 'disk-full'],
     action: 'check-disk',
     message: FROM_CAUSE.message,
@@ -467,7 +478,7 @@ const KINDS = {
     summary: 'A machine that should always be on does not respond, so its condition is unknown.',
     id: 'away/MACHINE',
     // The machine is running, and has reported why it does not participate.
-    supersededBy: [...DETACHED, 'disk-failing'],
+    supersededBy: [...DETACHED, 'disk-read-only', 'disk-failing'],
     delayMs: REBOOT_MS,
     action: 'start-machine',
     message: ({ name }) => `${name} is offline or unreachable`,
@@ -847,7 +858,7 @@ const KINDS = {
   'check-failed': node<Caused>({
     summary: 'One of the health checks has itself failed.',
     failsHealth: true,
-    supersededBy: [...DETACHED, 'disk-failing'],
+    supersededBy: [...DETACHED, 'disk-read-only', 'disk-failing'],
     action: 'restart',
     message: ({ cause }) => `part of the node's health is unknown: ${cause.message}`,
     hint: ({ cause }) => cause.hint ?? 'restart the node',

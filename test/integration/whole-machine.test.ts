@@ -158,9 +158,30 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await desktop.ok(['cluster', 'join', await invite(server)])
     await untilStatus(server, /desktop keeps a spare copy, complete/)
     await server.stop()
+    await untilStatus(desktop, /^nas is offline\. /)
     await eventually('the takeover', () => desktop.ok(['cluster', 'recover', '--force']))
     await untilStatus(desktop, /^Your files are stored on this machine only\n[\s\S]*Health +ok\n/)
     await files.check(desktop)
+  })
+
+  test('a read-only disk is one problem, and a frozen one is named on a stopped node', async () => {
+    const [server, files] = [await startMachine('nas', SYSTEM_DISK), new Files()]
+    const disks = [0, 1, 2].map(() => new LoopDisk(600 * MIB))
+    await server.ok(['disk', 'protect', ...disks.map(({ folder }) => folder)])
+    await untilStatus(server, PROTECTED)
+    const [first, second] = disks as [LoopDisk, LoopDisk]
+    first.turnReadOnly()
+    await untilStatus(server, /is read-only/)
+    await files.put(server, 20 * MIB)
+    await untilStatus(server, /^1 of 4 disks/)
+    expect((await statusOf(server)).health.problems).toMatchObject([
+      { code: 'disk-read-only', disk: first.folder },
+    ])
+
+    await server.stop()
+    second.hang()
+    const { code, stdout } = await server.run(['status'], { timeoutMs: 120_000 })
+    expect([code, stdout]).toEqual([3, expect.stringContaining(`${second.folder}  it is not resp`)])
   })
 
   test('a dead system disk is not mistaken for a corrupt file', async () => {
@@ -186,11 +207,19 @@ test('a spare is not complete while files are only in a vault', {
   await new TestVault().addTo(server)
   await server.ok(`policy set old --replicas 1 --cold-after 1s --vault ${VAULT}`.split(' '))
   await server.ok(['policy', 'apply', '/', 'old'])
-  await new Files().put(server, 2 * MIB)
+  const files = new Files()
+  await files.put(server, 2 * MIB)
   const partial = /desktop keeps a partial spare copy as of .*, without 2.0 MiB of files that/
   const [headline] = (await untilStatus(server, partial)).split('\n')
   expect(headline).not.toContain('complete')
   expect((await statusOf(server)).health.advice).toContainEqual(
     expect.objectContaining({ code: 'needs-machine', message: expect.stringContaining('cold') }),
   )
+
+  // What the spare has read is the last copy once the vault is lost with its machine.
+  await files.check(desktop)
+  await server.kill()
+  await eventually('the takeover', () => desktop.ok(['cluster', 'recover', '--force']))
+  await desktop.ok(['gc'])
+  await files.check(desktop)
 })

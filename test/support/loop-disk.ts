@@ -3,8 +3,8 @@
  * to mount.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { canMount } from './small-disk.js'
 import { cleanUp, tempDir } from './temp.js'
 
@@ -47,6 +47,13 @@ export class LoopDisk {
    */
   fail(): void {
     run('python3', '-c', SHUTDOWN, this.#mountPoint)
+  }
+
+  /** Makes the file system read-only, as the kernel does after an error. */
+  turnReadOnly(): void {
+    run('mount', '-o', 'remount,errors=remount-ro', this.#mountPoint)
+    const device = basename(run('findmnt', '-no', 'SOURCE', this.#mountPoint).toString().trim())
+    writeFileSync(`/sys/fs/ext4/${device}/trigger_fs_error`, 'test')
   }
 
   /** Blocks all writes until the returned function is called. */

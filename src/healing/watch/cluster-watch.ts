@@ -185,6 +185,7 @@ export class ClusterWatch {
       nowMs: clock.now(),
       hasLeader: cluster.brief().leader !== undefined,
       isFull: isFull(),
+      reclaimable: reclaimableOnHosts(this.members()),
       overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
     })
     if (this.#stalledMs(files?.leftBytes ?? 0) >= REPAIR_STUCK_MS)
@@ -309,6 +310,20 @@ function diskOf(member: WatchedNode, host: WatchedNode): WatchedDisk {
   if (isSilent && !host.isSilent) return { ...disk, ...unknown, state: 'missing' }
   if (hasDiskTrouble) return { ...disk, state: 'failing' }
   return state === 'draining' ? { ...disk, state: 'retiring' } : disk
+}
+
+/**
+ * Returns the cache and garbage on the system disks that store only metadata, by disk id. Files pass
+ * through such a disk, and fill it without staying.
+ */
+function reclaimableOnHosts(members: readonly WatchedNode[]): Map<string, number> {
+  return new Map(
+    members.flatMap(({ kind, disks: [disk], space }) =>
+      kind === 'witness' && disk && space
+        ? [[disk.id, Math.min(disk.usedBytes, space.cacheBytes + space.garbageBytes)] as const]
+        : [],
+    ),
+  )
 }
 
 function spaceOf(members: readonly WatchedNode[]): SpaceUse {

@@ -20,6 +20,8 @@ export interface DriveFactsInput {
   /** Current cluster time. */
   nowMs: number
   hasLeader: boolean
+  /** The bytes that a disk would free on demand, by its id, where that differs from its machine. */
+  reclaimable?: ReadonlyMap<string, number>
   /** Whether too few members have free space for new files. */
   isFull?: boolean
   /**
@@ -105,7 +107,8 @@ function* machineFacts(node: WatchedNode, input: DriveFactsInput): Generator<Fac
     const ofDisk = { ...about, subject: disk.id, disk: disk.path }
     if (needsRepair(disk)) yield { code: 'disk-unavailable', ...ofDisk }
     // A disk with a corrupt volume still accepts new chunks, so it can also be nearly full.
-    const leftBytes = disk.leftBytes + Math.floor(cacheShare * disk.usedBytes)
+    const freeable = input.reclaimable?.get(disk.id) ?? Math.floor(cacheShare * disk.usedBytes)
+    const leftBytes = disk.leftBytes + freeable
     const isFull = leftBytes < Math.min(NEARLY_FULL.bytes, NEARLY_FULL.share * disk.capacityBytes)
     if (!isFull || overflow?.relieved.has(node.peerId)) continue
     const usage = node.space && explainSpace(node.space)

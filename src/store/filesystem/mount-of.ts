@@ -11,3 +11,13 @@ export async function mountOf(path: string): Promise<MountEntry | undefined> {
   const mounts = parseMountTable(await readFile('/proc/self/mountinfo', 'utf8'))
   return mounts.findLast(({ point }) => isWithin(real, point))
 }
+
+/**
+ * Checks whether the file system that contains a path is read-only, without accessing its disk.
+ * Always false on systems other than Linux.
+ */
+export async function isOnReadOnlyMount(path: string): Promise<boolean> {
+  const { isReadOnly = false, superOptions = [] } = (await mountOf(path).catch(() => {})) ?? {}
+  // After an error, ext4 stays mounted as `rw` since Linux 6.15, and adds `emergency_ro` instead.
+  return isReadOnly || superOptions.includes('ro') || superOptions.includes('emergency_ro')
+}

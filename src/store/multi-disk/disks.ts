@@ -19,6 +19,7 @@
  * late put has occurred since that pass started. Only one disk can be retired at a time, and a
  * retirement doesn't survive a restart. See docs/internals/deletion.md.
  */
+
 import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import {
@@ -63,6 +64,7 @@ import {
 import { releaseBallast, unknownSizeError } from '../filesystem/disk-space.js'
 import { type ProbeResult, probeFileSystem } from '../filesystem/file-system-probe.js'
 import { DISK } from '../filesystem/missing-files.js'
+import { isOnReadOnlyMount } from '../filesystem/mount-of.js'
 import { PoolGuard } from '../filesystem/pool-guard.js'
 import { makePrivate } from '../filesystem/private-folder.js'
 import { StallWatch } from '../filesystem/stall-watch.js'
@@ -149,6 +151,8 @@ interface Disk {
   /** The error that explains why the disk is not open. */
   problem?: DpsError | undefined
   downSinceMs: number
+  /** Whether its file system was read-only at the last check. */
+  isReadOnly?: boolean
   stalls: StallWatch
   /** The pending check, while it is waiting for the disk to respond. */
   looking?: Promise<DiskCheck> | undefined
@@ -293,6 +297,7 @@ export class Disks implements Part {
     const about = { subject: opened?.id ?? listed.id ?? '', disk: this.#list.pathOf(listed) }
     const cause = stalls.problem() ?? opened?.store.problem() ?? problem
     if (cause?.code === 'NOT_FOUND') yield { code: 'disk-missing', ...about, cause }
+    else if (disk.isReadOnly) yield { code: 'disk-read-only', ...about }
     else if (cause?.code === 'RESOURCE_EXHAUSTED') yield { code: 'disk-full', ...about, cause }
     else if (cause !== undefined) yield { code: 'disk-failing', ...about, cause }
     const [damage] = opened?.store.damagedVolumes() ?? []
@@ -855,6 +860,7 @@ export class Disks implements Part {
     if (disk.looking !== undefined || stalls.problem() !== undefined) return undefined
     const read = async () => {
       await stalls.probe()
+      disk.isReadOnly = await stalls.track(isOnReadOnlyMount(this.#list.pathOf(disk.listed)))
       return { id: await stalls.track(this.#pollMarker(disk)) }
     }
     const looking = read().finally(() => {
