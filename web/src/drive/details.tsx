@@ -12,6 +12,7 @@ import { showToast } from '../state/toasts'
 import { copyText } from '../ui/copy-text'
 import { formatExactTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
+import { memberName } from '../ui/member-name'
 import { useByline } from '../ui/use-byline'
 import { FolderLimit } from './folder-limit'
 import { PublicAccess } from './public-access'
@@ -176,10 +177,12 @@ function outlookOf(
   if (vault !== undefined)
     return `Moved to cold storage (“${vault}”) because it hasn’t been opened in a while.`
   if (failuresTolerated === undefined || holders.length < 2) return undefined
-  const copies = plural(holders.length, 'copy', 'copies')
+  // With erasure coding, a holder has only a part of the file.
+  const isWhole = failuresTolerated === holders.length - 1
+  const copies = isWhole ? `${holders.length} copies` : `Spread over ${holders.length} ${places}`
   if (failuresTolerated < 0)
     return 'This file can’t be read right now. See the drive’s status for details.'
-  if (failuresTolerated === 0) return `${copies}, but currently no redundancy.`
+  if (failuresTolerated === 0) return `${copies}, but currently without redundancy.`
   return `${copies}. This file can tolerate the loss of any ${failuresTolerated === 1 ? 'one' : failuresTolerated} of these ${places}.`
 }
 
@@ -187,7 +190,7 @@ function CopyPlaces(known: Known) {
   const { holders, pendingHolders } = known
   const members = useStore(system)?.cluster.members ?? []
   const byId = new Map(
-    members.map((each) => [each.peerId, { ...each, name: nameOf(each, members) }]),
+    members.map((each) => [each.peerId, { ...each, name: memberName(each, members) }]),
   )
   const outlook = outlookOf(
     known,
@@ -211,12 +214,6 @@ function CopyPlaces(known: Known) {
       </ul>
     </section>
   )
-}
-
-/** Returns a member's name. A protected disk is shown as its machine and folder. */
-function nameOf({ name, machine, diskPath }: Member, members: readonly Member[]): string {
-  const host = members.find(({ peerId }) => peerId === machine)
-  return host === undefined ? name : `${host.name} (${diskPath || 'one of its disks'})`
 }
 
 function Holder({ id, member }: { id: string; member: Member | undefined }) {

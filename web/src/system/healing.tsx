@@ -12,6 +12,7 @@ import { useQuery } from '../state/use-query'
 import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
+import { memberName } from '../ui/member-name'
 import type { PageProps } from './pages'
 import { SkippedDisks } from './skipped-disks'
 
@@ -180,13 +181,14 @@ function Agreement({ watched: { cluster, nodes } }: { watched: Watched }) {
           </tr>
         </thead>
         <tbody>
-          {members.map(({ peerId, role, appliedIndex }) => {
+          {members.map((member) => {
+            const { peerId, role, appliedIndex } = member
             const node = nodes.find((each) => each.peerId === peerId)
             const lag = appliedIndex === undefined ? undefined : commitIndex - appliedIndex
             return (
               <tr key={peerId}>
                 <th scope="row">
-                  <b>{node ? titleOf(node) : peerId.slice(-6)}</b>
+                  <b>{node ? titleOf(node) : memberName(member, members) || peerId.slice(-6)}</b>
                 </th>
                 <td>
                   {peerId === cluster.leader ? 'leader' : role === 'voter' ? 'voter' : 'non-voter'}
