@@ -10,12 +10,12 @@ import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
 async function disksOf(node: TestNode) {
-  const { stdout } = await node.ok(['disk', 'ls', '--json'])
+  const { stdout } = await node.run(['disk', 'ls', '--json'])
   return jsonLines<{ path: string; state: string; usedBytes: number }>(stdout)
 }
 
 async function healthOf(node: TestNode) {
-  return JSON.parse((await node.ok(['status', '--json'])).stdout).health
+  return JSON.parse((await node.run(['status', '--json'])).stdout).health
 }
 
 test("disks: a wiped disk is healed, and a retired disk's files move to other disks and nodes", async () => {
@@ -38,6 +38,7 @@ test("disks: a wiped disk is healed, and a retired disk's files move to other di
     return (await disksOf(a)).some(({ state }) => state === 'missing')
   })
   expect((await healthOf(a)).ok).toBe(false)
+  for (const command of [['status'], ['disk', 'ls']]) expect((await a.run(command)).code).toBe(3)
   await eventually(
     'the other disk has the file',
     async () =>

@@ -195,8 +195,7 @@ test('documentation: restored members catch up or fence themselves, and a clone 
   await eventually('it has its files again', isWhole, PATIENT)
 
   const clone = await spawnNode({ dataDir: copyOf(c) })
-  await says(a, 'the data directory of node2 was cloned')
-  for (const node of [c, clone]) await says(node, 'the data directory of this node was cloned')
+  for (const node of [a, c, clone]) await says(node, 'The data directory of node2 was cloned')
   await clone.kill()
 
   // The majority: only the third member has the file and its chunks.

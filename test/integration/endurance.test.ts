@@ -170,7 +170,7 @@ async function wipeDisk(node: TestNode, disk: string): Promise<void> {
   await eventually(
     'the loss is noticed',
     async () => {
-      const { stdout } = await node.ok(['disk', 'ls', '--json'])
+      const { stdout } = await node.run(['disk', 'ls', '--json'])
       return jsonLines<{ state: string }>(stdout).some(({ state }) => state !== 'ok')
     },
     { timeoutMs: TIMEOUT_MS },
