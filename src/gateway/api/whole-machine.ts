@@ -59,17 +59,16 @@ export class WholeMachine {
 
   /** Returns the status, with the totals of all disks. A limited caller gets no totals. */
   async status({ options, scope, principal }: ApiCall) {
-    const { node, disks } = this.#components
+    const { node } = this.#components
     const ownStatus = async (call: CallOptions) => {
       const status = await node.status({ ...options, ...call, scope })
       return { ...status, health: healthFor(principal, status.health) }
     }
     if (scope !== undefined) return await ownStatus(options)
-    const { own, members, skippedDisks } = await fanOut(
-      await disks.connections(options),
-      { own: ownStatus, member: (client, call) => client.node.status({}, call) },
-      options,
-    )
+    const { own, members, skippedDisks } = await this.#ask(options, {
+      own: ownStatus,
+      member: (client, call) => client.node.status({}, call),
+    })
     const all = [own, ...members.map(({ value }) => value)]
     const contents = all.flatMap(({ content }) => content ?? [])
     const spaces = all.flatMap(({ space }): SpaceUse[] => (space ? [space] : []))
@@ -88,14 +87,10 @@ export class WholeMachine {
 
   /** Lists the disks of the machine. */
   async listDisks(options: CallOptions) {
-    const { own, members, skippedDisks } = await fanOut(
-      await this.#components.disks.connections(options),
-      {
-        own: (call) => this.#components.disks.list(call),
-        member: (client, call) => client.disks.listDisks({}, call),
-      },
-      options,
-    )
+    const { own, members, skippedDisks } = await this.#ask(options, {
+      own: (call) => this.#components.disks.list(call),
+      member: (client, call) => client.disks.listDisks({}, call),
+    })
     return {
       disks: withUsage(own, members),
       skippedDisks: await this.#withUnreadable(skippedDisks, members, options),
@@ -104,28 +99,20 @@ export class WholeMachine {
 
   /** Returns what the machine has stored, served and proven for other members. */
   async contribution(options: CallOptions) {
-    const { own, members, skippedDisks } = await fanOut(
-      await this.#components.disks.connections(options),
-      {
-        own: (call) => this.#components.node.swarmContribution(call),
-        member: (client, call) => client.node.swarmContribution({}, call),
-      },
-      options,
-    )
+    const { own, members, skippedDisks } = await this.#ask(options, {
+      own: (call) => this.#components.node.swarmContribution(call),
+      member: (client, call) => client.node.swarmContribution({}, call),
+    })
     const all = [own, ...members.map(({ value }) => value)]
     return { ...sumOf(all, ['storedBytes', 'servedBytes', 'provenRanges']), skippedDisks }
   }
 
   /** Lists the background workers of the host, followed by those of each disk. */
   async workers(options: CallOptions) {
-    const { own, members, skippedDisks } = await fanOut(
-      await this.#components.disks.connections(options),
-      {
-        own: (call) => this.#components.node.workers(call),
-        member: (client, call) => client.node.listWorkers({}, call),
-      },
-      options,
-    )
+    const { own, members, skippedDisks } = await this.#ask(options, {
+      own: (call) => this.#components.node.workers(call),
+      member: (client, call) => client.node.listWorkers({}, call),
+    })
     const ofDisks = members.flatMap(({ disk, value }) =>
       value.workers.map((worker) => ({ ...worker, disk })),
     )
@@ -134,14 +121,10 @@ export class WholeMachine {
 
   /** Returns the host's diagnostics as JSON, with those of each disk under `protectedDisks`. */
   async diagnose(options: CallOptions) {
-    const { own, members, skippedDisks } = await fanOut(
-      await this.#components.disks.connections(options),
-      {
-        own: (call) => this.#components.node.diagnose(call),
-        member: (client, call) => client.node.diagnose({}, call),
-      },
-      options,
-    )
+    const { own, members, skippedDisks } = await this.#ask(options, {
+      own: (call) => this.#components.node.diagnose(call),
+      member: (client, call) => client.node.diagnose({}, call),
+    })
     const protectedDisks = members.map(({ disk, value }) => ({ disk, ...JSON.parse(value.json) }))
     const report = members.length === 0 ? own : { ...(own as object), protectedDisks }
     return { json: JSON.stringify(report), skippedDisks }
@@ -152,21 +135,17 @@ export class WholeMachine {
    * @param paused pauses or resumes the scrub first
    */
   async scrubStatus({ paused, ...options }: CallOptions & { paused?: boolean }) {
-    const { scrubber, disks } = this.#components
-    const { own, members, skippedDisks } = await fanOut(
-      await disks.connections(options),
-      {
-        own: async () => {
-          if (paused !== undefined) await scrubber.setPaused(paused)
-          return scrubber.status()
-        },
-        member: ({ durability }, call): Promise<ScrubStatus> =>
-          paused === undefined
-            ? durability.scrubStatus({}, call)
-            : durability.pauseScrub({ paused }, call),
+    const { scrubber } = this.#components
+    const { own, members, skippedDisks } = await this.#ask(options, {
+      own: async () => {
+        if (paused !== undefined) await scrubber.setPaused(paused)
+        return scrubber.status()
       },
-      options,
-    )
+      member: ({ durability }, call): Promise<ScrubStatus> =>
+        paused === undefined
+          ? durability.scrubStatus({}, call)
+          : durability.pauseScrub({ paused }, call),
+    })
     const all = [own, ...members.map(({ value }) => value)]
     // A system disk that stores no files would never show any progress.
     const reading = members.length > 0 && own.checked === 0 ? all.slice(1) : all
@@ -215,6 +194,10 @@ export class WholeMachine {
       leased: summaries.flatMap(({ leased }) => leased),
       skippedDisks,
     }
+  }
+
+  async #ask<Own, Member>(options: CallOptions, call: Parameters<typeof fanOut<Own, Member>>[1]) {
+    return await fanOut(await this.#components.disks.connections(options), call, options)
   }
 
   async *#check(options: CallOptions, call: FanOutCall<AsyncIterable<VerifyEvent>>) {

@@ -85,9 +85,7 @@ export interface MemberInput {
   /** Peer ids of the voting members. */
   voters: ReadonlySet<string>
   /** Returns the latest report from a member, if there is one. */
-  reportOf(
-    peerId: string,
-  ):
+  reportOf(peerId: string):
     | (Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs' | 'health'> & {
         usedBytes?: number
       })
