@@ -32,6 +32,7 @@ export interface DiskResult<T> {
 }
 
 export interface FanOutCall<T> {
+  /** Receives all options of the call, such as its request id. */
   own(options: AbortOptions): T
   member(client: ApiClient, options: AbortOptions): T
 }
@@ -60,12 +61,12 @@ const OF_UNARY_CALLS: ProbeTimes = { idleMs: 2_000, probeMs: 5_000, attempts: 1 
 export function fanOutStream<T>(
   disks: readonly DiskConnection[],
   call: FanOutCall<AsyncIterable<T>>,
-  { signal, probes = OF_STREAMS }: AbortOptions & { probes?: ProbeTimes } = {},
+  { probes = OF_STREAMS, ...options }: AbortOptions & { probes?: ProbeTimes } = {},
 ): AsyncGenerator<DiskResult<T> | SkippedDisk> {
   return streamEvents<DiskResult<T> | SkippedDisk>(
     async (push, signal) => {
       const own = async () => {
-        for await (const value of call.own({ signal })) await push({ disk: '', value })
+        for await (const value of call.own({ ...options, signal })) await push({ disk: '', value })
       }
       const member = async (disk: DiskConnection) => {
         try {
@@ -80,7 +81,7 @@ export function fanOutStream<T>(
       signal.throwIfAborted()
       if (outcome.status === 'rejected') throw outcome.reason
     },
-    signal,
+    options.signal,
     new RunningOperations(),
   )
 }

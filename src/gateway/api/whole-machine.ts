@@ -61,7 +61,7 @@ export class WholeMachine {
   async status({ options, scope, principal }: ApiCall) {
     const { node } = this.#components
     const ownStatus = async (call: CallOptions) => {
-      const status = await node.status({ ...options, ...call, scope })
+      const status = await node.status({ ...call, scope })
       return { ...status, health: healthFor(principal, status.health) }
     }
     if (scope !== undefined) return await ownStatus(options)
@@ -166,7 +166,7 @@ export class WholeMachine {
     const scope = cid === undefined ? { checksMetadata: true } : { cid }
     const request = { cid: cid === undefined ? '' : formatCid(cid), repair }
     return this.#check(options, {
-      own: (call) => this.#components.verifier.verify({ ...scope, repair, ...options, ...call }),
+      own: (call) => this.#components.verifier.verify({ ...scope, repair, ...call }),
       member: (client, call) =>
         fromMember(client.content.verify({ ...request, progressHz: PROGRESS_HZ }, call)),
     })
@@ -175,7 +175,7 @@ export class WholeMachine {
   /** Scrubs all disks at once. */
   scrub(options: CallOptions) {
     return this.#check(options, {
-      own: (call) => this.#components.scrubber.run({ ...options, ...call }),
+      own: (call) => this.#components.scrubber.run(call),
       member: (client, call) =>
         fromMember(client.durability.runScrub({ progressHz: PROGRESS_HZ }, call)),
     })
@@ -185,7 +185,7 @@ export class WholeMachine {
   async *collect({ dryRun, former, all }: CollectRequest, options: CallOptions) {
     const request = { dryRun, former, all }
     const { summaries, skippedDisks } = yield* this.#merge<CollectEvent>(options, {
-      own: (call) => this.#components.collector.collect({ ...request, ...options, ...call }),
+      own: (call) => this.#components.collector.collect({ ...request, ...call }),
       member: (client, call) => fromMember(client.content.collect(request, call)),
     })
     yield {
