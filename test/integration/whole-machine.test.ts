@@ -40,8 +40,11 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     const video = randomBytes(20 * MIB, 1)
     await server.ok(['put', '-', '/video'], { input: video })
     await untilStatus(server, PROTECTED)
-    const { content, space } = await statusOf(server)
-    for (const bytes of [content.bytes, space.filesBytes]) expect(bytes).toBeGreaterThan(30 * MIB)
+    // A busy disk responds with its previous measurement.
+    await eventually('the totals include all disks', async () => {
+      const { content, space } = await statusOf(server)
+      return Math.min(content.bytes, space.filesBytes) > 30 * MIB
+    })
     const { cid } = JSON.parse((await server.ok(['stat', '/video', '--json'])).stdout)
     await server.ok(['verify', cid])
     const commands = ['cluster status', 'stat /video', 'stat --chunks /video', 'swarm peers']

@@ -75,8 +75,12 @@ export class WholeMachine {
     return {
       ...own,
       ...(own.content && { content: sumOf(contents, ['files', 'chunks', 'bytes']) }),
+      // The total is absent until every working disk has been measured.
       ...(own.space && {
-        space: sumOf(spaces, Object.keys(own.space) as (keyof SpaceUse)[]),
+        space:
+          spaces.length < contents.length
+            ? undefined
+            : sumOf(spaces, Object.keys(own.space) as (keyof SpaceUse)[]),
         spaceAgeMs: Math.max(...all.map(({ spaceAgeMs = 0 }) => spaceAgeMs)),
       }),
       disks: withUsage(own.disks, members),
