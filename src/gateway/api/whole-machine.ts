@@ -14,7 +14,7 @@ import type {
   SpaceUse,
   StatusResponse,
 } from '../../contract/index.js'
-import type { CollectEvent, VerifyEvent } from '../../healing/index.js'
+import { type CollectEvent, total, type VerifyEvent } from '../../healing/index.js'
 import {
   type DiskResult,
   type FanOutCall,
@@ -284,8 +284,8 @@ function sumOf<Field extends string>(
   parts: readonly Partial<Record<NoInfer<Field>, number>>[],
   fields: readonly Field[],
 ): Record<Field, number> {
-  const sum = (field: Field) => parts.reduce((total, part) => total + (part[field] ?? 0), 0)
-  return Object.fromEntries(fields.map((field) => [field, sum(field)])) as Record<Field, number>
+  const sums = fields.map((field) => [field, total(parts, field)])
+  return Object.fromEntries(sums) as Record<Field, number>
 }
 
 /** Fills in the usage of the disks from which the host has no report, as on a stopped node. */
