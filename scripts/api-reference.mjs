@@ -26,6 +26,7 @@ const EXAMPLES = {
   MonitorService: ['ReadSamples', { rangeMs: 3_600_000 }],
   NamespaceService: ['StatPath', { path: '/photo.jpg' }],
   NodeService: ['Id', {}, 'peerId'],
+  RecoveryService: ['InspectRecovery', {}, 'json'],
   S3Service: ['ListKeys', {}],
   SyncService: ['CheckFolder', { path: '/' }, 'position'],
   VaultService: ['ListVaults', {}],

@@ -46,6 +46,7 @@ const PARTS = {
       'src/cli/content/serve.ts',
       'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',
+      'src/cli/recover/recover.ts',
       'src/cli/vault/restore.ts',
     ],
   },

@@ -373,6 +373,7 @@ export class ApiClient {
   readonly monitor: api.MonitorServiceClient
   /** Methods for listing and restoring earlier versions. */
   readonly versions: api.VersionsServiceClient
+  readonly recovery: api.RecoveryServiceClient
   /** Methods for opening files, and for reading and writing them at any offset. */
   readonly edit: api.EditServiceClient
   /** Methods for managing S3 access keys. */
@@ -428,6 +429,7 @@ export class ApiClient {
     this.durability = this.#clientOf('DurabilityService')
     this.monitor = this.#clientOf('MonitorService')
     this.versions = this.#clientOf('VersionsService')
+    this.recovery = this.#clientOf('RecoveryService')
     this.edit = this.#clientOf('EditService')
     this.s3 = this.#clientOf('S3Service')
     this.sync = this.#clientOf('SyncService')

@@ -67,7 +67,7 @@ import type {
   SyncQuestions,
 } from '../metadata/index.js'
 import type { CallOptions, OpenContent } from '../read/index.js'
-import type { HistoryArchive } from '../recovery/index.js'
+import type { HistoryArchive, RunningRecovery } from '../recovery/index.js'
 import type { ClusterPins, FilesService, IpfsContents } from '../sharing/index.js'
 import type { VaultSetup, Vaults } from '../vault/index.js'
 
@@ -219,8 +219,11 @@ export type ClusterControl = Pick<
   | 'remove'
   | 'transfer'
   | 'recover'
+  | 'rejoin'
   | 'setNode'
 >
+
+export type RecoveryControl = Pick<RunningRecovery, 'inspect' | 'importNewer'>
 
 export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>
 

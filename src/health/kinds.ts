@@ -116,7 +116,7 @@ const KINDS = {
     action: 'mount-disk',
     message: ({ disk }) => `the disk that was previously at ${disk} is missing`,
     hint: ({ subject }) =>
-      `mount it and add it again. If it is permanently lost, run: dps-node disk retire ${subject}`,
+      `mount it, and pass its folder to: dps-node recover DIR; if it is permanently lost, run: dps-node disk retire ${subject}`,
   }),
   'disk-stopped': disk<OnDisk & Caused>({
     summary: "The process of a protected disk can't start, or has exited.",
@@ -332,12 +332,34 @@ const KINDS = {
       'this node has stopped participating in the cluster: it has changes that the majority has lost, probably because other members were restored from backups',
     hint: ({ rejoinHint }) => rejoinHint,
   }),
+  'newer-files': replica<{ count: number; examples: readonly string[]; failure?: string }>({
+    summary: 'A disk or machine has come back with files that the drive is missing.',
+    // The message names files.
+    audience: 'admins',
+    id: 'CODE/MACHINE',
+    action: 'review',
+    message: ({ count, examples, failure }) =>
+      failure === undefined
+        ? `${plural(count, 'newer file is', 'newer files are')} missing from the drive, such as ${examples.join(', ')}. ${count === 1 ? 'It is' : 'They are'} kept on this machine`
+        : `this machine may have newer files than the drive, but its former list of files can't be read: ${failure}`,
+    hint: () => 'import or discard them: dps-node recover',
+  }),
+  'comparing-histories': replica({
+    summary: 'A disk or machine has rejoined the drive, and is checking whether files are missing.',
+    severity: 'warning',
+    id: 'CODE/MACHINE',
+    delayMs: 15 * MINUTE_MS,
+    supersededAnywhereBy: ['no-leader'],
+    action: 'wait',
+    message: () => 'this machine is checking whether it has files that the drive is missing',
+    hint: NO_HINT,
+  }),
   'metadata-corrupt': replica<{ divergence: string | undefined }>({
     summary: "A machine's list of files is corrupt, and has not been rebuilt yet.",
     action: 'restart',
     message: ({ divergence = 'a checksum does not match' }) =>
       `the metadata on this node is damaged: ${divergence}`,
-    hint: () => 'restart the node. If the problem returns, read docs/how-to/recovery.md',
+    hint: () => 'restart the node. If the problem returns, stop the node and run: dps-node recover',
   }),
   'replica-stopped': replica({
     summary: "A machine's list of files can't be opened or written.",
@@ -361,14 +383,14 @@ const KINDS = {
     action: 'review',
     message: ({ detail }) => `this node can't catch up: ${detail}`,
     hint: () =>
-      'if members were restored from backups, read docs/how-to/recovery.md; to compare their histories, run on each member: dps-node history ls',
+      'if members were restored from backups, run: dps-node recover; to compare their histories, run on each member: dps-node history ls',
   }),
   'histories-conflict': replica<Named>({
     summary: 'Two machines have different histories, and no majority can choose one.',
     action: 'start-machine',
     message: ({ name }) =>
       `this node and ${name} have conflicting histories, and there is no majority to decide between them`,
-    hint: () => 'start all members; if that does not help, read docs/how-to/recovery.md',
+    hint: () => 'start all members; if that does not help, run: dps-node recover',
   }),
   cloned: replica<Named>({
     summary: 'Two nodes run on copies of the same data directory.',
@@ -953,7 +975,7 @@ const KINDS = {
     action: 'review',
     message: ({ name }) =>
       `${name} is running, but does not know this node: it may have been restored from a backup made before this node joined`,
-    hint: () => 'read docs/how-to/recovery.md',
+    hint: () => 'see how to continue: dps-node recover',
   }),
   'voters-offline': membership<{ offline: number; voters: number; hasMajority: boolean }>({
     summary: '`cluster status` has found that no other voter may fail.',

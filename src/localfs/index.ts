@@ -9,4 +9,5 @@
 export * from './local-writer.js'
 export { openFiles } from './procfs.js'
 export { readConsistently } from './read-steadily.js'
+export { scratchPrefix, withScratchFolder } from './scratch-folder.js'
 export * from './symlinks.js'

@@ -73,7 +73,7 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
       'FAILED_PRECONDITION',
       `${folder} contains a drive from another installation`,
       {
-        hint: `to continue with that drive, specify all of its disks: dps-node disk restore ${shellWord(folder)}`,
+        hint: `to get its files, pass the folders of all of that drive's disks to: dps-node recover DIR`,
       },
     )
   }
@@ -95,13 +95,15 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
  *
  * @param running folders of the running members, keyed by peer id. They are not read, because their
  *   disks may hang
+ * @returns the peer id of the member in each folder that has one
  * @throws FAILED_PRECONDITION if one folder is a clone of another
  */
 export async function checkNoClones(
   folders: readonly string[],
   running: ReadonlyMap<string, string> = new Map(),
-): Promise<void> {
+): Promise<Map<string, string>> {
   const owners = new Map(running)
+  const identities = new Map<string, string>()
   for (const folder of folders) {
     const path = join(memberDirOf(folder), 'identity.key')
     // The member reports a missing or corrupt key when it starts.
@@ -111,13 +113,18 @@ export async function checkNoClones(
     if (identity === undefined) continue
     const peerId = identity.peerId.toString()
     const original = owners.get(peerId) ?? folder
-    if (original !== folder) {
-      throw new DpsError('FAILED_PRECONDITION', `${folder} is a copy of the disk ${original}`, {
-        hint: 'unmount one of them, or empty the copy first',
-      })
-    }
+    if (original !== folder) throw clonedDisk(folder, original)
     owners.set(peerId, folder)
+    identities.set(folder, peerId)
   }
+  return identities
+}
+
+/** Returns the FAILED_PRECONDITION error for a folder that has the same member as another. */
+export function clonedDisk(folder: string, original: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `${folder} is a copy of the disk ${original}`, {
+    hint: 'unmount one of them, or empty the copy first',
+  })
 }
 
 /**
@@ -209,6 +216,6 @@ export async function watchOwnDisk(
 /** Returns the NOT_FOUND error for a protected disk that is not mounted or has been replaced. */
 export function missingDisk(folder: string): DpsError {
   return new DpsError('NOT_FOUND', `the disk holding ${folder} is missing`, {
-    hint: `mount it again. If it has failed, mount a new disk there and run: dps-node disk add ${shellWord(folder)}`,
+    hint: `mount it again. If it is mounted elsewhere, or the drive is read-only, run: dps-node recover; if it has failed, mount a new disk there and run: dps-node disk add ${shellWord(folder)}`,
   })
 }

@@ -95,7 +95,7 @@ export function fanOutStream<T>(
 export async function fanOut<Own, Member = Own>(
   disks: readonly DiskConnection[],
   call: Pick<FanOutCall<Promise<Own>>, 'own'> & Pick<FanOutCall<Promise<Member>>, 'member'>,
-  options: AbortOptions = {},
+  options: AbortOptions & { probes?: ProbeTimes } = {},
 ): Promise<{ own: Own; members: DiskResult<Member>[]; skippedDisks: SkippedDisk[] }> {
   async function* once(result: Promise<Own | Member>) {
     yield await result
@@ -106,7 +106,7 @@ export async function fanOut<Own, Member = Own>(
   }
   const values = new Map<string, unknown>()
   const skipped = new Map<string, SkippedDisk>()
-  for await (const each of fanOutStream(disks, streams, { ...options, probes: OF_UNARY_CALLS })) {
+  for await (const each of fanOutStream(disks, streams, { probes: OF_UNARY_CALLS, ...options })) {
     if ('value' in each) values.set(each.disk, each.value)
     else skipped.set(each.path, each)
   }

@@ -8,8 +8,8 @@
  *
  * See docs/internals/machines.md.
  */
-export { memberDirOf, missingDisk, watchOwnDisk } from './disk-folder.js'
-export { type ProtectedDisk, prepareRestore } from './disk-list.js'
+export { machineOfFolder, memberDirOf, missingDisk, watchOwnDisk } from './disk-folder.js'
+export { type ProtectedDisk, prepareRestore, readDiskList } from './disk-list.js'
 export {
   type DiskConnection,
   type DiskResult,

@@ -124,6 +124,22 @@ export class MemberProcess {
     )
   }
 
+  /** True from the start of a process until it is ready or has exited. */
+  get isStarting(): boolean {
+    return this.#child !== undefined && this.running === undefined
+  }
+
+  /** Skips the delay before the next restart, if one is pending. */
+  retryNow(): void {
+    if (this.#restarts) this.start()
+  }
+
+  /** Stops the process for good, and reports `failure` as the reason. */
+  reject(failure: DpsError): Promise<void> {
+    this.failure = failure
+    return this.stop()
+  }
+
   /** Stops the process. Resolves when it has exited, or has been killed after `timeoutMs`. */
   async stop(timeoutMs = STOP_MS): Promise<void> {
     this.#isStopped = true

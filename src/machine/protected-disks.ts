@@ -12,11 +12,15 @@
  *
  * - A host that still has chunks in a listed folder (from `disk add`) is drained first. No copy is
  *   placed on it while it shares a physical disk with a member.
- * - Each running member joins the host's cluster. This also brings it back after `cluster recover`.
+ * - Each running member joins the host's cluster. This also brings it back after a recovery, or if
+ *   it has diverged. It keeps any files that the drive is missing.
  * - The default policy is set to match the disks, unless the user has chosen another policy or
  *   other machines share it.
  * - The drained host releases those folders and is given its role.
  * - Members whose disks were replaced are removed, unless they hold the only copy of a file.
+ *
+ * A disk is identified by the peer id of its member. Its folder is only where it was last seen, and
+ * nothing but a person's command removes it from the list.
  *
  * A retired disk is erased only after its member has been drained and removed. A disk that is not
  * working is dropped from the list but never erased.
@@ -55,6 +59,7 @@ import {
   type NodeReports,
   policiesOf,
   readFeatureLevel,
+  readNode,
   runsOnOneMachine,
 } from '../metadata/index.js'
 import { type Log, silentLog } from '../observability/index.js'
@@ -70,10 +75,19 @@ import {
   checkFileSystem,
   checkFolder,
   checkNoClones,
+  clonedDisk,
   eraseFolder,
+  machineOfFolder,
   markFolder,
 } from './disk-folder.js'
-import { type DiskListContent, diskListOf, type ProtectedDisk, saveDiskList } from './disk-list.js'
+import {
+  type DiskListContent,
+  type DisplacedDisk,
+  diskListOf,
+  type ProtectedDisk,
+  saveDiskList,
+  withDiskAt,
+} from './disk-list.js'
 import type { DiskConnection } from './fan-out.js'
 import { layoutOf, type MachineLayout, SCHEMES } from './layout.js'
 import { MemberProcess, type RunningMember } from './member-process.js'
@@ -128,6 +142,8 @@ const STEP_MS = 2_000
 const CONVERT_MS = 5_000
 const RETRY_MS_MAX = 60_000
 const POLL_MS = 100
+/** Problems with which a member no longer follows its cluster, although it is running. */
+const DETACHED = ['removed', 'diverged', 'histories-conflict', 'catch-up-refused']
 const NO_SPACE = {
   usedBytes: 0,
   freeBytes: 0,
@@ -156,6 +172,7 @@ export class ProtectedDisks {
   /** Member processes, keyed by folder path. */
   readonly #processes = new Map<string, MemberProcess>()
   readonly #introduced = new WeakSet<RunningMember>()
+  readonly #joining = new WeakSet<RunningMember>()
   readonly #refusals = new WeakMap<RunningMember, { clusterId: string; error: DpsError }>()
   readonly #commands = new SerialQueue()
   readonly #saving = new SerialQueue()
@@ -234,23 +251,24 @@ export class ProtectedDisks {
     deadlineOf: (member: MemberProcess) => number,
     options: AbortOptions,
   ): Promise<void> {
-    for (const disk of this.#list.disks) if (!this.#processes.has(disk.path)) this.#run(disk)
+    for (const disk of this.#list.disks) if (!this.#processes.has(disk.path)) this.#run(disk.path)
     const isAwaited = (member: MemberProcess) =>
       !member.running && !member.failure && performance.now() < deadlineOf(member)
     while ([...this.#processes.values()].some(isAwaited)) await delay(POLL_MS, options)
   }
 
-  #run(disk: ProtectedDisk): void {
+  #run(path: string): void {
     const { offline } = this.#components
     const runtime = offline ?? this.#components.runtime
     if (runtime === undefined) return
     const spawn = () => {
+      const disk = this.#list.disks.find((each) => each.path === path)!
       // Another program may have taken the port.
       const keepsPort = (member.failure?.code ?? 'NOT_FOUND') !== 'FAILED_PRECONDITION'
       return runtime.spawn(keepsPort ? disk : { ...disk, port: 0 })
     }
     // A command reports the failures of disks itself.
-    const log = offline ? silentLog : this.#log.child({ disk: disk.path })
+    const log = offline ? silentLog : this.#log.child({ disk: path })
     const member: MemberProcess = new MemberProcess(
       {
         spawn,
@@ -259,8 +277,21 @@ export class ProtectedDisks {
       },
       { restarts: offline === undefined },
     )
-    this.#processes.set(disk.path, member)
+    this.#processes.set(path, member)
     member.start()
+  }
+
+  async #restart(path: string): Promise<void> {
+    await this.#processes.get(path)?.stop()
+    this.#run(path)
+  }
+
+  /** Saves a change to the listed disks, and stops the processes of folders that it has dropped. */
+  async #saveDisks(changes: Partial<DiskListContent>): Promise<void> {
+    const saved = this.#save(changes)
+    const dropped = [...this.#processes].filter(([path]) => !this.#isListed({ path }))
+    for (const [path] of dropped) this.#processes.delete(path)
+    await Promise.all([saved, ...dropped.map(([, member]) => member.stop())])
   }
 
   #save(changes: Partial<DiskListContent> = {}): Promise<void> {
@@ -276,18 +307,26 @@ export class ProtectedDisks {
     return this.#records().find((record) => record.peerId === peerId)
   }
 
-  #runningOn({ path }: ProtectedDisk): RunningMember | undefined {
+  #runningOn({ path }: { path: string }): RunningMember | undefined {
     return this.#processes.get(path)?.running
   }
 
-  /**
-   * Returns this machine's members that match no listed disk, because their disk was replaced or
-   * was not restored.
-   */
-  #unlisted(): NodeRecord[] {
-    return this.#records().filter(({ peerId }) =>
-      this.#list.disks.every((disk) => disk.peerId !== peerId),
+  /** Returns this machine's disks that have no folder in the list. */
+  #unlisted(): DisplacedDisk[] {
+    const { disks, displaced = [] } = this.#list
+    const others = this.#records().filter(({ peerId }) =>
+      [...disks, ...displaced].every((disk) => disk.peerId !== peerId),
     )
+    return [
+      ...displaced,
+      ...others.map(({ peerId, diskPath = '' }) => ({ peerId, path: diskPath })),
+    ]
+  }
+
+  /** Whether every disk of this machine is present and working. */
+  #isComplete(): boolean {
+    const isMissing = this.#unlisted().some(({ isReplaced }) => !isReplaced)
+    return !isMissing && !this.#list.disks.some((disk) => this.#problemOf(disk))
   }
 
   // ---- Status
@@ -299,8 +338,8 @@ export class ProtectedDisks {
       const usedBytes = own.find(({ path }) => path === info.path)?.usedBytes ?? 0
       return { ...info, usedBytes: info.usedBytes + usedBytes }
     })
-    const unlisted = this.#unlisted().map(({ peerId, diskPath = '' }): DiskInfo => {
-      return { id: diskIdOfMember(peerId), path: diskPath, ...NO_SPACE, state: 'missing' }
+    const unlisted = this.#unlisted().map(({ peerId, path }): DiskInfo => {
+      return { id: diskIdOfMember(peerId), path, ...NO_SPACE, state: 'missing' }
     })
     return [...own.filter((disk) => !this.#isListed(disk)), ...listed, ...unlisted]
   }
@@ -330,9 +369,43 @@ export class ProtectedDisks {
       return { path, failure: failure ?? new DpsError('UNAVAILABLE', 'it is not responding yet') }
     })
     const unlisted = this.#unlisted()
-      .map(({ diskPath = '' }) => missing(diskPath))
+      .map(({ path }) => missing(path))
       .filter((disk) => !this.#isListed(disk))
     return [...listed, ...unlisted]
+  }
+
+  /** Lists the disks with their identities, and says why a disk is not in use. */
+  identities(): { path: string; peerId: string | undefined; failure: string | undefined }[] {
+    const listed = this.#list.disks.map((disk) => {
+      const { failure } = this.#processes.get(disk.path) ?? {}
+      const why = failure?.code === 'NOT_FOUND' ? 'it is missing' : failure?.message
+      return { path: disk.path, peerId: disk.peerId, failure: why }
+    })
+    const unlisted = this.#unlisted().filter(({ isReplaced }) => !isReplaced)
+    return [
+      ...listed,
+      ...unlisted.map(({ path, peerId }) => ({ path, peerId, failure: 'it is missing' })),
+    ]
+  }
+
+  /**
+   * Resolves when every disk that is present has joined the host's cluster or has been refused, or
+   * after a timeout. Missing disks are looked for again first.
+   */
+  async settled(options: AbortOptions = {}): Promise<void> {
+    const { cluster, runtime } = this.#components
+    if (runtime === undefined) return
+    const untilMs = performance.now() + JOIN_MS
+    for (const member of this.#processes.values()) member.retryNow()
+    const isPending = (disk: ProtectedDisk) => {
+      const { running, isStarting } = this.#processes.get(disk.path) ?? {}
+      if (running === undefined) return isStarting === true
+      if (!this.#introduced.has(running)) return true
+      const hasJoined = this.#recordOf(disk)?.state === 'online' && !this.#joining.has(running)
+      return cluster.brief().leader !== undefined && !hasJoined && !this.#refusalOf(disk)
+    }
+    while (this.#list.disks.some(isPending) && performance.now() < untilMs)
+      await delay(POLL_MS, options)
   }
 
   /** The state of a stopped node says nothing about its disks now. */
@@ -392,8 +465,8 @@ export class ProtectedDisks {
   facts(): Fact[] {
     const { disks } = this.#list
     const facts = disks.flatMap((disk) => this.#problemOf(disk) ?? [])
-    for (const { peerId, diskPath = '' } of this.#unlisted())
-      facts.push({ code: 'disk-not-restored', subject: diskIdOfMember(peerId), disk: diskPath })
+    for (const { peerId, path } of this.#unlisted())
+      facts.push({ code: 'disk-not-restored', subject: diskIdOfMember(peerId), disk: path })
     const used = new Map(this.#hostDrives.map((drive) => [drive, this.#dataDir]))
     for (const disk of disks) {
       const { drives = [], peerId = '' } = this.#runningOn(disk) ?? {}
@@ -437,14 +510,14 @@ export class ProtectedDisks {
       const first = !this.isActive && {
         scheme: this.#list.scheme ?? schemeText(builtInPolicy(DEFAULT_POLICY)!),
       }
-      await this.#save({ disks: [...kept, ...added], needsLayout: true, ...first })
-      for (const disk of added) {
-        await this.#processes.get(disk.path)?.stop()
-        this.#run(disk)
-      }
+      const displaced = this.#withReplaced(added)
+      await this.#save({ disks: [...kept, ...added], displaced, needsLayout: true, ...first })
+      for (const { path } of added) await this.#restart(path)
       const untilMs = performance.now() + JOIN_MS
-      const hasJoined = (disk: ProtectedDisk) =>
-        this.#recordOf(disk)?.state === 'online' && this.#infoOf(disk).capacityBytes > 0
+      const hasJoined = ({ path }: ProtectedDisk) => {
+        const disk = this.#list.disks.find((each) => each.path === path)!
+        return this.#recordOf(disk)?.state === 'online' && this.#infoOf(disk).capacityBytes > 0
+      }
       while (!added.every(hasJoined)) {
         const failure = added
           .map((disk) => this.#processes.get(disk.path)?.failure ?? this.#refusalOf(disk))
@@ -458,11 +531,58 @@ export class ProtectedDisks {
         }
         await delay(POLL_MS, options)
       }
-      await this.#forgetMoved()
       // Apply the policy now, so that the next write already uses it.
       await this.#applyPolicy(options)
       return await this.#describe(options)
     })
+  }
+
+  /** Returns the displaced disks, with those marked as replaced whose folder a new disk has taken. */
+  #withReplaced(added: readonly ProtectedDisk[]): DisplacedDisk[] {
+    const isTaken = ({ path }: { path: string }) => added.some((disk) => disk.path === path)
+    const listed = this.#list.disks.flatMap(({ peerId, path }) =>
+      peerId !== undefined && isTaken({ path }) ? { peerId, path } : [],
+    )
+    return [...this.#unlisted(), ...listed].map((disk) =>
+      isTaken(disk) ? { ...disk, isReplaced: true } : disk,
+    )
+  }
+
+  /**
+   * Takes back those of the folders that hold one of this machine's disks, wherever they were
+   * mounted before. It needs no quorum, because these disks may be what the quorum is missing.
+   *
+   * @returns the other folders
+   * @throws FAILED_PRECONDITION if a folder is a copy of a running disk, or its member can't start
+   */
+  attach(folders: readonly string[], options: AbortOptions = {}): Promise<string[]> {
+    return this.#commands.run(async () => {
+      const own: string[] = []
+      for (const path of folders.map((each) => resolve(each))) {
+        const isIdle = this.#components.runtime && !this.#runningOn({ path })
+        if (isIdle && (await machineOfFolder(path)) === this.#peerId) own.push(path)
+      }
+      const identities = await checkNoClones(own, this.#runningPaths())
+      for (const [path, peerId] of identities) {
+        await this.#saveDisks(withDiskAt(this.#list, path, peerId))
+        await this.#restart(path)
+      }
+      if (identities.size > 0) await this.settled(options)
+      for (const disk of this.#list.disks.filter(({ path }) => identities.has(path))) {
+        const failure = this.#processes.get(disk.path)?.failure ?? this.#refusalOf(disk)
+        if (failure !== undefined) throw failure
+      }
+      return folders.filter((each) => !identities.has(resolve(each)))
+    })
+  }
+
+  /** Returns the folders of the running members, keyed by peer id. */
+  #runningPaths(): Map<string, string> {
+    return new Map(
+      [...this.#processes].flatMap(([path, { running }]) =>
+        running ? [[running.peerId, path] as const] : [],
+      ),
+    )
   }
 
   /** Checks all preconditions of {@link protect}, and returns the disks to add to the list. */
@@ -488,10 +608,7 @@ export class ProtectedDisks {
         hint: 'mount another disk and specify an empty folder on it: dps-node disk protect /mnt/second/dps',
       })
     }
-    const running = [...this.#processes].flatMap(([path, { running }]) =>
-      running ? [[running.peerId, path] as const] : [],
-    )
-    await checkNoClones(fresh, new Map(running))
+    await checkNoClones(fresh, this.#runningPaths())
     const others = [this.#dataDir, ...working.map(({ path }) => path)]
     const diskBytes = working.map((disk) => roomOf(this.#infoOf(disk)))
     const added: ProtectedDisk[] = []
@@ -592,7 +709,7 @@ export class ProtectedDisks {
   ): { disk?: ProtectedDisk; peerId: string | undefined; path: string } | undefined {
     const all = [
       ...this.#list.disks.map((disk) => ({ disk, peerId: disk.peerId, path: disk.path })),
-      ...this.#unlisted().map(({ peerId, diskPath = '' }) => ({ peerId, path: diskPath })),
+      ...this.#unlisted(),
     ]
     return all.find(
       ({ peerId, path }) =>
@@ -616,8 +733,7 @@ export class ProtectedDisks {
     if (runtime === undefined) await this.#checkNode(options)
     await cluster.metadata.read(options)
     const isWorking = disk !== undefined && this.#problemOf(disk) === undefined
-    const isMember =
-      !(disk && this.#hasMoved(disk)) && this.#records().some((record) => record.peerId === peerId)
+    const isMember = this.#records().some((record) => record.peerId === peerId)
     // Only for a cluster member can we verify that the other disks have all of its files.
     const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)
     if (this.#retiring !== undefined || isBusy) {
@@ -634,7 +750,7 @@ export class ProtectedDisks {
       }
       if (isMember)
         await cluster.remove(peerId!, { ...options, force: !isWorking, revocation: 'invitations' })
-      await this.#forget(disk)
+      await this.#forget({ disk, peerId }, { needsLayout: true })
     } finally {
       this.#retiring = undefined
       this.worker.wake()
@@ -651,25 +767,18 @@ export class ProtectedDisks {
   }
 
   /** Removes a disk from the list and stops its process, without changing anything on the disk. */
-  async #forget(disk: ProtectedDisk | undefined): Promise<void> {
-    await this.#save({ disks: this.#list.disks.filter((each) => each !== disk), needsLayout: true })
-    if (disk === undefined) return
-    await this.#processes.get(disk.path)?.stop()
-    this.#processes.delete(disk.path)
-  }
-
-  /**
-   * Checks whether the disk has been remounted elsewhere, so that its member now runs in a
-   * different folder.
-   */
-  #hasMoved(disk: ProtectedDisk): boolean {
-    const { running, failure } = this.#processes.get(disk.path) ?? {}
-    if (running !== undefined || failure === undefined || disk.peerId === undefined) return false
-    return this.#list.disks.some((other) => this.#runningOn(other)?.peerId === disk.peerId)
-  }
-
-  async #forgetMoved(): Promise<void> {
-    for (const disk of this.#list.disks) if (this.#hasMoved(disk)) await this.#forget(disk)
+  #forget(
+    { disk, peerId }: { disk?: ProtectedDisk | undefined; peerId: string | undefined },
+    changes: Partial<DiskListContent> = {},
+  ): Promise<void> {
+    const isOther = (each: { peerId?: string | undefined }) =>
+      peerId === undefined ? each !== disk : each.peerId !== peerId
+    const { disks, displaced = [] } = this.#list
+    return this.#saveDisks({
+      disks: disks.filter(isOther),
+      displaced: displaced.filter(isOther),
+      ...changes,
+    })
   }
 
   /**
@@ -694,10 +803,9 @@ export class ProtectedDisks {
     const { cluster, runtime } = this.#components
     if (runtime === undefined || (!this.isActive && !this.#list.needsLayout)) return undefined
     await this.#introduce(options)
-    await this.#forgetMoved()
-    if (this.#list.restore !== undefined)
-      return await this.#restore(this.#list.restore.force, options)
+    if (this.#list.restore !== undefined) return await this.#restore(this.#list.restore, options)
     if (cluster.brief().leader === undefined) return STEP_MS
+    await this.#matchRecords(options)
     const legacy = await this.#legacyDisks(options)
     if (legacy.length > 0) await this.#setDraining(this.#peerId, true, options)
     const joins = await Promise.allSettled(
@@ -718,7 +826,52 @@ export class ProtectedDisks {
     }
     for (const each of joins) if (each.status === 'rejected') throw each.reason
     await this.#removeReplaced(options)
-    return undefined
+    // A running member that is not online may turn out to have diverged.
+    const isUnheard = (disk: ProtectedDisk) => this.#runningOn(disk) && this.#isOffline(disk)
+    return this.#list.disks.some(isUnheard) ? CONVERT_MS : undefined
+  }
+
+  /**
+   * Brings a list that was restored from a backup or from the disks up to date. It gets the disks
+   * whose folder is free, and loses the missing ones that a person has retired since.
+   */
+  async #matchRecords(options: AbortOptions): Promise<void> {
+    const { cluster } = this.#components
+    const isFree = ({ path, isReplaced }: DisplacedDisk) => !isReplaced && !this.#isListed({ path })
+    const isRetired = (peerId: string | undefined) => {
+      const record = this.#components.members.records.find((each) => each.peerId === peerId)
+      return record?.state === 'removed' && record.leaving
+    }
+    const gone = this.identities().filter(({ peerId, failure }) => failure && isRetired(peerId))
+    if (this.#retiring !== undefined || (gone.length === 0 && !this.#unlisted().some(isFree)))
+      return
+    const view = await cluster.metadata.read(options)
+    for (const { peerId } of gone) await this.#forget({ peerId })
+    for (const disk of this.#unlisted()) {
+      if (!isFree(disk) || readNode(view, disk.peerId)?.leaving) continue
+      await this.#saveDisks(withDiskAt(this.#list, disk.path, disk.peerId))
+      this.#run(disk.path)
+    }
+  }
+
+  /** Updates the list for the members that have started in another disk's folder. */
+  async #identify(): Promise<void> {
+    for (const [path, process] of [...this.#processes]) {
+      const { peerId } = process.running ?? {}
+      const listed = this.#list.disks.find((disk) => disk.path === path)
+      if (peerId === undefined || listed === undefined || listed.peerId === peerId) continue
+      const known = this.#list.disks.find((disk) => disk.peerId === peerId)
+      if (known !== undefined && this.#runningOn(known)?.peerId === peerId) {
+        await process.reject(clonedDisk(path, known.path))
+        continue
+      }
+      await this.#saveDisks(withDiskAt(this.#list, path, peerId)).catch((err) =>
+        this.#log.warn({ err }, 'could not save the list of disks'),
+      )
+      if (known === undefined) continue
+      this.#log.warn({ disk: path, from: known.path }, 'a disk is mounted in a different place')
+      if (known.capacityBytes !== listed.capacityBytes) await this.#restart(path)
+    }
   }
 
   /**
@@ -727,11 +880,13 @@ export class ProtectedDisks {
    */
   async #introduce({ signal }: AbortOptions): Promise<void> {
     const call = { ...(signal && { signal }), timeoutMs: CALL_MS }
+    await this.#identify()
     const all = this.#list.disks.flatMap((disk) => this.#runningOn(disk) ?? [])
     if (all.length > 0) this.#hostDrives = (await locationOf([this.#dataDir])).drives
     for (const disk of this.#list.disks) {
       const member = this.#runningOn(disk)
-      if (member === undefined || this.#introduced.has(member)) continue
+      if (member === undefined || member.peerId !== disk.peerId || this.#introduced.has(member))
+        continue
       const addr = member.addrs.find((each) => each.startsWith('/ip4/127.')) ?? member.addrs[0]!
       const others = all.filter((other) => other !== member)
       // If a connection fails, that peer later finds the member through its node record.
@@ -741,13 +896,16 @@ export class ProtectedDisks {
       ])
       this.#introduced.add(member)
       const port = Number(/\/tcp\/(\d+)/.exec(addr)![1])
-      if (disk.peerId === member.peerId && disk.port === port) continue
-      Object.assign(disk, { peerId: member.peerId, port })
+      if (disk.port === port) continue
+      disk.port = port
       await this.#save().catch((err) => this.#log.warn({ err }, 'could not save the list of disks'))
     }
   }
 
-  async #restore(force: boolean, options: AbortOptions): Promise<number> {
+  async #restore(
+    { force, from }: NonNullable<DiskListContent['restore']>,
+    options: AbortOptions,
+  ): Promise<number> {
     const { cluster } = this.#components
     const members = this.#list.disks.flatMap((disk) => this.#runningOn(disk) ?? [])
     if (this.#records().length === 0) {
@@ -755,14 +913,15 @@ export class ProtectedDisks {
       if (failure !== undefined && !force) throw failure
       if ([...this.#processes.values()].some((each) => !each.running && !each.failure))
         return STEP_MS
-      await rejoin({ cluster, peerId: this.#peerId, members, force }, options)
+      await rejoin({ cluster, peerId: this.#peerId, members, force, from }, options)
     }
     if (this.#records().length === 0) return STEP_MS
     // The previous disk list is lost, so assume that a policy which a layout could have chosen was
     // chosen automatically.
     const scheme = schemeText(policiesOf(await cluster.metadata.read(options))(DEFAULT_POLICY))
     const isOfLayout = SCHEMES.some((each) => schemeText(each) === scheme)
-    await this.#save({ restore: undefined, ...(isOfLayout && { scheme }) })
+    const needsLayout = this.#isComplete()
+    await this.#save({ restore: undefined, needsLayout, ...(isOfLayout && { scheme }) })
     return 0
   }
 
@@ -780,14 +939,20 @@ export class ProtectedDisks {
         options,
       )
     }
-    if (record?.state === 'online' || record?.leaving || this.#refusalOf(disk)) return
-    const { clusterId } = await member.client.cluster.clusterStatus(
+    const { problems = [] } = this.#components.reports.of(member.peerId)?.health ?? {}
+    const isDetached = ({ code }: { code: string }) => DETACHED.includes(code)
+    const isFollowing = record?.state === 'online' && !problems.some(isDetached)
+    if (isFollowing || record?.leaving || this.#refusalOf(disk)) return
+    const { clusterId, warnings } = await member.client.cluster.clusterStatus(
       {},
       { ...options, timeoutMs: CALL_MS },
     )
-    if (record !== undefined && clusterId === cluster.brief().id) return
-    if (!this.#list.needsLayout) await this.#save({ needsLayout: true })
+    if (record !== undefined && clusterId === cluster.brief().id && !warnings.some(isDetached))
+      return
+    // The layout is not chosen again while a disk is missing.
+    if (!this.#list.needsLayout && this.#isComplete()) await this.#save({ needsLayout: true })
     const { token, id } = await cluster.invite({ ttlMs: JOIN_MS }, options)
+    this.#joining.add(member)
     try {
       await member.client.cluster.join({ token }, { ...options, timeoutMs: JOIN_MS })
     } catch (cause) {
@@ -799,10 +964,12 @@ export class ProtectedDisks {
         `the disk holding ${disk.path} belongs to a different drive or has been locked out: ${message}`,
         {
           cause,
-          hint: 'to continue with the drive that is on the disks, see: dps-node disk restore --help',
+          hint: 'to get the files that are on it, stop the node and run: dps-node recover',
         },
       )
       this.#refusals.set(member, { clusterId: cluster.brief().id, error })
+    } finally {
+      this.#joining.delete(member)
     }
   }
 
@@ -850,6 +1017,7 @@ export class ProtectedDisks {
     const sizes = this.#list.disks
       .filter((disk) => disk !== this.#retiring)
       .map((disk) => roomOf(all.find(({ path }) => path === disk.path)!))
+    for (const { isReplaced } of this.#unlisted()) if (!isReplaced) sizes.push(0)
     // Assume that a disk which is currently missing will come back.
     const diskBytes = sizes.map((bytes) => bytes || Math.max(...sizes))
     return layoutOf(
@@ -905,24 +1073,23 @@ export class ProtectedDisks {
   }
 
   /**
-   * Removes the members of replaced disks, whose folder is now used by a new member. A member is
-   * kept if removing it would make some files unreadable.
+   * Removes the disks that a person has replaced, once the new disk in their folder has joined. A
+   * disk is kept if removing it would make some files unreadable.
    */
   async #removeReplaced(options: AbortOptions): Promise<void> {
-    for (const { peerId, diskPath, state } of this.#unlisted()) {
-      const successor = this.#list.disks.find(({ path }) => path === diskPath)
-      if (
-        state === 'online' ||
-        successor === undefined ||
-        this.#recordOf(successor)?.state !== 'online'
-      )
-        continue
-      const removal = { ...options, revocation: 'invitations' as const }
-      const { onlyCopies } = await this.#components.cluster.remove(peerId, {
-        ...removal,
-        dryRun: true,
-      })
-      if (onlyCopies === 0) await this.#components.cluster.remove(peerId, removal)
+    const { cluster } = this.#components
+    for (const { peerId, path, isReplaced } of this.#unlisted()) {
+      const successor = this.#list.disks.find((disk) => disk.path === path)
+      const record = this.#records().find((each) => each.peerId === peerId)
+      const hasSuccessor = successor && this.#recordOf(successor)?.state === 'online'
+      if (!isReplaced || !hasSuccessor || record?.state === 'online') continue
+      if (record !== undefined) {
+        const removal = { ...options, revocation: 'invitations' as const }
+        const { onlyCopies } = await cluster.remove(peerId, { ...removal, dryRun: true })
+        if (onlyCopies > 0) continue
+        await cluster.remove(peerId, removal)
+      }
+      await this.#forget({ peerId })
     }
   }
 }

@@ -11,6 +11,8 @@ export interface RejoinInput {
   members: readonly RunningMember[]
   /** Whether to discard changes that only the missing voters have. */
   force: boolean
+  /** Peer id of the disk whose history is continued. The disks on other branches rejoin later. */
+  from?: string | undefined
 }
 
 const INVITATION_MS = 5 * 60_000
@@ -24,10 +26,17 @@ const INVITATION_MS = 5 * 60_000
  * @throws FAILED_PRECONDITION if other voters are missing too
  */
 export async function rejoin(input: RejoinInput, options: AbortOptions): Promise<void> {
-  const { cluster, peerId, members, force } = input
-  const statuses = await Promise.all(
-    members.map(({ client }) => client.cluster.clusterStatus({}, options)),
+  const { cluster, peerId, force, from } = input
+  const all = await Promise.all(
+    input.members.map(({ client }) => client.cluster.clusterStatus({}, options)),
   )
+  const chosen = all.find((status) => status.peerId === from)
+  const isOnBranch = (status: ClusterStatusResponse) =>
+    chosen === undefined ||
+    (status.clusterId === chosen.clusterId &&
+      chosen.members.some((member) => member.peerId === status.peerId))
+  const members = input.members.filter((_, at) => isOnBranch(all[at]!))
+  const statuses = all.filter(isOnBranch)
   const led = members.find((_, at) => statuses[at]!.leader && hasJoined(statuses[at]!))
   const source = led ?? (await recover(members.filter((_, at) => hasJoined(statuses[at]!))))
   const { token } = await source.client.cluster.invite({ ttlMs: INVITATION_MS }, options)

@@ -94,6 +94,7 @@ export {
   isOnlyPast,
   isOnlySegment,
   isPlacedOn,
+  isPublicPolicy,
   isPurgeKey,
   isSameFile,
   isSegment,
@@ -197,6 +198,7 @@ export {
 } from './machine/index.js'
 export {
   ALERT_CHANNELS_KEY,
+  areRelated,
   type ClusterMember,
   ClusterMembers,
   type DiskOfMachine,
@@ -205,6 +207,7 @@ export {
   encodeDeviceCode,
   failureDomainsOf,
   type LastContact,
+  lineageOf,
   listNodes,
   type MachineReport,
   machineOf,
@@ -396,6 +399,9 @@ export {
   type LoginRecord,
   limitedBy,
   linkQuota,
+  listS3Keys,
+  listTokens,
+  listUsers,
   loginVersion,
   mayWrite,
   nodeAsDevice,

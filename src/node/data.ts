@@ -93,6 +93,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     log,
     lazy,
     userDelays,
+    isConnected: (peer) => host?.isConnected(peer) === true,
     nodes: () => nodesOf(metadataParts, host, peerId),
     partTimeNodes: () => partTimeNodesOf(metadataParts),
     hasQuarantined: () => storage.disks.quarantinedCount > 0,

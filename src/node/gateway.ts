@@ -17,6 +17,7 @@ import type { FailureScenario } from '../healing/index.js'
 import type { ProtectedDisks } from '../machine/index.js'
 import { namespaceTotals, nodeAsDevice, type PairStatus } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
+import { RunningRecovery } from '../recovery/index.js'
 import { Control } from './control.js'
 import type { DataPlane } from './data.js'
 import type { DurabilityPlane } from './durability.js'
@@ -108,6 +109,15 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     problems: durability.problems,
     cluster,
     setBacks: metadataParts.setBacks,
+    recovery: new RunningRecovery(
+      {
+        ...{ cluster, namespace, protectedDisks },
+        metadata: metadataParts.metadata,
+        keptBranches: paths.keptBranches,
+        problems: durability.problems,
+      },
+      { dataDir: settings.dataDir },
+    ),
     people,
     devices: {
       clusterId: () => facts.clusterId,
@@ -166,6 +176,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       list: (call?: CallOptions) => protectedDisks.list(call),
       connections: (call?: CallOptions) => protectedDisks.connections(call),
       protect: async (paths: readonly string[], call?: CallOptions) => {
+        await protectedDisks.attach(paths, call)
         const layout = await protectedDisks.protect(paths, call)
         return { layout, disks: await protectedDisks.list(call) }
       },
@@ -174,7 +185,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         { capacityBytes, ...call }: CallOptions & { capacityBytes: number },
       ) => {
         if (protectedDisks.isActive) {
-          await protectedDisks.protect([path], { ...call, capacityBytes })
+          const isNew = (await protectedDisks.attach([path], call)).length > 0
+          if (isNew) await protectedDisks.protect([path], { ...call, capacityBytes })
           const all = await protectedDisks.list(call)
           return { disk: all.find((disk) => disk.path === resolve(path))! }
         }

@@ -338,7 +338,8 @@ async function ownReport(
   return { usedBytes, freeBytes, capacityBytes, complete }
 }
 
-function networkOf(client: ClusterClient, host: Host) {
+/** Adapts a host to the interface through which members call each other. */
+export function networkOf(client: ClusterClient, host: Host) {
   return {
     call: async (
       peerId: string,

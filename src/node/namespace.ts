@@ -68,7 +68,7 @@ import type { Host } from '../network/index.js'
 import type { Log, UserDelays } from '../observability/index.js'
 import { nodeIdOf } from '../raft/index.js'
 import type { FilesNetwork } from '../read/index.js'
-import { HistoryArchive } from '../recovery/index.js'
+import { HistoryArchive, KeptBranches } from '../recovery/index.js'
 import { ClusterPins, type FilesService } from '../sharing/index.js'
 import type { ChunkStore, MetaDb, References } from '../store/index.js'
 import { type ClusterNode, isTransactionClosed, Writes } from '../write/index.js'
@@ -97,6 +97,7 @@ export interface NamespacePartsInit {
   known: KnownFiles
   hashes: HashPool
   peerId: string
+  isConnected(peerId: string): boolean
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
   /**
@@ -118,6 +119,7 @@ export interface NamespaceParts {
   pins: ClusterPins
   keptFolders: KeptFolders
   archive: HistoryArchive
+  keptBranches: KeptBranches
   buckets: Buckets
   quotas: Quotas
   pathLocks: PathLocks
@@ -164,7 +166,7 @@ const SETTLE_TIMEOUT_MS = 20_000
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
   const { files, known, hashes, feed, history, memberKeys, nodes, userDelays } = init
-  const placementSync = new PlacementSync(
+  const placementSync: PlacementSync = new PlacementSync(
     {
       metadata,
       references,
@@ -173,6 +175,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       log,
       table: tableOf(init, 'placements'),
       importing: () => cluster.importing,
+      reviewFormerStates: (options) => keptBranches.review(options),
     },
     { peerId, lazy },
   )
@@ -231,6 +234,15 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     writes,
     hasher,
   })
+  const keptBranches = new KeptBranches(
+    {
+      ...{ metadata, cluster, namespace, references, store, network, placementSync, log },
+      memberKeys,
+      isConnected: init.isConnected,
+      isRestoring: () => formerSlices.isRestoring,
+    },
+    { peerId },
+  )
   const editing = new OpenFiles({
     garbageBudget,
     metadata,
@@ -291,6 +303,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     editing,
     pins,
     keptFolders,
+    keptBranches,
     archive: new HistoryArchive({
       history,
       memberKeys,
@@ -311,7 +324,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       folderPolicies,
       namespace,
       ...(lazy ? [] : [editing, pathLocks, holderFetch, formerSlices, keptFolders]),
-      ...(lazy ? [] : [hasher, lifecycle]),
+      ...(lazy ? [] : [hasher, lifecycle, keptBranches]),
     ],
     settled,
     repairSlice: (cid, options) => holderFetch.repairSlice(cid, options),

@@ -40,7 +40,14 @@ export function registerProblemSources(environment: Environment, planes: Planes)
   local.register(() => causedBy('meta-corrupt', meta.damage()))
   local.register(() => workers.list().flatMap(workerFacts))
   const components = [cluster, automaticJoin, protectedDisks, data.paths, host, alerts]
-  for (const each of [...components, collector, purged, corruptChunks, monitor])
+  for (const each of [
+    ...components,
+    data.paths.keptBranches,
+    collector,
+    purged,
+    corruptChunks,
+    monitor,
+  ])
     if (each !== undefined) local.register(() => each.facts())
   reports.health = () => ({ problems: problems.toReport(), omitted: 0, claims: alerts.claims() })
   measureProblems(metrics, problems)

@@ -27,6 +27,7 @@ import {
 } from '../read/index.js'
 import { DataDir, diskIdOf, MEMBER_FOLDER, openSavedDisk } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
+import type { ReadableBranch } from './import-newer.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
@@ -75,7 +76,7 @@ export class Salvage {
   readonly #openExtents: OpenExtents
   /** The peer ids of the nodes whose directories were passed in. */
   readonly #given: ReadonlySet<string>
-  readonly #closers: Opened['closers']
+  readonly #opened: Opened
 
   private constructor({ view, losses, source }: Names, opened: Opened, scratch: Scratch) {
     this.losses = losses.map((loss) => `${source}: ${loss}`)
@@ -85,10 +86,10 @@ export class Salvage {
     this.#chunks = new SavedChunks(opened.disks)
     this.#openExtents = new OpenExtents({ store: this.#chunks, network: NO_PEERS })
     this.#given = new Set(opened.metadata.map(({ peerId }) => peerId))
-    this.#closers = opened.closers
+    this.#opened = opened
     this.files = new SavedFiles(namesIn(view), {
       scratch,
-      open: (cid) => this.#open(cid),
+      open: (cid) => this.#open(cid, view),
       explain: (fileId) => {
         const vault = coldParts(view, fileId)[0]?.vault
         return {
@@ -136,8 +137,20 @@ export class Salvage {
     }
   }
 
-  #open(cid: CID): ReturnType<SavedBlocks['open']> {
-    const session = this.#sessionOf(cid)
+  /**
+   * Yields the state of each directory with the data of its files, starting with the newest. The
+   * directories may be on different branches of the history.
+   */
+  async *branches(): AsyncGenerator<ReadableBranch> {
+    for (const { directory, open } of this.#opened.metadata) {
+      const state = await open(keysIn(directory)).catch(() => undefined)
+      if (state !== undefined)
+        yield { view: state.view, open: (cid) => this.#open(cid, state.view) }
+    }
+  }
+
+  #open(cid: CID, view: View): ReturnType<SavedBlocks['open']> {
+    const session = this.#sessionOf(cid, view)
     return {
       load: async (block, where) =>
         (await this.#chunks.get(digestOf(block)))?.bytes ??
@@ -159,15 +172,15 @@ export class Salvage {
    * Opens a fetch session that reconstructs the lost chunks of erasure-coded files from the
    * remaining shards.
    */
-  #sessionOf(cid: CID): ContentSession {
-    const metadata = { read: async () => this.#view }
+  #sessionOf(cid: CID, view: View): ContentSession {
+    const metadata = { read: async () => view }
     const sources = { store: this.#chunks, network: NO_PEERS, openExtents: this.#openExtents }
     return new ExtentSession({ metadata, ...sources, isConnected: () => false }, cid, NO_SESSION)
   }
 
   /** Closes all disks and databases. The scratch folder can be removed afterwards. */
   async close(): Promise<void> {
-    await closeAll(this.#closers)
+    await closeAll(this.#opened.closers)
   }
 }
 
@@ -175,16 +188,14 @@ export class Salvage {
  * Opens the newest complete copy of the metadata. If no copy is complete, returns the newest one
  * that is partly readable.
  */
-async function openNames({ metadata, problems, closers }: Opened): Promise<Names | undefined> {
+async function openNames({ metadata, problems }: Opened): Promise<Names | undefined> {
   metadata.sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index)
   let partial: Names | undefined
   for (const { directory, last, open } of metadata) {
-    const keys = () => new HistoryKeys(DataDir.pathsOf(directory).historyKeys)
-    const state = await open(keys).catch((error) => {
+    const state = await open(keysIn(directory)).catch((error) => {
       problems.push(`${directory}: ${toDpsError(error).message}`)
     })
     if (!state) continue
-    closers.push(() => state.view.close())
     partial ??= { ...state, source: directory }
     if (state.losses.length > 0) continue
     const isOlder = last.index < metadata[0]!.last.index
@@ -194,6 +205,10 @@ async function openNames({ metadata, problems, closers }: Opened): Promise<Names
     return { view: state.view, losses, source: directory }
   }
   return partial
+}
+
+function keysIn(directory: string): () => HistoryKeys {
+  return () => new HistoryKeys(DataDir.pathsOf(directory).historyKeys)
 }
 
 const NO_SESSION: ContentSession = {
@@ -244,7 +259,14 @@ async function openDirectory(path: string, scratch: string, opened: Opened): Pro
   if (!names.includes('raft')) return
   opened.others.push(...(await otherDisks(path).catch(() => [])))
   const metadata = await readSavedMetadata(raft, join(scratch, 'raft')).catch(problem)
-  if (metadata !== undefined) opened.metadata.push({ ...metadata, directory: path })
+  if (metadata === undefined) return
+  let state: Promise<SavedState> | undefined
+  const open: SavedMetadata['open'] = (keys) => {
+    state ??= metadata.open(keys)
+    return state
+  }
+  opened.closers.push(async () => (await state)?.view.close())
+  opened.metadata.push({ ...metadata, open, directory: path })
 }
 
 async function closeAll(closers: Opened['closers']): Promise<void> {

@@ -35,7 +35,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
     drive: 'readBytes writeBytes',
   },
   ClusterService: {
-    host: 'join leave onlyCopies recover',
+    host: 'join leave onlyCopies recover rejoin',
     drive: `clusterStatus invite listInvitations removeInvitation promote demote remove transfer
       markRestored showAuthority replaceAuthority`,
   },
@@ -73,6 +73,10 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
     drive: `putPath mkdir symlink move settleConflict copy putContent removePath setExpiry
       setAttributes setQuota cancelUploads listQuotas statPath listPath searchPaths
       listStars setStars followChanges`,
+  },
+  RecoveryService: {
+    // `integration/recover` covers the disks.
+    host: 'inspectRecovery importNewer',
   },
   S3Service: {
     drive: 'createKey listKeys removeKey listPublic withdrawPublic',

@@ -1,15 +1,13 @@
 import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { systemClock, systemTimers } from '../../src/base/index.js'
+import { DpsError, systemClock, systemTimers } from '../../src/base/index.js'
 import type { MemberClient } from '../../src/metadata/client/member-calls.js'
 import type { Membership } from '../../src/metadata/cluster/member-dir.js'
 import type { ClusterMembership } from '../../src/metadata/cluster/membership.js'
-import {
-  assessRecovery,
-  buildRecovered,
-  openWithFullLog,
-} from '../../src/metadata/cluster/recover.js'
+import { inspectMembership, liveMembership } from '../../src/metadata/cluster/membership-facts.js'
+import { buildRecovered, openWithFullLog } from '../../src/metadata/cluster/recover.js'
+import { planTakeover } from '../../src/metadata/cluster/takeover-plan.js'
 import { coldTotalsKey, VAULTS_KEY } from '../../src/metadata/contents/cold.js'
 import { listNodes, readCluster, readNode } from '../../src/metadata/index.js'
 import type { Probe } from '../../src/metadata/members/calls-codec.js'
@@ -24,7 +22,7 @@ const VOTERS = ['m1:1', 'm2:1', 'm3:1', 'm4:1', 'm5:1']
 /**
  * The assessment by member `m1`. `others` lists the members that answer, with their last entries.
  */
-function assess(
+async function assess(
   others: Record<string, Partial<Probe>>,
   {
     voters = VOTERS,
@@ -47,7 +45,9 @@ function assess(
       return { nodeId: `${peerId}:1`, lastTerm: 3, lastIndex: 20, ...probe }
     },
   } as unknown as MemberClient
-  return assessRecovery({ membership, client, peerId: 'm1' })
+  const plan = planTakeover(await inspectMembership({ ...liveMembership(membership), client }))
+  if (plan.refusal !== undefined) throw new DpsError('FAILED_PRECONDITION', plan.refusal.message)
+  return plan
 }
 
 test('recovery: is refused while a majority responds', async () => {

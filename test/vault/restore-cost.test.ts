@@ -15,7 +15,7 @@ import {
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { scratchPrefix } from '../../src/cli/local/scratch-folder.js'
+import { scratchPrefix } from '../../src/localfs/index.js'
 import { ReadPlan } from '../../src/recovery/read-plan.js'
 import { PART_BYTES } from '../../src/vault/format/envelope.js'
 import { BlobIndex } from '../../src/vault/repository/blob-index.js'

@@ -5,9 +5,9 @@
 import { realpath } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
+import { withScratchFolder } from '../../localfs/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pathBelow, requireParentFolder } from '../local/get-place.js'
-import { withScratchFolder } from '../local/scratch-folder.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { shown } from '../output/format.js'
 

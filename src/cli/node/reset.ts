@@ -2,7 +2,7 @@
  * The `reset` command, which deletes a node's data after listing the files that exist nowhere else.
  */
 import { toDpsError } from '../../base/index.js'
-import { hasDataDir } from '../../client/index.js'
+import { type ApiClient, hasDataDir } from '../../client/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
 import { tilde } from '../output/errors.js'
 import { count, someOf } from '../output/format.js'
@@ -43,10 +43,13 @@ export const reset: CliCommand = async (context, _, options) => {
  * Returns warnings about data that would be lost if this node were erased, such as files that have
  * no other copy. Returns an empty list if nothing would be lost.
  */
-export async function dataLossWarnings(context: CommandContext): Promise<string[]> {
+export async function dataLossWarnings(
+  context: CommandContext,
+  connected?: ApiClient,
+): Promise<string[]> {
   const losses: string[] = []
   try {
-    const { client } = await context.node()
+    const client = connected ?? (await context.node()).client
     const { signal } = context
     const { members, clusterId, peerId } = await client.cluster.clusterStatus({}, { signal })
     const disks = members.filter(({ machine }) => machine === peerId).length

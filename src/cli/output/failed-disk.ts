@@ -16,7 +16,7 @@ export function failedDiskError(thrown: unknown, dataDir: string): DpsError | un
   if (cause.code === 'INVALID_ARGUMENT' || !hasFailed(dataDir)) return undefined
   return new DpsError('DATA_LOSS', `the disk holding ${tilde(dataDir)} can't be read`, {
     cause,
-    hint: 'check the disk and its cable, and delete nothing. If it has failed and you have protected disks, continue on a new system disk with: dps-node disk restore DIR; otherwise read docs/how-to/recovery.md',
+    hint: 'check the disk and its cable, and delete nothing. If it has failed, install dps-node on a new disk, and pass your protected disks or your vault to: dps-node recover DIR',
   })
 }
 

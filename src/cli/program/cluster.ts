@@ -123,7 +123,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       cluster,
       'recover',
-      "recover the cluster from this node's data after permanently losing a majority of its voters",
+      `for scripts: continue from this node's data after permanently losing a majority of the voters; you normally want "recover" instead`,
       'cluster recover --force',
     ).option(
       '--force',
@@ -135,7 +135,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     leaf(
       cluster,
       'restored',
-      'declare that the drive was restored from a disk image, so that clients keep their newer files',
+      'for scripts: declare that the drive was restored from a disk image; you normally want "recover --restored" instead',
       'cluster restored',
     ),
     async () => (await clusters()).clusterRestored,

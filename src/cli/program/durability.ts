@@ -1,4 +1,4 @@
-/** Defines the `policy`, `node`, `scrub`, `disk`, `rebalance`, `repair` and `salvage` commands. */
+/** Defines the `policy`, `node`, `scrub`, `disk`, `rebalance`, `repair`, `recover` and `salvage` commands. */
 
 import {
   durationArgument,
@@ -10,10 +10,11 @@ import {
   wholeNumber,
 } from '../options.js'
 import type { Build } from './build.js'
+import { withStore } from './vault.js'
 
 /**
  * Registers the commands that manage redundancy and storage: `policy`, `node`, `scrub`, `disk`,
- * `rebalance`, `repair` and `salvage`.
+ * `rebalance`, `repair`, `recover` and `salvage`.
  */
 export function addDurabilityCommands({ program, act, leaf, group }: Build): void {
   const durability = async () => await import('../cluster/durability.js')
@@ -220,10 +221,10 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     leaf(
       disk,
       'restore <dirs...>',
-      'restore the drive from these protected disks onto a fresh installation, after losing the system disk',
+      'for scripts: restore the drive from these protected disks onto a fresh installation; you normally want "recover" instead',
       'disk restore /mnt/a/dps /mnt/b/dps',
     ).option('--force', 'continue even if other disks or machines are also missing'),
-    async () => (await import('../node/restore-disks.js')).diskRestore,
+    async () => (await import('../recover/restore-disks.js')).diskRestore,
   )
   act(
     leaf(
@@ -285,6 +286,29 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       .option('--force', "don't ask for confirmation"),
     async () => (await lostFiles()).repairGiveUp,
   )
+  const recover = leaf(
+    program,
+    'recover [sources...]',
+    'get the drive or its missing files back. The sources are folders of disks, old data directories, or a vault. Shows a plan and asks before it changes anything',
+    'recover /mnt/a/dps /mnt/b/dps',
+  )
+    .option('--dry-run', 'only show the plan')
+    .option('--force', 'carry out the plan without asking')
+    .option('--restored', 'this machine was restored from a backup, a disk image or a snapshot')
+    .option(
+      '--continue-from <history>',
+      'if histories have diverged, the one to continue from: "here", "elsewhere", or one of the sources',
+    )
+    .option(
+      '--discard',
+      'permanently delete the newer files that this machine has kept, instead of importing them',
+    )
+    .option(
+      '--rehearse',
+      'rebuild from the vault as a test, and leave the vault to the original drive',
+    )
+  // Lenient, because a corrupt `config.toml` may be part of the trouble.
+  act(withStore(recover), async () => (await import('../recover/recover.js')).recover, true)
   act(
     leaf(
       program,

@@ -30,7 +30,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   ],
   vault: [
     "To restore, you need the 24 recovery words, the vault's location, and the credentials for its storage.",
-    'A vault contains the files, users and policies of its snapshots. Among other things, it does not contain the trash, passwords, tokens, links, devices or S3 keys. "vault rebuild" prints the full list.',
+    'A vault contains the files, users and policies of its snapshots. Among other things, it does not contain the trash, passwords, tokens, links, devices or S3 keys. "recover" prints the full list.',
   ],
   status: ['Exits with 3 if any files cannot be read, or a disk is missing or does not respond.'],
   'repair ls': ['Exits with 3 if any file cannot be read.'],

@@ -15,6 +15,7 @@ const START_HERE = [
   ['sync add <dir> <path>', 'keep a local folder in sync with the drive'],
   ['undo', 'undo the last change'],
   ['status', 'show whether your files are safe'],
+  ['recover', "get the drive back if it doesn't work, or is missing files"],
   ['device invite', 'let a laptop use and sync with the drive'],
   ['cluster invite', 'let another machine join the drive and store copies'],
 ]
@@ -51,7 +52,7 @@ export function firstHelp(program: string): string {
 /** Maps each heading of `help all` to the commands listed under it, separated by spaces. */
 export const SUBJECTS: Readonly<Record<string, string>> = {
   Files: 'put get cat ls stat du find mkdir mv cp rm expire events',
-  'Earlier versions and backup': 'undo versions restore trash history purge vault salvage',
+  'Earlier versions and backup': 'undo versions restore trash history purge vault recover salvage',
   'Devices and other programs': 'web sync device mount umount connect s3',
   People: 'user token share quota audit',
   'This node': 'start stop status service config disk init reset id gc diag bench',

@@ -5,7 +5,8 @@ import type { Build } from './build.js'
 
 const repeated = (value: string, before?: string[] | false) => [...(before || []), value]
 
-function withStore(command: Command): Command {
+/** Adds the options that locate an S3 store. */
+export function withStore(command: Command): Command {
   return command
     .option('--endpoint <url>', 'URL of the S3 server (default: AWS_ENDPOINT_URL, or AWS itself)')
     .option('--region <name>', 'S3 region (default: AWS_REGION, or us-east-1)')
@@ -166,7 +167,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     withChoice(
       add(
         'rebuild <location>',
-        'restore the files, users and policies onto this new node, but not passwords or tokens. Needs the recovery words',
+        'for scripts: restore the files, users and policies onto this new node, but not passwords or tokens. Needs the recovery words; you normally want "recover" instead',
         'rebuild s3://bucket/home',
       ),
     ),
@@ -177,7 +178,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
       withStore(
         add(
           'take-over <name> [location]',
-          'resume backing up to an existing vault, after "vault rebuild" or "vault rm". Needs the recovery words',
+          'resume backing up to an existing vault, after a rehearsed recovery or "vault rm". Needs the recovery words',
           'take-over offsite',
         ),
       ),

@@ -5,8 +5,10 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { DpsError, isWithin, shellWord } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
 import { packageDir } from '../../config/index.js'
 import type { RebuildFromVaultResponse } from '../../contract/index.js'
+import { withScratchFolder } from '../../localfs/index.js'
 import { plainPath } from '../../metadata/index.js'
 import type { RunThreads, SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -14,7 +16,7 @@ import { clusterPath } from '../api/target.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { disableIncrementalMarking } from '../local/garbage.js'
 import { requireParentFolder } from '../local/get-place.js'
-import { withKeptFolder, withScratchFolder } from '../local/scratch-folder.js'
+import { withKeptFolder } from '../local/kept-folder.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
 import { accessOf, readRecoveryWords } from './access.js'
@@ -255,12 +257,26 @@ async function noteOmissions(context: CommandContext): Promise<void> {
  */
 export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   context.requireOwnNode('vault rebuild')
-  const { client } = await context.running()
+  await context.running()
   const request = {
     options: await accessOf(context, place, flags),
     words: await readRecoveryWords(context),
     ...choiceOf(flags),
   }
+  return await rebuildFromVault(context, request, { asksForTakeover: true })
+}
+
+/**
+ * Rebuilds the drive on the running node, and waits for its files. Returns the exit code.
+ *
+ * @param options.asksForTakeover tells the user to take over the vault afterwards
+ */
+export async function rebuildFromVault(
+  context: CommandContext,
+  request: Parameters<ApiClient['vaults']['rebuildFromVault']>[0],
+  { asksForTakeover }: { asksForTakeover: boolean },
+): Promise<number> {
+  const { client } = await context.running()
   context.progress.waiting('reading the vault')
   const onWait = waitNotices(context)
   let rebuilt: RebuildFromVaultResponse | undefined
@@ -298,8 +314,11 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
     )
   }
   await noteOmissions(context)
-  context.note(`unless this is a rehearsal, resume backups with: dps-node vault take-over ${vault}`)
-  if (isOverflow)
+  if (asksForTakeover)
+    context.note(
+      `unless this is a rehearsal, resume backups with: dps-node vault take-over ${vault}`,
+    )
+  if (asksForTakeover && isOverflow)
     context.note(
       'until then, no files are moved to the vault, so writes will fail once the disks are full',
     )

@@ -5,7 +5,13 @@ import type { ClusterService, NodeMode } from '../../contract/index.js'
 import type { ProblemList } from '../../healing/index.js'
 import { seesEverything } from '../access/principal.js'
 import { warningsFor } from '../access/visible-problems.js'
-import type { AddedSpace, AuthorityControl, ClusterControl, RollbackControl } from '../services.js'
+import type {
+  AddedSpace,
+  AuthorityControl,
+  ClusterControl,
+  RecoveryControl,
+  RollbackControl,
+} from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
 import { noPaths, type ServiceMethods } from './methods.js'
@@ -14,6 +20,7 @@ export interface ClusterServiceComponents {
   cluster: ClusterControl
   problems: Pick<ProblemList, 'current'>
   setBacks: Pick<RollbackControl, 'record'>
+  recovery: RecoveryControl
   addedSpace: AddedSpace
   authorities: AuthorityControl
   clock?: Clock
@@ -31,6 +38,7 @@ export function clusterService(
     cluster,
     problems,
     setBacks,
+    recovery,
     addedSpace,
     authorities,
     clock = systemClock,
@@ -94,9 +102,16 @@ export function clusterService(
           prefersSpare,
           ...(importUnder !== '' && { importUnder }),
         })
+        let { imported } = outcome
+        if (importUnder !== '' && outcome.caughtUp) {
+          const request = { sources: { folders: [] }, into: importUnder }
+          // The new cluster doesn't know the caller.
+          for await (const { into } of recovery.importNewer(request, { signal: options.signal }))
+            if (into) imported++
+        }
         // The join has succeeded even if the added space can't be determined.
         const usableBytes = await addedSpace(options).catch(() => undefined)
-        return { ...outcome, ...(usableBytes !== undefined && { usableBytes }) }
+        return { ...outcome, imported, ...(usableBytes !== undefined && { usableBytes }) }
       },
     },
     leave: {
@@ -144,6 +159,10 @@ export function clusterService(
         await setBacks.record(options)
         return {}
       },
+    },
+    rejoin: {
+      verb: 'manage',
+      run: async (_, call) => cluster.rejoin(outliving(call).options).then(() => ({})),
     },
     recover: {
       verb: 'manage',

@@ -14,6 +14,7 @@ import {
   MonitorService,
   NamespaceService,
   NodeService,
+  RecoveryService,
   S3Service,
   SyncService,
   VaultService,
@@ -49,6 +50,7 @@ import type {
   PolicyControl,
   QuestionControl,
   QuotaControl,
+  RecoveryControl,
   RollbackControl,
   S3KeyControl,
   ScrubControl,
@@ -72,6 +74,7 @@ import { type ApiMethod, methodsOf } from './methods.js'
 import { monitorService } from './monitor-service.js'
 import { namespaceService } from './namespace-service.js'
 import { nodeService } from './node-service.js'
+import { recoveryService } from './recovery-service.js'
 import { s3Service } from './s3-service.js'
 import { syncService } from './sync-service.js'
 import { vaultService } from './vault-service.js'
@@ -119,6 +122,7 @@ export interface Services extends ContentServiceComponents {
   devices: DeviceControl
   questions: QuestionControl
   setBacks: RollbackControl
+  recovery: RecoveryControl
   audit?: AuditLog
 }
 
@@ -139,6 +143,7 @@ export function apiMethods(
     ...methodsOf(MonitorService, monitorService(services.monitor, services.alerts)),
     ...methodsOf(DeviceService, deviceService(services, addresses)),
     ...methodsOf(DiskService, diskService(services.disks, machine)),
+    ...methodsOf(RecoveryService, recoveryService(services.recovery)),
     ...methodsOf(VaultService, vaultService(services.vaults, services.vaultSetup)),
     ...methodsOf(HistoryService, historyService(services.history, services.archive)),
     ...methodsOf(VersionsService, versionsService(services.namespace.past, services.clock)),

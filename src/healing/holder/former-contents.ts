@@ -13,7 +13,6 @@ import {
   extentWith,
   isPlacedOn,
   type MetadataClient,
-  readCluster,
   type StateClient,
   sliceNumber,
   type View,
@@ -30,20 +29,16 @@ export interface FormerContentsComponents {
 }
 
 /**
- * Claims the objects that a predecessor of this cluster had placed on this node. Objects unknown to
- * this cluster stay on disk until the user releases them.
+ * Claims the objects that the cluster `of` had placed on this node. Objects unknown to the current
+ * cluster stay on disk until the user releases them.
  */
-export async function claimFormerContents(
+export function claimFormerContents(
   components: FormerContentsComponents,
   peerId: string,
-  options: AbortOptions,
+  { of, ...options }: AbortOptions & { of: string },
 ): Promise<void> {
-  const { metadata, references } = components
-  const cluster = readCluster(await metadata.read(options))
-  for (const of of cluster?.formerIds ?? []) {
-    const select = (cids: CID[]) => claim(components, peerId, cids, options)
-    await references.releaseFormer({ ...options, of, select })
-  }
+  const select = (cids: CID[]) => claim(components, peerId, cids, options)
+  return components.references.releaseFormer({ ...options, of, select })
 }
 
 /**

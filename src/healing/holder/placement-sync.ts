@@ -44,6 +44,7 @@ import {
   type MetadataClient,
   namespaceTotals,
   PlacementChanges,
+  readCluster,
   transactions,
   type View,
 } from '../../metadata/index.js'
@@ -103,6 +104,11 @@ export interface PlacementSyncComponents extends PlacedContentsComponents {
    * yet.
    */
   importing?: () => boolean
+  /**
+   * Resolves once the data that a former state of this node still needs is held. It is called before
+   * anything is dropped after startup, or after the state was replaced.
+   */
+  reviewFormerStates?: (options: AbortOptions) => Promise<unknown>
 }
 
 export interface PlacementSyncInit {
@@ -472,6 +478,7 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#compare = false
     this.#placedMeanwhile.clear()
     try {
+      await this.#components.reviewFormerStates?.(options)
       await this.#position.load()
       const placedBy = await references.placedBy()
       const view = await metadata.read(options)
@@ -561,10 +568,15 @@ export class PlacementSync implements Part, LocalPlacements {
     const { references } = this.#components
     if ((await references.placedBy()) === clusterId) return
     await view.checkFiles?.()
-    const components = { ...this.#components, placed: this.#placed }
-    await claimFormerContents(components, this.#peerId, options)
+    for (const of of readCluster(view)?.formerIds ?? []) await this.claimFormer(of, options)
     await references.releaseFormer({ of: clusterId })
     await references.setPlacedBy(clusterId)
+  }
+
+  /** Offers the drive the objects that a former cluster had placed here. */
+  claimFormer(clusterId: string, options: AbortOptions): Promise<void> {
+    const components = { ...this.#components, placed: this.#placed }
+    return claimFormerContents(components, this.#peerId, { ...options, of: clusterId })
   }
 
   async #follow(ended: readonly EndedWrite[], options: { signal: AbortSignal }): Promise<void> {

@@ -101,6 +101,7 @@ export interface CollectorComponents extends GarbageComponents {
       | 'expire'
       | 'former'
       | 'releaseFormer'
+      | 'keepsFormer'
       | 'suspendedLeases'
       | 'releaseDispensable'
       | 'endShares'
@@ -417,6 +418,15 @@ export class Collector implements Part {
     await freeUpSpace?.()
     if (!dryRun) await check?.({ signal })
     await settled?.({ signal })
+    if (former && references.keepsFormer) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'this machine keeps newer files that the drive is missing',
+        {
+          hint: 'import or discard them first: dps-node recover',
+        },
+      )
+    }
     if (former && !dryRun) await references.releaseFormer({ signal })
     await references.expire({ signal }).catch(ignoreDiskFull)
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()

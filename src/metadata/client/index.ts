@@ -12,7 +12,7 @@ export {
   type StateClient,
   type StateReader,
 } from './metadata-client.js'
-export { explainNoQuorum, type QuorumLoss, SUPERSEDED_HINT } from './no-quorum.js'
+export { explainNoQuorum, type QuorumLoss, RECOVER_HINT, SUPERSEDED_HINT } from './no-quorum.js'
 export { type Metadata, MetadataOnDemand } from './on-demand.js'
 export { ClusterClient, ClusterServer, type Peers } from './peers.js'
 export { QuorumContact } from './quorum-contact.js'

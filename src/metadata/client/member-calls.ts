@@ -3,7 +3,6 @@
  * Raft messages use a separate protocol.
  */
 import type { AbortOptions } from '../../base/index.js'
-import type { NodeId } from '../../raft/index.js'
 import {
   type Admission,
   decodeAdmission,
@@ -15,6 +14,7 @@ import {
   type JoinApplication,
   type Probe,
   type Standing,
+  type StandingQuery,
 } from '../members/index.js'
 
 /** Method names of the `/dps/cluster` protocol. */
@@ -90,10 +90,10 @@ export class MemberClient {
   /** Asks another node whether this node is still a member of the cluster. */
   async standing(
     peerId: string,
-    self: { clusterId: string; nodeId: NodeId },
+    query: StandingQuery,
     { signal }: AbortOptions = {},
   ): Promise<Standing> {
-    const payload = encodeStandingRequest(self.clusterId, self.nodeId)
+    const payload = encodeStandingRequest(query)
     const { standing } = CLUSTER_METHOD
     return decodeStanding(await this.#call(peerId, standing, payload, CALL_TIMEOUT_MS, signal))
   }

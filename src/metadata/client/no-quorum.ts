@@ -19,7 +19,10 @@ export interface QuorumLoss {
 
 /** Hint that explains how a node can rejoin after its cluster was recovered without it. */
 export const SUPERSEDED_HINT =
-  'get an invitation from the machine that now hosts the drive, then join it and import the newer files from this node: dps-node cluster join TOKEN --import-under /from-old-server'
+  'see how to rejoin the drive without losing the newer files on this machine: dps-node recover'
+
+/** Hint for a node that can't continue by itself. */
+export const RECOVER_HINT = 'see how to get the drive back: dps-node recover'
 
 /**
  * Builds the message and hint for a loss of quorum. The message extends `headline` with which
@@ -43,7 +46,7 @@ export function explainNoQuorum(
   const [is, it, them] = loss.absent.length === 1 ? ['is', 'it', 'it'] : ['are', 'they', 'them']
   return {
     message: `${headline}. ${names} ${is} offline. ${readersText(loss)}`,
-    hint: `${names.startsWith('a disk ') ? 'reconnect' : 'start'} ${names}, and the drive will resume automatically. If ${it} ${is} permanently lost, see what you would lose by continuing without ${them}: dps-node cluster recover`,
+    hint: `${names.startsWith('a disk ') ? 'reconnect' : 'start'} ${names}, and the drive will resume automatically. If ${it} ${is} permanently lost, see what you would lose by continuing without ${them}: dps-node recover`,
   }
 }
 

@@ -73,9 +73,11 @@ import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
+import { type KeptState, unreviewedStates } from './kept-states.js'
 import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
+import { inspectMembership, liveMembership, type MembershipFacts } from './membership-facts.js'
 import { type MembershipInit, membershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions, type MovesComponents } from './moves.js'
@@ -156,6 +158,7 @@ export interface Removal extends MemberOutcome, OnlyCopies, RevocationPlan {
 }
 
 const INVITATION_TTL_MS = 3_600_000
+const REJOIN_TTL_MS = 300_000
 /**
  * Timeout for a membership change. It is long enough for a learner to catch up and become a voter.
  */
@@ -216,7 +219,9 @@ export class Cluster implements Part {
     const membership = this.#membership
     measureCluster(components.metrics, membership)
     this.#client = network === undefined ? undefined : new MemberClient(network)
-    this.server = new MemberServer({ membership, metadata, clock, log })
+    const invite = async (options: AbortOptions) =>
+      (await this.invite({ ttlMs: REJOIN_TTL_MS }, options)).token
+    this.server = new MemberServer({ membership, metadata, invite, clock, log })
     this.#worker = membershipWorker(
       { metadata, runner: () => this.#membership.runner, clock, timers, log },
       init,
@@ -237,7 +242,15 @@ export class Cluster implements Part {
     )
     const moves = this.#moves
     const resume = async (options: AbortOptions) => void (await moves.resume(options))
-    this.#upkeep = new ClusterUpkeep({ ...shared, resume, isMoving: () => moves.isMoving }, init)
+    this.#upkeep = new ClusterUpkeep(
+      {
+        ...shared,
+        resume,
+        rejoin: (options) => moves.rejoin(options),
+        isMoving: () => moves.isMoving,
+      },
+      init,
+    )
     this.#membership.onChange(() => {
       this.#worker.wake()
       this.#revocations.wake()
@@ -477,6 +490,28 @@ export class Cluster implements Part {
     return this.#moves.join(token, options)
   }
 
+  /** Gives up this node's history for that of the other members. See `ClusterMoves.rejoin`. */
+  rejoin(options: AbortOptions = {}): Promise<JoinOutcome> {
+    return this.#moves.rejoin(options)
+  }
+
+  /** Returns what this node and the members that respond know about the drive. Changes nothing. */
+  async inspect(options: AbortOptions = {}): Promise<MembershipFacts> {
+    await this.open()
+    await this.#membership.refreshed()
+    return inspectMembership({ ...liveMembership(this.#membership), client: this.#client }, options)
+  }
+
+  /** Lists this node's former states that have not been compared with the drive yet. */
+  unreviewedStates(): Promise<KeptState[]> {
+    return unreviewedStates(this.#init.path)
+  }
+
+  /** The ids of this cluster's predecessors, followed by its own. */
+  get lineage(): string[] {
+    return this.#membership.lineage
+  }
+
   /**
    * Leaves the cluster (see `ClusterMoves.leave`). The result also lists the credentials that the
    * cluster revokes as a consequence.
@@ -704,7 +739,7 @@ export class Cluster implements Part {
       if (options.signal?.aborted || this.#membership.leader !== undefined) throw cause
       throw new DpsError(code, message, {
         cause,
-        hint: 'start the other members; if they do not form a majority without the lost machine, first run: dps-node cluster recover',
+        hint: 'start the other members; if they do not form a majority without the lost machine, first run: dps-node recover',
       })
     }
   }

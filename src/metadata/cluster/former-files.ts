@@ -3,6 +3,7 @@ import { type AbortOptions, type Clock, DpsError, type Timers } from '../../base
 import type { Log } from '../../observability/index.js'
 import type { StateClient } from '../client/index.js'
 import { importNamespace, importPins } from '../history/index.js'
+import { markUnreviewed } from './kept-states.js'
 import { readMember } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
 import { openWithFullLog } from './recover.js'
@@ -30,16 +31,22 @@ export async function importFormerFiles(
   const { pendingImport } = membership.current
   if (pendingImport === undefined) return 0
   const { from, under, after } = pendingImport
-  const { boot } = (await readMember(from)) ?? { boot: undefined }
-  if (boot === undefined) {
+  const former = await readMember(from)
+  if (former === undefined) {
     // The user has deleted the directory, so retrying is pointless.
     await membership.importDone(from)
     throw new DpsError('DATA_LOSS', `${from} is missing, so its files can't be imported`)
   }
+  const { boot, clusterId } = former
+  if (after !== undefined) {
+    await markUnreviewed({ path: from, lineage: [clusterId] })
+    await membership.importDone(from)
+    return 0
+  }
   const kept = await openWithFullLog({ log: from, state: from, boot }, components, options)
   try {
-    const { files } = await importNamespace(kept, metadata, under, peerId, { ...options, after })
-    if (after === undefined) await importPins(kept, metadata, peerId, options)
+    const { files } = await importNamespace(kept, metadata, under, peerId, options)
+    await importPins(kept, metadata, peerId, options)
     await membership.importDone(from)
     log.info({ files, under }, "imported this node's files into the cluster")
     return files

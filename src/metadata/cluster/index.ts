@@ -4,10 +4,24 @@ export { Cluster } from './cluster.js'
 export { DeviceContacts } from './device-contacts.js'
 export { DeviceNotes, type WatchedDevice } from './device-notes.js'
 export { Drills } from './drills.js'
+export {
+  type KeptState,
+  keepAside,
+  markReviewed,
+  markUnreviewed,
+  unreviewedStates,
+} from './kept-states.js'
+export {
+  inspectMembership,
+  type MembershipFacts,
+  type OtherMember,
+  savedMembership,
+} from './membership-facts.js'
 export { membershipWorker } from './membership-worker.js'
 export { NoTransport } from './no-transport.js'
 export { filesMissingFrom } from './only-copies.js'
 export { asObserved, recordsWithoutLeader } from './presence.js'
+export { lineageOfNotes } from './rebuild.js'
 export {
   isNearlyFull,
   NodeReports,
@@ -17,3 +31,4 @@ export {
 } from './reports.js'
 export { RollbackDetector } from './rollback-detector.js'
 export { readSavedMetadata, type SavedMetadata, type SavedState } from './saved-metadata.js'
+export { isLaterPosition, planTakeover, titlesOf } from './takeover-plan.js'

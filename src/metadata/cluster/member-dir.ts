@@ -25,6 +25,7 @@ import {
   nodeIdOf,
   peerOf,
 } from '../../raft/index.js'
+import { RECOVER_HINT } from '../client/index.js'
 import type { MemberAddress } from '../members/index.js'
 
 const MEMBER_FORMAT = 1
@@ -65,13 +66,18 @@ export interface Membership {
    */
   recoveredAt?: number
   /**
+   * Peer ids of the other members of the cluster that this node was in before it joined this one.
+   * They may ask whether that cluster has been superseded.
+   */
+  formerPeers?: readonly string[]
+  /**
    * True once the log has been created. If the log is missing after that, this node has lost the
    * record of its votes.
    */
   started: boolean
   /**
-   * Set while files from the previous membership still have to be imported. If `after` is given,
-   * only files written after that log index are imported.
+   * Set while files from the previous membership still have to be imported. Release 0.3.0 sets
+   * `after` to import only the files written after that log index.
    */
   pendingImport?: { from: string; under: string; after?: number }
 }
@@ -163,13 +169,8 @@ export class MemberDir {
   }
 
   /** Returns the path to which {@link adopt} would move the current directory. */
-  async keepPath(): Promise<string> {
-    const prefix = `${basename(this.path)}.${this.#current.clusterId}.`
-    const names = await readdir(dirname(this.path))
-    const numbers = names
-      .filter((name) => name.startsWith(prefix))
-      .map((name) => Number(name.slice(prefix.length)))
-    return join(dirname(this.path), `${prefix}${Math.max(0, ...numbers) + 1}`)
+  keepPath(): Promise<string> {
+    return keepPathOf(this.path, this.#current.clusterId)
   }
 
   /**
@@ -182,7 +183,7 @@ export class MemberDir {
     const names = await readdir(this.path)
     if (names.includes('log') || names.includes('log.promises')) return
     throw new DpsError('DATA_LOSS', `${join(this.path, 'log')} is missing`, {
-      hint: `move ${this.path} aside to continue as a single node, then rejoin the cluster`,
+      hint: RECOVER_HINT,
     })
   }
 
@@ -207,6 +208,16 @@ export class MemberDir {
     await writeMember(this.path, membership)
     this.#current = membership
   }
+}
+
+/** Returns an unused path for keeping the `raft/` directory at `path`. */
+export async function keepPathOf(path: string, clusterId: string): Promise<string> {
+  const prefix = `${basename(path)}.${clusterId}.`
+  const names = await readdir(dirname(path))
+  const numbers = names
+    .filter((name) => name.startsWith(prefix))
+    .map((name) => Number(name.slice(prefix.length)))
+  return join(dirname(path), `${prefix}${Math.max(0, ...numbers) + 1}`)
 }
 
 /** Generates a random cluster id: 16 bytes, encoded as base58. */
@@ -317,7 +328,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
   }
   const { clusterId, nodeId, boot, mode, members, removed, diverged, started, pendingImport } =
     value
-  const { supersededAt, recoveredAt } = value
+  const { supersededAt, recoveredAt, formerPeers } = value
   const isWhole =
     value.format === MEMBER_FORMAT &&
     typeof clusterId === 'string' &&
@@ -338,6 +349,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
     ...(diverged === true && { diverged }),
     ...(supersededAt !== undefined && { supersededAt }),
     ...(recoveredAt !== undefined && { recoveredAt }),
+    ...(formerPeers !== undefined && { formerPeers }),
     started,
     ...(pendingImport === undefined ? {} : { pendingImport }),
   }
@@ -346,7 +358,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
 function damaged(file: string, why: string, cause?: unknown): DpsError {
   return new DpsError('DATA_LOSS', `${file} is corrupt: ${why}`, {
     cause,
-    hint: `move ${dirname(file)} aside to continue as a single node, then rejoin the cluster`,
+    hint: RECOVER_HINT,
   })
 }
 
@@ -354,7 +366,7 @@ function damaged(file: string, why: string, cause?: unknown): DpsError {
  * Syncs a directory, so that renames in it survive a power loss. It does nothing on systems that
  * can't open directories.
  */
-async function syncDirectory(path: string): Promise<void> {
+export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r').catch(() => undefined)
   await directory?.sync().catch(() => {})
   await directory?.close()

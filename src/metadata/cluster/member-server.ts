@@ -1,32 +1,37 @@
 /** Handles requests from other members and from nodes that want to join. */
 
 import { createHash } from 'node:crypto'
-import { type Clock, DpsError, delay } from '../../base/index.js'
+import { type AbortOptions, type Clock, DpsError, delay } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { nodeIdOf, peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type StateClient } from '../client/index.js'
 import { programLevel, readFeatureLevel } from '../machine/index.js'
 import {
+  areRelated,
   decodeJoinRequest,
   decodeProbeRequest,
   decodeStandingRequest,
   encodeAdmission,
   encodeProbe,
   encodeStanding,
-  type JoinApplication,
+  lineageOf,
   type Probe,
   readCluster,
   readInvitation,
   readNode,
   runsOnOneMachine,
+  type StandingQuery,
 } from '../members/index.js'
 import { mayManage } from '../users/index.js'
+import { listVaults } from '../vaults/index.js'
 import { JoinRateLimiter } from './gate.js'
 import type { ClusterMembership } from './membership.js'
 
 export interface MemberServerComponents {
   membership: ClusterMembership
   metadata: StateClient
+  /** Creates an invitation for one node, and returns its token. */
+  invite(options: AbortOptions): Promise<string>
   clock: Pick<Clock, 'monotonicMs' | 'now'>
   log: Log
 }
@@ -67,7 +72,7 @@ export class MemberServer {
    * @throws RESOURCE_EXHAUSTED if there have been too many join attempts
    */
   admit({ peer, method }: { peer: string; method: string }): void {
-    const { members, replica } = this.#components.membership
+    const { members, replica, current } = this.#components.membership
     if (method === CLUSTER_METHOD.join) {
       this.#gate.pass(peer)
       return
@@ -79,8 +84,9 @@ export class MemberServer {
       replica !== undefined &&
       readNode(replica.machine, peer)?.isLost
     if (members.isMember(peer) && !isLockedOut) return
+    const wasKnown = members.wasMember(peer) || current.formerPeers?.includes(peer)
+    if (wasKnown && method === CLUSTER_METHOD.standing) return
     if (members.wasMember(peer)) {
-      if (method === CLUSTER_METHOD.standing) return
       throw new DpsError('PERMISSION_DENIED', `peer ${peer} was removed from this cluster`, {
         hint: 'ask a member for an invitation: dps-node cluster invite',
       })
@@ -118,11 +124,8 @@ export class MemberServer {
         { hint: 'update dps-node on the joining node' },
       )
     }
-    if (
-      application.bound &&
-      !cluster.formerIds.includes(application.fromClusterId) &&
-      !isSame(cluster, application)
-    ) {
+    const { fromClusterId, formerIds = [] } = application
+    if (application.bound && !areRelated(lineageOf(view), [...formerIds, fromClusterId])) {
       throw new DpsError(
         'FAILED_PRECONDITION',
         'the joining node has its own files or other members, which it would lose by joining',
@@ -146,6 +149,7 @@ export class MemberServer {
     for (let polls = 0; polls < POLLS_MAX && readNode(view, peer)?.revocation; polls++) {
       await delay(POLL_MS, { signal })
     }
+    const earlier = readNode(view, peer)
     const { incarnation } = await metadata.execute(
       {
         type: 'admitNode',
@@ -167,8 +171,14 @@ export class MemberServer {
     const member = { peerId: peer, incarnation }
     if (disk !== undefined)
       await metadata.execute({ type: 'setNodeMachine', ...member, ...disk }, { signal })
-    if (kind !== 'full-time' || capacityBytes > 0)
-      await metadata.execute({ type: 'setNode', ...member, kind, capacityBytes }, { signal })
+    // A member that rejoins keeps the name and zone that an admin has given it.
+    const named = earlier?.state !== 'removed' && {
+      ...(earlier?.isNameSet && { name: earlier.name }),
+      ...(earlier?.isZoneSet && { zone: earlier.zone }),
+    }
+    const changes = { kind, capacityBytes, ...named }
+    if (kind !== 'full-time' || capacityBytes > 0 || 'name' in changes || 'zone' in changes)
+      await metadata.execute({ type: 'setNode', ...member, ...changes }, { signal })
     log.info({ peer }, 'admitted a node by invitation')
     return encodeAdmission({
       clusterId: current.clusterId,
@@ -225,34 +235,50 @@ export class MemberServer {
    * Handles a peer's request to check whether it is still a member, and whether its cluster was
    * recovered without it.
    */
-  async standing({ peer, payload }: ClusterCall): Promise<Uint8Array> {
-    const { membership } = this.#components
+  async standing({ peer, payload, signal }: ClusterCall): Promise<Uint8Array> {
+    const { membership, invite } = this.#components
     const asked = decodeStandingRequest(payload)
-    const { members, current, replica } = membership
-    const { formerIds = [] } = (replica && readCluster(replica.machine)) ?? {}
-    // Report the peer as superseded only after `cluster recover`. A rebuild from a vault may be a
-    // rehearsal, during which the former cluster keeps running. A recovery also leaves a record of
-    // each lost member, which survives even if the node that ran the recovery is replaced.
-    const isLost = replica !== undefined && readNode(replica.machine, peer)?.state === 'removed'
-    if ((current.recoveredAt !== undefined || isLost) && formerIds.includes(asked.clusterId)) {
-      const supersededAt = formerIds.at(-1) === asked.clusterId ? (current.recoveredAt ?? 0) : 0
-      // `member` stays true, because a peer that runs release 0.2.0 would otherwise close its
-      // replica, which has the newer files.
-      return encodeStanding({ member: true, members: [], supersededAt })
-    }
-    // This node knows nothing about other clusters, and a peer may only ask about itself.
-    if (asked.clusterId !== current.clusterId || peerOf(asked.nodeId) !== peer) {
+    const { members, current, leader } = membership
+    const isSuperseded = this.#supersedes(asked)
+    // A peer may only ask about itself.
+    const isKnown = members.isMember(peer) || members.wasMember(peer)
+    const isOwn = isKnown && asked.clusterId === current.clusterId
+    if (!(isSuperseded || isOwn) || peerOf(asked.nodeId) !== peer)
       throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${current.clusterId}`)
+    const record = members.records.find(({ peerId }) => peerId === peer)
+    const isInvited = asked.wantsInvitation && leader && members.isMember(peer) && !record?.leaving
+    const invitation = isInvited ? await invite({ signal }) : undefined
+    if (!isSuperseded) {
+      const member = !members.isGone(asked.nodeId)
+      return encodeStanding({ member, members: member ? members.addresses() : [], invitation })
     }
-    const member = !members.isGone(asked.nodeId)
-    return encodeStanding({ member, members: member ? members.addresses() : [] })
+    const isPredecessor = membership.lineage.at(-2) === asked.clusterId
+    // `member` stays true, because a peer that runs release 0.2.0 would otherwise close its replica,
+    // which has the newer files.
+    return encodeStanding({
+      member: true,
+      members: [],
+      supersededAt: isPredecessor ? (current.recoveredAt ?? 0) : 0,
+      invitation,
+      ...(leader === undefined && { isLeaderless: true }),
+    })
   }
-}
 
-/**
- * Checks whether the applicant comes from this same cluster, because it was a member before or its
- * join was interrupted. In that case, the cluster already has its files.
- */
-function isSame(cluster: { clusterId: string }, application: JoinApplication): boolean {
-  return cluster.clusterId === application.fromClusterId
+  /**
+   * Checks whether a peer's cluster must become read-only in favour of this one. That is so if this
+   * cluster was recovered from it, or if both were recovered from the same one and this one has a
+   * leader.
+   */
+  #supersedes({ clusterId, formerIds = [] }: StandingQuery): boolean {
+    const { current, replica, lineage, leader } = this.#components.membership
+    const theirs = [...formerIds, clusterId]
+    if (replica === undefined || current.diverged || theirs.includes(current.clusterId))
+      return false
+    // Until it has taken over its vault, a rebuilt cluster may be a rehearsal.
+    const isRehearsal =
+      current.recoveredAt === undefined &&
+      listVaults(replica.machine).some(({ settings }) => settings.isReadOnly)
+    if (isRehearsal) return false
+    return lineage.includes(clusterId) || (leader !== undefined && areRelated(lineage, theirs))
+  }
 }

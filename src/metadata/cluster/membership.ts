@@ -18,20 +18,24 @@
  * open, so that its files stay readable.
  */
 
-import { dirname } from 'node:path'
 import {
   DpsError,
   fileSystemSpace,
   majorityOf,
   SerialQueue,
-  shellWord,
   type Timers,
   toDpsError,
 } from '../../base/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
-import type { MetadataClient } from '../client/index.js'
-import { CLUSTER_PREFIXES, type ClusterMembers, listNodes } from '../members/index.js'
+import { type MetadataClient, RECOVER_HINT } from '../client/index.js'
+import {
+  CLUSTER_PREFIXES,
+  type ClusterMembers,
+  listNodes,
+  readCluster,
+  type StandingQuery,
+} from '../members/index.js'
 import type { CurrentReplica, Replica } from '../replica/index.js'
 import { MemberDir, type Membership } from './member-dir.js'
 
@@ -146,6 +150,23 @@ export class ClusterMembership {
     return this.#components.current.replica
   }
 
+  /**
+   * The ids of this cluster's predecessors, followed by its own. The predecessors are unknown while
+   * the replica is closed or corrupt.
+   */
+  get lineage(): string[] {
+    const { replica, current } = this
+    const isReadable = replica !== undefined && replica.runner.failure === undefined
+    const { formerIds = [] } = (isReadable && readCluster(replica.machine)) || {}
+    return [...formerIds, current.clusterId]
+  }
+
+  /** Returns the request with which this node asks another whether it is still a member. */
+  standingQuery(): StandingQuery {
+    const { clusterId, nodeId } = this.current
+    return { clusterId, nodeId, formerIds: this.lineage.slice(0, -1) }
+  }
+
   /** The Raft runner of the open replica, or undefined if there is none. */
   get runner(): RaftRunner | undefined {
     return this.replica?.runner
@@ -210,17 +231,13 @@ export class ClusterMembership {
   }
 
   /**
-   * Adds a hint about `salvage` to a corruption error if the error has no hint or there are no
-   * other members. The usual remedy is to rejoin the cluster, which a single node can't do.
+   * Adds a hint about `recover` to a corruption error if the error has no hint or there are no other
+   * members. The usual remedy is to rejoin the cluster, which a single node can't do.
    */
   #withWayOut(error: DpsError): DpsError {
     const hasOthers = this.members.others().length > 0
     if (error.code !== 'DATA_LOSS' || (hasOthers && error.hint !== undefined)) return error
-    const dataDir = shellWord(dirname(this.dir.path))
-    return new DpsError('DATA_LOSS', error.message, {
-      cause: error,
-      hint: `salvage the files, then upload them to a node with a new data directory: dps-node salvage ${shellWord(dataDir)} --to rescued`,
-    })
+    return new DpsError('DATA_LOSS', error.message, { cause: error, hint: RECOVER_HINT })
   }
 
   /**

@@ -7,12 +7,11 @@
  * and keeps the previous `raft/` directory on disk. Only one move runs at a time, and a concurrent
  * one fails with ABORTED.
  *
- * A move must not lose files without the user's consent, because a node frees the chunks that its
- * new cluster doesn't reference. A node with files of its own can join an unrelated cluster only if
- * it imports them. The check is repeated once the replica is closed, since files can arrive while
- * the request is in flight. A superseded node must import the files that it received after its
- * cluster was recovered elsewhere. Leaving requires `force` if this node has the only copy of any
- * file.
+ * A move must not lose files without the user's consent. A node with files of its own can join an
+ * unrelated cluster only if it imports them. The check is repeated once the replica is closed, since
+ * files can arrive while the request is in flight. Any other state that a node gives up is marked for
+ * review (see `kept-states.ts`), so a node can always join another branch of its own drive. Leaving
+ * requires `force` if this node has the only copy of any file.
  *
  * Moves are designed to be repeated after an interruption. A join can be retried with the same
  * token, and a pending import is recorded in the membership, so that the upkeep tasks resume it
@@ -24,10 +23,8 @@ import {
   type Clock,
   DpsError,
   delay,
-  plural,
   type Timers,
   toDpsError,
-  UPLOADS_FOLDER,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
@@ -37,13 +34,7 @@ import {
   type StateClient,
   SUPERSEDED_HINT,
 } from '../client/index.js'
-import {
-  holdsFiles,
-  holdsPins,
-  isStoredOn,
-  type KeptFile,
-  type SavedHistory,
-} from '../history/index.js'
+import { holdsFiles, holdsPins, type SavedHistory } from '../history/index.js'
 import { programLevel } from '../machine/index.js'
 import {
   type Admission,
@@ -57,16 +48,18 @@ import {
   type RecoverOutcome,
   type Token,
 } from '../members/index.js'
-import { isBucketName, namesOfPath } from '../namespace/index.js'
+import { namesOfPath } from '../namespace/index.js'
 import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
+import { markUnreviewed } from './kept-states.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
-import { countFiles, EXAMPLES, onlyCopiesOf } from './only-copies.js'
+import { inspectMembership, liveMembership } from './membership-facts.js'
+import { EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
-import { assessRecovery, buildRecovered, openWithFullLog } from './recover.js'
-import { DIVERGED_HINT } from './status.js'
+import { buildRecovered, openWithFullLog } from './recover.js'
+import { planTakeover } from './takeover-plan.js'
 
 export interface MovesComponents {
   membership: ClusterMembership
@@ -192,22 +185,16 @@ export class ClusterMoves {
     const { membership } = this.#components
     const { clusterId } = token
     const known = membership.current
-    const isDiverged = membership.status()?.diverged && known.supersededAt === undefined
-    if (isDiverged) throw diverged()
-    // Only the node that ran the recovery knows the index. Other members respond with 0.
-    const after =
-      known.supersededAt ||
-      ((await this.#askWhetherSuperseded(token, options)) ?? known.supersededAt)
-    if (after !== undefined) await this.#checkNewerFiles(after, token, under, options)
-    if (known.clusterId === clusterId && !known.removed) {
-      const isLed = membership.status()?.leader !== undefined
-      if (isLed || (await this.#isStillMember(token, options))) {
-        // The join is being repeated because the first response was lost, or because this node had
-        // lost contact with the other members. It now accepts their messages again.
-        const caughtUp = await this.#caughtUp(options)
-        return { clusterId, caughtUp, imported: 0, keptAside: '' }
-      }
-      await membership.setRemoved(known)
+    if (known.clusterId === clusterId && known.supersededAt !== undefined) {
+      const message = 'this invitation was created before another machine took over the drive'
+      throw new DpsError('FAILED_PRECONDITION', message, { hint: SUPERSEDED_HINT })
+    }
+    const isRejoin = known.clusterId === clusterId
+    if (isRejoin && (await this.#isStillMember(token, options))) {
+      // The join is being repeated because the first response was lost, or because this node had
+      // lost contact with the other members. It now accepts their messages again.
+      const caughtUp = await this.#caughtUp(options)
+      return { clusterId, caughtUp, imported: 0, keptAside: '' }
     }
     const { current } = membership
     const machine = membership.replica?.machine
@@ -216,13 +203,9 @@ export class ClusterMoves {
     const hasFiles = pendingImport !== undefined || (machine !== undefined && holdsFiles(machine))
     const hasPins = machine !== undefined && (await holdsPins(machine))
     if (machine !== undefined && pendingImport !== undefined) throw importing(pendingImport)
-    if (machine === undefined && under !== undefined && pendingImport === undefined) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        'this node was removed from its cluster and has no files to import',
-      )
-    }
-    const bound = (hasFiles && under === undefined) || membership.members.others().length > 0
+    const others = membership.members.others()
+    // The cluster admits a bound node only if the two share a history.
+    const bound = isRejoin || (hasFiles && under === undefined) || others.length > 0
     const [vault] = machine === undefined || bound ? [] : listVaults(machine)
     if (vault !== undefined) {
       const message = `the vault '${vault.name}' belongs to this node's current cluster and would stop receiving backups`
@@ -231,6 +214,7 @@ export class ClusterMoves {
       })
     }
     const { name, zone, disk } = this.#init
+    const { lineage } = membership
     const admission = await this.#requestAdmission(
       {
         clusterId,
@@ -240,6 +224,7 @@ export class ClusterMoves {
         zone,
         addrs: this.#components.network?.addrs() ?? [],
         fromClusterId: current.clusterId,
+        formerIds: lineage.slice(0, -1),
         bound,
         kind: options.kind ?? 'full-time',
         capacityBytes: options.capacityBytes ?? 0,
@@ -253,7 +238,8 @@ export class ClusterMoves {
     const keptAside = await membership.swap(async () => {
       // Check again now that the replica is closed, because files may have been added since the
       // request.
-      const holds = hasFiles || (!current.removed && (await this.#holdsFiles(options)))
+      const isShared = bound || current.removed
+      const holds = hasFiles || (!isShared && (await this.#holdsFiles(options)))
       if (holds && !bound && under === undefined) {
         throw new DpsError(
           'FAILED_PRECONDITION',
@@ -265,11 +251,12 @@ export class ClusterMoves {
       }
       const from = pendingImport?.from ?? (await membership.dir.keepPath())
       // Pins have no path, so they are imported even if no import folder was given.
-      const pinsOnly = hasPins && { from, under: '/' }
+      const pinsOnly = !isShared && hasPins && { from, under: '/' }
       const imports =
-        under === undefined
+        under === undefined || (isShared && pendingImport === undefined)
           ? (pendingImport ?? pinsOnly)
-          : (holds || hasPins) && { from, under, ...(after !== undefined && { after }) }
+          : (holds || hasPins) && { from, under }
+      if (isShared) await markUnreviewed({ path: membership.dir.path, lineage })
       return {
         clusterId: admission.clusterId,
         nodeId: admission.nodeId,
@@ -278,6 +265,7 @@ export class ClusterMoves {
         members: admission.members,
         removed: false,
         started: false,
+        ...(others.length > 0 && { formerPeers: others }),
         ...(imports && { pendingImport: imports }),
       }
     })
@@ -286,67 +274,29 @@ export class ClusterMoves {
   }
 
   /**
-   * Asks the members listed in an invitation token whether their cluster has superseded this node's
-   * cluster, since this node may not know yet. If so, fences this node, so that no more files can
-   * arrive after the check.
+   * Replaces this node's state with that of the other members, using an invitation that it asks
+   * them for. They grant one to a node that is still their member, such as a spare after a recovery,
+   * or a node that has diverged.
    *
-   * @returns the last log index that the new cluster is known to have, or undefined if this node is
-   *   not superseded
+   * @throws UNAVAILABLE if no member grants an invitation
    */
-  async #askWhetherSuperseded(token: Token, options: AbortOptions): Promise<number | undefined> {
-    const { membership, network, client } = this.#components
-    const { current, members } = membership
-    if (token.clusterId === current.clusterId || current.removed) return undefined
-    if (members.others().length === 0) return undefined
-    const answers = await Promise.all(
-      [...this.#peersIn(token)].map(async ([peerId, addrs]) => {
-        await network?.learn(peerId, addrs)
-        return await client?.standing(peerId, current, options).catch(() => undefined)
-      }),
-    )
-    const indexes = answers.flatMap((answer) => answer?.supersededAt ?? [])
-    if (indexes.length === 0) return undefined
-    await membership.setSuperseded(current, Math.max(...indexes))
-    return Math.max(...indexes)
-  }
-
-  /**
-   * Checks that a superseded node won't lose the files that it received after the recovery, since
-   * joining frees their chunks. A disk member leaves this check to its host, which joins first.
-   *
-   * @param after the last log index that the recovered cluster is known to have
-   * @throws FAILED_PRECONDITION if any file written after that index would not be imported
-   */
-  async #checkNewerFiles(
-    after: number,
-    token: Token,
-    under: string | undefined,
-    options: AbortOptions,
-  ): Promise<void> {
-    const { current, replica } = this.#components.membership
-    if (token.clusterId === current.clusterId) {
-      const message = 'this invitation was created before another machine took over the drive'
-      throw new DpsError('FAILED_PRECONDITION', message, { hint: SUPERSEDED_HINT })
-    }
-    if (this.#init.disk !== undefined) return
-    if (replica === undefined) throw new DpsError('UNAVAILABLE', 'the replica is not open')
-    const { machine } = replica
-    const isImported = ({ fileId, names }: KeptFile) =>
-      under !== undefined &&
-      !isBucketName(names[0]) &&
-      isStoredOn(machine, this.#init.peerId, fileId)
-    const isLeftBehind = (file: KeptFile) =>
-      file.entry.version > after && file.names[0] !== UPLOADS_FOLDER && !isImported(file)
-    const { count, paths } = await countFiles(machine, isLeftBehind, options)
-    if (count === 0) return
-    const files = `${plural(count, 'file')} that the drive is missing, such as ${paths.join(', ')}`
-    throw under === undefined
-      ? new DpsError('FAILED_PRECONDITION', `this node has ${files}`, {
-          hint: 'import them with: --import-under /from-old-server',
-        })
-      : new DpsError('FAILED_PRECONDITION', `this node can't import ${files}`, {
-          hint: 'save the files, for example with: dps-node get --stale / -o rescued; then run: dps-node cluster leave --force; then join again',
-        })
+  rejoin(options: AbortOptions = {}): Promise<JoinOutcome> {
+    return this.#alone('join', async () => {
+      const { membership, client } = this.#components
+      const { members, current } = membership
+      const { kind = 'full-time', capacityBytes = 0 } = members.recordOf(current.nodeId) ?? {}
+      const query = { ...membership.standingQuery(), wantsInvitation: true }
+      for (const peerId of members.others()) {
+        const standing = await client?.standing(peerId, query, options).catch(() => undefined)
+        options.signal?.throwIfAborted()
+        if (standing?.invitation === undefined) continue
+        const token = decodeToken(standing.invitation)
+        return await this.#join(token, undefined, { ...options, kind, capacityBytes })
+      }
+      throw new DpsError('UNAVAILABLE', 'no other machine has let this one rejoin the drive', {
+        hint: 'get an invitation from the machine that hosts the drive, and run: dps-node cluster join TOKEN',
+      })
+    })
   }
 
   /** Checks whether the namespace contains any files. The replica must be closed. */
@@ -424,25 +374,32 @@ export class ClusterMoves {
   }
 
   /**
-   * Asks the known members, and those listed in the token, whether this node is still a member. It
-   * also learns the addresses of all members from their responses.
+   * Asks the members listed in the token, and then the other known ones, whether this node is still
+   * a member. It also learns the addresses of all members from their responses.
    *
-   * @throws UNAVAILABLE if no member responds
+   * @throws UNAVAILABLE if no member responds and there is no leader
    */
   async #isStillMember(token: Token, options: AbortOptions): Promise<boolean> {
     const { membership, network, client } = this.#components
     if (network === undefined || client === undefined) throw noNetwork()
-    const { clusterId, nodeId } = membership.current
+    const { nodeId, removed } = membership.current
+    const { diverged, conflictWith, leader } = membership.status() ?? {}
+    if (removed || diverged || (conflictWith ?? membership.replica?.refusal) !== undefined)
+      return false
     const named = this.#peersIn(token)
+    const [issuer] = named.keys()
     for (const [peerId, addrs] of named) await network.learn(peerId, addrs)
-    let isMember = false
-    for (const peerId of new Set([...membership.members.others(), ...named.keys()])) {
+    let isMember = leader !== undefined
+    for (const peerId of new Set([...named.keys(), ...membership.members.others()])) {
       const standing = await client
-        .standing(peerId, { clusterId, nodeId }, options)
-        .catch(() => undefined)
+        .standing(peerId, membership.standingQuery(), options)
+        .catch((error) => toDpsError(error).code)
       options.signal?.throwIfAborted()
-      if (standing?.member === false) return false
-      if (standing === undefined || standing.supersededAt !== undefined) continue
+      // The issuer was restored from a backup that predates this node's join.
+      if (standing === 'PERMISSION_DENIED' && peerId === issuer) return false
+      if (typeof standing === 'string' || standing.supersededAt !== undefined) continue
+      if (!standing.member) return false
+      if (leader !== undefined) return true
       isMember = true
       membership.members.setLearnedMembers(
         standing.members.filter((member) => member.nodeId !== nodeId),
@@ -499,7 +456,7 @@ export class ClusterMoves {
 
   async #leave(options: AbortOptions & { force?: boolean }): Promise<LeaveOutcome> {
     const { membership, log } = this.#components
-    const { current } = membership
+    const { current, lineage } = membership
     const leftClusterId = current.clusterId
     const machine = membership.replica?.machine
     const { peerId: own } = this.#init
@@ -537,10 +494,10 @@ export class ClusterMoves {
     // Keep the pending import, because files that have not been imported yet exist only on this
     // node.
     const { pendingImport } = membership.current
-    const keptAside = await membership.swap(async () => ({
-      ...founding,
-      ...(pendingImport && { pendingImport }),
-    }))
+    const keptAside = await membership.swap(async () => {
+      await markUnreviewed({ path: membership.dir.path, lineage })
+      return { ...founding, ...(pendingImport && { pendingImport }) }
+    })
     log.info({ cluster: leftClusterId }, 'left the cluster')
     const { clusterId } = founding
     return { left: true, clusterId, leftClusterId, keptAside, onlyCopies, examples }
@@ -569,10 +526,9 @@ export class ClusterMoves {
   async #isOut(others: readonly string[], options: AbortOptions): Promise<boolean> {
     const { membership, client } = this.#components
     if (client === undefined) throw noNetwork()
-    const { clusterId, nodeId } = membership.current
     for (const peerId of others) {
       const standing = await client
-        .standing(peerId, { clusterId, nodeId }, options)
+        .standing(peerId, membership.standingQuery(), options)
         .catch(() => undefined)
       options.signal?.throwIfAborted()
       if (standing?.member === false) return true
@@ -627,10 +583,9 @@ export class ClusterMoves {
   async #recover(options: AbortOptions & { force: boolean }): Promise<RecoverOutcome> {
     const { membership, client, log } = this.#components
     const { current } = membership
-    const { warnings, lost } = await assessRecovery(
-      { membership, client, peerId: this.#init.peerId },
-      options,
-    )
+    const facts = await inspectMembership({ ...liveMembership(membership), client }, options)
+    const { refusal, warnings, lost } = planTakeover(facts)
+    if (refusal !== undefined) throw new DpsError('FAILED_PRECONDITION', refusal.message, refusal)
     const formerClusterId = current.clusterId
     if (!options.force) {
       return { clusterId: formerClusterId, formerClusterId, keptAside: '', lost, warnings }
@@ -654,12 +609,6 @@ export class ClusterMoves {
     )
     return { clusterId, formerClusterId, keptAside, lost, warnings }
   }
-}
-
-function diverged(): DpsError {
-  return new DpsError('FAILED_PRECONDITION', 'this node has changes that its cluster has lost', {
-    hint: DIVERGED_HINT,
-  })
 }
 
 function importing({ under }: { under: string }): DpsError {

@@ -74,7 +74,7 @@ export async function onlyCopiesOf(
  * Counts the current files that match a predicate, and returns the paths of the first
  * {@link EXAMPLES}. It scans all entries.
  */
-export async function countFiles(
+async function countFiles(
   view: View,
   isCounted: (file: KeptFile) => boolean,
   options: AbortOptions = {},

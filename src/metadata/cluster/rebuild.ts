@@ -145,7 +145,7 @@ export async function buildFromHistory(
     })
     await copyBlocks(state, history.notes)
     await state.write((draft) => {
-      const formerIds = formerClusters(history)
+      const formerIds = lineageOfNotes(history.notes)
       const cluster = { clusterId, mode, createdAtMs: timeMs, formerIds, nextIncarnation: 2 }
       draft.put(CLUSTER_KEY, CLUSTER_RECORD.encode(cluster))
       putRollback(draft, { generation: 1, id: clusterId, index })
@@ -175,16 +175,17 @@ export async function buildFromHistory(
 export async function createLog(
   to: string,
   boot: Configuration,
-  { index, term, generation }: { index: number; term: number; generation: number },
+  start: { index: number; term: number; generation: number; configuration?: Configuration },
   parts: { log: Log },
   options: AbortOptions = {},
 ): Promise<void> {
+  const { index, term, generation, configuration = boot } = start
   const log = new LevelLogStore({ log: parts.log }, { path: join(to, 'log') })
   try {
     await log.open(boot, options)
     await log.save({
       hardState: { term, vote: undefined, commit: index },
-      snapshot: { meta: { index, term, configuration: boot }, generation },
+      snapshot: { meta: { index, term, configuration }, generation },
       entries: [],
       sync: true,
     })
@@ -320,7 +321,7 @@ async function copyBlocks(state: StateBuilder, notes: readonly string[]): Promis
 }
 
 /** Returns the ids of all clusters that created the history's blocks, oldest first. */
-function formerClusters({ notes }: SavedHistory): string[] {
+export function lineageOfNotes(notes: readonly string[]): string[] {
   const ids = new Set<string>()
   for (const note of notes) ids.add(/^cluster (.*)$/m.exec(note)![1]!)
   return [...ids].reduce(withFormer, [] as string[])

@@ -18,7 +18,7 @@ import { silentLog } from '../../observability/index.js'
 import { type Configuration, type Entry, peerOf } from '../../raft/index.js'
 import type { MetadataMachine, View } from '../machine/index.js'
 import { CHECKPOINT_DIRECTORY, restoreState } from '../replica/index.js'
-import { readMember } from './member-dir.js'
+import { type Membership, readMember } from './member-dir.js'
 import { foldersIn, patchState } from './patched-state.js'
 import { openWithEntries, readLog } from './recover.js'
 
@@ -27,6 +27,9 @@ const PARTS = { timers: systemTimers, log: silentLog }
 export interface SavedMetadata {
   peerId: string
   clusterId: string
+  membership: Membership
+  /** True if the end of the log may be missing. */
+  isLogDamaged: boolean
   /**
    * Position of the last log entry. Among the members of a cluster, the one with the highest term
    * and index has the newest metadata.
@@ -44,12 +47,14 @@ export interface SavedMetadata {
 }
 
 export interface SavedState {
-  view: View & { close(): Promise<void> }
+  view: View & Pick<MetadataMachine, 'mark' | 'close'>
   /**
    * Human-readable descriptions of what may be missing from the view. Empty if the view is
    * complete.
    */
   losses: string[]
+  /** True if the state has holes, so that no node can start on it. */
+  isPatched?: true
 }
 
 type SavedLog = Awaited<ReturnType<typeof readLog>>
@@ -91,6 +96,8 @@ export async function readSavedMetadata(
   return {
     peerId: peerOf(nodeId),
     clusterId,
+    membership,
+    isLogDamaged: found.damaged && found.remains?.closedAt === undefined,
     last: { term, index },
     open: (keys) => openSaved({ path, scratch, boot, log: found, keys }),
   }
@@ -160,7 +167,7 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
         (folder) => `files in ${folder} may be missing or outdated, and deleted files may reappear`,
       ),
     ]
-    return { view, losses }
+    return { view, losses, isPatched: true as const }
   }
   const saved =
     (await attempt(() => withLog(scratch, log.generation))) ??

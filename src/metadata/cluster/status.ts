@@ -50,8 +50,8 @@ export const LEADERLESS_MS = 5_000
 const STALLED_MS = 30_000
 
 /** Hint that explains how a node can rejoin after its history has diverged from the majority's. */
-export const DIVERGED_HINT =
-  'read docs/how-to/recovery.md. Before this node leaves the cluster and rejoins, save its files: dps-node get --stale / -o rescued'
+const DIVERGED_HINT =
+  'choose which history to continue from; no file is lost either way: dps-node recover'
 
 export interface StatusInput {
   membership: ClusterMembership

@@ -26,6 +26,8 @@ export interface UpkeepComponents extends WorkerComponents {
   client: MemberClient | undefined
   /** Resumes an import that a join left unfinished. */
   resume(options: AbortOptions): Promise<void>
+  /** Moves this node to the cluster that has superseded its own. */
+  rejoin(options: AbortOptions): Promise<unknown>
   /**
    * Returns true while a join, leave or recovery is in progress and has control of the membership.
    */
@@ -71,6 +73,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   protected readonly worker: PacedWorker
   /** Monotonic time at which this node last asked the others whether it was removed. */
   #askedMs = Number.NEGATIVE_INFINITY
+  #rejoinedMs = Number.NEGATIVE_INFINITY
+  #leftBehindAskedMs = Number.NEGATIVE_INFINITY
   /**
    * The last replica whose log listed this node as a member. It is tracked because a new log that
    * replaces a corrupt one doesn't list the node yet, which must not be mistaken for a removal.
@@ -117,10 +121,11 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const status = membership.status()
     // A node that has fenced itself keeps its replica open even after a removal, because its files
     // must stay readable.
-    if (status === undefined || status.diverged || isMoving()) return
+    if (status === undefined || isMoving()) return
+    if (status.diverged) return await this.#followRecovery(signal)
     if (await this.#checkRemoved(signal)) return
     if (status.leader === undefined) return
-    if (await this.#checkSuperseded(signal)) return
+    if (await this.#checkSuperseded(this.#silentMembers(), signal)) return
     if (status.role === 'leader') {
       await this.#createCluster(signal)
       await this.#raiseLevel(signal)
@@ -129,6 +134,37 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     await this.#reportMacs(signal)
     if (status.role === 'leader') await this.#setMode(signal)
     if (membership.current.pendingImport !== undefined) await resume({ signal })
+    if (status.role === 'leader') this.#checkLeftBehind(signal)
+  }
+
+  /** Lets a spare follow its drive to the cluster that a recovery has created. */
+  async #followRecovery(signal: AbortSignal): Promise<void> {
+    const { membership, clock, rejoin, log } = this.#components
+    const { nodeId, supersededAt } = membership.current
+    const isSpare = membership.members.recordOf(nodeId)?.kind === 'part-time'
+    if (!isSpare || supersededAt === undefined) return
+    if (clock.monotonicMs() - this.#rejoinedMs < LEADERLESS_MS) return
+    this.#rejoinedMs = clock.monotonicMs()
+    await rejoin({ signal }).catch((err) => log.debug({ err }, 'could not rejoin the drive yet'))
+  }
+
+  /**
+   * Asks the machines that a recovery has left behind whether they have recovered the drive too. It
+   * runs in the background, because most of them never respond.
+   */
+  #checkLeftBehind(signal: AbortSignal): void {
+    const { membership, network, clock, log } = this.#components
+    if (clock.monotonicMs() - this.#leftBehindAskedMs < LOOK_MS) return
+    this.#leftBehindAskedMs = clock.monotonicMs()
+    const machines = membership.members.records.filter(
+      ({ state, leaving, machine }) => state === 'removed' && !leaving && machine === undefined,
+    )
+    const check = async () => {
+      for (const { peerId, addrs } of machines) await network?.learn(peerId, addrs)
+      const peerIds = machines.map(({ peerId }) => peerId)
+      await this.#checkSuperseded(peerIds, signal)
+    }
+    check().catch((err) => log.debug({ err }, 'could not ask the former members'))
   }
 
   /**
@@ -271,18 +307,18 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   }
 
   /**
-   * Asks the members that appear to be offline whether they have recovered the cluster without this
+   * Asks the given peers whether they have recovered the cluster without this
    * node, and fences this node if so. A node that has a leader would otherwise continue to accept
    * changes that the new cluster never receives.
    *
    * @returns true if this node is now fenced
    */
-  async #checkSuperseded(signal: AbortSignal): Promise<boolean> {
+  async #checkSuperseded(peerIds: readonly string[], signal: AbortSignal): Promise<boolean> {
     const { membership, client } = this.#components
     const { current } = membership
     const answers = await Promise.all(
-      this.#silentMembers().map((peerId) =>
-        client?.standing(peerId, current, { signal }).catch(() => undefined),
+      peerIds.map((peerId) =>
+        client?.standing(peerId, membership.standingQuery(), { signal }).catch(() => undefined),
       ),
     )
     signal.throwIfAborted()
@@ -309,10 +345,10 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const { membership, client, log } = this.#components
     if (client === undefined) return false
     const { current } = membership
-    const { clusterId, nodeId } = current
+    const { nodeId } = current
     for (const peerId of membership.members.others()) {
       const standing = await client
-        .standing(peerId, { clusterId, nodeId }, { signal })
+        .standing(peerId, membership.standingQuery(), { signal })
         .catch((err) =>
           log.debug({ peer: peerId, err }, 'could not ask whether this node is still a member'),
         )

@@ -39,11 +39,6 @@ export interface ImportOptions extends AbortOptions {
    */
   isStored?: ((fileId: Uint8Array) => boolean) | undefined
   /**
-   * If set, copies only the files and symlinks that were written after this log index, along with
-   * their parent folders.
-   */
-  after?: number | undefined
-  /**
    * Called for each entry that can't be copied. If omitted, the first failure aborts the import.
    */
   onFailure?: ((item: PutItem, message: string) => void) | undefined
@@ -82,7 +77,7 @@ export async function importPins(
 }
 
 /** Returns whether a node stores a complete replica of every part of a file. */
-export function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
+function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
   return storedAs(state, fileId).every((stored) => isPlacedOn(state, peerId, stored))
 }
 
@@ -101,7 +96,7 @@ export async function importNamespace(
   into: ImportTarget,
   under: string,
   holder: string,
-  { isStored, onFailure, after, ...options }: ImportOptions = {},
+  { isStored, onFailure, ...options }: ImportOptions = {},
 ): Promise<{ files: number }> {
   const names = namesOfPath(under)
   const { transactionId } = await into.execute(
@@ -114,7 +109,7 @@ export async function importNamespace(
     expiredOnly: false,
   }
   try {
-    const init = { names, transactionId, holder, isStored, onFailure, after }
+    const init = { names, transactionId, holder, isStored, onFailure }
     return await copy(from, into, init, options)
   } finally {
     // If closing fails, the transaction eventually expires.
@@ -122,7 +117,7 @@ export async function importNamespace(
   }
 }
 
-interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure' | 'after'> {
+interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
   holder: string
   /** The path of the target directory. */
   names: readonly string[]
@@ -132,7 +127,7 @@ interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure' | 'after
 async function copy(
   from: View,
   into: ImportTarget,
-  { names, transactionId, holder, isStored, onFailure, after }: CopyInit,
+  { names, transactionId, holder, isStored, onFailure }: CopyInit,
   options: AbortOptions,
 ): Promise<{ files: number }> {
   const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
@@ -186,17 +181,7 @@ async function copy(
     await into.execute({ type: 'mkdir', place, attributes, parents: true }, options)
   }
   for await (const { folder, entries } of walkEntries(from, ROOT_DIRECTORY, options)) {
-    const copied =
-      after === undefined
-        ? entries
-        : entries.filter(({ kind, version }) => kind !== 'directory' && version > after)
-    if (after !== undefined && copied.length > 0 && folder[0] !== UPLOADS_FOLDER) {
-      const place = { directoryId: ROOT_DIRECTORY, names: [...names, ...folder] }
-      const { attributes } = statEntry(from, { directoryId: ROOT_DIRECTORY, names: folder })
-      if (!isBucketName(folder[0]))
-        await into.execute({ type: 'mkdir', place, attributes, parents: true }, options)
-    }
-    for (const info of copied) {
+    for (const info of entries) {
       const path = [...folder, info.name]
       // Skip unfinished uploads, because no client could resume them.
       if (path[0] === UPLOADS_FOLDER) continue

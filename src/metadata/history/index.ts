@@ -2,10 +2,17 @@
 export { type CoveredFile, CoveredFiles } from './covered-files.js'
 export { checkExported, fileIdsOf, lastSealed, type SavedHistory } from './export.js'
 export { History } from './history.js'
-export { holdsFiles, holdsPins, importNamespace, importPins, isStoredOn } from './import.js'
+export { holdsFiles, holdsPins, importNamespace, importPins } from './import.js'
 export { type ContentUse, type KeptFile, KeptFiles } from './kept-files.js'
 export { keyOfWords, secretOfWords, wordsOfKey } from './key-words.js'
 export { MemberKeys } from './member-keys.js'
+export {
+  type Branch,
+  type NewerEntry,
+  type NewerSummary,
+  newerEntries,
+  summarizeNewer,
+} from './newer-entries.js'
 export { PageCalls } from './page-calls.js'
 export { SealedView } from './past-view.js'
 export { applyRetentionSettings, retentionSettingsOf } from './retention-settings.js'

@@ -10,7 +10,7 @@
 
 import { DAY_MS } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import type { Epoch } from '../../wire/state/types.js'
+import type { Epoch, SetBack } from '../../wire/state/types.js'
 import { keyOf, PREFIX } from './keys.js'
 import { latestRollback } from './rollbacks.js'
 import { recordCodec } from './state-codec.js'
@@ -162,6 +162,39 @@ export function hasPassedIndexAndEpoch(
   { index, epoch }: EpochPosition,
 ): boolean {
   return isInHistory(view, { index: Math.max(index, firstOf(epoch)), epoch })
+}
+
+/**
+ * Returns the highest log index up to which two states provably have the same history, or 0 if they
+ * have no epoch in common.
+ */
+export function lastCommonIndex(
+  ...views: [Pick<View, 'get' | 'appliedIndex'>, Pick<View, 'get' | 'appliedIndex'>]
+): number {
+  const latest = views.map((view) => view.get(LATEST_KEY)?.record(EPOCHS))
+  const epochsAt = (first: number) =>
+    views.map((view, at) =>
+      latest[at]?.first === first
+        ? latest[at]
+        : view.get(keyOf(PREFIX.epochs, first))?.record(EPOCHS),
+    )
+  let common = 0
+  let first: number | undefined = Math.max(
+    ...latest.map((each) => each?.oldest ?? each?.first ?? 0),
+  )
+  while (first !== undefined) {
+    const [a, b] = epochsAt(first)
+    if (a === undefined || b === undefined || nameOf(a) !== nameOf(b)) break
+    const ends = [a.last || views[0].appliedIndex, b.last || views[1].appliedIndex]
+    // A resumed virtual machine snapshot continues its epoch, as did a recovery by release 0.3.0.
+    const [ofA, ofB] = views.map(latestRollback) as [SetBack, SetBack]
+    const isForkedWithin =
+      ofA.id !== ofB.id && [ofA, ofB].some(({ index }, at) => index > a.first && index <= ends[at]!)
+    if (isForkedWithin) return a.first
+    common = Math.min(...ends)
+    first = a.next === b.next ? a.next : undefined
+  }
+  return common
 }
 
 /** Returns the index at which the named epoch starts, or 0 if the name is malformed. */

@@ -43,6 +43,7 @@ export {
   hasPassedIndexAndEpoch,
   isBeforeOldestEpoch,
   isInHistory,
+  lastCommonIndex,
 } from './epochs.js'
 export {
   checkKnownLevel,

@@ -36,6 +36,7 @@ import {
   StandingRequest,
 } from '../../wire/cluster/cluster.js'
 import type { NodeKind } from '../../wire/state/types.js'
+import { FORMER_MAX } from './records.js'
 import { NODE_KINDS } from './types.js'
 
 export const SECRET_BYTES = 32
@@ -168,6 +169,8 @@ export interface JoinApplication {
   addrs: readonly string[]
   /** Id of the cluster that the joining node currently belongs to. */
   fromClusterId: string
+  /** Ids of that cluster's predecessors. */
+  formerIds?: readonly string[] | undefined
   /**
    * True if the node's current cluster has other members, or files that the node is not going to
    * import.
@@ -202,6 +205,7 @@ export function encodeJoinRequest({ disk, ...application }: JoinApplication): Ui
     ...disk,
     secret: wireBytes(application.secret),
     addrs: someAddrs(application.addrs),
+    formerIds: [...(application.formerIds ?? [])],
   })
 }
 
@@ -212,7 +216,9 @@ export function encodeJoinRequest({ disk, ...application }: JoinApplication): Ui
  */
 export function decodeJoinRequest(bytes: Uint8Array): JoinApplication {
   return read('join request', () => {
-    const wire = JoinRequest.decode(bytes, { limits: { addrs: MEMBER_ADDRS_MAX } })
+    const wire = JoinRequest.decode(bytes, {
+      limits: { addrs: MEMBER_ADDRS_MAX, formerIds: FORMER_MAX },
+    })
     return {
       clusterId: idFrom(wire.clusterId),
       invitationId: idFrom(wire.invitationId),
@@ -221,6 +227,7 @@ export function decodeJoinRequest(bytes: Uint8Array): JoinApplication {
       zone: nameFrom(wire.zone),
       addrs: addrsFrom(wire.addrs),
       fromClusterId: idFrom(wire.fromClusterId),
+      ...formerIdsFrom(wire),
       bound: wire.bound,
       kind: kindOf(wire.kind),
       capacityBytes: wire.capacityBytes,
@@ -345,9 +352,23 @@ export function decodeProbe(bytes: Uint8Array): Probe {
   })
 }
 
+/** The fields are described in `protos/dps/cluster/v1/cluster.proto`. */
+export interface StandingQuery {
+  clusterId: string
+  nodeId: NodeId
+  formerIds?: readonly string[] | undefined
+  wantsInvitation?: boolean | undefined
+}
+
 /** Encodes a request that asks whether a node is still a member of a cluster. */
-export function encodeStandingRequest(clusterId: string, nodeId: NodeId): Uint8Array {
-  return StandingRequest.encode({ clusterId, nodeId })
+export function encodeStandingRequest(query: StandingQuery): Uint8Array {
+  const { clusterId, nodeId, formerIds = [], wantsInvitation } = query
+  return StandingRequest.encode({
+    clusterId,
+    nodeId,
+    formerIds: [...formerIds],
+    ...(wantsInvitation && { wantsInvitation }),
+  })
 }
 
 /**
@@ -355,11 +376,20 @@ export function encodeStandingRequest(clusterId: string, nodeId: NodeId): Uint8A
  *
  * @throws INVALID_ARGUMENT if the request is malformed
  */
-export function decodeStandingRequest(bytes: Uint8Array): { clusterId: string; nodeId: NodeId } {
+export function decodeStandingRequest(bytes: Uint8Array): StandingQuery {
   return read('standing request', () => {
-    const { clusterId, nodeId } = StandingRequest.decode(bytes)
-    return { clusterId: idFrom(clusterId), nodeId: nodeIdFrom(nodeId) }
+    const wire = StandingRequest.decode(bytes, { limits: { formerIds: FORMER_MAX } })
+    return {
+      clusterId: idFrom(wire.clusterId),
+      nodeId: nodeIdFrom(wire.nodeId),
+      ...formerIdsFrom(wire),
+      ...(wire.wantsInvitation && { wantsInvitation: true }),
+    }
   })
+}
+
+function formerIdsFrom({ formerIds }: { formerIds: string[] }): { formerIds?: string[] } {
+  return formerIds.length === 0 ? {} : { formerIds: formerIds.map(idFrom) }
 }
 
 export interface Standing {
@@ -370,6 +400,10 @@ export interface Standing {
    * the requester's cluster was recovered without it.
    */
   supersededAt?: number | undefined
+  /** True if the cluster that has superseded the requester's has no leader. */
+  isLeaderless?: boolean | undefined
+  /** A token with which the requester can rejoin, if it has asked for one. */
+  invitation?: string | undefined
 }
 
 /** Encodes the response that tells a node whether it is still a member. */

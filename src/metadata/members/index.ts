@@ -46,6 +46,7 @@ export {
   SECRET_BYTES,
   type SpaceUse,
   type Standing,
+  type StandingQuery,
   TOKEN_ADDRS_MAX,
   type Token,
 } from './calls-codec.js'
@@ -55,11 +56,13 @@ export * from './machines.js'
 export { memberTitle, memberTitles } from './member-title.js'
 export { ClusterMembers } from './members.js'
 export {
+  areRelated,
   CLUSTER_KEY,
   CLUSTER_PREFIXES,
   CLUSTER_RECORD,
   INVITATION_RECORDS,
   isUnseen,
+  lineageOf,
   listInvitations,
   listNodes,
   NODE_RECORDS,

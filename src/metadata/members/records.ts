@@ -21,7 +21,7 @@ export const NODE_RECORDS = recordCodec('a node', wire.NodeRecord)
 export const INVITATION_RECORDS = recordCodec('an invitation', wire.InvitationRecord)
 
 export const PRUNE_IDS_MAX = 256
-const FORMER_MAX = 256
+export const FORMER_MAX = 256
 
 export type MemberId = Pick<NodeRecord, 'peerId' | 'incarnation'>
 
@@ -54,6 +54,17 @@ export const CLUSTER_PREFIXES = [NODES, CLUSTER_KEY]
  */
 export function readCluster(view: Getter): ClusterRecord | undefined {
   return view.get(CLUSTER_KEY)?.record(CLUSTER_RECORD)
+}
+
+/** Returns the ids of a cluster's predecessors, oldest first, followed by its own id. */
+export function lineageOf(view: Getter): string[] {
+  const cluster = readCluster(view)
+  return cluster === undefined ? [] : [...cluster.formerIds, cluster.clusterId]
+}
+
+/** Checks whether two clusters, given by {@link lineageOf}, are branches of the same drive. */
+export function areRelated(a: readonly string[], b: readonly string[]): boolean {
+  return a.some((id) => b.includes(id))
 }
 
 /** Returns the record of a current or former member, or undefined if the peer has none. */

@@ -210,7 +210,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
   }
   if (names.includes('machine') && names.includes('member')) {
     throw new DpsError('FAILED_PRECONDITION', `${folder} is a protected disk`, {
-      hint: `to restore the drive stored on it, specify all of that drive's disks: dps-node disk restore ${shellWord(folder)}`,
+      hint: `to restore the drive stored on it, specify all of that drive's disks: dps-node recover ${shellWord(folder)}`,
     })
   }
   const foreign = names.find((name) => !EXPECTED.includes(name))

@@ -131,6 +131,7 @@ export class References implements Part {
   readonly #settling = new SerialQueue()
   /** The callers that are currently preventing all chunks from being freed. */
   readonly #keepers = new Blockers()
+  readonly #formerKeepers = new Blockers()
   // When the last reader finishes, its object must be recounted.
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
@@ -445,10 +446,35 @@ export class References implements Part {
 
   /**
    * Releases the objects that former clusters placed on this node. If `of` is given, releases only
-   * those of that cluster.
+   * those of that cluster. While a caller of {@link keepFormer} is active, `select` is still called,
+   * but nothing is released.
    */
-  releaseFormer(options: ReleaseOptions & { of?: string } = {}): Promise<void> {
-    return this.#release(this.#roots.former, options)
+  releaseFormer({
+    select = async (cids) => cids,
+    ...options
+  }: ReleaseOptions & { of?: string } = {}): Promise<void> {
+    const unlessKept = async (cids: CID[]) => {
+      const selected = await select(cids)
+      return this.keepsFormer ? [] : selected
+    }
+    return this.#release(this.#roots.former, { ...options, select: unlessKept })
+  }
+
+  /** Retains objects as if the given former cluster had placed them. Their roots must be stored. */
+  async holdFormer(cids: readonly CID[], clusterId: string): Promise<void> {
+    if (cids.length === 0) return
+    const hold = (batch: MetaBatch, cid: CID) => this.#roots.former.put(batch, cid, clusterId)
+    await this.#change(() => this.#write(cids, hold, { changesPublic: false }))
+  }
+
+  /** Prevents the objects of former clusters from being released until the result is called. */
+  keepFormer(): () => void {
+    return this.#formerKeepers.add()
+  }
+
+  /** True while a caller of {@link keepFormer} is active. */
+  get keepsFormer(): boolean {
+    return !this.#formerKeepers.areNone
   }
 
   async #release(

@@ -4,7 +4,7 @@
  */
 import type { PREFIX } from '../../metadata/index.js'
 
-/** Everything that a vault does not back up. `vault rebuild` prints this list. */
+/** Everything that a vault does not back up. A rebuild prints this list. */
 export const NOT_IN_A_VAULT = {
   trash: 'the trash, undo, and earlier versions of files outside versioned buckets',
   states: 'history snapshots for ls --at; vault restore --at can read the ones that were backed up',

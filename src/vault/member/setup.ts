@@ -882,7 +882,7 @@ async function checkBelongs(
   const [first] = await vault.repository.chainOf(oldest, options)
   if (blockHash(parseNote(first!).text) === blockAt(view, 1)?.hash) return
   throw new DpsError('FAILED_PRECONDITION', 'the vault contains the files of another cluster', {
-    hint: 'restore that cluster on a new node: dps-node vault rebuild LOCATION',
+    hint: 'restore that cluster on a new node: dps-node recover LOCATION',
   })
 }
 

@@ -211,6 +211,7 @@ export class SimNode {
       },
     }
     const cluster = {
+      unreviewedStates: async () => [],
       brief: () => {
         const { leader } = consensus
         const isCutOff = silentMs() !== undefined && !consensus.isConnected(peerId, leader ?? '')
@@ -287,6 +288,7 @@ export class SimNode {
       meta,
       log,
       lazy: false,
+      isConnected: () => false,
       nodes: () =>
         nodesOf({ ...vaults?.metadataParts, members: members as never, reports }, host, peerId),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),

@@ -1,13 +1,12 @@
 /**
- * Temporary folders for `salvage` and `vault restore`. They contain unencrypted file names, and can
+ * Temporary folders for reading other disks and vaults. They contain unencrypted file names, and can
  * grow to gigabytes.
  */
 import { createHash } from 'node:crypto'
-import { lstat, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
+import { lstat, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DpsError, isAlive, toDpsError } from '../../base/index.js'
-import { DownloadParts, removeParts } from './parts.js'
+import { DpsError, isAlive, toDpsError } from '../base/index.js'
 
 const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/
 
@@ -43,25 +42,6 @@ export async function withScratchFolder<T>(use: (folder: string) => Promise<T>):
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
-}
-
-/**
- * Runs `use` with a private temporary folder that is kept if `use` throws or the process is killed.
- * As with a partial download, the next command for the same source reuses the folder, and a command
- * for a different source deletes it.
- */
-export async function withKeptFolder<T>(
-  source: string,
-  use: (folder: string) => Promise<T>,
-): Promise<T> {
-  const target = join(tmpdir(), `${await scratchPrefix()}kept`)
-  const { path, earlier } = await new DownloadParts().begin(target, source)
-  const [folder = path, ...others] = earlier
-  await removeParts(others)
-  if (folder === path) await mkdir(path, { mode: 0o700 })
-  const result = await use(folder)
-  await removeParts([folder])
-  return result
 }
 
 async function removeIfOwn(folder: string): Promise<void> {

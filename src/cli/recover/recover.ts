@@ -1,0 +1,182 @@
+/**
+ * The `recover` command. It gathers facts, prints the plan for them, and asks. It then takes one
+ * step at a time, and plans again from fresh facts after each, so it can be interrupted and repeated.
+ */
+import { resolve } from 'node:path'
+import { DpsError, shellWord } from '../../base/index.js'
+import {
+  planRecovery,
+  type RecoveryChoices,
+  type RecoveryFacts,
+  type RecoveryPlan,
+  type RecoveryStep,
+  type Sources,
+} from '../../recovery/index.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
+import { shown } from '../output/format.js'
+import { answerTo, isConfirmed, isInteractive } from '../questions.js'
+import { RecoveryNode } from './recovery-node.js'
+import { findDisksOf, sourcesOf } from './sources.js'
+import { awaitLeader, runStep, stepText } from './steps.js'
+
+interface Recovery {
+  context: CommandContext
+  node: RecoveryNode
+  sources: Sources
+  choices: RecoveryChoices
+}
+
+/** The steps that lose nothing, and are therefore taken even if only later facts call for them. */
+const HARMLESS: RecoveryStep['type'][] = ['attach-disks', 'import', 'mark-restored']
+
+/**
+ * Runs `recover`. Exits with 3 if the drive still does not work afterwards, or if some files could
+ * not be brought back.
+ */
+export const recover: CliCommand = async (context, [operands = []], options) => {
+  context.requireOwnNode('recover')
+  const node = new RecoveryNode(context)
+  let sources = await sourcesOf(context, operands as string[], options)
+  let facts = await node.inspect(sources)
+  const found = await movedDisks(facts)
+  if (found.length > 0) {
+    sources = { ...sources, folders: [...sources.folders, ...found] }
+    facts = await node.inspect(sources)
+  }
+  const asks = isInteractive(context) && !options.force && !options.dryRun
+  const choices = choicesOf(context, options)
+  if (asks && facts.own?.isEmpty === false && options.restored === undefined) {
+    const question = 'Was this machine restored from a backup, a disk image or a snapshot?'
+    choices.isRestored = await isConfirmed(context, question)
+  }
+  let plan = planRecovery(facts, choices)
+  printPlan(context, plan)
+  if (asks && plan.options.length > 0) {
+    const answer = await answerTo(context, `Continue from which one? [1-${plan.options.length}] `)
+    choices.continueFrom = plan.options[Number(answer) - 1]?.value
+    plan = planRecovery(facts, choices)
+    if (plan.options.length === 0) printPlan(context, plan)
+  }
+  if (options.dryRun) return 0
+  if (plan.options.length > 0) {
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      'the histories have diverged, and nothing was changed',
+      {
+        hint: `choose one by adding: --continue-from ${shellWord(plan.options[0]!.value)}`,
+      },
+    )
+  }
+  if (plan.steps.length === 0) return plan.isBlocked ? EXIT_PARTIAL : 0
+  if (!options.force && !(await isConfirmed(context, 'Go ahead?'))) {
+    throw new DpsError('FAILED_PRECONDITION', 'nothing was changed', {
+      ...(!isInteractive(context) && { hint: 'to carry out this plan, add: --force' }),
+    })
+  }
+  const recovery = { context, node, sources, choices }
+  // A person may have taken minutes to answer.
+  return await execute(recovery, plan, asks ? await node.inspect(sources) : facts)
+}
+
+function choicesOf({ io }: CommandContext, options: Options): RecoveryChoices {
+  const from = options.continueFrom as string | undefined
+  const isFolder = from !== undefined && !/^(here|elsewhere|s3:\/\/.*)$/.test(from)
+  return {
+    isRestored: options.restored === true,
+    continueFrom: isFolder ? resolve(io.cwd, from) : from,
+    discards: options.discard === true,
+    isRehearsal: options.rehearse === true,
+  }
+}
+
+/** Finds this machine's missing disks at other mount points. */
+async function movedDisks({ own, disks, sources }: RecoveryFacts): Promise<string[]> {
+  if (own === undefined || disks.every(({ failure }) => failure === undefined)) return []
+  const known = [
+    ...disks.flatMap(({ path, failure }) => (failure === undefined ? path : [])),
+    ...sources.map(({ location }) => location),
+  ]
+  return (await findDisksOf(own.peerId)).filter((folder) => !known.includes(folder))
+}
+
+async function execute(recovery: Recovery, approved: RecoveryPlan, known: RecoveryFacts) {
+  const { context, node } = recovery
+  let { sources, choices } = recovery
+  let facts = known
+  let exitCode = 0
+  const done = new Set<RecoveryStep['type']>()
+  const isApproved = ({ type }: RecoveryStep) =>
+    HARMLESS.includes(type) || approved.steps.some((step) => step.type === type)
+  for (;;) {
+    const plan = planRecovery(facts, choices)
+    const step = plan.steps.find(({ type }) => !done.has(type))
+    if (plan.options.length > 0 || (step !== undefined && !isApproved(step))) {
+      throw new DpsError('ABORTED', 'the situation has changed since the plan was made', {
+        hint: 'see the new plan: dps-node recover',
+      })
+    }
+    if (step === undefined) {
+      finish(recovery, plan, approved)
+      return plan.isBlocked ? EXIT_PARTIAL : exitCode
+    }
+    if (facts.isRunning || step.type === 'restore-from-disks') {
+      exitCode = Math.max(exitCode, await runStep(step, { context, node, facts, sources }))
+      done.add(step.type)
+      if (step.type === 'import') sources = { folders: [] }
+      if (step.type === 'take-over') choices = { ...choices, isRestored: false }
+      await awaitLeader(node)
+    } else if (
+      plan.steps.some(({ type }) => ['take-over', 'rejoin', 'attach-disks'].includes(type))
+    )
+      await node.client()
+    else await awaitLeader(node)
+    facts = await node.inspect(sources)
+  }
+}
+
+function finish({ context, node }: Recovery, last: RecoveryPlan, approved: RecoveryPlan): void {
+  // A temporary node has problems that the real one will not have.
+  const advice = new Set(
+    node.isTemporary && !last.isBlocked ? approved.advice : [...approved.advice, ...last.advice],
+  )
+  if (context.json) {
+    context.value({ event: 'finished', advice: [...advice] })
+    return
+  }
+  for (const each of advice) context.note(each)
+  context.note(
+    node.isTemporary
+      ? 'start the node with: dps-node start'
+      : 'check the result with: dps-node status',
+  )
+}
+
+function printPlan(context: CommandContext, plan: RecoveryPlan): void {
+  const { options, steps } = plan
+  if (context.json) {
+    context.value({ event: 'plan', ...plan, needsChoice: options.length > 0 })
+    return
+  }
+  const section = (title: string, lines: readonly string[], { isNumbered = false } = {}) => {
+    if (lines.length === 0) return
+    context.line(context.bold(title))
+    for (const [at, line] of lines.entries())
+      context.line(`  ${isNumbered ? `${at + 1}.` : '-'} ${line}`)
+  }
+  const hints = (lines: readonly string[]) => lines.map((line) => context.hint(line))
+  section('Try this first', hints(plan.first))
+  section('Found', plan.found.map(shown))
+  section("Couldn't see", plan.unseen.map(shown))
+  section('Continues from', plan.continuesFrom === '' ? [] : [shown(plan.continuesFrom)])
+  section('What may be lost', plan.losses.map(shown))
+  section('Plan', steps.map(stepText).map(shown), { isNumbered: true })
+  const choices = options.map(({ value, description }) =>
+    shown(`${description} (--continue-from ${value})`),
+  )
+  section('The histories have diverged. The drive can continue from', choices, { isNumbered: true })
+  if (steps.length + options.length > 0) return
+  section('What to do', hints(plan.advice))
+  if (plan.first.length + plan.advice.length === 0)
+    context.line('There is nothing to recover here.')
+}

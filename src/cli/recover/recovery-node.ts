@@ -1,0 +1,110 @@
+/** The node that a recovery works through: the running one, or a temporary one in this process. */
+import { ApiClient } from '../../client/index.js'
+import type { DpsNode } from '../../node/index.js'
+import type { RecoveryFacts, Sources } from '../../recovery/index.js'
+import type { CommandContext } from '../api/context.js'
+import { diskMemberSpawner } from '../api/disk-member-spawner.js'
+import { stopNode } from '../node/status.js'
+
+/** Timeout for the calls of a recovery, which may compare or copy a large state. */
+const CALL_MS = 60 * 60_000
+
+/** Starts, stops and inspects the node on the data directory. It is closed with the command. */
+export class RecoveryNode {
+  /** True if a node was running, and the recovery has stopped it. */
+  hasStoppedNode = false
+  readonly #context: CommandContext
+  #client: ApiClient | undefined
+  #temporary: DpsNode | undefined
+
+  constructor(context: CommandContext) {
+    this.#context = context
+    context.onClose(() => this.#release())
+  }
+
+  /** Whether the node runs only for this command. */
+  get isTemporary(): boolean {
+    return this.#temporary !== undefined
+  }
+
+  /** Options for a call that may take long. */
+  get call(): { signal: AbortSignal; timeoutMs: number } {
+    return { signal: this.#context.signal, timeoutMs: CALL_MS }
+  }
+
+  /** Gathers the facts without changing anything. A stopped node is not started for this. */
+  async inspect(sources: Sources): Promise<RecoveryFacts> {
+    const { settings, signal, progress } = this.#context
+    progress.waiting('inspecting the disks and machines')
+    const client = await this.#running()
+    if (client !== undefined) {
+      const request = { sources: sourcesMessage(sources) }
+      return JSON.parse((await client.recovery.inspectRecovery(request, this.call)).json)
+    }
+    const { inspectStopped } = await import('../../recovery/index.js')
+    const { membersOfStopped } = await import('../../node/index.js')
+    return await inspectStopped(settings.dataDir, sources, await membersOfStopped(settings), {
+      signal,
+    })
+  }
+
+  /**
+   * Connects to the node. If none is running, starts one that only this command can use, so that
+   * clients never see a drive that is half recovered.
+   */
+  async client(): Promise<ApiClient> {
+    const running = await this.#running()
+    if (running !== undefined) return running
+    const context = this.#context
+    const { settings } = context
+    const { createNode } = await import('../../node/index.js')
+    this.#temporary = await createNode({
+      ...settings,
+      node: {
+        ...settings.node,
+        mode: settings.node.mode === 'local_only' ? 'local_only' : 'cluster_only',
+      },
+      network: {
+        ...settings.network,
+        listen: ['/ip4/127.0.0.1/tcp/0'],
+        isDefaultListen: false,
+        mdns: false,
+      },
+      api: { ...settings.api, listen: '127.0.0.1:0', lan: false, sharedKey: '' },
+      s3: { ...settings.s3, listen: '' },
+      log: { ...settings.log, level: 'fatal' },
+      spawnDiskMember: diskMemberSpawner(context),
+    })
+    await this.#temporary.start()
+    this.#client = new ApiClient(this.#temporary.api)
+    return this.#client
+  }
+
+  /** Stops the node, whoever has started it. */
+  async stop(): Promise<void> {
+    await this.#release()
+    this.hasStoppedNode ||= await stopNode(this.#context)
+  }
+
+  async #running(): Promise<ApiClient | undefined> {
+    const found = this.#client ? undefined : await this.#context.findNode()
+    if (found !== undefined) this.#client = new ApiClient(found)
+    return this.#client
+  }
+
+  async #release(): Promise<void> {
+    this.#client?.close()
+    await this.#temporary?.stop()
+    this.#client = this.#temporary = undefined
+  }
+}
+
+/** Converts sources to their message in the API. */
+export function sourcesMessage({ folders, vault }: Sources) {
+  return { folders, ...(vault && { vault: vaultOptions(vault), words: vault.words }) }
+}
+
+/** Converts a vault's address and credentials to their message in the API. */
+export function vaultOptions({ address, login }: NonNullable<Sources['vault']>) {
+  return { ...address, login }
+}

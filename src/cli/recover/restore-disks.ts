@@ -1,0 +1,119 @@
+/** Restores a machine from its protected disks. It is a step of `recover`, and `disk restore`. */
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { DpsError, delay } from '../../base/index.js'
+import { hasDataDir } from '../../client/index.js'
+import type { RecoveryFacts, RecoveryStep } from '../../recovery/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { dataLossWarnings } from '../node/reset.js'
+import { tilde } from '../output/errors.js'
+import { count } from '../output/format.js'
+import { RecoveryNode } from './recovery-node.js'
+
+type RestoreStep = Extract<RecoveryStep, { type: 'restore-from-disks' }>
+
+const POLL_MS = 250
+/** Codes of the problems that a restore can't overcome by waiting. */
+const BLOCKING = ['disk-missing', 'disk-stopped', 'disks-share-device', 'disk-setup-failed']
+/** Timeout for the restore. It allows enough time to copy a large metadata state from the disks. */
+const RESTORE_MS = 30 * 60_000
+
+/**
+ * Implements `disk restore`: restores the drive and its settings from protected disks onto a fresh
+ * installation, then lists any missing disks and the remaining manual steps.
+ */
+export const diskRestore: CliCommand = async (context, given, { force = false }) => {
+  context.requireOwnNode('disk restore')
+  const { dataDir } = context.settings
+  const folders = [...new Set(given.flat().map((each) => resolve(context.io.cwd, String(each))))]
+  const { prepareRestore } = await import('../../machine/index.js')
+  await prepareRestore(folders)
+  const node = new RecoveryNode(context)
+  const facts = await node.inspect({ folders })
+  if (facts.failure !== undefined || facts.own?.isEmpty === false) throw notFresh(dataDir)
+  const { latestOf, planRecovery } = await import('../../recovery/index.js')
+  let plan = planRecovery(facts)
+  // The newer files of the other branch are kept, and reported afterwards.
+  if (plan.options.length > 0)
+    plan = planRecovery(facts, { continueFrom: latestOf(facts.sources)?.location })
+  const step = plan.steps.find(({ type }) => type === 'restore-from-disks')
+  // The members repair at startup some of what can't be inspected.
+  const all = {
+    type: 'restore-from-disks' as const,
+    ...step,
+    folders,
+    withoutVoters: force === true,
+  }
+  const missing = await restoreFromDisks(context, node, facts, all as RestoreStep)
+  await node.stop()
+  if (context.json) context.value({ event: 'restored', dataDir, disks: folders, missing })
+  else context.line(`restored the drive and its settings from ${count(folders.length, 'disk')}`)
+  for (const path of missing) {
+    context.note(
+      `warning: the disk that was at ${path} is missing, and some files may need it. After starting the node, add the disk's folder with: dps-node disk add DIR`,
+    )
+  }
+  context.note("this machine's synced folders and pins were not restored; add them again")
+  context.note('start the node with: dps-node start')
+}
+
+/**
+ * Stops the node, gives it the identity on the disks, and runs it until it has joined the cluster
+ * that is stored on them. A state that the data directory already has is kept for review.
+ *
+ * @returns the previous paths of the disks that are still missing
+ * @throws FAILED_PRECONDITION if the data directory has the pins or files of another installation
+ */
+export async function restoreFromDisks(
+  context: CommandContext,
+  node: RecoveryNode,
+  { own, failure }: RecoveryFacts,
+  { folders, from, withoutVoters }: RestoreStep,
+): Promise<string[]> {
+  const { dataDir } = context.settings
+  const { machineOfFolder, prepareRestore } = await import('../../machine/index.js')
+  const { inspectSources, latestOf } = await import('../../recovery/index.js')
+  const { keepAside } = await import('../../metadata/index.js')
+  const { DataDir } = await import('../../store/index.js')
+  const restoreInto = await prepareRestore(folders)
+  const machine = await machineOfFolder(folders[0]!)
+  const { raft } = DataDir.pathsOf(dataDir)
+  const isForeign = own !== undefined && own.peerId !== machine
+  if (isForeign && (await dataLossWarnings(context, await node.client())).length > 0)
+    throw notFresh(dataDir)
+  await node.stop()
+  if (isForeign) await DataDir.erase(dataDir, { identity: true })
+  else if (hasDataDir(dataDir) && existsSync(raft)) {
+    // The lock keeps a service manager from restarting the node meanwhile.
+    const dir = await DataDir.open(dataDir, { create: false })
+    const lineage = failure !== undefined || own?.isEmpty ? [] : (own?.lineage ?? [])
+    await keepAside(raft, lineage).finally(() => dir.close())
+  }
+  const sources = await inspectSources({ folders }, undefined, { signal: context.signal })
+  const base = sources.find(({ peerId }) => peerId === from) ?? latestOf(sources)
+  const missing = (base?.members ?? []).flatMap(({ peerId, machine: host, diskPath: path }) =>
+    host === machine && path !== undefined ? { peerId, path } : [],
+  )
+  await restoreInto(dataDir, { force: withoutVoters, from: base?.peerId, missing })
+  context.progress.waiting('restoring the drive from its disks')
+  const client = await node.client()
+  for (const untilMs = performance.now() + RESTORE_MS; performance.now() < untilMs; ) {
+    const { health, disks } = await client.node.status({}, { signal: context.signal })
+    const { problems = [] } = health ?? {}
+    if (problems.every(({ code }) => code !== 'restoring'))
+      return disks.filter(({ state }) => state === 'missing').map(({ path }) => path)
+    const { message, hint } = problems.find(({ code }) => BLOCKING.includes(code)) ?? {}
+    if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
+    await delay(POLL_MS, { signal: context.signal })
+  }
+  throw new DpsError('DEADLINE_EXCEEDED', 'the restore did not finish in time', {
+    hint: 'it will continue when you start the node: dps-node start',
+  })
+}
+
+function notFresh(dataDir: string): DpsError {
+  const message = `${tilde(dataDir)} is not a fresh installation, so nothing was changed`
+  return new DpsError('FAILED_PRECONDITION', message, {
+    hint: 'to restore anyway, stop the node and move that folder elsewhere. If you only left out a disk, pass its folder to: dps-node recover DIR',
+  })
+}

@@ -1,0 +1,34 @@
+/** API methods that inspect this machine for a recovery, and import what the drive is missing. */
+
+import type { RecoveryService, RecoverySources } from '../../contract/index.js'
+import type { Sources } from '../../recovery/index.js'
+import type { RecoveryControl } from '../services.js'
+import type { ServiceMethods } from './methods.js'
+
+/** Implements the `RecoveryService` by delegating to `recovery`. */
+export function recoveryService(recovery: RecoveryControl): ServiceMethods<typeof RecoveryService> {
+  return {
+    inspectRecovery: {
+      verb: 'local',
+      run: async ({ sources }, { options }) => ({
+        json: JSON.stringify(await recovery.inspect(sourcesOf(sources), options)),
+      }),
+    },
+    importNewer: {
+      verb: 'local',
+      run: ({ sources, into, discard }, { options }) =>
+        recovery.importNewer(
+          { sources: sourcesOf(sources), into: into || undefined, discard },
+          options,
+        ),
+    },
+  }
+}
+
+function sourcesOf(
+  { folders, vault, words }: RecoverySources = { folders: [], words: '' },
+): Sources {
+  if (vault === undefined) return { folders }
+  const { location = '', endpoint = '', region = '', ca = '', login } = vault
+  return { folders, vault: { address: { location, endpoint, region, ca }, login, words } }
+}

@@ -1,0 +1,69 @@
+/** What a recovery knows before it changes anything. All of it can be serialized as JSON. */
+import type { MembershipFacts, NewerSummary, OtherMember } from '../metadata/index.js'
+import type { KeptNewerFiles } from './kept-branches.js'
+
+/** The key of this node's own history in {@link HistoryFacts.newerThan}. */
+export const HERE = 'here'
+
+/** One state of a drive: that of this node, or one in a folder or vault. */
+export interface HistoryFacts {
+  /** The ids of its cluster's predecessors, followed by that cluster's own id. */
+  lineage: readonly string[]
+  /** Position of its last log entry. */
+  last: { term: number; index: number }
+  /** Time of its latest change. It is only shown, never compared. */
+  changedAtMs: number
+  /** The files that it has and another history is missing, by that one's location or `here`. */
+  newerThan: Record<string, NewerSummary>
+}
+
+/** A folder or vault that was given, or a protected disk of a stopped node. */
+export interface SourceFacts {
+  /** An absolute path or an S3 location. */
+  location: string
+  /** A `disk` was added with `disk add`, and has file data but no names. */
+  kind: 'protected-disk' | 'data-directory' | 'disk' | 'vault'
+  /** Peer id of the member that it belongs to. */
+  peerId?: string | undefined
+  /** Peer id of the host that a protected disk belongs to. */
+  machine?: string | undefined
+  history?: HistoryFacts | undefined
+  /** The other members in its state. */
+  members?: readonly (Pick<OtherMember, 'peerId' | 'title' | 'machine' | 'isVoter'> & {
+    diskPath?: string | undefined
+  })[]
+  /** Why its file names can't be read. */
+  failure?: string | undefined
+}
+
+/** An entry in this machine's list of protected disks. */
+export interface ListedDisk {
+  path: string
+  peerId: string | undefined
+  /** Why it is not in use, such as "it is missing". */
+  failure: string | undefined
+  /** True if its member is in a cluster that counts this machine's host among its members. */
+  hasDrive: boolean
+}
+
+export interface OwnFacts extends MembershipFacts, Pick<HistoryFacts, 'newerThan'> {
+  /** True if the drive has no files, vaults or other members, like a fresh installation. */
+  isEmpty: boolean
+  /** Name of a vault that the drive was rebuilt from, and has not taken over yet. */
+  readOnlyVault?: string | undefined
+}
+
+export interface RecoveryFacts {
+  dataDir: string
+  isRunning: boolean
+  /** Undefined if there is no data directory, or if it can't be read. */
+  own: OwnFacts | undefined
+  /** Why the data directory can't be read. */
+  failure?: string | undefined
+  disks: readonly ListedDisk[]
+  sources: readonly SourceFacts[]
+  /** The newer files that this machine has kept. `disk` is empty for its data directory. */
+  kept: readonly (KeptNewerFiles & { disk: string })[]
+  /** The problems that `status` lists. They are unknown while the node is stopped. */
+  problems: readonly { code: string; message: string; hint: string }[]
+}

@@ -1,0 +1,207 @@
+/**
+ * Copies the files that the drive is missing from another branch into a folder of their own. Each
+ * one is uploaded like any new file, so it gets the drive's redundancy, whatever it had before.
+ */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  forEachConcurrently,
+  isWithin,
+  readAhead,
+  toDpsError,
+} from '../base/index.js'
+import { cidOf, cidOfBytes, type FileChunk, fileChunks } from '../content/index.js'
+import type { Namespace } from '../drive/index.js'
+import {
+  type Branch,
+  coldParts,
+  DEFAULT_POLICY,
+  isBucketName,
+  isPublicPolicy,
+  listS3Keys,
+  listTokens,
+  listUsers,
+  type NewerEntry,
+  namesInPath,
+  newerEntries,
+  placeOf,
+  plainPath,
+  policiesOf,
+  policyOfNew,
+  ROOT_DIRECTORY,
+  type StateReader,
+  statEntry,
+  type View,
+} from '../metadata/index.js'
+import type { SavedBlocks } from './saved-blocks.js'
+
+/** A branch together with the data of its files. */
+export interface ReadableBranch extends Branch, Pick<SavedBlocks, 'open'> {}
+
+export interface ImportComponents {
+  metadata: StateReader
+  namespace: Pick<Namespace, 'putFile' | 'symlink' | 'mkdir'>
+}
+
+/** The outcome for one file. Either `into` or `failure` is set. */
+export interface ImportedFile {
+  /** Its path in the branch. */
+  path: string
+  sizeBytes: number
+  /** The folder that has received it. */
+  into?: string
+  failure?: string
+}
+
+export interface ImportNewerOptions extends AbortOptions {
+  /** The folder to import into. Defaults to `/recovered-DATE`. */
+  into?: string | undefined
+  /** See `newerEntries`. */
+  includesLost?: boolean
+  onFile(file: ImportedFile): unknown
+}
+
+const FILES_AT_ONCE = 8
+const AHEAD_BYTES = 4 * 2 ** 20
+/** A file whose path is taken goes to `FOLDER-2`, and so on up to this number. */
+const FOLDERS_MAX = 100
+const NAME_TAKEN = ['ALREADY_EXISTS', 'FAILED_PRECONDITION', 'ABORTED']
+
+/**
+ * Imports the files that `branch` has and the drive is missing. Nothing is overwritten or made
+ * public, and the default folder is one that no permission or link names. Repeating an interrupted
+ * import copies only the remaining files.
+ *
+ * @returns the number of files that could not be imported
+ * @throws RESOURCE_EXHAUSTED if the drive is full, UNAVAILABLE without a quorum
+ */
+export async function importNewer(
+  components: ImportComponents,
+  branch: ReadableBranch,
+  { into, includesLost = false, onFile, ...options }: ImportNewerOptions,
+): Promise<number> {
+  const { metadata } = components
+  const view = await metadata.read(options)
+  const folders = await targetFolders(view, into, options)
+  const importer = new FileImporter(components, branch, view)
+  let failed = 0
+  for await (const batch of newerEntries(branch, { view }, { ...options, includesLost })) {
+    await forEachConcurrently(FILES_AT_ONCE, batch, async (entry) => {
+      const file = { path: entry.path, sizeBytes: entry.info.sizeBytes }
+      try {
+        await onFile({ ...file, into: await importer.copy(entry, folders, options) })
+      } catch (error) {
+        if (toDpsError(error).code === 'RESOURCE_EXHAUSTED') throw error
+        // This throws if the drive is at fault, and not the file.
+        await metadata.read(options)
+        failed++
+        await onFile({
+          ...file,
+          failure: whyUnreadable(branch, entry) ?? toDpsError(error).message,
+        })
+      }
+    })
+  }
+  return failed
+}
+
+function whyUnreadable({ view }: Branch, { info }: NewerEntry): string | undefined {
+  const [cold] = info.fileId === undefined ? [] : coldParts(view, info.fileId)
+  return cold && `it is only in the vault ${cold.vault}; add its location to the command`
+}
+
+async function targetFolders(view: View, into: string | undefined, options: AbortOptions) {
+  const first = plainPath(into ?? `/recovered-${new Date().toISOString().slice(0, 10)}`)
+  const all = Array.from({ length: FOLDERS_MAX }, (_, at) =>
+    at === 0 ? first : `${first === '/' ? '/recovered' : first}-${at + 1}`,
+  )
+  const granted = [
+    ...(await listUsers(view, options)).flatMap((user) => [
+      ...user.paths,
+      ...(user.readOnlyPaths ?? []),
+    ]),
+    ...(await listTokens(view, options)).flatMap(({ paths }) => paths),
+    ...(await listS3Keys(view, options)).map(({ path }) => path),
+  ]
+  const isChosen = (folder: string) => into !== undefined && folder === first
+  return all.filter((folder) => isChosen(folder) || !granted.some((path) => isWithin(path, folder)))
+}
+
+class FileImporter {
+  readonly #namespace: ImportComponents['namespace']
+  readonly #branch: ReadableBranch
+  readonly #drive: View
+  readonly #folders = new Map<string, Promise<unknown>>()
+
+  constructor({ namespace }: ImportComponents, branch: ReadableBranch, drive: View) {
+    this.#namespace = namespace
+    this.#branch = branch
+    this.#drive = drive
+  }
+
+  /** Copies an entry into the first folder in which its path is free, and returns that folder. */
+  async copy(entry: NewerEntry, folders: readonly string[], options: AbortOptions) {
+    let failure: unknown = new Error('no folder is available for it')
+    for (const folder of folders) {
+      try {
+        await this.#copyInto(folder, entry, options)
+        return folder
+      } catch (error) {
+        if (!NAME_TAKEN.includes(toDpsError(error).code)) throw error
+        failure = error
+      }
+    }
+    throw failure
+  }
+
+  async #copyInto(folder: string, entry: NewerEntry, options: AbortOptions): Promise<void> {
+    const { info, names } = entry
+    const pathTo = (depth: number) => plainPath([folder, ...names.slice(0, depth)].join('/'))
+    for (let depth = folder === '/' ? 1 : 0; depth < names.length; depth++) {
+      const path = pathTo(depth)
+      const made =
+        this.#folders.get(path) ??
+        this.#namespace.mkdir(path, { parents: true, ...this.#folderOf(entry, depth) }, options)
+      this.#folders.set(path, made)
+      await made
+    }
+    const path = pathTo(names.length)
+    const common = { attributes: info.attributes, version: 0 }
+    if (info.fileId === undefined) {
+      await this.#namespace.symlink(info.target ?? '', path, common, options)
+      return
+    }
+    const bytes = this.#bytesOf(cidOfBytes(info.fileId), info.sizeBytes, options)
+    const how = { ...common, exactly: true, policy: this.#privatePolicy(path) }
+    await this.#namespace.putFile(bytes, path, how, options)
+  }
+
+  /** Folders keep their permission bits, which matter in a mount that other users can access. */
+  #folderOf({ path }: NewerEntry, depth: number) {
+    const names = namesInPath(path).slice(0, depth)
+    if (isBucketName(names[0])) return { attributes: { mode: 0o700 } }
+    const { attributes } = statEntry(this.#branch.view, { directoryId: ROOT_DIRECTORY, names })
+    const { mode, uid, gid } = attributes
+    return { attributes: { mode, uid, gid } }
+  }
+
+  /** Returns `default`, or a private policy with the same redundancy if that would be public. */
+  #privatePolicy(path: string): string {
+    const inherited = policyOfNew(this.#drive, placeOf(path))
+    if (!isPublicPolicy(this.#drive, inherited)) return DEFAULT_POLICY
+    const { needed, shards } = policiesOf(this.#drive)(inherited)
+    return needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`
+  }
+
+  async *#bytesOf(cid: CID, sizeBytes: number, options: AbortOptions) {
+    if (sizeBytes === 0) return
+    const { load, close } = this.#branch.open(cid)
+    const read = ({ digest, offset }: FileChunk) => load(cidOf('chunk', digest), { offset })
+    try {
+      const chunks = fileChunks(cid, load, { ...options, rawSizeBytes: sizeBytes })
+      yield* readAhead(chunks, read, AHEAD_BYTES, (chunk) => chunk.sizeBytes)
+    } finally {
+      close?.()
+    }
+  }
+}
