@@ -223,7 +223,7 @@ export type ClusterControl = Pick<
   | 'setNode'
 >
 
-export type RecoveryControl = Pick<RunningRecovery, 'inspect' | 'importNewer'>
+export type RecoveryControl = Pick<RunningRecovery, 'inspect' | 'kept' | 'importNewer'>
 
 export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>
 

@@ -947,8 +947,8 @@ export class ProtectedDisks {
       {},
       { ...options, timeoutMs: CALL_MS },
     )
-    if (record !== undefined && clusterId === cluster.brief().id && !warnings.some(isDetached))
-      return
+    const isCutOff = warnings.some((each) => isDetached(each) || each.code === 'no-leader')
+    if (record !== undefined && clusterId === cluster.brief().id && !isCutOff) return
     // The layout is not chosen again while a disk is missing.
     if (!this.#list.needsLayout && this.#isComplete()) await this.#save({ needsLayout: true })
     const { token, id } = await cluster.invite({ ttlMs: JOIN_MS }, options)

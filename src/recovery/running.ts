@@ -7,7 +7,7 @@ import type { Cluster, StateReader } from '../metadata/index.js'
 import type { RecoveryFacts } from './facts.js'
 import { type ImportComponents, type ImportedFile, importNewer } from './import-newer.js'
 import { inspectDrive } from './inspect.js'
-import type { KeptBranches } from './kept-branches.js'
+import type { KeptBranches, KeptNewerFiles } from './kept-branches.js'
 import { eachBranchOf, type Sources } from './sources.js'
 
 export interface RunningRecoveryComponents extends ImportComponents {
@@ -66,6 +66,11 @@ export class RunningRecovery {
         .filter(isListed)
         .map(({ code, message, hint }) => ({ code, message, hint })),
     }
+  }
+
+  /** Returns the newer files that the host has kept. */
+  kept({ signal }: AbortOptions = {}): Promise<KeptNewerFiles[]> {
+    return this.#components.keptBranches.review({ signal })
   }
 
   /**

@@ -160,7 +160,10 @@ export async function startApi(
       devices: scripted(fakes.devices),
       questions: scripted(undefined),
       setBacks: scripted(fakes.setBacks),
-      recovery: scripted<RecoveryControl>({ importNewer: async function* () {} }),
+      recovery: scripted<RecoveryControl>({
+        importNewer: async function* () {},
+        kept: async () => [],
+      }),
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
       alerts: scripted(undefined),

@@ -204,6 +204,11 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
     const space = { usableBytes: usableBytes ?? null }
     context.value({ event: 'joined', clusterId, caughtUp, imported, keptAside, ...space })
   } else context.line(`joined ${clusterId}`)
+  if (answer.newerFiles > 0) {
+    const files = `${count(answer.newerFiles, 'file')} that the drive is missing`
+    context.noteAsIs(`warning: this node has ${files}, such as ${answer.newerExamples.join(', ')}`)
+    context.note('they are kept until you import or discard them: dps-node recover')
+  }
   const isSpare = await noteAvailability(context, client, {
     isDefault: prefersSpare,
     // Don't ask whether the node is always on if the user has just made it part-time.
@@ -426,7 +431,9 @@ export const clusterRecover: CliCommand = async (context, _, options) => {
   noteKept(context, keptAside)
   if (lost.length === 0) return
   context.note('if one of them was lost or stolen, lock it out: dps-node node remove --lost NAME')
-  context.note(`invite the other nodes again with: dps-node cluster invite`)
+  context.note(
+    'spares and disks rejoin by themselves; invite other machines with: dps-node cluster invite',
+  )
 }
 
 const MIB = 1024 * 1024

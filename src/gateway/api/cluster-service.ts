@@ -109,9 +109,11 @@ export function clusterService(
           for await (const { into } of recovery.importNewer(request, { signal: options.signal }))
             if (into) imported++
         }
-        // The join has succeeded even if the added space can't be determined.
+        // The join has succeeded even if these can't be determined.
+        const [kept] = outcome.caughtUp ? await recovery.kept(options).catch(() => []) : []
+        const newer = kept && { newerFiles: kept.count, newerExamples: kept.examples }
         const usableBytes = await addedSpace(options).catch(() => undefined)
-        return { ...outcome, imported, ...(usableBytes !== undefined && { usableBytes }) }
+        return { ...outcome, ...newer, imported, ...(usableBytes !== undefined && { usableBytes }) }
       },
     },
     leave: {

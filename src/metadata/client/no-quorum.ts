@@ -39,7 +39,8 @@ export function explainNoQuorum(
     return { message, hint: SUPERSEDED_HINT }
   }
   if (loss === undefined || loss.absent.length === 0) {
-    const hint = 'start the machines that are offline; to list them, run: dps-node cluster status'
+    const hint =
+      'start the machines that are offline; to list them, run: dps-node cluster status; if they are all running, see: dps-node recover'
     return { message: loss ? `${headline}. ${readersText(loss)}` : headline, hint }
   }
   const names = loss.absent.join(' and ')

@@ -209,11 +209,18 @@ async function ask(
 ): Promise<Response> {
   if (client === undefined) return { kind: 'silent' }
   const { clusterId, nodeId } = current
+  const query = { clusterId, nodeId, formerIds: lineage.slice(0, -1) }
+  const askStanding = () => client.standing(peerOf(id), query, options).catch(() => undefined)
   try {
     const call = { ...options, timeoutMs: PROBE_TIMEOUT_MS }
     const probe = await client.probe(peerOf(id), clusterId, call)
     if (probe.diverged) return { kind: 'diverged' }
     if (probe.nodeId !== id) return { kind: 'stranger' }
+    if (probe.role === 'leader' && probe.heard.every((each) => each.nodeId !== nodeId)) {
+      // A leader that was restored from a backup may know only an earlier incarnation of this node.
+      const { members = [{ nodeId }] } = (await askStanding()) ?? {}
+      if (members.every((each) => each.nodeId !== nodeId)) return { kind: 'stranger' }
+    }
     return {
       kind: 'replica',
       last: { term: probe.lastTerm, index: probe.lastIndex },
@@ -225,8 +232,7 @@ async function ask(
     const { code } = toDpsError(error)
     if (code !== 'PERMISSION_DENIED' && code !== 'FAILED_PRECONDITION') return { kind: 'silent' }
   }
-  const query = { clusterId, nodeId, formerIds: lineage.slice(0, -1) }
-  const standing = await client.standing(peerOf(id), query, options).catch(() => undefined)
+  const standing = await askStanding()
   return standing?.supersededAt === undefined
     ? { kind: 'stranger' }
     : { kind: 'successor', hasLeader: standing.isLeaderless !== true }

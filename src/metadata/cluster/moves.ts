@@ -395,8 +395,12 @@ export class ClusterMoves {
         .standing(peerId, membership.standingQuery(), options)
         .catch((error) => toDpsError(error).code)
       options.signal?.throwIfAborted()
-      // The issuer was restored from a backup that predates this node's join.
-      if (standing === 'PERMISSION_DENIED' && peerId === issuer) return false
+      // The issuer may have been restored from a backup that predates this node's last join.
+      const isUnknown =
+        typeof standing === 'string'
+          ? standing === 'PERMISSION_DENIED'
+          : standing.members.every((member) => member.nodeId !== nodeId)
+      if (isUnknown && peerId === issuer) return false
       if (typeof standing === 'string' || standing.supersededAt !== undefined) continue
       if (!standing.member) return false
       if (leader !== undefined) return true
