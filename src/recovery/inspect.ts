@@ -94,6 +94,7 @@ export function inspectStopped(
       const { saved, state } = opened
       const { view } = state
       onClose(() => view.close())
+      if (saved.isLogLost) throw new DpsError('DATA_LOSS', 'its log of recent changes is lost')
       if (state.isPatched) throw new DpsError('DATA_LOSS', 'its list of files is damaged')
       const source = await savedMembership(saved, state)
       const known = { lineage: source.lineage, newerThan: {} }

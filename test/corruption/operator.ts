@@ -20,7 +20,7 @@ const WORD = String.raw`(?:'[^']*'|"[^"]*"|\\.|[^\s'",;\\])+`
 const COMMAND = new RegExp(`(?<=: | or )(?:dps-node|cp|mv|rm)(?: (?!or |and )${WORD})+`, 'g')
 /** These commands only inform, start or stop the node, or give up instead of repairing it. */
 const NOT_A_REPAIR =
-  /^dps-node (--|start|stop|status|diag|salvage|repair|vault|config (check|show)|\w+ (ls|status)|verify(?!.* --repair)|cluster recover(?!.* --force))/
+  /^dps-node (--|start|stop|status|diag|salvage|repair|vault|config (check|show)|\w+ (ls|status)|verify(?!.* --repair)|recover(?!.* --force))/
 
 export interface Advice {
   message: string

@@ -56,7 +56,7 @@ export class Oracle {
    */
   get #mayLackLastChanges(): boolean {
     const { command = '', message = '' } = this.#operator.repair ?? {}
-    return this.#isRaftLogHit && command.includes('cluster recover') && /\blog\b/i.test(message)
+    return this.#isRaftLogHit && command.includes('dps-node recover') && /\blog\b/i.test(message)
   }
 
   /** Checks all names, versions, users, keys and bytes. Returns the contents that can't be read. */

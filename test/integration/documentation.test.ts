@@ -52,9 +52,6 @@ const PATIENT = { timeoutMs: 60_000 }
 const replacing = (values: Record<string, string>) => (text: string) =>
   Object.entries(values).reduce((all, [from, to]) => all.replaceAll(from, () => to), text)
 
-/** The section of docs/how-to/recovery.md that needs a cluster whose majority was restored. */
-const RESTORED = /^## When members were restored from backups$.*?(?=^## )/ms
-
 /** A node that answers by TLS too, and what its reader has. */
 async function oneNode() {
   const node = await spawnNode({ flags: ['--api', '0.0.0.0:0'] })
@@ -206,13 +203,9 @@ test('documentation: restored members catch up or fence themselves, and a clone 
   await a.ok(['mkdir', '/new'])
   await c.start()
   await says(c, 'this node has stopped participating')
-  const nodes = {
-    majority: { dataDir: a.dataDir, home: tempDir() },
-    diverged: { dataDir: c.dataDir, home: tempDir() },
-  }
-  const adapt = (page: string) => RESTORED.exec(page)![0]
-  expect(await runPage('docs/how-to/recovery.md', { nodes, adapt })).toEqual([])
-  expect((await b.ok(['cat', '/rescued/letter.txt'])).stdout).toBe('a letter')
+  const recovered = await c.ok(['recover', '--force', '--continue-from', 'elsewhere'])
+  const [folder] = /\/recovered-[\d-]+$/m.exec(recovered.stdout)!
+  expect((await b.ok(['cat', `${folder}/letter.txt`])).stdout).toBe('a letter')
 })
 
 test('documentation: the S3 commands work', async ({ skip }) => {

@@ -76,12 +76,17 @@ async function addVault(node: TestNode): Promise<{ vault: string; words: string 
 describe('machines', { timeout: TIMEOUT_MS }, () => {
   test('a spare takes over, and the old server brings back its newer files without widening access', async () => {
     const { server, desktop, files } = await withSpare()
-    const secret = await files.put(server, 1000)
+    await files.put(server, 1000)
+    for (const name of ['/renamed.txt', '/deleted.txt'])
+      await server.ok(['put', '-', name], { input: name })
     await untilOnSpare(server)
     await desktop.stop()
     const newer = [await files.put(server, 3 * MIB), await files.put(server, 0)]
     await server.ok(['put', '-', '/purged.txt'], { input: 'purged on the drive' })
     await server.ok(['put', '-', '/both.txt'], { input: 'on the server' })
+    await server.ok(['mv', '/renamed.txt', '/new-name.txt'])
+    await server.ok(['mkdir', 's3://photos'])
+    await server.ok(['put', '-', 's3://photos/a/b.jpg'], { input: 'an object' })
     await server.stop()
 
     const before = fingerprint(desktop.dataDir)
@@ -94,19 +99,21 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await desktop.ok(['put', '-', '/both.txt'], { input: 'on the desktop' })
     await desktop.ok(['put', '-', '/mine.txt'], { input: 'purged on the drive' })
     await desktop.ok(['purge', '/mine.txt', '--force'])
+    await desktop.ok(['rm', '/deleted.txt'])
+    await desktop.ok(['trash', 'empty', '--all', '--force'])
     const granted = `/recovered-${new Date().toISOString().slice(0, 10)}`
     await desktop.ok(['mkdir', granted])
     await desktop.ok(['user', 'add', 'kid', '--path', granted, '--password-stdin'], {
       input: 'a long family password',
     })
-    await desktop.ok(['policy', 'apply', 'public', '/', '--force'])
+    await desktop.ok(['policy', 'apply', 'public', '/'])
 
     await server.start()
     await untilStatus(server, /taken over the drive[\s\S]*dps-node .*recover/)
     const refused = await server.run(['recover', '--force', '--continue-from', 'here'])
     expect(refused).toMatchObject({ code: 3, stdout: expect.stringContaining('cluster invite') })
     await server.ok(['cluster', 'join', await invite(desktop)])
-    await untilStatus(desktop, /On server, 3 newer files are missing from the drive/)
+    await untilStatus(desktop, /On server, 4 newer files are missing from the drive/)
     await server.restart()
     await server.ok(['gc'])
     expect((await server.run(['gc', '--former', '--force'])).stderr).toContain('keeps newer files')
@@ -115,9 +122,9 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await checkFiles(desktop, files, newer, into)
     expect((await desktop.ok(['cat', '/both.txt'])).stdout).toBe('on the desktop')
     expect((await desktop.ok(['cat', `${into}/both.txt`])).stdout).toBe('on the server')
-    expect((await desktop.ok(['ls', into!])).stdout).not.toMatch(
-      new RegExp(`purged|${secret.slice(1)}`),
-    )
+    expect((await desktop.ok(['cat', `${into}/buckets/photos/a/b.jpg`])).stdout).toBe('an object')
+    const imported = (await desktop.ok(['ls', into!])).stdout.trim().split('\n')
+    expect(imported.sort()).toEqual(['both.txt', 'buckets/', 'file-1', 'file-2'])
     const { policy } = JSON.parse((await desktop.ok(['stat', `${into}/both.txt`, '--json'])).stdout)
     expect(policy).not.toBe('public')
     await untilStatus(server, HEALTHY)
@@ -201,7 +208,7 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await Promise.all([fresh.start(), desktop.start()])
     await desktop.ok(['cluster', 'join', await invite(fresh)])
     await untilStatus(fresh, /On desktop, 1 newer file is missing/)
-    await checkFiles(desktop, withOnly(files, onServer), [onSpare], (await recover(desktop)).into)
+    await checkFiles(desktop, without(files, onServer), [onSpare], (await recover(desktop)).into)
     const before = fingerprint(server.dataDir)
     const { into } = await recover(fresh, [server.dataDir])
     expect(fingerprint(server.dataDir)).toBe(before)
@@ -228,7 +235,7 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
 })
 
 /** Returns the files except for one. */
-function withOnly(files: Files, except: string): Files {
+function without(files: Files, except: string): Files {
   const some = new Files()
   for (const [path, hash] of files.acknowledged)
     if (path !== except) some.acknowledged.set(path, hash)

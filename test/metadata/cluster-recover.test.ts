@@ -34,6 +34,7 @@ async function assess(
   members.setConfiguration(configurationOf(voters))
   const membership = {
     members,
+    lineage: ['c1'],
     replica: machine && { machine },
     current: { clusterId: 'c1', nodeId: 'm1:1', removed: false },
     status: () => ({ lastTerm: 3, lastIndex: 20, committed: 18, healing: false, ...own }),
@@ -42,7 +43,13 @@ async function assess(
     probe: async (peerId: string) => {
       const probe = others[peerId]
       if (probe === undefined) throw new Error('no answer')
-      return { nodeId: `${peerId}:1`, lastTerm: 3, lastIndex: 20, ...probe }
+      return {
+        nodeId: `${peerId}:1`,
+        lastTerm: 3,
+        lastIndex: 20,
+        heard: [{ nodeId: 'm1:1' }],
+        ...probe,
+      }
     },
   } as unknown as MemberClient
   const plan = planTakeover(await inspectMembership({ ...liveMembership(membership), client }))

@@ -1,6 +1,6 @@
 // @module-tag full
 import { sign } from 'node:crypto'
-import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { cp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
@@ -520,4 +520,31 @@ test('history: a state with altered history is rejected, and the status reports 
   )
   const [note] = await blocksOf(back, { stale: true })
   expect(note).toContain('folders 1')
+})
+
+test('history: a state that is missing unsealed changes is rejected', async () => {
+  const { nodes, errors, a, b, c } = await threeNodes({ keepLogBytes: 0 })
+  await mkdir(a, '/first')
+  const stopAll = () => Promise.all([a, b, c].map(({ peerId }) => nodes.stop(peerId)))
+  const startAll = (all: LocalNode[]) =>
+    Promise.all(all.map(({ peerId, root }) => nodes.start(peerId, root)))
+  await stopAll()
+  for (const { root } of [a, b])
+    await cp(join(root, 'raft'), join(root, 'old'), { recursive: true })
+  const [, , newer] = await startAll([a, b, c])
+  await mkdir(newer!, '/unsealed')
+  const { appliedIndex } = await newer!.metadata.read()
+  await stopAll()
+  for (const { root } of [a, b]) {
+    await rm(join(root, 'raft'), { recursive: true })
+    await rename(join(root, 'old'), join(root, 'raft'))
+  }
+  const restored = await startAll([a, b])
+  const isShort = (node: LocalNode) =>
+    node.current.replica!.runner.status().firstIndex > appliedIndex + 20
+  for (let folder = 0; !restored.every(isShort); folder++) await mkdir(restored[0]!, `/${folder}`)
+
+  await startAll([c])
+  const refused = 'another member sent a state that is missing the latest changes on this node'
+  await eventually('it refuses the state', () => errors.includes(refused))
 })

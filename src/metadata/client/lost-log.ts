@@ -23,6 +23,6 @@ export function lostLogError(status: RunnerStatus, hasOthers?: boolean): DpsErro
   return new DpsError(
     'UNAVAILABLE',
     'the log of recent changes is damaged, so the last changes made before this node stopped may be lost. The drive is read-only until you accept the loss',
-    { hint: 'to continue with the data that is intact, run: dps-node recover' },
+    { hint: 'to continue with the data that is intact, run: dps-node recover --force' },
   )
 }

@@ -30,6 +30,8 @@ export interface SavedMetadata {
   membership: Membership
   /** True if the end of the log may be missing. */
   isLogDamaged: boolean
+  /** True if the log is gone together with the record of its votes, so that the node can't start. */
+  isLogLost: boolean
   /**
    * Position of the last log entry. Among the members of a cluster, the one with the highest term
    * and index has the newest metadata.
@@ -98,6 +100,7 @@ export async function readSavedMetadata(
     clusterId,
     membership,
     isLogDamaged: found.damaged && found.remains?.closedAt === undefined,
+    isLogLost: isLost,
     last: { term, index },
     open: (keys) => openSaved({ path, scratch, boot, log: found, keys }),
   }

@@ -10,9 +10,14 @@ import {
 import {
   bytesOfKey,
   checkedValue,
+  epochPosition,
   type Getter,
+  hasPassedIndexAndEpoch,
+  isBeforeOldestEpoch,
+  isInHistory,
   type StateGeneration,
   StateValue,
+  type View,
 } from '../machine/index.js'
 import { lastHeight, noteAt } from '../seals/index.js'
 
@@ -22,15 +27,17 @@ import { lastHeight, noteAt } from '../seals/index.js'
  */
 const TURN_BLOCKS = 8
 
+type OwnState = Pick<View, 'get' | 'appliedIndex'>
+
 /**
  * Checks that a state received from another member doesn't rewrite history. A member receives the
  * whole state if it has been offline for too long. That state must contain all of this node's
- * blocks, and its later blocks must extend them. A node without blocks accepts any history; use
- * `history verify` to check it.
+ * blocks and changes, and its later blocks must extend them. A node without blocks accepts any
+ * blocks; use `history verify` to check them.
  *
  * @throws FAILED_PRECONDITION if the received state has a different history
  */
-export async function checkReceivedChain(own: Getter, received: StateGeneration): Promise<void> {
+export async function checkReceivedChain(own: OwnState, received: StateGeneration): Promise<void> {
   const state: Getter = {
     get: (key) => {
       const bytes = bytesOfKey(key)
@@ -39,7 +46,21 @@ export async function checkReceivedChain(own: Getter, received: StateGeneration)
     },
   }
   const known = lastHeight(own)
-  if (known === 0) return
+  if (known > 0) await checkBlocks(own, state, known)
+  checkEpochs(own, { ...state, appliedIndex: Number.POSITIVE_INFINITY })
+}
+
+/** Checks the changes since the last block, which a leader that was rolled back may be missing. */
+function checkEpochs(own: OwnState, received: OwnState): void {
+  const position = epochPosition(own)
+  if (isInHistory(received, position) || isBeforeOldestEpoch(received, position)) return
+  // A member whose log was reset may be sent a state that is older than its own.
+  if (hasPassedIndexAndEpoch(own, epochPosition({ ...received, appliedIndex: 0 }))) return
+  const message = 'another member sent a state that is missing the latest changes on this node'
+  throw new DpsError('FAILED_PRECONDITION', message)
+}
+
+async function checkBlocks(own: Getter, state: Getter, known: number): Promise<void> {
   const turn = yieldEvery(TURN_BLOCKS)
   let previous: Block | undefined
   for (let height = 1; height <= Math.max(known, lastHeight(state)); height++) {
