@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
 import { Files, invite, startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
-import { jsonLines, type TestNode } from '../support/processes.js'
+import { jsonLines, ROOT, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const TIMEOUT_MS = 600_000
@@ -86,7 +86,7 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await server.ok(['put', '-', '/both.txt'], { input: 'on the server' })
     await server.ok(['mv', '/renamed.txt', '/new-name.txt'])
     await server.ok(['mkdir', 's3://photos'])
-    await server.ok(['put', '-', 's3://photos/a/b.jpg'], { input: 'an object' })
+    await server.ok(['put', join(ROOT, 'LICENSE-MIT'), 's3://photos/a/b.txt'])
     await server.stop()
 
     const before = fingerprint(desktop.dataDir)
@@ -122,7 +122,7 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await checkFiles(desktop, files, newer, into)
     expect((await desktop.ok(['cat', '/both.txt'])).stdout).toBe('on the desktop')
     expect((await desktop.ok(['cat', `${into}/both.txt`])).stdout).toBe('on the server')
-    expect((await desktop.ok(['cat', `${into}/buckets/photos/a/b.jpg`])).stdout).toBe('an object')
+    expect((await desktop.ok(['cat', `${into}/buckets/photos/a/b.txt`])).stdout).toContain('MIT')
     const imported = (await desktop.ok(['ls', into!])).stdout.trim().split('\n')
     expect(imported.sort()).toEqual(['both.txt', 'buckets/', 'file-1', 'file-2'])
     const { policy } = JSON.parse((await desktop.ok(['stat', `${into}/both.txt`, '--json'])).stdout)

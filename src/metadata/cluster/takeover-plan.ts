@@ -41,7 +41,7 @@ export function planTakeover(facts: MembershipFacts): TakeoverPlan {
   const lost = facts.others.filter(({ isSpare }) => !isSpare)
   const warnings =
     facts.standing === 'member'
-      ? [...lostChanges(facts), ...lostFiles(facts), ...doubts(facts)]
+      ? [...lostChanges(facts), ...lostFiles(facts)]
       : [
           'the other members have diverged from this node: the changes they made since then will not be in the new cluster, but they keep their newer files for you to import',
         ]
@@ -52,7 +52,7 @@ export function planTakeover(facts: MembershipFacts): TakeoverPlan {
       `${machines.join(', ')} will no longer be part of the drive; don't use ${it} again until you have invited ${it} back`,
     )
   }
-  return { lost: lost.map(({ peerId }) => peerId), warnings }
+  return { lost: lost.map(({ peerId }) => peerId), warnings: [...warnings, ...doubts(facts)] }
 }
 
 function refusalOf(facts: MembershipFacts): TakeoverPlan['refusal'] {
