@@ -206,6 +206,22 @@ groups:
           summary: "A machine has changes that the others have lost."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsNewerFiles
+        expr: max by (job, code) (dps_problem{code="newer-files"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "A disk or machine has come back with files that the drive is missing."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
+      - alert: DpsComparingHistories
+        expr: max by (job, code) (dps_problem{code="comparing-histories"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A disk or machine has rejoined the drive, and is checking whether files are missing."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsMetadataCorrupt
         expr: max by (job, code) (dps_problem{code="metadata-corrupt"}) > 0
         for: 30s

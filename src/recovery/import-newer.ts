@@ -2,9 +2,11 @@
  * Copies the files that the drive is missing from another branch into a folder of their own. Each
  * one is uploaded like any new file, so it gets the drive's redundancy, whatever it had before.
  */
+import { createHash, type Hash } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  DpsError,
   forEachConcurrently,
   isWithin,
   readAhead,
@@ -15,6 +17,7 @@ import type { Namespace } from '../drive/index.js'
 import {
   type Branch,
   coldParts,
+  contentOf,
   DEFAULT_POLICY,
   isBucketName,
   isPublicPolicy,
@@ -28,8 +31,10 @@ import {
   plainPath,
   policiesOf,
   policyOfNew,
+  purgeOf,
+  purges,
   ROOT_DIRECTORY,
-  type StateReader,
+  type StateClient,
   statEntry,
   type View,
 } from '../metadata/index.js'
@@ -39,11 +44,14 @@ import type { SavedBlocks } from './saved-blocks.js'
 export interface ReadableBranch extends Branch, Pick<SavedBlocks, 'open'> {}
 
 export interface ImportComponents {
-  metadata: StateReader
-  namespace: Pick<Namespace, 'putFile' | 'symlink' | 'mkdir'>
+  metadata: StateClient
+  namespace: Pick<Namespace, 'putFile' | 'symlink' | 'mkdir' | 'stat'>
 }
 
-/** The outcome for one file. Either `into` or `failure` is set. */
+/**
+ * The outcome for one file, with either `into` or `failure`. If `path` is empty, it only reports that
+ * another `sizeBytes` have been read.
+ */
 export interface ImportedFile {
   /** Its path in the branch. */
   path: string
@@ -62,6 +70,7 @@ export interface ImportNewerOptions extends AbortOptions {
 }
 
 const FILES_AT_ONCE = 8
+const PROGRESS_BYTES = 2 ** 20
 const AHEAD_BYTES = 4 * 2 ** 20
 /** A file whose path is taken goes to `FOLDER-2`, and so on up to this number. */
 const FOLDERS_MAX = 100
@@ -83,7 +92,15 @@ export async function importNewer(
   const { metadata } = components
   const view = await metadata.read(options)
   const folders = await targetFolders(view, into, options)
-  const importer = new FileImporter(components, branch, view)
+  let readBytes = 0
+  const importer = new FileImporter(components, branch, view, (sizeBytes) => {
+    readBytes += sizeBytes
+    if (readBytes < PROGRESS_BYTES) return
+    const progress = { path: '', sizeBytes: readBytes }
+    readBytes = 0
+    return onFile(progress)
+  })
+  await copyPurges(metadata, branch, view, options)
   let failed = 0
   for await (const batch of newerEntries(branch, { view }, { ...options, includesLost })) {
     await forEachConcurrently(FILES_AT_ONCE, batch, async (entry) => {
@@ -103,6 +120,23 @@ export async function importNewer(
     })
   }
   return failed
+}
+
+/**
+ * Records the branch's purges of files that the drive does not have, so that an older member of the
+ * same branch can't bring them back.
+ */
+async function copyPurges(
+  metadata: StateClient,
+  branch: Branch,
+  drive: View,
+  options: AbortOptions,
+) {
+  for (const { fileId, by } of await purges(branch.view)) {
+    const isStored = [drive, branch.view].some((view) => contentOf(view, fileId) !== undefined)
+    if (isStored || purgeOf(drive, fileId) !== undefined) continue
+    await metadata.execute({ type: 'purge', fileId, entries: [], versions: [], by }, options)
+  }
 }
 
 function whyUnreadable({ view }: Branch, { info }: NewerEntry): string | undefined {
@@ -131,9 +165,16 @@ class FileImporter {
   readonly #namespace: ImportComponents['namespace']
   readonly #branch: ReadableBranch
   readonly #drive: View
+  readonly #onRead: (sizeBytes: number) => unknown
   readonly #folders = new Map<string, Promise<unknown>>()
 
-  constructor({ namespace }: ImportComponents, branch: ReadableBranch, drive: View) {
+  constructor(
+    { namespace }: ImportComponents,
+    branch: ReadableBranch,
+    drive: View,
+    onRead: (sizeBytes: number) => unknown,
+  ) {
+    this.#onRead = onRead
     this.#namespace = namespace
     this.#branch = branch
     this.#drive = drive
@@ -171,9 +212,17 @@ class FileImporter {
       await this.#namespace.symlink(info.target ?? '', path, common, options)
       return
     }
-    const bytes = this.#bytesOf(cidOfBytes(info.fileId), info.sizeBytes, options)
-    const how = { ...common, exactly: true, policy: this.#privatePolicy(path) }
-    await this.#namespace.putFile(bytes, path, how, options)
+    const hash = createHash('sha256')
+    const bytes = this.#bytesOf(cidOfBytes(info.fileId), info.sizeBytes, hash, options)
+    // A file that was assembled from parts gets a new CID, so only its hash shows that it is there.
+    const there = await this.#namespace.stat(path, options).catch(() => undefined)
+    if (there?.sha256 !== undefined && there.sizeBytes === info.sizeBytes) {
+      for await (const _ of bytes);
+      if (hash.digest().equals(there.sha256)) return
+      throw new DpsError('ALREADY_EXISTS', `${path} already exists`)
+    }
+    const how = { exactly: true, policy: this.#privatePolicy(path), sha256: () => hash.digest() }
+    await this.#namespace.putFile(bytes, path, { ...common, ...how }, options)
   }
 
   /** Folders keep their permission bits, which matter in a mount that other users can access. */
@@ -193,13 +242,17 @@ class FileImporter {
     return needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`
   }
 
-  async *#bytesOf(cid: CID, sizeBytes: number, options: AbortOptions) {
+  async *#bytesOf(cid: CID, sizeBytes: number, hash: Hash, options: AbortOptions) {
     if (sizeBytes === 0) return
     const { load, close } = this.#branch.open(cid)
     const read = ({ digest, offset }: FileChunk) => load(cidOf('chunk', digest), { offset })
     try {
       const chunks = fileChunks(cid, load, { ...options, rawSizeBytes: sizeBytes })
-      yield* readAhead(chunks, read, AHEAD_BYTES, (chunk) => chunk.sizeBytes)
+      for await (const bytes of readAhead(chunks, read, AHEAD_BYTES, (chunk) => chunk.sizeBytes)) {
+        hash.update(bytes)
+        await this.#onRead(bytes.length)
+        yield bytes
+      }
     } finally {
       close?.()
     }

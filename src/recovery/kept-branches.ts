@@ -27,7 +27,6 @@ import {
   type Cluster,
   contentOf,
   contentsPlacedOn,
-  isPlacedOn,
   type KeptState,
   type MemberKeys,
   type Metadata,
@@ -49,7 +48,7 @@ import {
 } from './import-newer.js'
 
 export interface KeptBranchesComponents extends ImportComponents {
-  metadata: Pick<Metadata, 'read' | 'onApplied'>
+  metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   cluster: Pick<Cluster, 'lineage' | 'unreviewedStates'>
   memberKeys: Pick<MemberKeys, 'keys'>
   references: Pick<References, 'placed' | 'holdFormer' | 'keepFormer' | 'releaseFormer'>
@@ -125,11 +124,16 @@ export class KeptBranches extends WorkerPart implements Part {
       this.#isComparing = false
       // Nothing is released before all states are known, because they may need the same data.
       for (const state of states.filter(({ path }) => !this.#kept.has(path))) {
-        if (state.isHeld) await this.#release(state, 'the drive has its newer files', options)
-        else await markReviewed(state)
+        await this.#settle(state, options)
       }
       return this.known()
     })
+  }
+
+  /** Returns the kept files, and reviews the states first only if that has not happened yet. */
+  async list(options: AbortOptions = {}): Promise<KeptNewerFiles[]> {
+    const states = await this.#unreviewed(options)
+    return states.every(({ path }) => this.#kept.has(path)) ? this.known() : this.review(options)
   }
 
   /** Returns the result of the last {@link review}. */
@@ -137,16 +141,20 @@ export class KeptBranches extends WorkerPart implements Part {
     return [...this.#kept.values()]
   }
 
-  /** Imports the kept files. A state is released once all of its files are on the drive. */
+  /** Imports the kept files. A state's review ends once all of its files are on the drive. */
   async import(options: ImportNewerOptions): Promise<void> {
     await this.review(options)
     await this.#queue.run(async () => {
       for (const state of await this.#unreviewed(options)) {
-        if (this.#kept.get(state.path)?.failure !== undefined) continue
+        const { failure } = this.#kept.get(state.path) ?? {}
+        if (failure !== undefined) {
+          await options.onFile({ path: state.path, sizeBytes: 0, failure })
+          continue
+        }
         const failed = await this.#open(state, (view) =>
           importNewer(this.#components, this.#readable(view), options),
         )
-        if (failed === 0) await this.#release(state, 'its newer files were imported', options)
+        if (failed === 0) await this.#settle(state, options)
       }
     })
   }
@@ -156,7 +164,7 @@ export class KeptBranches extends WorkerPart implements Part {
     await this.review(options)
     await this.#queue.run(async () => {
       for (const state of await this.#unreviewed(options))
-        await this.#release(state, 'the owner has discarded its newer files', options)
+        await this.#settle(state, { ...options, discards: true })
     })
   }
 
@@ -227,19 +235,24 @@ export class KeptBranches extends WorkerPart implements Part {
     await markUnreviewed({ ...state, isHeld: true })
   }
 
-  async #release(state: KeptState, reason: string, options: AbortOptions): Promise<void> {
+  /**
+   * Ends a state's review, and hands the drive the data that it knows. The rest, such as the trash
+   * and earlier versions, stays until `gc --former`, unless a person `discards` it.
+   */
+  async #settle(
+    state: KeptState,
+    { discards = false, ...options }: AbortOptions & { discards?: boolean },
+  ): Promise<void> {
     const { metadata, references, placementSync, isRestoring, log } = this.#components
-    await markReviewed(state)
-    this.#note(state.path, undefined)
-    log.warn({ state: state.path, reason }, 'releasing the data of a former state')
     const of = state.lineage.at(-1)!
+    this.#note(state.path, undefined)
     await placementSync.claimFormer(of, options)
-    // What is left over can be freed with `gc --former`.
+    await markReviewed(state)
+    if (!discards) return
+    log.warn({ state: state.path, reason: 'the owner has discarded them' }, 'releasing newer files')
     if (isRestoring()) return
     const view = await metadata.read(options)
-    const isUnneeded = ({ bytes }: CID) =>
-      contentOf(view, bytes) === undefined || isPlacedOn(view, this.#peerId, bytes)
-    const select = async (cids: CID[]) => cids.filter(isUnneeded)
+    const select = async (cids: CID[]) => cids.filter(({ bytes }) => !contentOf(view, bytes))
     await references.releaseFormer({ ...options, of, select })
   }
 

@@ -39,8 +39,8 @@ export type RecoveryStep =
   | { type: 'attach-disks'; folders: string[] }
   /** Replaces the data directory's state with that on its protected disks. */
   | { type: 'restore-from-disks'; folders: string[]; from?: string; withoutVoters: boolean }
-  /** Continues from this node's state, without the other members. */
-  | { type: 'take-over' }
+  /** Continues from this node's state. `without` are the peer ids of the voters that are silent. */
+  | { type: 'take-over'; without: string[] }
   /** Continues from the state of the other members. */
   | { type: 'rejoin' }
   | { type: 'rebuild-from-vault' }
@@ -48,7 +48,7 @@ export type RecoveryStep =
   | { type: 'mark-restored' }
   /** Imports the kept files, and the newer files in these sources. */
   | { type: 'import'; locations: string[] }
-  | { type: 'discard' }
+  | { type: 'discard'; examples: string[] }
 
 export interface RecoveryPlan {
   /** What would make a recovery unnecessary, or let it lose less. */
@@ -73,6 +73,8 @@ type WithHistory = SourceFacts & { history: HistoryFacts }
 const ELSEWHERE = 'elsewhere'
 const REVOCATIONS =
   'users, tokens, links and devices that were removed since then will work again, and so will old passwords'
+const OWN_CHANGES =
+  'any renames, removals and revocations that only this data directory has. Its newer files are kept'
 /** Problems that the plan itself deals with. */
 const PLANNED = [
   ...['no-leader', 'electing', 'removed', 'taken-over', 'diverged', 'histories-conflict'],
@@ -248,6 +250,9 @@ function takeOverVault(plan: RecoveryPlan, { isRehearsal }: RecoveryChoices): vo
   if (isRehearsal) return
   plan.first.push('if the original drive is still running and this is only a test, add: --rehearse')
   plan.steps.push({ type: 'take-over-vault' })
+  plan.advice.push(
+    "an old machine that comes back can't know of this drive, and accepts changes until you invite it: dps-node cluster invite",
+  )
 }
 
 /**
@@ -290,7 +295,7 @@ function restoreFromDisks(
   plan.losses.push(
     withoutVoters
       ? `changes that did not reach these disks, including revocations: ${REVOCATIONS}. If another disk or machine returns with newer files, they are kept for you to import`
-      : 'no changes, unless these disks were restored from images',
+      : 'nothing that these disks have acknowledged, unless they were restored from images',
   )
   const from = base?.peerId
   plan.steps.push({ type: 'restore-from-disks', folders, withoutVoters, ...(from && { from }) })
@@ -309,7 +314,12 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
   const moved = ownDisks.filter((each) => isKnown(each) && !isInUse(each))
   const inUse = disks.filter(({ failure }) => failure === undefined).map(({ path }) => path)
   const allFolders = [...new Set([...inUse, ...ownDisks.map(({ location }) => location)])]
-  const fromDisks = (base = latestOf(ownDisks)) => restoreFromDisks(plan, allFolders, base, sources)
+  const fromDisks = (base = latestOf(ownDisks)): undefined => {
+    // The disks of a running node can't be read, so its own list of members has to do.
+    if (base === undefined) adviseReconnecting(plan, facts)
+    plan.losses.push(OWN_CHANGES)
+    restoreFromDisks(plan, allFolders, base, sources)
+  }
 
   // This node was restored to a time before these disks were added.
   const later = latestOf(
@@ -415,9 +425,7 @@ function planQuorum(
   }
   if (disksHaveDrive && machines.every(({ isSpare }) => isSpare)) return fromDisks()
   plan.continuesFrom = `the state on ${elsewhere}`
-  plan.losses.push(
-    `the renames, removals and revocations that only this machine has: ${REVOCATIONS}`,
-  )
+  plan.losses.push(OWN_CHANGES)
   plan.steps.push({ type: 'rejoin' })
 }
 
@@ -430,11 +438,7 @@ function takeOver(
 ): undefined {
   const { own } = facts
   const machines = own.others.filter(({ machine }) => machine !== own.peerId)
-  const missing = missingDisks(facts)
-  if (missing.length > 0) plan.first.push(mountAdvice(missing))
-  const off = titlesOf(machines.filter((each) => each.isVoter && each.response.kind === 'silent'))
-  if (off.length > 0 && own.standing === 'member')
-    plan.first.push(`turn on ${off.join(' and ')}, and the drive resumes by itself`)
+  adviseReconnecting(plan, facts)
   // A machine that does not know this one would stay writable.
   const [stranger] = titlesOf(
     machines.filter((each) => !each.isSpare && each.response.kind === 'stranger'),
@@ -448,12 +452,28 @@ function takeOver(
   }
   plan.continuesFrom = `this machine${own.state ? `, as of ${timeOf(own.state.changedAtMs)}` : ''}`
   plan.losses.push(...losses)
-  plan.steps.push({ type: 'take-over' })
+  const silent = own.others.filter(({ isVoter, response }) => isVoter && response.kind === 'silent')
+  plan.steps.push({ type: 'take-over', without: silent.map(({ peerId }) => peerId).sort() })
+  for (const { title } of machines.filter(({ isSpare }) => isSpare)) {
+    plan.losses.push(
+      `the spare ${title} remains a member and rejoins by itself, even if it was removed since then`,
+    )
+  }
   const left = titlesOf(machines.filter(({ isSpare }) => !isSpare))
   if (left.length === 0) return
   plan.advice.push(
     `to bring ${left.join(' and ')} back, create an invitation: dps-node cluster invite; if a machine was stolen, lock it out: dps-node node remove --lost NAME`,
   )
+}
+
+function adviseReconnecting(plan: RecoveryPlan, facts: WithOwn): void {
+  const { own } = facts
+  const machines = own.others.filter(({ machine }) => machine !== own.peerId)
+  const missing = missingDisks(facts)
+  if (missing.length > 0) plan.first.push(mountAdvice(missing))
+  const off = titlesOf(machines.filter((each) => each.isVoter && each.response.kind === 'silent'))
+  if (off.length > 0 && own.standing === 'member')
+    plan.first.push(`turn on ${off.join(' and ')}, and the drive resumes by itself`)
 }
 
 function joinAdvice(machine: string): string {
@@ -504,13 +524,9 @@ function planImport(plan: RecoveryPlan, facts: RecoveryFacts, choices: RecoveryC
   if (choices.discards) {
     if (kept.length === 0) return
     plan.losses.push('the newer files that this machine has kept are deleted permanently')
-    plan.steps.push({ type: 'discard' })
+    plan.steps.push({ type: 'discard', examples: kept.flatMap(({ examples }) => examples) })
   } else if (kept.length + locations.length > 0 || hasOwnNewer || mayReturnNewer) {
     plan.steps.push({ type: 'import', locations })
-    if (kept.length > 0)
-      plan.losses.push(
-        'the kept files are imported without their trash and earlier versions, which are deleted',
-      )
   }
 }
 

@@ -2,22 +2,33 @@
 import { type AbortOptions, RunningOperations, streamEvents } from '../base/index.js'
 import type { ProblemList } from '../healing/index.js'
 import { isListed } from '../health/index.js'
-import { fanOut, fanOutStream, type ProtectedDisks } from '../machine/index.js'
-import type { Cluster, StateReader } from '../metadata/index.js'
+import { type FanOutCall, fanOut, fanOutStream, type ProtectedDisks } from '../machine/index.js'
+import type { Cluster } from '../metadata/index.js'
 import type { RecoveryFacts } from './facts.js'
-import { type ImportComponents, type ImportedFile, importNewer } from './import-newer.js'
+import {
+  type ImportComponents,
+  type ImportedFile,
+  type ImportNewerOptions,
+  importNewer,
+} from './import-newer.js'
 import { inspectDrive } from './inspect.js'
 import type { KeptBranches, KeptNewerFiles } from './kept-branches.js'
 import { eachBranchOf, type Sources } from './sources.js'
 
 export interface RunningRecoveryComponents extends ImportComponents {
-  metadata: StateReader
   cluster: Pick<Cluster, 'inspect' | 'brief'>
-  keptBranches: Pick<KeptBranches, 'review' | 'import' | 'discard' | 'known'>
+  keptBranches: Pick<KeptBranches, 'list' | 'import' | 'discard' | 'known'>
   protectedDisks: Pick<ProtectedDisks, 'identities' | 'connections' | 'settled'>
   problems: Pick<ProblemList, 'current'>
 }
 
+interface ImportRequest {
+  sources: Sources
+  into?: string | undefined
+  discard?: boolean
+}
+
+const HEARTBEAT_MS = 5_000
 /** A disk takes a few seconds to find out that other members don't respond. */
 const PROBES = { idleMs: 10_000, probeMs: 10_000, attempts: 1 }
 
@@ -44,7 +55,7 @@ export class RunningRecovery {
       {
         own: async (call) =>
           hasLeader
-            ? keptBranches.review(call).catch(() => keptBranches.known())
+            ? keptBranches.list(call).catch(() => keptBranches.known())
             : keptBranches.known(),
         member: async (client, call): Promise<RecoveryFacts> =>
           JSON.parse((await client.recovery.inspectRecovery({}, call)).json),
@@ -70,7 +81,7 @@ export class RunningRecovery {
 
   /** Returns the newer files that the host has kept. */
   kept({ signal }: AbortOptions = {}): Promise<KeptNewerFiles[]> {
-    return this.#components.keptBranches.review({ signal })
+    return this.#components.keptBranches.list({ signal })
   }
 
   /**
@@ -78,46 +89,39 @@ export class RunningRecovery {
    * Yields the outcome for each file. A file that one disk fails to import may still come from the
    * next.
    */
-  importNewer(
-    request: { sources: Sources; into?: string | undefined; discard?: boolean },
-    options: AbortOptions = {},
-  ): AsyncGenerator<ImportedFile> {
+  importNewer(request: ImportRequest, options: AbortOptions = {}): AsyncGenerator<ImportedFile> {
+    const work = async (push: ImportNewerOptions['onFile'], signal: AbortSignal) => {
+      // Comparing large states takes longer than a client waits for the next message.
+      const heartbeat = setInterval(() => push({ path: '', sizeBytes: 0 }), HEARTBEAT_MS)
+      const call = { signal, into: request.into, onFile: push }
+      await this.#import(request, call).finally(() => clearInterval(heartbeat))
+    }
+    return streamEvents<ImportedFile>(work, options.signal, new RunningOperations())
+  }
+
+  async #import({ sources, discard = false }: ImportRequest, call: ImportNewerOptions) {
     const { keptBranches, protectedDisks } = this.#components
-    const { into, discard = false } = request
-    return streamEvents<ImportedFile>(
-      async (push, signal) => {
-        const call = { signal, into, onFile: push }
-        // The disks hold the data of the files that the host has kept, so they must have rejoined.
-        await protectedDisks.settled(call)
-        await (discard ? keptBranches.discard(call) : keptBranches.import(call))
-        // They take turns, because most of their files are the same.
-        for (const disk of await protectedDisks.connections(call)) {
-          if ('failure' in disk) continue
-          const files = fanOutStream<ImportedFile>(
-            [disk],
-            {
-              own: async function* () {},
-              member: (client, each) =>
-                client.recovery.importNewer({ into: into ?? '', discard }, each),
-            },
-            { signal },
-          )
-          for await (const each of files) {
-            await push(
-              'value' in each
-                ? each.value
-                : { path: each.path, sizeBytes: 0, failure: each.reason },
-            )
-          }
-        }
-        await eachBranchOf(
-          this.#unused(request.sources),
-          (branch) => importNewer(this.#components, branch, { ...call, includesLost: true }),
-          call,
+    const { into = '', signal, onFile } = call
+    // The disks hold the data of the files that the host has kept, so they must have rejoined.
+    await protectedDisks.settled(call)
+    await (discard ? keptBranches.discard(call) : keptBranches.import(call))
+    const ofDisk: FanOutCall<AsyncIterable<ImportedFile>> = {
+      own: async function* () {},
+      member: (client, each) => client.recovery.importNewer({ into, discard }, each),
+    }
+    // They take turns, because most of their files are the same.
+    for (const disk of await protectedDisks.connections(call)) {
+      // A missing disk raises the problem again when it returns.
+      if ('failure' in disk && disk.failure.code === 'NOT_FOUND') continue
+      for await (const each of fanOutStream([disk], ofDisk, { signal }))
+        await onFile(
+          'value' in each ? each.value : { path: each.path, sizeBytes: 0, failure: each.reason },
         )
-      },
-      options.signal,
-      new RunningOperations(),
+    }
+    await eachBranchOf(
+      this.#unused(sources),
+      (branch) => importNewer(this.#components, branch, { ...call, includesLost: true }),
+      call,
     )
   }
 

@@ -26,7 +26,12 @@ const ARGS = {
   ...{ example: 'chunk', reason: 'copies', detail: 'why', finding: 'A finding', unit: 'disk' },
   ...{ clusterId: 'c', rejoinHint: 'rejoin', purpose: 'work', repair: 'done', deviceId: 'd' },
   ...{ target: 'host', channel: 'mail', folder: '/f', newest: '9.0.0' },
-  ...{ folders: ['/f'], excluded: [], older: [], examples: [{ name: '/f', missing: 'it' }] },
+  ...{
+    folders: ['/f'],
+    excluded: [],
+    older: [],
+    examples: [{ name: '/f', missing: 'it', toString: () => '/f' }],
+  },
   cause: { message: 'the cause', hint: 'the remedy' },
 }
 

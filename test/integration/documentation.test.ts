@@ -153,7 +153,7 @@ test('documentation: the commands of the reference pages work', async () => {
   })
   const problems: string[] = []
   for (const page of ONE_NODE_PAGES) {
-    const init = { nodes, adapt: (text: string) => adapt(text.replace(RESTORED, '')) }
+    const init = { nodes, adapt }
     problems.push(...(await runPage(page, init)))
   }
   expect(problems).toEqual([])

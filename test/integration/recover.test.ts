@@ -245,7 +245,7 @@ function without(files: Files, except: string): Files {
 async function withDisks(count: number) {
   const disks = Array.from({ length: count }, () => new LoopDisk(600 * MIB))
   const folders = disks.map(({ folder }) => folder)
-  const env = count > 1 ? { DPS_STORE_CAPACITY: '64MiB' } : {}
+  const env: Record<string, string> = count > 1 ? { DPS_STORE_CAPACITY: '64MiB' } : {}
   return { disks, folders, server: await startMachine('server', { env }), files: new Files() }
 }
 

@@ -244,7 +244,7 @@ const SITUATIONS: Record<string, Row> = {
       sources: [disk('a', ['a', 'b']), disk('b', ['a', 'b'])],
     },
     plan: 'restore-from-disks',
-    says: /losses: no changes, unless/,
+    says: /losses: nothing that these disks have acknowledged, unless/,
   },
   'some protected disks are left': {
     facts: { sources: [disk('a', ['a', 'b'])] },

@@ -3,6 +3,7 @@
  * step at a time, and plans again from fresh facts after each, so it can be interrupted and repeated.
  */
 import { resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { DpsError, shellWord } from '../../base/index.js'
 import {
   planRecovery,
@@ -106,14 +107,14 @@ async function execute(recovery: Recovery, approved: RecoveryPlan, known: Recove
   let facts = known
   let exitCode = 0
   const done = new Set<RecoveryStep['type']>()
-  const isApproved = ({ type }: RecoveryStep) =>
-    HARMLESS.includes(type) || approved.steps.some((step) => step.type === type)
+  const isApproved = (step: RecoveryStep) =>
+    HARMLESS.includes(step.type) || approved.steps.some((each) => isDeepStrictEqual(each, step))
   for (;;) {
     const plan = planRecovery(facts, choices)
     const step = plan.steps.find(({ type }) => !done.has(type))
     if (plan.options.length > 0 || (step !== undefined && !isApproved(step))) {
       throw new DpsError('ABORTED', 'the situation has changed since the plan was made', {
-        hint: 'see the new plan: dps-node recover',
+        hint: `${node.isTemporary ? 'start the node, and ' : ''}see the new plan: dps-node recover`,
       })
     }
     if (step === undefined) {

@@ -67,30 +67,31 @@ export const diskRestore: CliCommand = async (context, given, { force = false })
 export async function restoreFromDisks(
   context: CommandContext,
   node: RecoveryNode,
-  { own, failure }: RecoveryFacts,
+  { own }: RecoveryFacts,
   { folders, from, withoutVoters }: RestoreStep,
 ): Promise<string[]> {
   const { dataDir } = context.settings
   const { machineOfFolder, prepareRestore } = await import('../../machine/index.js')
   const { inspectSources, latestOf } = await import('../../recovery/index.js')
-  const { keepAside } = await import('../../metadata/index.js')
+  const { keepAside, unreviewedStates } = await import('../../metadata/index.js')
   const { DataDir } = await import('../../store/index.js')
   const restoreInto = await prepareRestore(folders)
   const machine = await machineOfFolder(folders[0]!)
   const { raft } = DataDir.pathsOf(dataDir)
   const isForeign = own !== undefined && own.peerId !== machine
-  if (isForeign && (await dataLossWarnings(context, await node.client())).length > 0)
-    throw notFresh(dataDir)
+  if (isForeign) {
+    const losses = await dataLossWarnings(context, await node.client())
+    if (losses.length + (await unreviewedStates(raft)).length > 0) throw notFresh(dataDir)
+  }
   await node.stop()
+  const sources = await inspectSources({ folders }, undefined, { signal: context.signal })
+  const base = sources.find(({ peerId }) => peerId === from) ?? latestOf(sources)
   if (isForeign) await DataDir.erase(dataDir, { identity: true })
   else if (hasDataDir(dataDir) && existsSync(raft)) {
     // The lock keeps a service manager from restarting the node meanwhile.
     const dir = await DataDir.open(dataDir, { create: false })
-    const lineage = failure !== undefined || own?.isEmpty ? [] : (own?.lineage ?? [])
-    await keepAside(raft, lineage).finally(() => dir.close())
+    await keepAside(raft, own?.lineage ?? base?.history?.lineage ?? []).finally(() => dir.close())
   }
-  const sources = await inspectSources({ folders }, undefined, { signal: context.signal })
-  const base = sources.find(({ peerId }) => peerId === from) ?? latestOf(sources)
   const missing = (base?.members ?? []).flatMap(({ peerId, machine: host, diskPath: path }) =>
     host === machine && path !== undefined ? { peerId, path } : [],
   )

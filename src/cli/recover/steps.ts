@@ -87,14 +87,15 @@ export async function runStep(step: RecoveryStep, input: StepInput): Promise<num
         { discard: true },
         { signal: context.signal },
       ))
-        throw new DpsError('UNAVAILABLE', `a disk could not discard its files: ${failure}`)
+        if (failure !== '')
+          throw new DpsError('UNAVAILABLE', `a disk could not discard its files: ${failure}`)
       return done('discarded the newer files')
     case 'import':
       return await importFiles(step.locations, input)
   }
 }
 
-async function importFiles(locations: string[], { context, node, sources }: StepInput) {
+async function importFiles(locations: string[], { context, node, sources, facts }: StepInput) {
   const vault = locations.includes(sources.vault?.address.location ?? '')
     ? sources.vault
     : undefined
@@ -107,6 +108,11 @@ async function importFiles(locations: string[], { context, node, sources }: Step
   context.progress.start('importing')
   for await (const file of recovery.importNewer(request, { signal: context.signal })) {
     const { path, into, failure, sizeBytes } = file
+    if (path === '') {
+      doneBytes += sizeBytes
+      context.progress.update(doneBytes, 0)
+      continue
+    }
     if (failure !== '') {
       failures.set(path, failure)
       continue
@@ -114,8 +120,6 @@ async function importFiles(locations: string[], { context, node, sources }: Step
     failures.delete(path)
     const total = imported.get(into) ?? { files: 0, sizeBytes: 0 }
     imported.set(into, { files: total.files + 1, sizeBytes: total.sizeBytes + sizeBytes })
-    doneBytes += sizeBytes
-    context.progress.update(doneBytes, 0)
   }
   for (const [into, { files, sizeBytes }] of imported) {
     if (context.json) context.value({ event: 'imported', into, files, sizeBytes })
@@ -128,7 +132,13 @@ async function importFiles(locations: string[], { context, node, sources }: Step
     if (context.json) context.value({ event: 'notImported', path, reason })
     else context.noteAsIs(`warning: could not import ${path}: ${reason}`)
   }
-  if (failures.size === 0) return 0
+  if (failures.size === 0) {
+    if (imported.size > 0 && facts.kept.length > 0)
+      context.note(
+        'when you have checked them, free the space of their old copies: dps-node gc --former',
+      )
+    return 0
+  }
   context.note(
     `warning: ${count(failures.size, 'file')} could not be imported, and nothing was deleted. Connect the other disks and machines, and run the command again. To give up the files that this machine has kept: dps-node recover --discard`,
   )

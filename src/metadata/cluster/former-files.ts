@@ -3,7 +3,8 @@ import { type AbortOptions, type Clock, DpsError, type Timers } from '../../base
 import type { Log } from '../../observability/index.js'
 import type { StateClient } from '../client/index.js'
 import { importNamespace, importPins } from '../history/index.js'
-import { markUnreviewed } from './kept-states.js'
+import { areRelated, lineageOf } from '../members/index.js'
+import { markReviewed, markUnreviewed } from './kept-states.js'
 import { readMember } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
 import { openWithFullLog } from './recover.js'
@@ -45,8 +46,14 @@ export async function importFormerFiles(
   }
   const kept = await openWithFullLog({ log: from, state: from, boot }, components, options)
   try {
+    // Of another branch of the same drive, only the newer files are wanted. Its review finds them.
+    if (areRelated(lineageOf(kept), lineageOf(await metadata.read(options)))) {
+      await membership.importDone(from)
+      return 0
+    }
     const { files } = await importNamespace(kept, metadata, under, peerId, options)
     await importPins(kept, metadata, peerId, options)
+    await markReviewed({ path: from })
     await membership.importDone(from)
     log.info({ files, under }, "imported this node's files into the cluster")
     return files

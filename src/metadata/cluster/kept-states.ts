@@ -28,7 +28,7 @@ export function markUnreviewed({ path, ...content }: KeptState): Promise<void> {
 }
 
 /** Records that a former state has no files that the drive still needs. */
-export async function markReviewed({ path }: KeptState): Promise<void> {
+export async function markReviewed({ path }: Pick<KeptState, 'path'>): Promise<void> {
   await rm(join(path, MARKER), { force: true })
   await syncDirectory(path)
 }
@@ -55,11 +55,10 @@ export async function unreviewedStates(raftPath: string): Promise<KeptState[]> {
 /**
  * Moves a stopped node's `raft/` directory aside, so that the node starts with an empty cluster.
  *
- * @param lineage the ids of its cluster and that cluster's predecessors. If it is empty because the
- *   state is unreadable, the directory is not marked for review
+ * @param lineage see {@link KeptState}. For an unreadable state, it is that of its drive
  */
 export async function keepAside(raftPath: string, lineage: readonly string[]): Promise<void> {
-  if (lineage.length > 0) await markUnreviewed({ path: raftPath, lineage })
+  await markUnreviewed({ path: raftPath, lineage })
   await renamePath(raftPath, await keepPathOf(raftPath, lineage.at(-1) ?? 'unreadable'))
   await syncDirectory(dirname(raftPath))
 }

@@ -267,9 +267,9 @@ export class MemberServer {
   /**
    * Checks whether a peer's cluster must become read-only in favour of this one. That is so if this
    * cluster was recovered from it, or if both were recovered from the same one and this one has a
-   * leader.
+   * leader. If both have one, the longer log wins, so that both sides come to the same result.
    */
-  #supersedes({ clusterId, formerIds = [] }: StandingQuery): boolean {
+  #supersedes({ clusterId, formerIds = [], lastIndex = 0 }: StandingQuery): boolean {
     const { current, replica, lineage, leader } = this.#components.membership
     const theirs = [...formerIds, clusterId]
     if (replica === undefined || current.diverged || theirs.includes(current.clusterId))
@@ -279,6 +279,9 @@ export class MemberServer {
       current.recoveredAt === undefined &&
       listVaults(replica.machine).some(({ settings }) => settings.isReadOnly)
     if (isRehearsal) return false
-    return lineage.includes(clusterId) || (leader !== undefined && areRelated(lineage, theirs))
+    if (lineage.includes(clusterId)) return true
+    const lead = replica.runner.status().lastIndex - lastIndex
+    const isAhead = lead > 0 || (lead === 0 && current.clusterId < clusterId)
+    return leader !== undefined && isAhead && areRelated(lineage, theirs)
   }
 }

@@ -164,7 +164,8 @@ export class ClusterMembership {
   /** Returns the request with which this node asks another whether it is still a member. */
   standingQuery(): StandingQuery {
     const { clusterId, nodeId } = this.current
-    return { clusterId, nodeId, formerIds: this.lineage.slice(0, -1) }
+    const lastIndex = this.leader === undefined ? undefined : this.status()?.lastIndex
+    return { clusterId, nodeId, formerIds: this.lineage.slice(0, -1), lastIndex }
   }
 
   /** The Raft runner of the open replica, or undefined if there is none. */

@@ -256,7 +256,7 @@ export class ClusterMoves {
         under === undefined || (isShared && pendingImport === undefined)
           ? (pendingImport ?? pinsOnly)
           : (holds || hasPins) && { from, under }
-      if (isShared) await markUnreviewed({ path: membership.dir.path, lineage })
+      if (isShared || holds) await markUnreviewed({ path: membership.dir.path, lineage })
       return {
         clusterId: admission.clusterId,
         nodeId: admission.nodeId,

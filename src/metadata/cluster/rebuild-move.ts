@@ -4,6 +4,7 @@ import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkExported, holdsFiles, lastSealed, type SavedHistory } from '../history/index.js'
 import type { RebuildOutcome } from '../members/index.js'
+import { markUnreviewed } from './kept-states.js'
 import type { ClusterMembership } from './membership.js'
 import { buildFromHistory, type RebuildInit } from './rebuild.js'
 
@@ -33,6 +34,8 @@ export async function rebuildCluster(
     // Check again now that the replica is closed, because files may have been added in the
     // meantime.
     if (!membership.current.removed && (await holdsFilesNow())) throw hasFiles()
+    if (membership.current.removed)
+      await markUnreviewed({ path: membership.dir.path, lineage: membership.lineage })
     const described = { to, peerId, name, zone, mode }
     const rebuilt = await buildFromHistory(history, block, described, { log }, options)
     clusterId = rebuilt.clusterId

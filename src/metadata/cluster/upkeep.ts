@@ -143,7 +143,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const { nodeId, supersededAt } = membership.current
     const isSpare = membership.members.recordOf(nodeId)?.kind === 'part-time'
     if (!isSpare || supersededAt === undefined) return
-    if (clock.monotonicMs() - this.#rejoinedMs < LEADERLESS_MS) return
+    if (clock.monotonicMs() - this.#rejoinedMs < LOOK_MS) return
     this.#rejoinedMs = clock.monotonicMs()
     await rejoin({ signal }).catch((err) => log.debug({ err }, 'could not rejoin the drive yet'))
   }

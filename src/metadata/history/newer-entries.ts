@@ -73,13 +73,13 @@ export async function* newerEntries(
     info.version > after || (includesLost && info.kind === 'directory') || isLost(info)
   let batch: NewerEntry[] = []
   for await (const [names, info] of walk(branch.view, isWanted, options)) {
-    if (info.fileId !== undefined && purgeOf(drive.view, info.fileId) !== undefined) continue
+    if (info.fileId !== undefined && isPurged(info.fileId, branch.view, drive.view)) continue
     if (!isLost(info) && hasSame(drive.view, names, info)) continue
     if (batch.push({ info, path: pathOfNames(names), names: importNames(names) }) < BATCH) continue
-    yield await withoutKnown(batch, drive.view, isLost, options)
+    yield await withoutKnown(batch, drive.view, { after, isLost }, options)
     batch = []
   }
-  if (batch.length > 0) yield await withoutKnown(batch, drive.view, isLost, options)
+  if (batch.length > 0) yield await withoutKnown(batch, drive.view, { after, isLost }, options)
 }
 
 /** Counts the entries that {@link newerEntries} yields. */
@@ -142,6 +142,12 @@ async function* walk(
   }
 }
 
+/** A purge that the branch knows of too doesn't count, because it has stored the file again since. */
+function isPurged(fileId: Uint8Array, branch: View, drive: View): boolean {
+  const [known, purge] = [purgeOf(branch, fileId), purgeOf(drive, fileId)]
+  return purge !== undefined && purge.timeMs > (known?.timeMs ?? -1)
+}
+
 function hasNoCopy(drive: View, fileId: Uint8Array): boolean {
   if (!contentOf(drive, fileId)?.sizeBytes) return false
   if (coldVaultOf(drive, firstStoredAs(drive, fileId)) !== undefined) return false
@@ -169,15 +175,14 @@ function writeKey(entry: Pick<EntryInfo, 'id' | 'fileId' | 'target'> & { origin?
 }
 type Origin = { timeMs: number } | undefined
 
-/** Identifies an imported copy, whose CID differs if the original was assembled from parts. */
-function copyKey({ sizeBytes, attributes, target }: EntryInfo, names: readonly string[]): string {
-  return `${sizeBytes} ${attributes.mtimeNs} ${target} ${names.at(-1)}`
+function copyKey(info: EntryInfo, names: readonly string[]): string {
+  return `${contentKey(info)} ${names.at(-1)}`
 }
 
 async function withoutKnown(
   batch: readonly NewerEntry[],
   drive: View,
-  isLost: (info: EntryInfo) => boolean,
+  { after, isLost }: { after: number; isLost(info: EntryInfo): boolean },
   options: AbortOptions,
 ): Promise<NewerEntry[]> {
   const left = new Set(batch)
@@ -194,7 +199,8 @@ async function withoutKnown(
       if (info.kind === 'directory') continue
       left.delete(writes.get(writeKey(info))!)
       const below = [...folder, info.name]
-      for (const each of copies.get(copyKey(info, below)) ?? []) {
+      // An older copy in another folder doesn't stand for a new file.
+      for (const each of (info.version > after && copies.get(copyKey(info, below))) || []) {
         const above = below.length - each.names.length
         if (above > 0 && each.names.every((name, at) => name === below[above + at]))
           left.delete(each)

@@ -358,16 +358,18 @@ export interface StandingQuery {
   nodeId: NodeId
   formerIds?: readonly string[] | undefined
   wantsInvitation?: boolean | undefined
+  lastIndex?: number | undefined
 }
 
 /** Encodes a request that asks whether a node is still a member of a cluster. */
 export function encodeStandingRequest(query: StandingQuery): Uint8Array {
-  const { clusterId, nodeId, formerIds = [], wantsInvitation } = query
+  const { clusterId, nodeId, formerIds = [], wantsInvitation, lastIndex } = query
   return StandingRequest.encode({
     clusterId,
     nodeId,
     formerIds: [...formerIds],
     ...(wantsInvitation && { wantsInvitation }),
+    ...(lastIndex !== undefined && { lastIndex }),
   })
 }
 
@@ -383,6 +385,7 @@ export function decodeStandingRequest(bytes: Uint8Array): StandingQuery {
       clusterId: idFrom(wire.clusterId),
       nodeId: nodeIdFrom(wire.nodeId),
       ...formerIdsFrom(wire),
+      ...(wire.lastIndex !== undefined && { lastIndex: wire.lastIndex }),
       ...(wire.wantsInvitation && { wantsInvitation: true }),
     }
   })
