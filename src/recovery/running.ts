@@ -28,6 +28,8 @@ interface ImportRequest {
   discard?: boolean
 }
 
+/** A disk gets a second attempt, because a busy one may have closed its idle connection. */
+const ATTEMPTS = 2
 const HEARTBEAT_MS = 5_000
 /** A disk takes a few seconds to find out that other members don't respond. */
 const PROBES = { idleMs: 10_000, probeMs: 10_000, attempts: 1 }
@@ -113,10 +115,15 @@ export class RunningRecovery {
     for (const disk of await protectedDisks.connections(call)) {
       // A missing disk raises the problem again when it returns.
       if ('failure' in disk && disk.failure.code === 'NOT_FOUND') continue
-      for await (const each of fanOutStream([disk], ofDisk, { signal }))
-        await onFile(
-          'value' in each ? each.value : { path: each.path, sizeBytes: 0, failure: each.reason },
-        )
+      let failure: string | undefined
+      for (let attempt = 0; attempt < ATTEMPTS && (attempt === 0 || failure); attempt++) {
+        failure = undefined
+        for await (const each of fanOutStream([disk], ofDisk, { signal })) {
+          if ('value' in each) await onFile(each.value)
+          else failure = each.reason
+        }
+      }
+      if (failure !== undefined) await onFile({ path: disk.path, sizeBytes: 0, failure })
     }
     await eachBranchOf(
       this.#unused(sources),

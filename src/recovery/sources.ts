@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
-import { HistoryKeys } from '../chain/index.js'
+import { HistoryKeys, parseBlock, parseNote } from '../chain/index.js'
 import { withScratchFolder } from '../localfs/index.js'
 import { machineOfFolder, memberDirOf } from '../machine/index.js'
 import {
@@ -36,6 +36,8 @@ export interface Sources {
 interface OpenHistory {
   location: string
   branch: Branch
+  /** The branches in a vault that its newest snapshot is not on. */
+  older?: readonly Branch[]
   facts: Pick<HistoryFacts, 'lineage' | 'newerThan'>
 }
 
@@ -70,18 +72,25 @@ export function inspectSources(
       histories.push({ location, branch: state, facts: source.history! })
     }
     if (vault !== undefined) {
-      const { branch, history } = await openVault(vault, scratch, onClose, options)
+      const { branches, history } = await openVault(vault, scratch, onClose, options)
       const { location } = vault.address
       sources.push({ location, kind: 'vault', history })
-      histories.push({ location, branch, facts: history })
+      histories.push({ location, branch: branches[0]!, older: branches.slice(1), facts: history })
     }
-    for (const { branch, facts, location } of histories) {
+    for (const { branch, older = [], facts, location } of histories) {
       for (const other of histories) {
         const isHere = other.location === HERE
         if (other.location === location) continue
         if (!isHere && !areRelated(facts.lineage, other.facts.lineage)) continue
         const how = { ...options, includesLost: isHere }
-        facts.newerThan[other.location] = await summarizeNewer(branch, other.branch, how)
+        const newer = await summarizeNewer(branch, other.branch, how)
+        for (const each of isHere ? older : []) {
+          const { count, sizeBytes, examples } = await summarizeNewer(each, other.branch, how)
+          newer.count += count
+          newer.sizeBytes += sizeBytes
+          if (newer.examples.length === 0) newer.examples = examples
+        }
+        facts.newerThan[other.location] = newer
       }
     }
     return sources
@@ -136,7 +145,7 @@ async function inspectFolder(
   }
 }
 
-/** Calls `use` with each state in the folders, and then with the vault's newest snapshot. */
+/** Calls `use` with each state in the folders, and then with each branch in the vault. */
 export function eachBranchOf(
   { folders, vault }: Sources,
   use: (branch: ReadableBranch) => Promise<unknown>,
@@ -148,30 +157,46 @@ export function eachBranchOf(
       onClose(() => salvage.close())
       for await (const branch of salvage.branches()) await use(branch)
     }
-    if (vault !== undefined) await use((await openVault(vault, scratch, onClose, options)).branch)
+    if (vault === undefined) return
+    for (const branch of (await openVault(vault, scratch, onClose, options)).branches)
+      await use(branch)
   })
 }
 
 type OnClose = (close: () => Promise<unknown>) => void
 
+/**
+ * Opens the last snapshot of each branch in a vault, newest first. It has several if its drive was
+ * rolled back. `history` describes the first.
+ */
 async function openVault(
   access: NonNullable<Sources['vault']>,
   scratch: string,
   onClose: OnClose,
   options: AbortOptions,
-): Promise<{ branch: ReadableBranch; history: HistoryFacts }> {
+): Promise<{ branches: ReadableBranch[]; history: HistoryFacts }> {
   const vault = await UnlockedVault.open({ ...access, indexPath: join(scratch, 'vault') }, options)
   onClose(() => vault.close())
-  const snapshot = vault.choose({})
-  const notes = await vault.repository.chainOf(snapshot, options)
-  const view = new SealedView(await vault.pagesOf(snapshot, options), snapshot.block)
-  const { open } = vaultBlocks(vault, new Set(snapshot.missing), options)
-  const { term, index, timeMs: changedAtMs } = snapshot.block
-  const lineage = lineageOfNotes(notes)
-  return {
-    branch: { view, notes, open },
-    history: { lineage, last: { term, index }, changedAtMs, newerThan: {} },
+  const newest = vault.choose({})
+  const branches: (ReadableBranch & { notes: readonly string[] })[] = []
+  for (const snapshot of new Set([newest, ...[...vault.snapshots].reverse()])) {
+    const { height, root } = snapshot.block
+    const isAncestor = branches.some(({ notes }) => {
+      const note = notes[height - 1]
+      return note !== undefined && parseBlock(parseNote(note).text).root === root
+    })
+    if (isAncestor) continue
+    const notes = await vault.repository.chainOf(snapshot, options)
+    const view = new SealedView(await vault.pagesOf(snapshot, options), snapshot.block)
+    branches.push({
+      view,
+      notes,
+      open: vaultBlocks(vault, new Set(snapshot.missing), options).open,
+    })
   }
+  const { term, index, timeMs: changedAtMs } = newest.block
+  const lineage = lineageOfNotes(branches[0]!.notes)
+  return { branches, history: { lineage, last: { term, index }, changedAtMs, newerThan: {} } }
 }
 
 /** Runs `use` with a scratch folder, and afterwards closes what it has registered. */

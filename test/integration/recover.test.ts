@@ -106,7 +106,7 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await desktop.ok(['user', 'add', 'kid', '--path', granted, '--password-stdin'], {
       input: 'a long family password',
     })
-    await desktop.ok(['policy', 'apply', 'public', '/'])
+    await desktop.ok(['policy', 'apply', '/', 'public'])
 
     await server.start()
     await untilStatus(server, /taken over the drive[\s\S]*dps-node .*recover/)
@@ -215,6 +215,26 @@ describe('machines', { timeout: TIMEOUT_MS }, () => {
     await checkFiles(fresh, files, [onSpare, onServer], into)
     await server.start()
     await untilStatus(server, /taken over the drive/)
+  })
+
+  test('a restored node gets its newer files from its vault, even after its next backup', async () => {
+    const [server, files] = [await startMachine('server'), new Files()]
+    const { vault, words } = await addVault(server)
+    await files.put(server, 1000)
+    await server.ok(['vault', 'run'], SLOW)
+    await server.stop()
+    const restore = imageOf(server.dataDir)
+    await server.start()
+    const newer = await files.put(server, 2 * MIB)
+    await server.ok(['vault', 'run'], SLOW)
+    await server.stop()
+    restore()
+    await server.start()
+    await files.put(server, 2000)
+    await server.run(['vault', 'run'], SLOW)
+    await untilStatus(server, /import the files with: dps-node .*recover LOCATION/)
+    await checkFiles(server, files, [newer], (await recover(server, [vault], words)).into)
+    expect((await recover(server, [vault], words)).steps).toEqual([])
   })
 
   test('a node that does not start gets its files back from its own directory', async () => {

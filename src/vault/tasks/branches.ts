@@ -172,7 +172,7 @@ function warningOf(
   ]
   const restores = [...tops].slice(0, NAMED_MAX).map(([id, top], at) => {
     const path = top.startsWith('/') && top.length <= HINTED_CHARS_MAX ? ` ${posixWord(top)}` : ''
-    return `${at === 0 ? 'save the files' : 'and'} with: dps-node vault restore LOCATION${path} --snapshot ${id} --to rescued-${id}`
+    return `${at === 0 ? 'import the files with: dps-node recover LOCATION; or save them' : 'and'} with: dps-node vault restore LOCATION${path} --snapshot ${id} --to rescued-${id}`
   })
   if (nameless > 0)
     restores.push(
