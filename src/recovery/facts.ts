@@ -37,7 +37,7 @@ export interface SourceFacts {
 }
 
 /** An entry in this machine's list of protected disks. */
-export interface ListedDisk {
+export interface DiskFacts {
   path: string
   peerId: string | undefined
   /** Why it is not in use, such as "it is missing". */
@@ -60,7 +60,7 @@ export interface RecoveryFacts {
   own: OwnFacts | undefined
   /** Why the data directory can't be read. */
   failure?: string | undefined
-  disks: readonly ListedDisk[]
+  disks: readonly DiskFacts[]
   sources: readonly SourceFacts[]
   /** The newer files that this machine has kept. `disk` is empty for its data directory. */
   kept: readonly (KeptNewerFiles & { disk: string })[]

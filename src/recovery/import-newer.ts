@@ -182,7 +182,7 @@ class FileImporter {
 
   /** Copies an entry into the first folder in which its path is free, and returns that folder. */
   async copy(entry: NewerEntry, folders: readonly string[], options: AbortOptions) {
-    let failure: unknown = new Error('no folder is available for it')
+    let failure: unknown = new DpsError('ALREADY_EXISTS', 'no folder is available for it')
     for (const folder of folders) {
       try {
         await this.#copyInto(folder, entry, options)

@@ -19,8 +19,8 @@ import {
 } from '../metadata/index.js'
 import { peerOf } from '../raft/index.js'
 import { DataDir } from '../store/index.js'
-import type { ListedDisk, OwnFacts, RecoveryFacts, SourceFacts } from './facts.js'
-import { withKeptState } from './kept-branches.js'
+import type { DiskFacts, OwnFacts, RecoveryFacts, SourceFacts } from './facts.js'
+import { withFormerState } from './kept-branches.js'
 import { responseOf } from './plan.js'
 import {
   inspectSources,
@@ -127,10 +127,10 @@ export function inspectStopped(
 
 /** A disk counts as present at any of the listed paths. */
 function diskAmong(
-  { path, peerId }: Pick<ListedDisk, 'path' | 'peerId'>,
+  { path, peerId }: Pick<DiskFacts, 'path' | 'peerId'>,
   mounted: readonly string[],
   sources: readonly SourceFacts[],
-): ListedDisk {
+): DiskFacts {
   const present = sources.filter(({ location }) => mounted.includes(location))
   const found =
     present.find((each) => each.peerId === peerId) ??
@@ -151,7 +151,7 @@ async function keptIn(
     const { raft, historyKeys } = DataDir.pathsOf(disk === '' ? dataDir : memberDirOf(disk))
     for (const state of await unreviewedStates(raft).catch(() => [])) {
       if (!areRelated(state.lineage, drive.lineage)) continue
-      const files = await withKeptState(
+      const files = await withFormerState(
         state,
         () => new HistoryKeys(historyKeys),
         (view) => summarizeNewer({ view }, drive, options),

@@ -27,7 +27,7 @@ import {
   type Cluster,
   contentOf,
   contentsPlacedOn,
-  type KeptState,
+  type FormerState,
   type MemberKeys,
   type Metadata,
   markReviewed,
@@ -169,7 +169,7 @@ export class KeptBranches extends WorkerPart implements Part {
   }
 
   /** Lists the unreviewed states of this drive. Those of other drives wait for a later join. */
-  async #unreviewed(options: AbortOptions): Promise<KeptState[]> {
+  async #unreviewed(options: AbortOptions): Promise<FormerState[]> {
     const { metadata, cluster } = this.#components
     const all = await cluster.unreviewedStates()
     if (all.length > 0) {
@@ -183,7 +183,7 @@ export class KeptBranches extends WorkerPart implements Part {
     return related
   }
 
-  async #compare(state: KeptState, options: AbortOptions): Promise<void> {
+  async #compare(state: FormerState, options: AbortOptions): Promise<void> {
     const drive = await this.#components.metadata.read(options)
     const found = await this.#open(state, async (view): Promise<KeptNewerFiles> => {
       const newer = await summarizeNewer({ view }, { view: drive }, options)
@@ -212,7 +212,7 @@ export class KeptBranches extends WorkerPart implements Part {
    * Holds everything that the state had placed on this member, because newer files may share
    * segments and slices with files that the drive deletes later.
    */
-  async #hold(state: KeptState, view: View | undefined, options: AbortOptions): Promise<void> {
+  async #hold(state: FormerState, view: View | undefined, options: AbortOptions): Promise<void> {
     if (state.isHeld) return
     const { references, store } = this.#components
     const clusterId = state.lineage.at(-1)!
@@ -240,7 +240,7 @@ export class KeptBranches extends WorkerPart implements Part {
    * and earlier versions, stays until `gc --former`, unless a person `discards` it.
    */
   async #settle(
-    state: KeptState,
+    state: FormerState,
     { discards = false, ...options }: AbortOptions & { discards?: boolean },
   ): Promise<void> {
     const { metadata, references, placementSync, isRestoring, log } = this.#components
@@ -256,8 +256,8 @@ export class KeptBranches extends WorkerPart implements Part {
     await references.releaseFormer({ ...options, of, select })
   }
 
-  #open<T>(state: KeptState, use: (view: View) => Promise<T>): Promise<T> {
-    return withKeptState(state, () => this.#components.memberKeys.keys, use)
+  #open<T>(state: FormerState, use: (view: View) => Promise<T>): Promise<T> {
+    return withFormerState(state, () => this.#components.memberKeys.keys, use)
   }
 
   /** Reads a former state's files from this member and the others, wherever that state had them. */
@@ -291,8 +291,8 @@ export class KeptBranches extends WorkerPart implements Part {
  * @param keys returns the keys of an encrypted history
  * @throws DATA_LOSS if no file names can be read from it
  */
-export function withKeptState<T>(
-  { path }: KeptState,
+export function withFormerState<T>(
+  { path }: FormerState,
   keys: () => HistoryKeys,
   use: (view: View) => Promise<T>,
 ): Promise<T> {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { Fact } from '../../src/health/index.js'
 import type { OtherMember } from '../../src/metadata/index.js'
-import type { ListedDisk, OwnFacts } from '../../src/recovery/facts.js'
+import type { DiskFacts, OwnFacts } from '../../src/recovery/facts.js'
 import {
   planRecovery,
   type RecoveryChoices,
@@ -36,7 +36,7 @@ function diskMember(name: string, response: OtherMember['response'] = SILENT): O
   return { ...machine(name, response), title: `the disk /${name} on nas`, machine: 'nas' }
 }
 
-function listed(name: string, failure?: string): ListedDisk {
+function listed(name: string, failure?: string): DiskFacts {
   return { path: `/${name}`, peerId: name, failure, hasDrive: failure === undefined }
 }
 

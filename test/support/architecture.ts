@@ -44,7 +44,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   config: 14,
   library: 15,
   cli: 15,
-  'index.ts': 15,
+  'index.ts': 16,
 }
 
 /** Code that decides without clock, chance, I/O or waiting. */

@@ -143,12 +143,12 @@ export function apiMethods(
     ...methodsOf(MonitorService, monitorService(services.monitor, services.alerts)),
     ...methodsOf(DeviceService, deviceService(services, addresses)),
     ...methodsOf(DiskService, diskService(services.disks, machine)),
-    ...methodsOf(RecoveryService, recoveryService(services.recovery)),
     ...methodsOf(VaultService, vaultService(services.vaults, services.vaultSetup)),
     ...methodsOf(HistoryService, historyService(services.history, services.archive)),
     ...methodsOf(VersionsService, versionsService(services.namespace.past, services.clock)),
     ...methodsOf(SyncService, syncService(services)),
     ...methodsOf(S3Service, s3Service(services, addresses.s3)),
+    ...methodsOf(RecoveryService, recoveryService(services.recovery)),
     ...methodsOf(AccessService, accessService(services, addresses)),
   ]
   const has = (name: string) => methods.some(({ desc }) => desc.parent.typeName === name)

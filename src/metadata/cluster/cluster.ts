@@ -73,7 +73,7 @@ import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
-import { type KeptState, unreviewedStates } from './kept-states.js'
+import { type FormerState, unreviewedStates } from './kept-states.js'
 import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
@@ -503,7 +503,7 @@ export class Cluster implements Part {
   }
 
   /** Lists this node's former states that have not been compared with the drive yet. */
-  unreviewedStates(): Promise<KeptState[]> {
+  unreviewedStates(): Promise<FormerState[]> {
     return unreviewedStates(this.#init.path)
   }
 

@@ -5,7 +5,7 @@ export { DeviceContacts } from './device-contacts.js'
 export { DeviceNotes, type WatchedDevice } from './device-notes.js'
 export { Drills } from './drills.js'
 export {
-  type KeptState,
+  type FormerState,
   keepAside,
   markReviewed,
   markUnreviewed,

@@ -13,7 +13,7 @@ import { keepPathOf, syncDirectory } from './member-dir.js'
 
 const MARKER = 'unreviewed.json'
 
-export interface KeptState {
+export interface FormerState {
   /** Path of the directory. */
   path: string
   /** The ids of its cluster's predecessors, followed by that cluster's own id. */
@@ -23,19 +23,19 @@ export interface KeptState {
 }
 
 /** Marks a `raft/` directory, or a former one, as not yet compared with the drive. */
-export function markUnreviewed({ path, ...content }: KeptState): Promise<void> {
+export function markUnreviewed({ path, ...content }: FormerState): Promise<void> {
   return writeFileDurably(join(path, MARKER), `${JSON.stringify(content)}\n`)
 }
 
 /** Records that a former state has no files that the drive still needs. */
-export async function markReviewed({ path }: Pick<KeptState, 'path'>): Promise<void> {
+export async function markReviewed({ path }: Pick<FormerState, 'path'>): Promise<void> {
   await rm(join(path, MARKER), { force: true })
   await syncDirectory(path)
 }
 
 /** Lists the unreviewed former states next to the `raft/` directory at `raftPath`. */
-export async function unreviewedStates(raftPath: string): Promise<KeptState[]> {
-  const states: KeptState[] = []
+export async function unreviewedStates(raftPath: string): Promise<FormerState[]> {
+  const states: FormerState[] = []
   for (const name of (await readdir(dirname(raftPath))).sort()) {
     const [prefix, clusterId = '', number] = name.split('.')
     const path = join(dirname(raftPath), name)
@@ -55,7 +55,7 @@ export async function unreviewedStates(raftPath: string): Promise<KeptState[]> {
 /**
  * Moves a stopped node's `raft/` directory aside, so that the node starts with an empty cluster.
  *
- * @param lineage see {@link KeptState}. For an unreadable state, it is that of its drive
+ * @param lineage see {@link FormerState}. For an unreadable state, it is that of its drive
  */
 export async function keepAside(raftPath: string, lineage: readonly string[]): Promise<void> {
   await markUnreviewed({ path: raftPath, lineage })

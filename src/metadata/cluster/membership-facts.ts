@@ -7,7 +7,7 @@ import { type NodeId, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
 import type { MemberClient } from '../client/index.js'
 import { hasColdContents } from '../contents/index.js'
-import { lineageOf, listNodes, memberTitle } from '../members/index.js'
+import { isStayingSpare, lineageOf, listNodes, memberTitle } from '../members/index.js'
 import { listVaults } from '../vaults/index.js'
 import type { Membership } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
@@ -151,11 +151,6 @@ export async function savedMembership(
 function standingOf({ removed, supersededAt, diverged }: Membership): MembershipFacts['standing'] {
   if (removed) return 'removed'
   return supersededAt !== undefined ? 'superseded' : diverged ? 'diverged' : 'member'
-}
-
-/** Checks whether a member is a spare that nobody has asked to leave. */
-export function isStayingSpare({ kind, state, leaving }: NodeRecord): boolean {
-  return kind === 'part-time' && state !== 'removed' && !leaving
 }
 
 /**

@@ -29,10 +29,9 @@ import {
   MetadataMachine,
   NO_ACTOR,
 } from '../machine/index.js'
-import { readCluster, readNode } from '../members/index.js'
+import { isStayingSpare, readCluster, readNode } from '../members/index.js'
 import { PAGES_DIRECTORY } from '../replica/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
-import { isStayingSpare } from './membership-facts.js'
 import { createLog } from './rebuild.js'
 
 export interface RecoverySource {

@@ -61,6 +61,7 @@ export {
   CLUSTER_PREFIXES,
   CLUSTER_RECORD,
   INVITATION_RECORDS,
+  isStayingSpare,
   isUnseen,
   lineageOf,
   listInvitations,

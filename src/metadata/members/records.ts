@@ -108,6 +108,11 @@ export function isUnseen({ state, stateSinceMs, joinedAtMs }: NodeRecord): boole
   return state === 'online' && stateSinceMs === joinedAtMs
 }
 
+/** Checks whether a member is a spare that nobody has asked to leave. */
+export function isStayingSpare({ kind, state, leaving }: NodeRecord): boolean {
+  return kind === 'part-time' && state !== 'removed' && !leaving
+}
+
 /** Lists all node records, including those of removed nodes, sorted by peer id. */
 export async function listNodes(view: View, options?: AbortOptions): Promise<NodeRecord[]> {
   const nodes: NodeRecord[] = []
