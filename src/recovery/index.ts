@@ -6,7 +6,7 @@
  * Non-goals: repairs in a running cluster, which are the job of the healing module.
  */
 export { HistoryArchive } from './archive.js'
-export { HERE, type RecoveryFacts, type SourceFacts } from './facts.js'
+export type { RecoveryFacts, SourceFacts } from './facts.js'
 export { inspectStopped, type WithMembers } from './inspect.js'
 export { KeptBranches } from './kept-branches.js'
 export {

@@ -267,9 +267,16 @@ function restoreFromDisks(
   sources: readonly SourceFacts[],
 ): undefined {
   const present = sources.filter(({ location }) => folders.includes(location))
-  const absent = (base?.members ?? []).filter(
-    ({ peerId }) => peerId !== base!.machine && present.every((each) => each.peerId !== peerId),
-  )
+  const absent = (base?.members ?? [])
+    .filter(
+      ({ peerId }) => peerId !== base!.machine && present.every((each) => each.peerId !== peerId),
+    )
+    .map((member) =>
+      // Another disk may be mounted there now.
+      folders.includes(member.diskPath ?? '')
+        ? { ...member, title: `the disk that was previously at ${member.diskPath}` }
+        : member,
+    )
   const asOf = base ? `, as of ${timeOf(base.history.changedAtMs)}` : ''
   plan.continuesFrom = `the protected disks${asOf}`
   for (const { title, peerId, machine } of absent) {
