@@ -13,6 +13,13 @@
  * const layout = layoutOf(disks, { shards: 3, needed: 1 }) // once, while the disks stay the same
  * const holders = place(layout, extent).map(({ node }) => node) // for each new extent
  */
+export {
+  headroomOf,
+  type Shortfall,
+  shortfallOf,
+  spaceToRewrite,
+  tightPauseMs,
+} from './headroom.js'
 export { type Layout, layoutOf } from './layout.js'
 export type { Disk, Scheme } from './limits.js'
 export { place, placeMore } from './place.js'

@@ -25,11 +25,13 @@ import {
   DpsError,
   dutyCyclePauseMs,
   PacedWorker,
+  raceSignal,
   toDpsError,
   yieldEvery,
 } from '../base/index.js'
 import {
   cidOfBytes,
+  type Digest,
   digestKey,
   type ErasureCode,
   MAX_CHUNK_BYTES,
@@ -41,6 +43,7 @@ import {
   contentsOfExtents,
   copiesCount,
   copiesOn,
+  copiesWanted,
   EXTENT_BYTES,
   type ExtentIndex,
   type ExtentNumber,
@@ -63,9 +66,13 @@ import {
   type View,
 } from '../metadata/index.js'
 import type { WorkerComponents } from '../observability/index.js'
+import { headroomOf, spaceToRewrite, tightPauseMs } from '../placement/index.js'
+import type { ChunkStore } from '../store/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
 import { savesSpace } from './extent-writer.js'
+import type { ClusterNode } from './holder-choice.js'
 import { copiesOfContent, rewriteContent } from './rewrite-content.js'
+import { type Footprint, fullestFirst, sampleOf } from './rewrite-order.js'
 import {
   checkSpaceToJoin,
   compactionOf,
@@ -115,6 +122,10 @@ const REST_MS = 10 * 60_000
  */
 const RETRY_MS_MAX = 10 * 60_000
 
+/** Number of files, and of their chunks, that are sampled to find the disks of an extent. */
+const SAMPLES = 8
+
+type Disk = Pick<ChunkStore, 'stats'>
 type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
 
 export interface RewriterComponents extends WorkerComponents {
@@ -122,6 +133,16 @@ export interface RewriterComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   /** Provides the index of extents, which is undefined until the state has been read. */
   overview: { readonly index: Extents | undefined }
+  /** Resolves when this node's running garbage collection, if any, has finished. */
+  collected?(): Promise<void>
+  /**
+   * The node's disks.
+   * @default a single disk
+   */
+  store?: {
+    readonly hasSeveral: boolean
+    disksOf(digests: readonly Digest[]): Promise<(Disk | undefined)[]>
+  }
 }
 
 interface Job {
@@ -129,8 +150,14 @@ interface Job {
   key: string
   /** Delay between first discovering the job and running it. */
   waitMs: number
+  /** Checks whether the job has to wait for free space. That doesn't count as a failure. */
+  isHeld?(): boolean
   /** Runs the job. Resolves to false if repeating it is pointless until the record changes. */
   run(signal: AbortSignal): Promise<boolean>
+}
+
+interface ExtentJob extends Job {
+  extent: ExtentNumber
 }
 
 /**
@@ -176,6 +203,10 @@ export function rewriter(
    * Number of extents that the next scan skips, because earlier scans found nothing to do for them.
    */
   let skipped = 0
+  /** The time until which no extent is rewritten into the headroom of a node. */
+  let pausedUntilMs = 0
+  /** The footprints of the extents in the last scan. */
+  let footprints = new Map<ExtentNumber, Footprint<Disk>>()
   const paced = new PacedWorker(components, (signal) => step(signal), {
     name: 'rewriter',
     follow: (worker) => [
@@ -221,7 +252,7 @@ export function rewriter(
     const { index } = overview
     if (index === undefined) return
     const view = await metadata.read({ stale: true, signal })
-    extents = await runDue(extentJobs(view, index), extents, signal)
+    extents = await runDue(await inOrder(view, extentJobs(view, index), signal), extents, signal)
     const startMs = clock.monotonicMs()
     if (startMs < scanAtMs) return
     const facts = [view.appliedIndex, ...onlineNodes()].join()
@@ -282,10 +313,10 @@ export function rewriter(
     const { clock } = components
     const nowMs = clock.monotonicMs()
     const schedule: Schedule = new Map()
-    for (const { key, waitMs, run } of jobs) {
+    for (const { key, waitMs, isHeld, run } of jobs) {
       const time = before.get(key) ?? { dueMs: nowMs + waitMs, retryMs: QUIET_MS }
       schedule.set(key, time)
-      if (time.dueMs > nowMs) continue
+      if (time.dueMs > clock.monotonicMs() || isHeld?.()) continue
       try {
         if (!(await run(signal))) time.dueMs = Number.POSITIVE_INFINITY
       } catch (err) {
@@ -300,26 +331,90 @@ export function rewriter(
     return schedule
   }
 
-  function extentJobs(view: View, index: Extents): Job[] {
+  function extentJobs(view: View, index: Extents): ExtentJob[] {
     const policyOf = policiesOf(view)
     const nodes = takers()
     const groups = new Set(index.groups().filter((group) => needsRewrite(group, policyOf, nodes)))
     const limit = groups.size * LOOKED_AT_MAX
     const numbers = index.extentsIn(groups, limit, skipped)
     const online = onlineNodes()
-    const jobs = numbers.flatMap((extent): Job | never[] => {
+    const jobs = numbers.flatMap((extent): ExtentJob | never[] => {
       const record = extentOf(view, extent)
       if (record === undefined || !isTurn(record, extent, online)) return []
       const { version, coding, sizeBytes } = record
       const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
-      const run = (signal: AbortSignal) => rewriteExtent(view, extent, version, signal)
-      // The key includes the erasure code, because a policy's code can change too.
+      // The key includes the erasure code, because a policy's code can change too, and the number
+      // of nodes, so that an added disk ends the backoff.
       const code = possibleCode(policyNamesOf(record), policyOf, nodes)
-      return { key: `extent ${extent} ${version} ${code?.data} ${code?.parity}`, waitMs, run }
+      const shards = code ? code.data + code.parity : copiesWanted(policyNamesOf(record), policyOf)
+      const shardBytes = Math.min(EXTENT_BYTES, sizeBytes) / (code?.data ?? 1)
+      // A write that ran out of space would leave garbage where space is needed most. Stale slices
+      // may contain purged data, so they don't wait.
+      const isHeld = () =>
+        !coding?.isStale &&
+        (isShort(shards, () => spaceToRewrite(shardBytes)) ||
+          (components.clock.monotonicMs() < pausedUntilMs && isShort(shards, headroomOf)))
+      const run = async (signal: AbortSignal) => {
+        // A busy node rewrites faster than it collects garbage.
+        if (components.collected && isShort(shards, headroomOf))
+          await raceSignal(components.collected(), signal)
+        return rewriteExtent(extent, version, signal)
+      }
+      const key = `extent ${extent} ${version} ${code?.data} ${code?.parity} ${nodes}`
+      return { key, waitMs, isHeld, run, extent }
     })
     const isIdle = jobs.every(({ key }) => extents.get(key)?.dueMs === Infinity)
     if (isIdle) skipped = numbers.length === limit ? skipped + limit : 0
     return jobs
+  }
+
+  /** Orders the jobs with {@link fullestFirst} if this node has several disks. */
+  async function inOrder(view: View, jobs: ExtentJob[], signal: AbortSignal): Promise<Job[]> {
+    const known = footprints
+    footprints = new Map()
+    const hasWork = jobs.some(({ key }) => extents.get(key)?.dueMs !== Infinity)
+    if (!components.store?.hasSeveral || jobs.length < 2 || !hasWork) return jobs
+    const waitingBytes = new Map<Disk, number>()
+    const items: (Job & { footprint: Footprint<Disk> })[] = []
+    for (const job of jobs) {
+      // An unreadable extent is reported by its job.
+      const footprint =
+        known.get(job.extent) ??
+        (await footprintOf(view, job.extent, signal).catch(() => new Map<Disk, number>()))
+      signal.throwIfAborted()
+      footprints.set(job.extent, footprint)
+      items.push({ ...job, footprint })
+      for (const [disk, bytes] of footprint)
+        waitingBytes.set(disk, (waitingBytes.get(disk) ?? 0) + bytes)
+    }
+    const freeBytes = new Map<Disk, number>()
+    for (const [disk, bytes] of waitingBytes) {
+      const stats = await disk.stats({ signal }).catch(() => undefined)
+      if (stats === undefined) continue
+      // Garbage collection lags behind, so whatever is not waiting for a rewrite counts as free.
+      const isAll = jobs.length < LOOKED_AT_MAX
+      freeBytes.set(disk, stats.leftBytes + (isAll ? stats.usedBytes - bytes : 0))
+    }
+    return fullestFirst(items, freeBytes)
+  }
+
+  /** Estimates how much of an extent's full copy is on each of this node's disks. */
+  async function footprintOf(
+    view: View,
+    extent: ExtentNumber,
+    signal: AbortSignal,
+  ): Promise<Footprint<Disk>> {
+    const footprint = new Map<Disk, number>()
+    const { coding, sizeBytes } = extentOf(view, extent)!
+    if (coding !== undefined) return footprint
+    const fileIds: FileId[] = []
+    for await (const page of contentsOfExtents(view, [extent], { signal })) fileIds.push(...page)
+    const blocks = await blocksOf(sampleOf(fileIds, SAMPLES).map(cidOfBytes), signal)
+    const digests = sampleOf(blocks, SAMPLES).map(({ digest }) => digest)
+    for (const disk of await components.store!.disksOf(digests)) {
+      if (disk) footprint.set(disk, (footprint.get(disk) ?? 0) + sizeBytes / digests.length)
+    }
+    return footprint
   }
 
   async function contentJobs(view: View, index: Extents, signal: AbortSignal): Promise<Job[]> {
@@ -352,10 +447,20 @@ export function rewriter(
     return new Set(nodes.flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])))
   }
 
+  function storing(): ClusterNode[] {
+    return components.writes.nodes().filter(({ isCounted, isOnline }) => isCounted && isOnline)
+  }
+
   /** Returns the number of nodes that can currently store a slice. */
   function takers(): number {
-    const nodes = components.writes.nodes()
-    return nodes.filter((node) => node.isCounted && node.isOnline && node.freeBytes > 0).length
+    return storing().filter(({ freeBytes }) => freeBytes > 0).length
+  }
+
+  /** Checks whether too few nodes for `shards` copies or slices have the given free space. */
+  function isShort(shards: number, bytesOf: (capacityBytes: number) => number): boolean {
+    const nodes = storing()
+    const able = nodes.filter(({ freeBytes, capacityBytes }) => freeBytes >= bytesOf(capacityBytes))
+    return able.length < Math.min(shards, nodes.length)
   }
 
   /**
@@ -368,11 +473,12 @@ export function rewriter(
   }
 
   async function rewriteExtent(
-    view: View,
     extent: ExtentNumber,
     version: number,
     signal: AbortSignal,
   ): Promise<boolean> {
+    // The scan may have been hours ago, and rewriting a changed extent would only produce garbage.
+    const view = await components.metadata.read({ stale: true, signal })
     const record = extentOf(view, extent)
     if (record?.version !== version) return true
     const policies = policyNamesOf(record)
@@ -398,6 +504,7 @@ export function rewriter(
     const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
     const copies = copiesOfRewrite(view, policies, copiesOn(record, members))
     const wanted = isCoded ? { ...copies, copiesMin: code.parity + 1 } : copies
+    pausedUntilMs = components.clock.monotonicMs() + tightPauseMs(record.sizeBytes)
     await writing({ wanted, signal }, async (write) => {
       const writer = write.beginExtent({ isCoded })
       for await (const run of loadedRuns(blocks)) await writer.add(run)

@@ -141,6 +141,11 @@ export interface CollectorComponents extends GarbageComponents {
    */
   isShort?: () => boolean
   /**
+   * Returns true if stored files are being rewritten, and their old form would soon fill this disk.
+   * The node then keeps no cache.
+   */
+  isRewriting?: () => boolean
+  /**
    * Returns true while a purge is unfinished. During that time, every collection erases the chunks
    * it frees, because they may contain purged data.
    */
@@ -358,7 +363,7 @@ export class Collector implements Part {
     if (this.isNearlyFull) {
       const isUrgent = hasChanged || !last.wasFull
       waitMs = Math.max(isUrgent ? LOOK_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
-    } else if (hasChanged && this.#components.isShort?.())
+    } else if (hasChanged && (this.#components.isShort?.() || this.#components.isRewriting?.()))
       waitMs = Math.max(LOOK_MS, tookMs / SHARE_IF_FULL)
     else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
     // An idle node aligns all its periodic work, so that its disks only wake up once.
@@ -471,7 +476,10 @@ export class Collector implements Part {
     return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
       const isFull = isPressed || this.isNearlyFull
-      const cacheBytes = isFull ? 0 : this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
+      const keepsCache = !isFull && !this.#components.isRewriting?.()
+      const cacheBytes = !keepsCache
+        ? 0
+        : this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
       // On a full disk, it is worth reclaiming the gaps that earlier runs left between chunks.
       const mustReclaim = isPressed || (isFull && !this.#last.wasFull)
       const isStreaming = this.#components.isShort?.() === true

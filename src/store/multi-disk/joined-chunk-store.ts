@@ -333,6 +333,11 @@ export class JoinedChunkStore implements ChunkStore {
     return places.map((place) => place !== undefined)
   }
 
+  /** Returns the store of the first disk that has each chunk. */
+  async disksOf(digests: readonly Digest[]): Promise<(ChunkStore | undefined)[]> {
+    return (await this.#placesOf(digests)).map((member) => member?.store)
+  }
+
   async #placesOf(
     digests: readonly Digest[],
     members = this.#members,
