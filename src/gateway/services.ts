@@ -51,7 +51,7 @@ import type {
   WatchedVault,
 } from '../healing/index.js'
 import type { Problem } from '../health/index.js'
-import type { DiskConnection } from '../machine/index.js'
+import type { CapacityChange, DiskConnection } from '../machine/index.js'
 import type {
   AccessDirectory,
   AuthorityStore,
@@ -267,7 +267,7 @@ export interface DiskControl {
   add(
     path: string,
     options: CallOptions & { capacityBytes: number },
-  ): Promise<{ disk: DiskStatus; usableBytes?: number | undefined }>
+  ): Promise<{ disk: DiskStatus; usableBytes?: number | undefined; change?: CapacityChange }>
   /**
    * Runs a separate cluster member for each of these folders and for each added disk. The returned
    * `layout` describes how files are then stored.
@@ -275,12 +275,23 @@ export interface DiskControl {
   protect(
     paths: readonly string[],
     call?: CallOptions,
-  ): Promise<{ disks: DiskStatus[]; layout: string }>
+  ): Promise<{ disks: DiskStatus[]; layout: string; change: CapacityChange }>
+  /** Estimates the effect of `protect` without changing anything. */
+  preview(
+    paths: readonly string[],
+    call?: CallOptions,
+  ): Promise<{ layout: string; change: CapacityChange }>
   /** Moves all chunks off a disk, yielding progress until the disk is empty. */
   retire(
     disk: string,
     call?: CallOptions,
-  ): AsyncIterable<{ path: string; movedBytes: number; isEmpty: boolean; folderVaults?: string[] }>
+  ): AsyncIterable<{
+    path: string
+    movedBytes: number
+    isEmpty: boolean
+    folderVaults?: string[]
+    change?: CapacityChange
+  }>
 }
 export type PolicyControl = Pick<
   Policies,

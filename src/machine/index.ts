@@ -8,6 +8,7 @@
  *
  * See docs/internals/machines.md.
  */
+export type { CapacityChange } from './capacity.js'
 export { machineOfFolder, memberDirOf, missingDisk, watchOwnDisk } from './disk-folder.js'
 export { type ProtectedDisk, prepareRestore, readDiskList } from './disk-list.js'
 export {

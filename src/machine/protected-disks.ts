@@ -33,10 +33,8 @@ import {
   delay,
   FEATURE_LEVEL,
   fileSystemSpace,
-  humanBytes,
   PacedWorker,
   type Part,
-  plural,
   SerialQueue,
   systemTime,
   toDpsError,
@@ -47,6 +45,7 @@ import {
   diskIdOfMember,
   type ExtentOverview,
   holdsExtents,
+  total,
 } from '../healing/index.js'
 import type { Fact } from '../health/index.js'
 import {
@@ -57,6 +56,7 @@ import {
   diskMembersOf,
   type NodeRecord,
   type NodeReports,
+  type Policy,
   policiesOf,
   readFeatureLevel,
   readNode,
@@ -67,10 +67,20 @@ import {
   type DiskInfo,
   type Disks,
   isOnDriveOf,
+  keptBack,
   locationOf,
   type RetireProgress,
   unknownSizeError,
 } from '../store/index.js'
+import {
+  type CapacityChange,
+  type CapacityInput,
+  capacityOf,
+  changeOf,
+  checkSpace,
+  otherMachines,
+  type Room,
+} from './capacity.js'
 import {
   checkFileSystem,
   checkFolder,
@@ -182,6 +192,7 @@ export class ProtectedDisks {
   #hostDrives: readonly string[] = []
   /** The error from the worker's last step, if that step failed. */
   #failure: DpsError | undefined
+  #isAdding = false
 
   constructor(components: ProtectedDisksComponents, init: { peerId: string; dataDir: string }) {
     this.#components = components
@@ -226,6 +237,11 @@ export class ProtectedDisks {
    */
   get isRestoring(): boolean {
     return this.#list.restore !== undefined
+  }
+
+  /** Whether a command is waiting for new disks to join, so that the policy is not settled yet. */
+  get isAdding(): boolean {
+    return this.#isAdding
   }
 
   async #start(): Promise<void> {
@@ -492,7 +508,7 @@ export class ProtectedDisks {
    * whose disk was lost gets a new member. Resolves when the members have joined.
    *
    * @param options.capacityBytes capacity limit for each of the given folders
-   * @returns a sentence that describes how files are now stored
+   * @returns a sentence that describes how files are now stored, and the change of capacity
    * @throws FAILED_PRECONDITION if a folder is not empty, cannot be made private, or shares a
    *   physical disk with another folder; RESOURCE_EXHAUSTED if the files would not fit; UNAVAILABLE
    *   without a quorum. In these cases nothing has changed
@@ -501,9 +517,10 @@ export class ProtectedDisks {
   protect(
     folders: readonly string[],
     { capacityBytes = 0, ...options }: AbortOptions & { capacityBytes?: number } = {},
-  ): Promise<string> {
-    return this.#commands.run(async () => {
-      const added = await this.#plan(folders, capacityBytes, options)
+  ): Promise<{ layout: string; change: CapacityChange }> {
+    const protect = async () => {
+      const { added, before } = await this.#plan(folders, capacityBytes, options)
+      this.#isAdding = true
       for (const { path } of added) await markFolder(path, this.#peerId)
       const kept = this.#list.disks.filter(({ path }) => added.every((disk) => disk.path !== path))
       // The first layout may replace the built-in default policy.
@@ -533,7 +550,20 @@ export class ProtectedDisks {
       }
       // Apply the policy now, so that the next write already uses it.
       await this.#applyPolicy(options)
-      return await this.#describe(options)
+      const after = await this.#capacityInput(options)
+      return { layout: capacityOf(after).layout, change: changeOf(before, after) }
+    }
+    return this.#commands.run(() => protect().finally(() => (this.#isAdding = false)))
+  }
+
+  /** Estimates the effect of {@link protect} without changing anything. It throws the same errors. */
+  preview(
+    folders: readonly string[],
+    options: AbortOptions = {},
+  ): Promise<{ layout: string; change: CapacityChange }> {
+    return this.#commands.run(async () => {
+      const { before, after } = await this.#plan(folders, 0, options)
+      return { layout: capacityOf(after).layout, change: changeOf(before, after) }
     })
   }
 
@@ -585,7 +615,10 @@ export class ProtectedDisks {
     )
   }
 
-  /** Checks all preconditions of {@link protect}, and returns the disks to add to the list. */
+  /**
+   * Checks all preconditions of {@link protect}. Returns the disks to add to the list, and the space
+   * before and after.
+   */
   async #plan(folders: readonly string[], capacityBytes: number, options: AbortOptions) {
     await this.#checkNode(options)
     const own = (await this.#components.disks.list(options)).filter((disk) => !this.#isListed(disk))
@@ -608,9 +641,12 @@ export class ProtectedDisks {
         hint: 'mount another disk and specify an empty folder on it: dps-node disk protect /mnt/second/dps',
       })
     }
-    await checkNoClones(fresh, this.#runningPaths())
+    const returning = new Set((await checkNoClones(fresh, this.#runningPaths())).values())
+    const vacated = this.#list.disks.filter(({ peerId }) => returning.has(peerId ?? ''))
+    const replaced = new Set([...fresh, ...returning, ...vacated.map(({ path }) => path)])
     const others = [this.#dataDir, ...working.map(({ path }) => path)]
-    const diskBytes = working.map((disk) => roomOf(this.#infoOf(disk)))
+    const before = await this.#capacityInput(options)
+    const rooms = before.disks.filter(({ path }) => !replaced.has(path))
     const added: ProtectedDisk[] = []
     for (const path of fresh) {
       const former = legacy.find((disk) => disk.path === path)
@@ -626,17 +662,21 @@ export class ProtectedDisks {
           path,
           'run the command again with --capacity SIZE to set how much space may be used',
         )
-      diskBytes.push(former ? roomOf(former) : Math.min(freeBytes, limit || Infinity))
+      // Until a disk is converted, both the host and the member keep a ballast file on it.
+      const { reserveBytes, ballastBytes } = keptBack(totalBytes)
+      const spaceBytes = freeBytes - reserveBytes - ballastBytes
+      const leftBytes = Math.max(0, Math.min(spaceBytes, former?.leftBytes ?? (limit || Infinity)))
+      rooms.push(roomOf(path, [{ usedBytes: former?.usedBytes ?? 0, leftBytes }]))
       const number = Math.max(0, ...[...this.#list.disks, ...added].map((each) => each.number)) + 1
       added.push({ path, capacityBytes: limit, number })
     }
-    // A draining host stores nothing until the conversion is complete.
-    const hostBytes = hostDisks.reduce((sum, disk) => sum + roomOf(disk), 0)
+    const after = { ...before, host: roomOf(this.#dataDir, hostDisks), disks: rooms }
     if (this.#list.disks.length === 0) {
-      this.#checkRoom(layoutOf(hostBytes, diskBytes))
-      if (legacy.length > 0) this.#checkRoom(layoutOf(0, diskBytes))
+      // A draining host stores nothing until the conversion is complete.
+      if (legacy.length > 0) checkSpace({ ...after, host: roomOf('', []) }, 'conversion')
+      checkSpace(after, 'move')
     }
-    return added
+    return { added, before, after }
   }
 
   async #checkNode(options: AbortOptions): Promise<void> {
@@ -666,39 +706,6 @@ export class ProtectedDisks {
     })
   }
 
-  /**
-   * Checks that the drive's files fit into the layout. The check passes if the cluster has other
-   * machines, because the files then need not all fit on this one.
-   */
-  #checkRoom({ usableBytes }: MachineLayout): void {
-    const { members } = this.#components
-    const filesBytes = this.#filesBytes()
-    if (filesBytes === undefined)
-      throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
-    if (filesBytes <= usableBytes || !runsOnOneMachine(members.records)) return
-    const message = `these disks can protect only ${humanBytes(usableBytes)}, but the drive holds ${humanBytes(filesBytes)} including earlier versions and trash`
-    throw new DpsError('RESOURCE_EXHAUSTED', message, {
-      hint: 'add another disk, or free up space',
-    })
-  }
-
-  async #describe(options: AbortOptions): Promise<string> {
-    const { needed, shards } = policiesOf(await this.#components.cluster.metadata.read(options))(
-      DEFAULT_POLICY,
-    )
-    const { hostStores } = await this.#layout(options)
-    const how =
-      needed === 1
-        ? `Each file is stored as ${plural(shards, 'copy', 'copies')} on different disks`
-        : `Files are spread over ${shards} disks with ${needed}+${shards - needed} erasure coding, and take up ${shards / needed} times their size`
-    const host = hostStores ? '' : '. The system disk stores only metadata'
-    const two =
-      this.#list.disks.length === 1
-        ? '. If one of the two disks fails, you will need to run a recovery command before the drive can continue'
-        : ''
-    return how + host + two
-  }
-
   /** Checks whether `name` is the path or the id of a protected disk. */
   has(name: string): boolean {
     return this.#find(name) !== undefined
@@ -720,14 +727,18 @@ export class ProtectedDisks {
 
   /**
    * Moves a protected disk's files to the other disks, and then erases it. A disk that is not
-   * working is removed without being drained or erased. Yields the number of bytes moved so far.
+   * working is removed without being drained or erased. Yields the number of bytes moved so far,
+   * and for a working disk first the change of capacity.
    *
    * @param name a path or id that {@link has} accepts
    * @throws RESOURCE_EXHAUSTED if the other disks do not have enough free space
    * @throws FAILED_PRECONDITION during a conversion or another retirement
    * @throws UNAVAILABLE without a quorum
    */
-  async *retire(name: string, options: AbortOptions = {}): AsyncGenerator<RetireProgress> {
+  async *retire(
+    name: string,
+    options: AbortOptions = {},
+  ): AsyncGenerator<RetireProgress & { change?: CapacityChange }> {
     const { cluster, runtime } = this.#components
     const { disk, peerId, path } = this.#find(name)!
     if (runtime === undefined) await this.#checkNode(options)
@@ -745,6 +756,12 @@ export class ProtectedDisks {
     let movedBytes = 0
     try {
       if (isWorking) {
+        const before = await this.#capacityInput(options)
+        const after = { ...before, disks: before.disks.filter((each) => each.path !== path) }
+        const isRewritten =
+          schemeText(capacityOf(after).scheme) !== schemeText(before.policyOf(DEFAULT_POLICY))
+        checkSpace(after, isRewritten ? 'rewrite' : 'move')
+        yield { path, movedBytes, isEmpty: false, change: changeOf(before, after) }
         for await (movedBytes of this.#empty(peerId!, options))
           yield { path, movedBytes, isEmpty: false }
       }
@@ -786,7 +803,6 @@ export class ProtectedDisks {
    * worker puts the member back into service.
    */
   async *#empty(peerId: string, options: AbortOptions): AsyncGenerator<number> {
-    this.#checkRoom(await this.#layout(options))
     await this.#save({ needsLayout: true })
     await this.#applyPolicy(options)
     await this.#applyRole(options)
@@ -1011,20 +1027,49 @@ export class ProtectedDisks {
     return true
   }
 
-  async #layout(options: AbortOptions): Promise<MachineLayout> {
+  /** Returns the space on the host's own disks, and on each protected disk. */
+  async #rooms(options: AbortOptions): Promise<{ host: Room; disks: Room[] }> {
     const own = (await this.#components.disks.list(options)).filter((disk) => !this.#isListed(disk))
     const all = await this.list(options)
-    const sizes = this.#list.disks
-      .filter((disk) => disk !== this.#retiring)
-      .map((disk) => roomOf(all.find(({ path }) => path === disk.path)!))
-    for (const { isReplaced } of this.#unlisted()) if (!isReplaced) sizes.push(0)
+    const absent = this.#unlisted().filter(({ isReplaced }) => !isReplaced)
+    const rooms = [
+      ...this.#list.disks.map(({ path }) => roomOf(path, [all.find((each) => each.path === path)!])),
+      // Another disk has the folder of these, so their peer ids stand in for it.
+      ...absent.map(({ peerId }) => roomOf(peerId, [])),
+    ]
     // Assume that a disk which is currently missing will come back.
-    const diskBytes = sizes.map((bytes) => bytes || Math.max(...sizes))
+    const largest = Math.max(...rooms.map(({ totalBytes }) => totalBytes))
+    const disks = rooms.map((room) => ({ ...room, totalBytes: room.totalBytes || largest }))
+    return { host: roomOf(this.#dataDir, own), disks }
+  }
+
+  async #layout(options: AbortOptions): Promise<MachineLayout> {
+    const { host, disks } = await this.#rooms(options)
+    const staying = disks.filter(({ path }) => path !== this.#retiring?.path)
     return layoutOf(
-      own.reduce((sum, disk) => sum + roomOf(disk), 0),
-      diskBytes,
+      host.totalBytes,
+      staying.map(({ totalBytes }) => totalBytes),
       this.#filesBytes(),
     )
+  }
+
+  async #capacityInput(options: AbortOptions): Promise<CapacityInput> {
+    const { cluster, members, overview, reports } = this.#components
+    const policyOf = policiesOf(await cluster.metadata.read(options))
+    const groups = overview.index?.groups()
+    if (groups === undefined)
+      throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
+    const others = otherMachines(members.records, this.#peerId, (peerId) => reports.of(peerId))
+    const keepsPolicy = this.#keepsPolicy(policyOf(DEFAULT_POLICY))
+    return { ...(await this.#rooms(options)), others, groups, policyOf, keepsPolicy }
+  }
+
+  /** Checks whether other machines share the default policy, or the user has chosen it. */
+  #keepsPolicy(now: Policy): boolean {
+    const automatic =
+      this.#list.scheme ?? (!this.isActive && schemeText(builtInPolicy(DEFAULT_POLICY)!))
+    const isChosen = schemeText(now) !== automatic || Boolean(now.minCopies || now.zones)
+    return isChosen || !runsOnOneMachine(this.#components.members.records)
   }
 
   /**
@@ -1046,7 +1091,7 @@ export class ProtectedDisks {
     const { scheme } = await this.#layout(options)
     if (!runsOnOneMachine(members.records)) return
     if (schemeText(now) !== schemeText(scheme)) {
-      if (schemeText(now) !== this.#list.scheme || now.minCopies || now.zones) return
+      if (this.#keepsPolicy(now)) return
       const policy = { ...now, ...scheme }
       await cluster.metadata.execute({ type: 'setPolicy', name: DEFAULT_POLICY, policy }, options)
     }
@@ -1098,9 +1143,10 @@ function schemeText({ needed, shards }: { needed: number; shards: number }): str
   return `${needed}/${shards}`
 }
 
-/** Returns the total space, used and free, that is available for files on a disk. */
-function roomOf({ usedBytes, leftBytes }: DiskInfo): number {
-  return usedBytes + leftBytes
+/** Adds up the space that is available for files on some disks. */
+function roomOf(path: string, disks: readonly Pick<DiskInfo, 'usedBytes' | 'leftBytes'>[]): Room {
+  const freeBytes = total(disks, 'leftBytes')
+  return { path, totalBytes: total(disks, 'usedBytes') + freeBytes, freeBytes }
 }
 
 function sameDrive(folder: string, other: string): DpsError {

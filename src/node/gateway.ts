@@ -177,18 +177,20 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       connections: (call?: CallOptions) => protectedDisks.connections(call),
       protect: async (paths: readonly string[], call?: CallOptions) => {
         await protectedDisks.attach(paths, call)
-        const layout = await protectedDisks.protect(paths, call)
-        return { layout, disks: await protectedDisks.list(call) }
+        const result = await protectedDisks.protect(paths, call)
+        return { ...result, disks: await protectedDisks.list(call) }
       },
+      preview: (paths: readonly string[], call?: CallOptions) =>
+        protectedDisks.preview(paths, call),
       add: async (
         path: string,
         { capacityBytes, ...call }: CallOptions & { capacityBytes: number },
       ) => {
         if (protectedDisks.isActive) {
           const isNew = (await protectedDisks.attach([path], call)).length > 0
-          if (isNew) await protectedDisks.protect([path], { ...call, capacityBytes })
+          const { change } = isNew ? await protectedDisks.protect([path], { ...call, capacityBytes }) : {}
           const all = await protectedDisks.list(call)
-          return { disk: all.find((disk) => disk.path === resolve(path))! }
+          return { disk: all.find((disk) => disk.path === resolve(path))!, change }
         }
         const owner = { peerId, clusterId: cluster.brief().id }
         const disk = await disks.add(path, { ...owner, capacityBytes })

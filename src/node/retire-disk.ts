@@ -4,7 +4,7 @@
  */
 import type { AbortOptions } from '../base/index.js'
 import type { Balancer, Collector } from '../healing/index.js'
-import type { ProtectedDisks } from '../machine/index.js'
+import type { CapacityChange, ProtectedDisks } from '../machine/index.js'
 import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
 import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 
@@ -34,7 +34,7 @@ export async function* retireDisk(
   parts: RetireDiskParts,
   name: string,
   options: AbortOptions = {},
-): AsyncGenerator<RetireProgress & { folderVaults?: string[] }> {
+): AsyncGenerator<RetireProgress & { folderVaults?: string[]; change?: CapacityChange }> {
   const { protectedDisks, state, peerId } = parts
   const steps = protectedDisks.has(name)
     ? protectedDisks.retire(name, options)

@@ -22,6 +22,7 @@ export { DataDir, type DataDirPaths, MEMBER_FOLDER } from './filesystem/data-dir
 export { diskIdOf } from './filesystem/disk-list.js'
 export {
   diskBytesOf,
+  keptBack,
   releaseBallast,
   TIGHT_BYTES,
   unknownSizeError,

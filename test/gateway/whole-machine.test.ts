@@ -45,7 +45,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   },
   DiskService: {
     machine: 'listDisks',
-    host: 'addDisk protectDisks retireDisk',
+    host: 'addDisk protectDisks previewProtection retireDisk',
   },
   DurabilityService: {
     machine: 'scrubStatus runScrub pauseScrub',

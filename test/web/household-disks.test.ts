@@ -1,5 +1,6 @@
 // @module-tag full
 /** The web app protects the disks of one machine, and shows a server with a spare as healthy. */
+import { readdirSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
 import { invite, startMachine, untilStatus } from '../support/household.js'
@@ -20,6 +21,9 @@ test.skipIf(!hasBrowser || !hasLoopDisks())(
     await page.evaluate("location.hash = '#system'")
     await page.getByRole('button', { name: 'Protect the disks' }).click()
     await page.getByLabel('Folders (one per line)').fill(folders.join('\n'))
+    await page.getByRole('button', { name: 'Continue' }).click()
+    await page.getByText(/The capacity for files changes from .+ to about /).waitFor()
+    expect(folders.flatMap((folder) => readdirSync(folder))).toEqual([])
     await page.getByRole('button', { name: 'Protect', exact: true }).click()
     await page.getByText('The disks are set up.').waitFor()
     await page.keyboard.press('Escape')

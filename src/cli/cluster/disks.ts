@@ -1,13 +1,14 @@
 /** The `disk` commands, which list, add, protect and retire this node's disks. */
 import { basename, relative, resolve } from 'node:path'
-import type { NodeDisk } from '../../contract/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
+import type { CapacityChange, NodeDisk } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { hasUnknownSize } from '../output/disk-size.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 import { warnOfSkipped } from '../output/skipped-disks.js'
-import { confirmLoss } from '../questions.js'
+import { confirmLoss, isConfirmed, isInteractive } from '../questions.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
 const MIB = 1024 * 1024
@@ -56,14 +57,20 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
     capacityBytes: (capacity as number | undefined) ?? 0,
   }
   const answer = await client.disks.addDisk(request, longCall(context))
-  const { disk, usableBytes } = answer
+  const { disk, usableBytes, change } = answer
   if (context.json) {
-    context.value({ event: 'added', ...disk, usableBytes: usableBytes ?? null })
+    context.value({
+      event: 'added',
+      ...disk,
+      usableBytes: usableBytes ?? null,
+      ...changeField(change),
+    })
     return
   }
   context.line(
     `added ${shown(tilde(disk!.path))} with ${humanBytes(disk!.leftBytes)} of free space`,
   )
+  if (change !== undefined) context.line(describeChange(change))
   if (usableBytes === undefined) return
   if (usableBytes >= MIB) {
     context.line(`with this disk, the cluster can store ${humanBytes(usableBytes)} more`)
@@ -75,18 +82,57 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
 
 /**
  * Runs `disk protect`: sets up redundancy across the given disks of this machine, and prints the
- * resulting layout.
+ * layout and the capacity. It asks first only on a terminal, because scripts rely on that.
  */
-export const diskProtect: CliCommand = async (context, given) => {
+export const diskProtect: CliCommand = async (context, given, { dryRun, force }) => {
   const { client } = await context.running()
   const paths = given.flat().map((folder) => resolve(context.io.cwd, String(folder)))
-  const { disks, layout } = await client.disks.protectDisks({ paths }, longCall(context))
-  if (context.json) return context.value({ event: 'protected', disks, layout })
-  context.line(`${layout}.`)
+  const asks = isInteractive(context) && force !== true
+  if (dryRun === true || asks) {
+    const { layout, change } = await client.disks
+      .previewProtection({ paths }, longCall(context))
+      .catch(explainOldNode)
+    if (context.json) return context.value({ event: 'planned', layout, ...changeField(change) })
+    const plan = describeChange({ ...change!, layout })
+    if (dryRun === true) return context.line(plan)
+    if (!(await isConfirmed(context, `${plan}\nprotect the disks?`)))
+      throw new DpsError('CANCELLED', 'nothing was changed')
+  }
+  const { disks, layout, change } = await client.disks.protectDisks({ paths }, longCall(context))
+  if (context.json)
+    return context.value({ event: 'protected', disks, layout, ...changeField(change) })
+  if (!asks) context.line(change ? describeChange({ ...change, layout }) : `${layout}.`)
   printDisks(context, disks)
   context.note(
     'existing files are being protected in the background; check the progress with: dps-node status',
   )
+}
+
+function explainOldNode(cause: unknown): never {
+  if (
+    !['UNIMPLEMENTED', 'NOT_FOUND'].includes(toDpsError(cause).code) ||
+    !/PreviewProtection/.test(toDpsError(cause).message)
+  )
+    throw cause
+  throw new DpsError(
+    'UNIMPLEMENTED',
+    'the running node is too old to show the capacity beforehand',
+    {
+      cause,
+      hint: 'restart the node to update it, or continue with --force',
+    },
+  )
+}
+
+function describeChange({ layout, beforeBytes, afterBytes, filesBytes }: CapacityChange): string {
+  const capacity = `Capacity for files: ${humanBytes(beforeBytes)} before, about ${humanBytes(afterBytes)} after (${humanBytes(filesBytes)} in use).`
+  return layout === '' ? capacity : `${layout}.\n${capacity}`
+}
+
+function changeField(change: CapacityChange | undefined) {
+  if (change === undefined) return {}
+  const { beforeBytes, afterBytes, filesBytes, layout } = change
+  return { change: { beforeBytes, afterBytes, filesBytes, layout } }
 }
 
 /**
@@ -118,14 +164,23 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
       hint: 'mount the disk again, or list the affected files: dps-node repair ls; if the disk is permanently lost: --force',
     })
   }
+  let change: CapacityChange | undefined
   context.progress.start('moving')
   for await (const event of client.disks.retireDisk({ disk }, { signal })) {
     const { path, movedBytes, isEmpty, folderVaults } = event
+    change ??= event.change
+    if (event.change !== undefined && !context.json) context.note(describeChange(event.change))
     context.progress.update(movedBytes, 0)
     if (!isEmpty) continue
     const place = shown(tilde(path))
     if (context.json)
-      context.value({ event: 'retired', path, movedBytes, ...vaultsField(folderVaults) })
+      context.value({
+        event: 'retired',
+        path,
+        movedBytes,
+        ...vaultsField(folderVaults),
+        ...changeField(change),
+      })
     else
       context.line(
         unread

@@ -214,7 +214,9 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'protect [dirs...]',
       'protect against the loss of any one disk, using these empty folders and the disks already added',
       'disk protect /mnt/a/dps /mnt/b/dps',
-    ),
+    )
+      .option('--dry-run', 'only show the layout, and the capacity before and after')
+      .option('--force', "don't ask for confirmation"),
     async () => (await disks()).diskProtect,
   )
   act(

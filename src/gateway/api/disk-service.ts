@@ -20,6 +20,10 @@ export function diskService(
       verb: 'owner',
       run: ({ paths }, { options }) => disks.protect(paths, options),
     },
+    previewProtection: {
+      verb: 'owner',
+      run: ({ paths }, { options }) => disks.preview(paths, options),
+    },
     retireDisk: { verb: 'manage', run: ({ disk }, { options }) => disks.retire(disk, options) },
   }
 }

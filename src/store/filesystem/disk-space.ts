@@ -79,7 +79,7 @@ const USED_IDLE_MS = 60_000
  * Returns the reserve and the ballast size for a disk of the given size. The write buffers scale
  * the same way; see `memoryFor`.
  */
-function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: number } {
+export function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: number } {
   const scaled = (small: number, large: number) =>
     small + Math.floor((diskScale(diskBytes) * (large - small)) / 2 ** 20) * 2 ** 20
   return {

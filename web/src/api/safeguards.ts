@@ -23,6 +23,11 @@ export function protectDisks(paths: string[]) {
   return call('DiskService/ProtectDisks', { paths })
 }
 
+/** Estimates the effect of {@link protectDisks}, and fails for the same reasons. */
+export function previewProtection(paths: string[]) {
+  return call('DiskService/PreviewProtection', { paths })
+}
+
 export type Vault = ResponseOf<'VaultService/ListVaults'>['vaults'][number]
 export type VaultRequest = RequestOf<'VaultService/AddVault'>
 export type VaultOptions = NonNullable<VaultRequest['options']>
