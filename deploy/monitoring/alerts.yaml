@@ -358,6 +358,14 @@ groups:
           summary: "A spare has been offline for a week."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsNoSpaceToMove
+        expr: max by (job, code) (dps_problem{code="no-space-to-move"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "A conversion, a retirement or a change of policy has stopped for lack of free space."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsDriveFull
         expr: max by (job, code) (dps_problem{code="drive-full"}) > 0
         for: 30s

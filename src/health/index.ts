@@ -13,6 +13,7 @@
 export { currentProblems, describe } from './current.js'
 export {
   type Fact,
+  MOVE_STUCK_MS,
   OFFLOAD_STUCK_MS,
   PROBLEM_KINDS,
   REPAIR_STUCK_MS,

@@ -21,6 +21,8 @@ const REBOOT_MS = 90_000
 export const UPDATE_MS = DAY_MS
 /** Time without any progress after which copying counts as stuck. */
 export const REPAIR_STUCK_MS = HOUR_MS
+/** Time without any progress after which moving files counts as stuck, if space is short. */
+export const MOVE_STUCK_MS = 2 * MINUTE_MS
 /**
  * Time within which files must move to the overflow vault while a node is low on space. If no files
  * move, either the remaining ones must stay local or offloading is stuck.
@@ -513,6 +515,17 @@ const KINDS = {
     message: ({ name, offMs }) =>
       `${name} has been offline for ${Math.floor(offMs / DAY_MS)} days, so its spare copy is missing all changes since then`,
     hint: startOrRemove,
+  }),
+  'no-space-to-move': drive<{ leftBytes: number }>({
+    summary: 'A conversion, a retirement or a change of policy has stopped for lack of free space.',
+    detectionMs: MOVE_STUCK_MS,
+    serviceId: 'files',
+    supersededAnywhereBy: OUTAGES,
+    action: 'free-space',
+    message: ({ leftBytes }) =>
+      `${humanBytes(leftBytes)} of files can't be moved or converted, because too few disks have free space`,
+    hint: () =>
+      'this continues by itself once you delete files and empty the trash, or add a disk: dps-node disk add DIR',
   }),
   'drive-full': drive({
     summary: 'Too few machines have free space for new files.',

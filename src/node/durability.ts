@@ -50,6 +50,7 @@ import {
   ProblemList,
   PurgedContents,
   refetcher,
+  rewriteBacklog,
   Scrubber,
   Spares,
   safeguardsOf,
@@ -185,6 +186,10 @@ export function durabilityPlane(
     },
     { peerId },
   )
+  const isShort = () => {
+    const own = reports.of(peerId)
+    return own !== undefined && own.freeBytes < Math.min(own.usedBytes, SHORT_BYTES)
+  }
   const collector: Collector = new Collector(
     {
       store,
@@ -210,10 +215,14 @@ export function durabilityPlane(
         return own !== undefined && isNearlyFull(own)
       },
       isShort: () => {
-        const own = reports.of(peerId)
-        const isShort = own !== undefined && own.freeBytes < Math.min(own.usedBytes, SHORT_BYTES)
-        const state = isShort ? metadataParts.state() : undefined
+        const state = isShort() ? metadataParts.state() : undefined
         return state !== undefined && overflowVaultOf(state) !== undefined
+      },
+      isRewriting: () => {
+        const index = isShort() ? overview.index : undefined
+        if (index === undefined) return false
+        const input = { groups: index.groups(), members: members(), policyOf: index.policies.of }
+        return rewriteBacklog(input).length > 0
       },
       isPurging: (options) => purged.isPending(options),
       onFreed: async (cids) => discovery?.forgetFreed(cids),
@@ -289,7 +298,14 @@ export function durabilityPlane(
     },
     settings.scrub,
   )
-  const worker = copiesWorker({ metadata, overview, members, log, ...systemTime })
+  const worker = copiesWorker({
+    metadata,
+    overview,
+    members,
+    isAddingDisks: () => metadataParts.machine.protectedDisks?.isAdding === true,
+    log,
+    ...systemTime,
+  })
   const copies = new CopiesService({
     peerId,
     isDiskMember: settings.diskOf !== undefined,
@@ -308,7 +324,7 @@ export function durabilityPlane(
     data.swarm.whyUnreadable = async (cid) =>
       cluster.isElecting ? undefined : await copies.whyUnreadable(cid)
   }
-  const policies = new Policies({ metadata, members, reportOf })
+  const policies = new Policies({ metadata, members, reportOf, overview })
   const offSite = vaultWritingParts(environment, {
     storage,
     host,
@@ -434,7 +450,15 @@ export function durabilityPlane(
   )
   paths.onUnreplaced(() => copiesCheck.repairSoon())
   const rewriting = rewriter(
-    { writes: paths.writes, metadata, overview, log, ...systemTime },
+    {
+      writes: paths.writes,
+      metadata,
+      overview,
+      store,
+      collected: () => collector.exclusive(async () => {}),
+      log,
+      ...systemTime,
+    },
     { peerId },
   )
   const parts: Part[] = [
@@ -448,7 +472,13 @@ export function durabilityPlane(
     ...offSite.parts,
     ...(settings.offline ? [] : [problems, alerts]),
   ]
-  const drains = new Drains({ metadata, overview, members: metadataParts.members, ...systemTime })
+  const drains = new Drains({
+    metadata,
+    overview,
+    members: metadataParts.members,
+    copyMembers: members,
+    ...systemTime,
+  })
   const balancer = new Balancer({ metadata, overview, members, ...systemTime })
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
   return {

@@ -15,6 +15,7 @@ async function clusterOf(...members: CopyMember[]) {
     metadata: metadata as never,
     members: () => byId,
     reportOf: () => undefined,
+    overview: { index: undefined },
   })
   const nodes = () => members.map(({ peerId }) => ({ peerId, name: `node-${peerId}` })) as never
   const { cli } = await fakeNode({

@@ -1,6 +1,7 @@
 /** Waiting for a drained node to be empty. */
 import { expect, test } from 'vitest'
 import { Drains, type DrainsComponents } from '../../src/healing/copies/drains.js'
+import { builtInPolicy } from '../../src/metadata/index.js'
 
 test('drain: gives up if other nodes keep failing to fetch a file', async () => {
   const node = { state: 'online', leaving: false, draining: false, kind: 'full-time' }
@@ -10,6 +11,7 @@ test('drain: gives up if other nodes keep failing to fetch a file', async () => 
   ]
   let nowMs = 0
   const drains = new Drains({
+    copyMembers: () => new Map(),
     metadata: { read: async () => new Map(), execute: async () => {} },
     members: {
       resolve: () => ({ peerId: 'a', incarnation: 1 }),
@@ -18,9 +20,10 @@ test('drain: gives up if other nodes keep failing to fetch a file', async () => 
     },
     overview: {
       index: {
+        policies: { of: builtInPolicy },
         groups: () => [
-          { holders, sizeBytes: 1e6, needed: 0 },
-          { holders, sizeBytes: 16e6, needed: 4 },
+          { holders, sizeBytes: 1e6, needed: 0, policies: [] },
+          { holders, sizeBytes: 16e6, needed: 4, policies: [] },
         ],
       },
     },

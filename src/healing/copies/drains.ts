@@ -1,19 +1,29 @@
 /** Drains nodes. Draining a node moves all files that are placed on it to other nodes. */
-import { type AbortOptions, DpsError, delay, type MonotonicClock } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  delay,
+  humanBytes,
+  type MonotonicClock,
+} from '../../base/index.js'
 import {
   type ClusterMembers,
   extentsPlacedOn,
   folderVaultsOf,
+  overflowVaultOf,
   readNode,
   type StateClient,
   type View,
 } from '../../metadata/index.js'
+import { shortfallToDrain } from './backlog.js'
 import { bytesPerHolder } from './health.js'
+import type { CopyMember } from './members.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface DrainsComponents {
   metadata: StateClient
   members: Pick<ClusterMembers, 'resolve' | 'records' | 'withDisks'>
+  copyMembers(): ReadonlyMap<string, CopyMember>
   overview: Pick<ExtentOverview, 'index'>
   clock: MonotonicClock
 }
@@ -57,6 +67,7 @@ export class Drains {
    * @param node a node name or a peer id prefix
    * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
    * @throws FAILED_PRECONDITION if no other node can accept files
+   * @throws RESOURCE_EXHAUSTED without starting the drain if the other nodes are too full for it
    * @throws RESOURCE_EXHAUSTED if the drain stalls, because no other node has enough free space or
    *   the only copies are on an offline node
    */
@@ -106,9 +117,27 @@ export class Drains {
     const { peerId } = members.resolve(node)
     const peerIds = members.withDisks(peerId)
     const records = peerIds.flatMap((each) => readNode(view, each) ?? [])
+    const wasDraining = records.every((each) => each.draining)
+    if (draining && !wasDraining) this.#checkSpace(view, node, peerIds)
     for (const { peerId, incarnation } of records)
       await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
-    return { peerId, peerIds, wasDraining: records.every((each) => each.draining) }
+    return { peerId, peerIds, wasDraining }
+  }
+
+  #checkSpace(view: View, node: string, peerIds: readonly string[]): void {
+    const { index } = this.#components.overview
+    // With an overflow vault, full nodes free up space as the files arrive.
+    if (index === undefined || overflowVaultOf(view) !== undefined) return
+    const members = this.#components.copyMembers()
+    const input = { groups: index.groups(), members, policyOf: index.policies.of }
+    const bytes = shortfallToDrain(input, peerIds)
+    if (bytes === 0) return
+    const name = members.get(peerIds[0]!)?.name || node
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `the files on ${name} don't fit on the other nodes, which need ${humanBytes(bytes)} more free space`,
+      { hint: 'add a disk or a node, or free up space; see: dps-node node ls' },
+    )
   }
 
   /**

@@ -3,12 +3,12 @@
  */
 import {
   CHANGED_EXTENTS_MAX,
-  codeWanted,
   copiesWanted,
   type ExtentGroup,
   type ExtentIndex,
   type ExtentPlacement,
   extentOf,
+  failuresToleratedByPolicies,
   type Getter,
   groupHolder,
   policiesOf,
@@ -17,9 +17,10 @@ import {
   sparesAmong,
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
+import { isTight, rewriteBacklog } from './backlog.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { betterHolders, betterSliceHolders, failuresToleratedBy } from './plan.js'
-import { Receivers } from './receivers.js'
+import { type Headroom, Receivers } from './receivers.js'
 import { spareSlices, spareTakers } from './spare-plan.js'
 
 type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies' | 'sizeBytes'>
@@ -33,21 +34,54 @@ export interface PlanningInput {
   state: Getter
 }
 
+/** What the worker has observed in earlier planning rounds. */
+export interface Pace {
+  /** Whether the rewriters are reducing their backlog. */
+  isRewriting?: boolean
+  /** Whether a conversion has to pause before it uses more of the nodes' headroom. */
+  isPaused?: boolean
+}
+
 /**
  * Returns the next batch of placement changes, limited to what fits in one command. Extents that
  * tolerate the fewest failures come first.
  */
-export function nextPlacements({ members, index, state }: PlanningInput): ExtentPlacement[] {
+export function nextPlacements(
+  { members, index, state }: PlanningInput,
+  { isRewriting = false, isPaused = false }: Pace = {},
+): ExtentPlacement[] {
   const groups = index.groups()
   const counted = countedMembers(members)
   const partTime = new Map([...members].filter(([peerId]) => !counted.has(peerId)))
   const policyOf = policiesOf(state)
   const receivers = new Map<string, Receivers>()
-  const receiversOf = (scheme: Scheme, keepsHeadroom = false) => {
-    const key = `${scheme.needed} ${scheme.shards} ${keepsHeadroom}`
-    const found = receivers.get(key) ?? new Receivers(counted, groups, scheme, { keepsHeadroom })
+  const receiversOf = (scheme: Scheme, headroom: Headroom = 'used') => {
+    const key = `${scheme.needed} ${scheme.shards} ${headroom}`
+    const found = receivers.get(key) ?? new Receivers(counted, groups, scheme, headroom)
     receivers.set(key, found)
     return found
+  }
+  const backlog = new Set(rewriteBacklog({ groups, members, policyOf }))
+  /**
+   * Decides whether a group's extents get additional full copies now, and from which space. Copies
+   * of extents that are about to be erasure-coded are a detour, which would take the space of the
+   * slices. They are made only to replace a lost copy, or if the rewriters are not getting anywhere.
+   */
+  const spaceForCopies = (group: ExtentGroup): Headroom | undefined => {
+    const holders = group.holders.filter(({ peerId }) => !partTime.has(peerId))
+    if (!backlog.has(group)) {
+      // The source of a conversion frees its copy on the same disks, but only afterwards.
+      const isInPlace = holders.some(({ peerId }) => members.get(peerId)?.overlaps)
+      return !isInPlace ? 'used' : isPaused ? 'kept' : 'rationed'
+    }
+    const isSafe =
+      failuresToleratedBy(group, members) >= failuresToleratedByPolicies(group.policies, policyOf)
+    const isIntact = holders.every(
+      ({ peerId, isComplete }) => isComplete && members.get(peerId)?.answers,
+    )
+    return (isRewriting && (isSafe || isIntact)) || (isSafe && isTight(members))
+      ? undefined
+      : 'kept'
   }
   const extras = new Receivers(partTime, groups, { shards: 1, needed: 1 })
   const allTakers = spareTakers(groups, members)
@@ -55,6 +89,7 @@ export function nextPlacements({ members, index, state }: PlanningInput): Extent
   const better = (
     { holders, needed, policies, sizeBytes }: ExtentLike,
     key: number,
+    headroom: Headroom | undefined,
   ): Pick<ExtentPlacement, 'holders' | 'spares'> | undefined => {
     const takers = allTakers.filter(({ roomBytes }) => roomBytes >= sizeBytes)
     // While the spare that is being filled is busy, its extents must not go to the next spare.
@@ -70,10 +105,7 @@ export function nextPlacements({ members, index, state }: PlanningInput): Extent
         takers: open,
         // A getter, so that the layout is computed only for extents that need another holder.
         get layout() {
-          // Headroom is kept because no extent could be erasure-coded once full copies had filled
-          // the disks.
-          const awaitsCode = codeWanted(policies, policyOf) !== undefined
-          return receiversOf({ shards: copies, needed: 1 }, awaitsCode).layout
+          return headroom && receiversOf({ shards: copies, needed: 1 }, headroom).layout
         },
       }
       const next = betterHolders(holders, input, key)
@@ -96,14 +128,23 @@ export function nextPlacements({ members, index, state }: PlanningInput): Extent
       ...(spares.length > 0 && { spares }),
     }
   }
-  const urgent = new Map<number, Set<ExtentGroup>>()
+  /** The groups that need a change, in batches that are equally urgent and use the same space. */
+  const urgent = new Map<
+    string,
+    { failuresTolerated: number; headroom: Headroom | undefined; chosen: Set<ExtentGroup> }
+  >()
   for (const group of groups) {
-    if (better({ ...group, sizeBytes: group.sizeBytes / group.extents }, 0) === undefined) continue
+    const headroom = group.needed === 0 ? spaceForCopies(group) : 'used'
+    const average = { ...group, sizeBytes: group.sizeBytes / group.extents }
+    if (better(average, 0, headroom) === undefined) continue
     const failuresTolerated = failuresToleratedBy(group, members)
-    urgent.set(failuresTolerated, (urgent.get(failuresTolerated) ?? new Set()).add(group))
+    const key = `${failuresTolerated} ${headroom}`
+    if (!urgent.has(key)) urgent.set(key, { failuresTolerated, headroom, chosen: new Set() })
+    urgent.get(key)!.chosen.add(group)
   }
   const placements: ExtentPlacement[] = []
-  for (const [, chosen] of [...urgent].sort(([a], [b]) => a - b)) {
+  const batches = [...urgent.values()].sort((a, b) => a.failuresTolerated - b.failuresTolerated)
+  for (const { chosen, headroom } of batches) {
     const left = CHANGED_EXTENTS_MAX - placements.length
     for (const extent of index.extentsIn(chosen, left)) {
       const record = extentOf(state, extent)
@@ -111,7 +152,11 @@ export function nextPlacements({ members, index, state }: PlanningInput): Extent
       const now = record.holders.map(groupHolder)
       const policies = record.policies.map(({ policy }) => policy)
       const needed = record.coding?.needed ?? 0
-      const next = better({ holders: now, needed, policies, sizeBytes: record.sizeBytes }, extent)
+      const next = better(
+        { holders: now, needed, policies, sizeBytes: record.sizeBytes },
+        extent,
+        headroom,
+      )
       if (next === undefined) continue
       const { holders, spares = [] } = next
       placements.push({ extent, version: record.version, ...next })

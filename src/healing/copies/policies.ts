@@ -11,13 +11,16 @@ import {
   checkPolicy,
   checkTakesColdFiles,
   clusterPins,
+  codeWanted,
   coldBytesExceed,
+  copiesWanted,
   DEFAULT_POLICY,
   isOnlyPast,
   namesOfPath,
   overflowVaultOf,
   type Place,
   type Policy,
+  type PolicyLookup,
   pathsWithPolicy,
   plainPolicy,
   policiesOf,
@@ -34,14 +37,17 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
-import { type Disk, type PlacedBytes, sharesOf, usableBytes } from '../../placement/index.js'
+import { type Disk, type PlacedBytes, shortfallOf, usableBytes } from '../../placement/index.js'
+import { bytesOn, sizeOf } from './backlog.js'
 import { type HeldBack, heldBackFiles } from './held-back.js'
 import { type CopyMember, countedMembers } from './members.js'
+import type { ExtentOverview } from './overview.js'
 
 export interface PoliciesComponents {
   metadata: StateClient
   members(): ReadonlyMap<string, CopyMember>
   reportOf(peerId: string): { usedBytes: number } | undefined
+  overview: Pick<ExtentOverview, 'index'>
 }
 
 export interface PolicyInfo extends Policy {
@@ -69,9 +75,6 @@ export interface PolicyInfo extends Policy {
  * number of copies and many erasure codes are valid.
  */
 const EXAMPLES = ['default', 'public', '2-copies', '5-copies', '2+1', '4+2', '8+3']
-function gigabytes(bytes: number): string {
-  return (bytes / 1e9).toFixed(1)
-}
 
 /** Maximum number of paths listed in an error message. */
 const PATHS_MAX = 3
@@ -112,7 +115,8 @@ export class Policies {
    * @throws INVALID_ARGUMENT if `checkPolicy` rejects it, NOT_FOUND if its vault doesn't exist
    * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault covers
    *   only some folders
-   * @throws RESOURCE_EXHAUSTED if it would keep more files local than the nodes can ever hold
+   * @throws RESOURCE_EXHAUSTED if it would keep more files local than the nodes can ever hold,
+   *   or if there is not enough space to convert the files that use it
    */
   async set(name: string, policy: Policy, options: AbortOptions = {}): Promise<PolicyInfo> {
     const { metadata } = this.#components
@@ -121,8 +125,56 @@ export class Policies {
     if (policy.cold !== undefined)
       checkTakesColdFiles(vaultNamed(await metadata.read(options), policy.cold.vault))
     if (policy.keepLocal) await this.#checkRoomForCold(name, policy, options)
+    this.#checkRoomToSet(await metadata.read(options), name, policy)
     await metadata.execute({ type: 'setPolicy', name, policy }, options)
     return this.show(name, options)
+  }
+
+  #checkRoomToSet(view: View, name: string, policy: Policy): void {
+    if (overflowVaultOf(view) !== undefined) return
+    const before = policiesOf(view)
+    const after: PolicyLookup = (each) => (each === name ? policy : before(each))
+    const formOf = (policies: readonly string[], policyOf: PolicyLookup) =>
+      JSON.stringify(codeWanted(policies, policyOf) ?? copiesWanted(policies, policyOf))
+    const changed = this.#groups().filter(
+      ({ policies }) => formOf(policies, before) !== formOf(policies, after),
+    )
+    this.#checkRoomToConvert(before(name), policy, sizeOf(changed), changed)
+  }
+
+  /**
+   * Throws if there is not enough space to store files under another policy, at the end or on the
+   * way there.
+   *
+   * @param among extent groups that include the files, which are assumed to be spread like them
+   */
+  #checkRoomToConvert(
+    from: Policy,
+    to: Policy,
+    filesBytes: number,
+    among: readonly PlacedBytes[],
+  ): void {
+    const isInPlace = from.needed !== to.needed || (to.needed > 1 && from.shards !== to.shards)
+    if (!isInPlace && to.shards <= from.shards) return
+    const share = Math.min(1, filesBytes / Math.max(1, sizeOf(among)))
+    const all = this.#groups()
+    const disks = this.#disks().map((disk) => {
+      const { usedBytes = 0 } = this.#components.reportOf(disk.node) ?? {}
+      // Whatever is not placed on a node is mostly garbage and cache.
+      const freeBytes = disk.freeBytes + Math.max(0, usedBytes - bytesOn(disk.node, all))
+      return { ...disk, freeBytes, capacityBytes: freeBytes + share * bytesOn(disk.node, among) }
+    })
+    const shortfall = shortfallOf({ disks, scheme: to, filesBytes, isInPlace })
+    if (shortfall === undefined || shortfall.bytesPerDisk === Infinity) return
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `not enough free space to store ${humanBytes(filesBytes)} of files with this policy: each node or protected disk would need ${humanBytes(shortfall.bytesPerDisk)} more`,
+      { hint: 'add a disk, or free up space; see: dps-node node ls' },
+    )
+  }
+
+  #groups() {
+    return this.#components.overview.index?.groups() ?? []
   }
 
   async #checkRoomForCold(name: string, policy: Policy, options: AbortOptions): Promise<void> {
@@ -139,11 +191,12 @@ export class Policies {
    * not count as available.
    */
   capacityFor(policy: Policy, staying: readonly PlacedBytes[] = []): number {
-    const shares = staying.flatMap(sharesOf)
     const emptied = this.#disks().map((disk) => {
-      let { usedBytes = 0 } = this.#components.reportOf(disk.node) ?? {}
-      for (const [peerId, bytes] of shares) if (peerId === disk.node) usedBytes -= bytes
-      return { ...disk, freeBytes: disk.freeBytes + Math.max(0, usedBytes) }
+      const { usedBytes = 0 } = this.#components.reportOf(disk.node) ?? {}
+      return {
+        ...disk,
+        freeBytes: disk.freeBytes + Math.max(0, usedBytes - bytesOn(disk.node, staying)),
+      }
     })
     return usableBytes(emptied, policy)
   }
@@ -194,6 +247,10 @@ export class Policies {
       // Like `default`, `public` stores one copy per node while there are too few nodes.
       if (name !== 'public') this.#checkNodes(policy)
       this.#checkRoom(view, place, policy)
+    } else if (overflowVaultOf(view) === undefined) {
+      const parent = { ...place, names: place.names.slice(0, -1) }
+      const inherited = place.names.length === 0 ? name : policyAt(view, parent).policy
+      this.#checkRoom(view, place, policiesOf(view)(inherited))
     }
     await metadata.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
     return this.show(policyAt(await metadata.read(options), place).policy, options)
@@ -211,8 +268,7 @@ export class Policies {
    * Throws if there is not enough free space to store the files under the new policy. If there is
    * an overflow vault, only files that must stay on the nodes have to fit.
    */
-  #checkRoom(view: View, place: Place, policy: PolicyInfo): void {
-    const { needed, shards, usableBytes: usable } = policy
+  #checkRoom(view: View, place: Place, policy: Policy): void {
     const now = policiesOf(view)(policyAt(view, place).policy)
     const { directoryId, sizeBytes } = statEntry(view, place)
     const files = directoryId === undefined ? sizeBytes : usageOf(view, directoryId).files.bytes
@@ -222,13 +278,7 @@ export class Policies {
         throw tooLargeToKeep(roomBytes)
       return
     }
-    const additional = (shards / needed - now.shards / now.needed) * files
-    if (additional <= (usable * shards) / needed) return
-    throw new DpsError(
-      'RESOURCE_EXHAUSTED',
-      `not enough free space on the nodes for more copies of ${gigabytes(files)} GB of files`,
-      { hint: 'add a disk, or free up space; see: dps-node node ls' },
-    )
+    this.#checkRoomToConvert(now, policy, files, this.#groups())
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Tracks which members can currently accept new copies. */
 import type { ExtentGroup } from '../../metadata/index.js'
-import { type Disk, type Layout, layoutOf, type Scheme } from '../../placement/index.js'
+import { type Disk, headroomOf, type Layout, layoutOf, type Scheme } from '../../placement/index.js'
 import type { CopyMember } from './members.js'
 
 /**
@@ -10,12 +10,12 @@ import type { CopyMember } from './members.js'
  */
 const PENDING_BYTES_MAX = 512 * 1024 * 1024
 const PENDING_EXTENTS_MAX = 256
+
 /**
- * Free space, in bytes, that a node reserves for writing erasure-coded slices. The reserve is
- * capped at `HEADROOM_SHARE` of the node's capacity.
+ * How the headroom of a node (see `headroomOf`) is treated: `used` like other free space, `kept`
+ * free, or `rationed`, which means used only by a node that has nothing else to fetch.
  */
-const HEADROOM_BYTES = 2 ** 30
-const HEADROOM_SHARE = 0.1
+export type Headroom = 'used' | 'kept' | 'rationed'
 
 interface Pending {
   extents: number
@@ -29,23 +29,19 @@ interface Pending {
 export class Receivers {
   readonly #members: ReadonlyMap<string, CopyMember>
   readonly #scheme: Scheme
-  readonly #keepsHeadroom: boolean
+  readonly #headroom: Headroom
   readonly #pending = new Map<string, Pending>()
   /** Cached layout, or `null` if it has to be recomputed. */
   #layout: Layout | undefined | null = null
 
-  /**
-   * Counts the pending fetches of each member in `groups`.
-   * @param options.keepsHeadroom leaves some space free on each node. Use it for copies that are
-   *   needed only until they are erasure-coded.
-   */
+  /** Counts the pending fetches of each member in `groups`. */
   constructor(
     members: ReadonlyMap<string, CopyMember>,
     groups: readonly ExtentGroup[],
     scheme: Scheme,
-    { keepsHeadroom = false } = {},
+    headroom: Headroom = 'used',
   ) {
-    this.#keepsHeadroom = keepsHeadroom
+    this.#headroom = headroom
     this.#members = members
     this.#scheme = scheme
     for (const { holders, extents, sizeBytes } of groups) {
@@ -83,8 +79,8 @@ export class Receivers {
   isFull(peerId: string): boolean {
     const { extents, sizeBytes } = this.#pending.get(peerId) ?? { extents: 0, sizeBytes: 0 }
     const { freeBytes = 0, capacityBytes = 0 } = this.#members.get(peerId) ?? {}
-    const headroomBytes = Math.min(HEADROOM_BYTES, HEADROOM_SHARE * capacityBytes)
-    if (this.#keepsHeadroom && freeBytes - sizeBytes < headroomBytes) return true
+    const keeps = this.#headroom === 'kept' || (this.#headroom === 'rationed' && extents > 0)
+    if (keeps && freeBytes - sizeBytes < headroomOf(capacityBytes)) return true
     return extents >= PENDING_EXTENTS_MAX || sizeBytes >= PENDING_BYTES_MAX
   }
 

@@ -11,10 +11,15 @@
 import type { PacedWorker } from '../../base/index.js'
 import {
   CHANGED_EXTENTS_MAX,
+  EXTENT_BYTES,
   type ExtentPlacement,
+  extentOf,
   type LeaderWorkerComponents,
   leaderWorker,
+  policiesOf,
 } from '../../metadata/index.js'
+import { tightPauseMs } from '../../placement/index.js'
+import { isTight, rewriteBacklog, sizeOf } from './backlog.js'
 import { nextMoves } from './balance.js'
 import type { CopyMember } from './members.js'
 import { nextPlacements } from './next-extents.js'
@@ -23,16 +28,29 @@ import type { ExtentOverview } from './overview.js'
 export interface CopiesWorkerComponents extends LeaderWorkerComponents {
   overview: Pick<ExtentOverview, 'index'>
   members(): ReadonlyMap<string, CopyMember>
+  /**
+   * Returns true while this machine's new disks are joining. Copies that were placed on the first of
+   * them would follow a policy that is about to change.
+   */
+  isAddingDisks?(): boolean
 }
 
 /** Interval between two planning rounds. */
 const LOOK_MS = 1_000
+/**
+ * Time without progress after which the extents that await an erasure code get full copies instead.
+ * Only a rewriter can tell that an extent is unsuitable for coding.
+ */
+const REWRITE_IDLE_MS = 30_000
 
 /**
  * Creates the worker that repairs and rebalances extent placements while this node is the leader.
  */
 export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
   const log = components.log.child({ component: 'durability', service_id: 'copies' })
+  /** The smallest size of the current rewrite backlog, and when it was reached. */
+  let lowest = { bytes: 0, atMs: 0 }
+  let pausedUntilMs = 0
   return leaderWorker(components, (signal) => look(signal), {
     name: 'extent-placement',
     task: 'place extents',
@@ -41,12 +59,26 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
   })
 
   async function look(signal: AbortSignal): Promise<number | undefined> {
-    const { metadata, overview, members } = components
+    const { metadata, overview, members, clock } = components
     const { index } = overview
-    if (index === undefined) return LOOK_MS
+    if (index === undefined || components.isAddingDisks?.()) return LOOK_MS
     const state = await metadata.read({ stale: true, signal })
     const input = { members: members(), index, state }
-    const repairs = nextPlacements(input)
+    const nowMs = clock.monotonicMs()
+    const policyOf = policiesOf(state)
+    const bytes = sizeOf(rewriteBacklog({ ...input, groups: index.groups(), policyOf }))
+    // A backlog that has doubled is a new one, for example after a change of policy.
+    if (bytes < lowest.bytes || bytes > 2 * lowest.bytes) lowest = { bytes, atMs: nowMs }
+    // A conversion that is short of space is waiting for garbage collection, and copies won't help.
+    const isConverting = [...input.members.values()].some(({ overlaps }) => overlaps)
+    if (isConverting && isTight(input.members)) lowest.atMs = nowMs
+    const repairs = nextPlacements(input, {
+      isRewriting: nowMs - lowest.atMs < REWRITE_IDLE_MS,
+      isPaused: nowMs < pausedUntilMs,
+    })
+    const placed = repairs.flatMap(({ extent }) => extentOf(state, extent) ?? [])
+    const pauseMs = tightPauseMs(Math.min(EXTENT_BYTES, sizeOf(placed)))
+    pausedUntilMs = Math.max(pausedUntilMs, nowMs + pauseMs)
     await place(repairs, 'placed extents on other nodes', signal)
     // Repairs take priority over rebalancing.
     if (repairs.length === 0)

@@ -2,7 +2,13 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { AbortOptions, Clock, Timers } from '../../base/index.js'
-import { type Fact, OFFLOAD_STUCK_MS, type Problem, REPAIR_STUCK_MS } from '../../health/index.js'
+import {
+  type Fact,
+  MOVE_STUCK_MS,
+  OFFLOAD_STUCK_MS,
+  type Problem,
+  REPAIR_STUCK_MS,
+} from '../../health/index.js'
 import {
   type Cluster,
   DEFAULT_POLICY,
@@ -12,6 +18,7 @@ import {
   type SpaceUse,
 } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
+import { bytesAwaitingSpace } from '../copies/backlog.js'
 import { bytesPerHolder, mapSummaries } from '../copies/health.js'
 import { asMachines, diskIdOfMember, total } from '../copies/machines.js'
 import type { CopyMember } from '../copies/members.js'
@@ -99,8 +106,11 @@ export class ClusterWatch {
    * time since which that size has been unchanged.
    */
   #tight = new Map<string, { coldBytes: number; sinceMs: number }>()
-  /** The bytes that remain to be copied, and the monotonic time at which they last decreased. */
-  #repair = { leftBytes: 0, progressMs: 0 }
+  /** The bytes that remain to be copied or moved, and the monotonic time at which they last decreased. */
+  readonly #work = {
+    repair: { leftBytes: 0, progressMs: 0 },
+    move: { leftBytes: 0, progressMs: 0 },
+  }
 
   constructor(components: ClusterWatchComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -175,7 +185,7 @@ export class ClusterWatch {
    * tracks whether repairs and offloading make progress.
    */
   facts(): Fact[] {
-    const { cluster, copies, members, vaults, isFull, clock } = this.#components
+    const { cluster, copies, members, overview, vaults, isFull, clock } = this.#components
     const [files, nodes] = [copies.health(), this.nodes()]
     const overflow = vaults?.().find(({ isOverflow }) => isOverflow)
     const facts = driveFacts({
@@ -188,20 +198,30 @@ export class ClusterWatch {
       reclaimable: reclaimableOnHosts(this.members()),
       overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
     })
-    if (this.#stalledMs(files?.leftBytes ?? 0) >= REPAIR_STUCK_MS)
+    if (this.#stalledMs('repair', files?.leftBytes ?? 0) >= REPAIR_STUCK_MS)
       facts.push({ code: 'repair-stuck' })
+    const { index } = overview
+    const leftBytes = index
+      ? bytesAwaitingSpace({
+          groups: index.groups(),
+          members: members(),
+          policyOf: index.policies.of,
+        })
+      : 0
+    if (this.#stalledMs('move', leftBytes) >= MOVE_STUCK_MS)
+      facts.push({ code: 'no-space-to-move', leftBytes })
     if (cluster.isElecting) facts.push({ code: 'electing' })
     if (files === undefined) facts.push({ code: 'state-loading' })
     return facts
   }
 
-  /** Returns for how long there have been bytes to copy without their number decreasing. */
-  #stalledMs(leftBytes: number): number {
+  /** Returns for how long there have been bytes to copy or move without their number decreasing. */
+  #stalledMs(work: 'repair' | 'move', leftBytes: number): number {
     const nowMs = this.#components.clock.monotonicMs()
-    const before = this.#repair
+    const before = this.#work[work]
     const hasProgressed = before.leftBytes === 0 || leftBytes < before.leftBytes
-    this.#repair = { leftBytes, progressMs: hasProgressed ? nowMs : before.progressMs }
-    return nowMs - this.#repair.progressMs
+    this.#work[work] = { leftBytes, progressMs: hasProgressed ? nowMs : before.progressMs }
+    return nowMs - this.#work[work].progressMs
   }
 
   /**

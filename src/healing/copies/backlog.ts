@@ -1,0 +1,117 @@
+/** Measures the stored data that is waiting to be rewritten or moved, and whether it has space. */
+import {
+  codeWanted,
+  copiesWanted,
+  EXTENT_BYTES,
+  type ExtentGroup,
+  type PolicyLookup,
+  regularHolders,
+} from '../../metadata/index.js'
+import { headroomOf, type PlacedBytes, sharesOf, spaceToRewrite } from '../../placement/index.js'
+import { needsRewrite } from '../../write/index.js'
+import { bytesPerHolder } from './health.js'
+import { type CopyMember, countedMembers } from './members.js'
+
+/**
+ * Size, in bytes, up to which a backlog is ignored. New small files are always waiting to be
+ * erasure-coded, and some never are.
+ */
+const BACKLOG_BYTES_MIN = EXTENT_BYTES / 4
+
+export interface BacklogInput {
+  groups: readonly ExtentGroup[]
+  members: ReadonlyMap<string, CopyMember>
+  policyOf: PolicyLookup
+}
+
+/** Returns the total size of some extent groups, without redundancy. */
+export function sizeOf(groups: readonly Pick<ExtentGroup, 'sizeBytes'>[]): number {
+  return groups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+}
+
+/** Returns the number of bytes that a member stores for some extent groups. */
+export function bytesOn(member: string, groups: readonly PlacedBytes[]): number {
+  const shares = groups.flatMap(sharesOf)
+  return shares.reduce((sum, [peerId, bytes]) => sum + (peerId === member ? bytes : 0), 0)
+}
+
+function takersOf(members: BacklogInput['members']): CopyMember[] {
+  return [...countedMembers(members).values()].filter(({ takes }) => takes)
+}
+
+/** Checks whether any member that accepts files has less than its headroom left. */
+export function isTight(members: BacklogInput['members']): boolean {
+  return takersOf(members).some((each) => each.freeBytes < headroomOf(each.capacityBytes))
+}
+
+/** Returns the groups that have to be rewritten, or none if they are small in total. */
+export function rewriteBacklog({ groups, members, policyOf }: BacklogInput): ExtentGroup[] {
+  const nodes = takersOf(members).length
+  const backlog = groups.filter((group) => needsRewrite(group, policyOf, nodes))
+  return sizeOf(backlog) > BACKLOG_BYTES_MIN ? backlog : []
+}
+
+/** Checks whether too few members have the free space to rewrite an extent of a group. */
+function lacksSpaceToRewrite(
+  { policies, sizeBytes, extents }: ExtentGroup,
+  { members, policyOf }: BacklogInput,
+): boolean {
+  const takers = takersOf(members)
+  const code = codeWanted(policies, policyOf)
+  const shards = code ? code.data + code.parity : copiesWanted(policies, policyOf)
+  const shardBytes = Math.min(EXTENT_BYTES, sizeBytes / extents) / (code?.data ?? 1)
+  const able = takers.filter(({ freeBytes }) => freeBytes >= spaceToRewrite(shardBytes))
+  return able.length < Math.min(shards, takers.length)
+}
+
+/**
+ * Returns the number of bytes that may be waiting for free space: those that can't be rewritten,
+ * and those on leaving members while another member is short of space.
+ */
+export function bytesAwaitingSpace(input: BacklogInput): number {
+  const { groups, members } = input
+  const isShort = isTight(members)
+  const isLeaving = ({ holders }: ExtentGroup) =>
+    holders.some(({ peerId }) => members.get(peerId)?.leaves)
+  const blocked = rewriteBacklog(input).filter((group) => lacksSpaceToRewrite(group, input))
+  return sizeOf(groups.filter((group) => blocked.includes(group) || (isShort && isLeaving(group))))
+}
+
+/**
+ * Returns how many bytes of the copies and slices on the given members would find no space on the
+ * others. Garbage and cache count as free space. Extents that are going to be rewritten are omitted.
+ *
+ * @returns 0 if a member has not reported its space yet
+ */
+export function shortfallToDrain(input: BacklogInput, peerIds: readonly string[]): number {
+  const { groups, members, policyOf } = input
+  const others = [...countedMembers(members).values()].filter(
+    ({ peerId, leaves }) => !leaves && !peerIds.includes(peerId),
+  )
+  const rooms = new Map<string, number>()
+  for (const { peerId, usedBytes, freeBytes } of others) {
+    if (usedBytes === undefined) return 0
+    rooms.set(peerId, Math.max(0, usedBytes + freeBytes - bytesOn(peerId, groups)))
+  }
+  let movingBytes = 0
+  /** The bytes that each member could receive, because it has no part of those extents yet. */
+  const receivable = new Map<string, number>()
+  for (const group of groups) {
+    const holders = regularHolders(group.holders).map(({ peerId }) => peerId)
+    if (!holders.some((peerId) => peerIds.includes(peerId))) continue
+    if (group.needed > 0 && needsRewrite(group, policyOf, others.length)) continue
+    const free = others.filter(({ peerId }) => !holders.includes(peerId))
+    const wanted = group.needed > 0 ? holders.length : copiesWanted(group.policies, policyOf)
+    const missing = Math.min(wanted, others.length) - (others.length - free.length)
+    if (missing <= 0) continue
+    // Full copies that await an erasure code need only the space of their slices.
+    const code =
+      needsRewrite(group, policyOf, others.length) && codeWanted(group.policies, policyOf)
+    const bytes = bytesPerHolder(group) / (code ? code.data : 1)
+    movingBytes += missing * bytes
+    for (const { peerId } of free) receivable.set(peerId, (receivable.get(peerId) ?? 0) + bytes)
+  }
+  let leftBytes = movingBytes
+  for (const [peerId, bytes] of receivable) leftBytes -= Math.min(bytes, rooms.get(peerId)!)
+  return Math.max(0, Math.floor(leftBytes))
+}
