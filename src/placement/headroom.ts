@@ -21,9 +21,12 @@ const BISECTIONS = 60
  * Returns the free space, in bytes, below which a node receives moved data only slowly, so that
  * uploads still find space. It is a tenth of the capacity, but more on a small node and at most
  * 1 GiB.
+ *
+ * @param isConverting whether the node shares its disk with its host. Its capacity then excludes
+ *   the host's chunks, so a full disk would pass for a tiny one
  */
-export function headroomOf(capacityBytes: number): number {
-  const leastBytes = Math.min(HEADROOM_BYTES_MIN, capacityBytes / 2)
+export function headroomOf(capacityBytes: number, isConverting = false): number {
+  const leastBytes = Math.min(HEADROOM_BYTES_MIN, isConverting ? Infinity : capacityBytes / 2)
   return Math.max(leastBytes, Math.min(HEADROOM_BYTES_MAX, capacityBytes / 10))
 }
 

@@ -108,12 +108,9 @@ export const diskProtect: CliCommand = async (context, given, { dryRun, force })
   )
 }
 
+/** A node of version 0.3.0 responds to the preview with an error that names the unknown method. */
 function explainOldNode(cause: unknown): never {
-  if (
-    !['UNIMPLEMENTED', 'NOT_FOUND'].includes(toDpsError(cause).code) ||
-    !/PreviewProtection/.test(toDpsError(cause).message)
-  )
-    throw cause
+  if (!toDpsError(cause).message.includes('DiskService/PreviewProtection')) throw cause
   throw new DpsError(
     'UNIMPLEMENTED',
     'the running node is too old to show the capacity beforehand',

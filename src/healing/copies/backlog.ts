@@ -10,7 +10,7 @@ import {
 import { headroomOf, type PlacedBytes, sharesOf, spaceToRewrite } from '../../placement/index.js'
 import { needsRewrite } from '../../write/index.js'
 import { bytesPerHolder } from './health.js'
-import { type CopyMember, countedMembers } from './members.js'
+import { type CopyMember, countedMembers, isConverting } from './members.js'
 
 /**
  * Size, in bytes, up to which a backlog is ignored. New small files are always waiting to be
@@ -41,7 +41,8 @@ function takersOf(members: BacklogInput['members']): CopyMember[] {
 
 /** Checks whether any member that accepts files has less than its headroom left. */
 export function isTight(members: BacklogInput['members']): boolean {
-  return takersOf(members).some((each) => each.freeBytes < headroomOf(each.capacityBytes))
+  const isShared = isConverting(members)
+  return takersOf(members).some((each) => each.freeBytes < headroomOf(each.capacityBytes, isShared))
 }
 
 /** Returns the groups that have to be rewritten, or none if they are small in total. */

@@ -112,6 +112,11 @@ export function countedMembers(members: ReadonlyMap<string, CopyMember>): Map<st
   return new Map([...members].filter(([, { kind }]) => kind !== 'part-time'))
 }
 
+/** Checks whether a host still stores files on the same disks as its disk members. */
+export function isConverting(members: ReadonlyMap<string, CopyMember>): boolean {
+  return [...members.values()].some(({ overlaps }) => overlaps)
+}
+
 /**
  * Builds a {@link CopyMember} for every current member, keyed by peer id. Removed members are
  * omitted.

@@ -1,7 +1,7 @@
 /** Tracks which members can currently accept new copies. */
 import type { ExtentGroup } from '../../metadata/index.js'
 import { type Disk, headroomOf, type Layout, layoutOf, type Scheme } from '../../placement/index.js'
-import type { CopyMember } from './members.js'
+import { type CopyMember, isConverting } from './members.js'
 
 /**
  * Maximum number of bytes that one node may have pending at a time. Without this limit, a slow node
@@ -80,7 +80,8 @@ export class Receivers {
     const { extents, sizeBytes } = this.#pending.get(peerId) ?? { extents: 0, sizeBytes: 0 }
     const { freeBytes = 0, capacityBytes = 0 } = this.#members.get(peerId) ?? {}
     const keeps = this.#headroom === 'kept' || (this.#headroom === 'rationed' && extents > 0)
-    if (keeps && freeBytes - sizeBytes < headroomOf(capacityBytes)) return true
+    if (keeps && freeBytes - sizeBytes < headroomOf(capacityBytes, isConverting(this.#members)))
+      return true
     return extents >= PENDING_EXTENTS_MAX || sizeBytes >= PENDING_BYTES_MAX
   }
 

@@ -21,7 +21,7 @@ import {
 import { tightPauseMs } from '../../placement/index.js'
 import { isTight, rewriteBacklog, sizeOf } from './backlog.js'
 import { nextMoves } from './balance.js'
-import type { CopyMember } from './members.js'
+import { type CopyMember, isConverting } from './members.js'
 import { nextPlacements } from './next-extents.js'
 import type { ExtentOverview } from './overview.js'
 
@@ -70,8 +70,7 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     // A backlog that has doubled is a new one, for example after a change of policy.
     if (bytes < lowest.bytes || bytes > 2 * lowest.bytes) lowest = { bytes, atMs: nowMs }
     // A conversion that is short of space is waiting for garbage collection, and copies won't help.
-    const isConverting = [...input.members.values()].some(({ overlaps }) => overlaps)
-    if (isConverting && isTight(input.members)) lowest.atMs = nowMs
+    if (isConverting(input.members) && isTight(input.members)) lowest.atMs = nowMs
     const repairs = nextPlacements(input, {
       isRewriting: nowMs - lowest.atMs < REWRITE_IDLE_MS,
       isPaused: nowMs < pausedUntilMs,
