@@ -54,7 +54,11 @@ describe.skipIf(!hasLoopDisks())('the space of protected disks', { timeout: 900_
     const capacity = /Capacity for files: 7\d\d MiB before, about [\d.]+ MiB after/
     expect((await server.ok(['disk', 'protect', '--dry-run'])).stdout).toMatch(capacity)
     const env = { DPS_PATH: server.dataDir }
-    const declined = await cli(['disk', 'protect'], { env, stdinTty: true, stdin: [Buffer.from('n\n')] })
+    const declined = await cli(['disk', 'protect'], {
+      env,
+      stdinTty: true,
+      stdin: [Buffer.from('n\n')],
+    })
     expect(declined.stderr).toMatch(capacity)
     expect(declined.code).not.toBe(0)
     expect(readdirSync(a)).not.toContain('member')

@@ -10,7 +10,9 @@
 
 import type { PacedWorker } from '../../base/index.js'
 import {
+  builtInPolicy,
   CHANGED_EXTENTS_MAX,
+  DEFAULT_POLICY,
   EXTENT_BYTES,
   type ExtentPlacement,
   extentOf,
@@ -21,7 +23,7 @@ import {
 import { tightPauseMs } from '../../placement/index.js'
 import { isTight, rewriteBacklog, sizeOf } from './backlog.js'
 import { nextMoves } from './balance.js'
-import { type CopyMember, isConverting } from './members.js'
+import { type CopyMember, countedMembers, isConverting } from './members.js'
 import { nextPlacements } from './next-extents.js'
 import type { ExtentOverview } from './overview.js'
 
@@ -42,6 +44,8 @@ const LOOK_MS = 1_000
  * Only a rewriter can tell that an extent is unsuitable for coding.
  */
 const REWRITE_IDLE_MS = 30_000
+/** Maximum time to wait for the first layout of a machine's protected disks. */
+const LAYOUT_MS = 120_000
 
 /**
  * Creates the worker that repairs and rebalances extent placements while this node is the leader.
@@ -51,6 +55,7 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
   /** The smallest size of the current rewrite backlog, and when it was reached. */
   let lowest = { bytes: 0, atMs: 0 }
   let pausedUntilMs = 0
+  let layoutDueMs: number | undefined
   return leaderWorker(components, (signal) => look(signal), {
     name: 'extent-placement',
     task: 'place extents',
@@ -66,6 +71,21 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     const input = { members: members(), index, state }
     const nowMs = clock.monotonicMs()
     const policyOf = policiesOf(state)
+    // A disk member may be the leader while the others join, and it can't ask its host.
+    const machines = new Set(
+      [...countedMembers(input.members).values()].flatMap(({ machine, peerId, usedBytes }) =>
+        usedBytes === undefined ? [] : (machine ?? peerId),
+      ),
+    )
+    const hasDisks = [...input.members.values()].some(({ machine }) => machine !== undefined)
+    if (
+      hasDisks &&
+      machines.size <= 1 &&
+      policyOf(DEFAULT_POLICY) === builtInPolicy(DEFAULT_POLICY)
+    ) {
+      layoutDueMs ??= nowMs + LAYOUT_MS
+      if (nowMs < layoutDueMs) return LOOK_MS
+    }
     const bytes = sizeOf(rewriteBacklog({ ...input, groups: index.groups(), policyOf }))
     // A backlog that has doubled is a new one, for example after a change of policy.
     if (bytes < lowest.bytes || bytes > 2 * lowest.bytes) lowest = { bytes, atMs: nowMs }
