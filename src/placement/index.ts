@@ -15,7 +15,6 @@
  */
 export {
   headroomOf,
-  type Shortfall,
   shortfallOf,
   spaceToRewrite,
   tightPauseMs,

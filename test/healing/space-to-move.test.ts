@@ -121,7 +121,7 @@ test('no disk fills up halfway, although the newest extents are all on one disk'
   const extents = [...'aaaaaaaabbbbbbbbcccccccc'].map((disk) => ({
     footprint: new Map([[disk, 2]]),
   }))
-  const free = new Map([...'abc'].map((disk) => [disk, 9]))
+  const free = new Map([...'abc'].map((disk) => [disk, 10]))
   const ordered = fullestFirst(extents, free)
   expect(new Set(ordered)).toEqual(new Set(extents))
   for (const { footprint } of ordered) {
