@@ -41,6 +41,7 @@ const FINGERPRINTS: Record<string, string> = {
   'protos-0.2.binpb.gz': '6af9f6fb139b5e1f3d662d0866c818a1a635b28b19e56c758503f5a27cfea026',
   'protos-0.3.binpb.gz': 'f1eaf5eee859146ebacb7e77468aa584250d33f0e7ee5f7274838dda8b73ada7',
   'samples-10.jsonl': '0c36466f53a56abd46f788b408753b3ea56928456d4a5759acc64927d17be9a6',
+  'samples-11.jsonl': 'c0508fe6ea53cd545eaa7f455db4d78cc3894885d80370af9efa1e835567456a',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
