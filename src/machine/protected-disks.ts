@@ -192,7 +192,6 @@ export class ProtectedDisks {
   #hostDrives: readonly string[] = []
   /** The error from the worker's last step, if that step failed. */
   #failure: DpsError | undefined
-  #isAdding = false
 
   constructor(components: ProtectedDisksComponents, init: { peerId: string; dataDir: string }) {
     this.#components = components
@@ -237,11 +236,6 @@ export class ProtectedDisks {
    */
   get isRestoring(): boolean {
     return this.#list.restore !== undefined
-  }
-
-  /** Whether a command is waiting for new disks to join, so that the policy is not settled yet. */
-  get isAdding(): boolean {
-    return this.#isAdding
   }
 
   async #start(): Promise<void> {
@@ -518,9 +512,8 @@ export class ProtectedDisks {
     folders: readonly string[],
     { capacityBytes = 0, ...options }: AbortOptions & { capacityBytes?: number } = {},
   ): Promise<{ layout: string; change: CapacityChange }> {
-    const protect = async () => {
+    return this.#commands.run(async () => {
       const { added, before } = await this.#plan(folders, capacityBytes, options)
-      this.#isAdding = true
       for (const { path } of added) await markFolder(path, this.#peerId)
       const kept = this.#list.disks.filter(({ path }) => added.every((disk) => disk.path !== path))
       // The first layout may replace the built-in default policy.
@@ -552,8 +545,7 @@ export class ProtectedDisks {
       await this.#applyPolicy(options)
       const after = await this.#capacityInput(options)
       return { layout: capacityOf(after).layout, change: changeOf(before, after) }
-    }
-    return this.#commands.run(() => protect().finally(() => (this.#isAdding = false)))
+    })
   }
 
   /** Estimates the effect of {@link protect} without changing anything. It throws the same errors. */
@@ -1033,7 +1025,9 @@ export class ProtectedDisks {
     const all = await this.list(options)
     const absent = this.#unlisted().filter(({ isReplaced }) => !isReplaced)
     const rooms = [
-      ...this.#list.disks.map(({ path }) => roomOf(path, [all.find((each) => each.path === path)!])),
+      ...this.#list.disks.map(({ path }) =>
+        roomOf(path, [all.find((each) => each.path === path)!]),
+      ),
       // Another disk has the folder of these, so their peer ids stand in for it.
       ...absent.map(({ peerId }) => roomOf(peerId, [])),
     ]

@@ -302,7 +302,6 @@ export function durabilityPlane(
     metadata,
     overview,
     members,
-    isAddingDisks: () => metadataParts.machine.protectedDisks?.isAdding === true,
     log,
     ...systemTime,
   })

@@ -188,7 +188,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       ) => {
         if (protectedDisks.isActive) {
           const isNew = (await protectedDisks.attach([path], call)).length > 0
-          const { change } = isNew ? await protectedDisks.protect([path], { ...call, capacityBytes }) : {}
+          const { change } = isNew
+            ? await protectedDisks.protect([path], { ...call, capacityBytes })
+            : {}
           const all = await protectedDisks.list(call)
           return { disk: all.find((disk) => disk.path === resolve(path))!, change }
         }

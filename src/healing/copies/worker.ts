@@ -18,6 +18,7 @@ import {
   extentOf,
   type LeaderWorkerComponents,
   leaderWorker,
+  type PolicyLookup,
   policiesOf,
 } from '../../metadata/index.js'
 import { tightPauseMs } from '../../placement/index.js'
@@ -30,11 +31,6 @@ import type { ExtentOverview } from './overview.js'
 export interface CopiesWorkerComponents extends LeaderWorkerComponents {
   overview: Pick<ExtentOverview, 'index'>
   members(): ReadonlyMap<string, CopyMember>
-  /**
-   * Returns true while this machine's new disks are joining. Copies that were placed on the first of
-   * them would follow a policy that is about to change.
-   */
-  isAddingDisks?(): boolean
 }
 
 /** Interval between two planning rounds. */
@@ -46,6 +42,20 @@ const LOOK_MS = 1_000
 const REWRITE_IDLE_MS = 30_000
 /** Maximum time to wait for the first layout of a machine's protected disks. */
 const LAYOUT_MS = 120_000
+
+/**
+ * Checks whether the only machine has protected disks, but has not yet chosen a policy for them.
+ * Copies on the first disks to join would follow a policy that is about to change.
+ */
+function awaitsLayout(members: ReadonlyMap<string, CopyMember>, policyOf: PolicyLookup): boolean {
+  // A member that has just joined has not reported its machine yet.
+  const known = [...countedMembers(members).values()].filter((each) => each.usedBytes !== undefined)
+  return (
+    known.some(({ machine }) => machine !== undefined) &&
+    new Set(known.map(({ machine, peerId }) => machine ?? peerId)).size === 1 &&
+    policyOf(DEFAULT_POLICY) === builtInPolicy(DEFAULT_POLICY)
+  )
+}
 
 /**
  * Creates the worker that repairs and rebalances extent placements while this node is the leader.
@@ -66,23 +76,12 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
   async function look(signal: AbortSignal): Promise<number | undefined> {
     const { metadata, overview, members, clock } = components
     const { index } = overview
-    if (index === undefined || components.isAddingDisks?.()) return LOOK_MS
+    if (index === undefined) return LOOK_MS
     const state = await metadata.read({ stale: true, signal })
     const input = { members: members(), index, state }
     const nowMs = clock.monotonicMs()
     const policyOf = policiesOf(state)
-    // A disk member may be the leader while the others join, and it can't ask its host.
-    const machines = new Set(
-      [...countedMembers(input.members).values()].flatMap(({ machine, peerId, usedBytes }) =>
-        usedBytes === undefined ? [] : (machine ?? peerId),
-      ),
-    )
-    const hasDisks = [...input.members.values()].some(({ machine }) => machine !== undefined)
-    if (
-      hasDisks &&
-      machines.size <= 1 &&
-      policyOf(DEFAULT_POLICY) === builtInPolicy(DEFAULT_POLICY)
-    ) {
+    if (awaitsLayout(input.members, policyOf)) {
       layoutDueMs ??= nowMs + LAYOUT_MS
       if (nowMs < layoutDueMs) return LOOK_MS
     }
