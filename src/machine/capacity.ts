@@ -29,10 +29,12 @@ export interface CapacityInput {
   /** The members on other machines that store files. */
   others: readonly Disk[]
   /** The drive's extents, including earlier versions and trash. */
-  groups: readonly Pick<ExtentGroup, 'policies' | 'sizeBytes'>[]
+  groups: readonly Pick<ExtentGroup, 'policies' | 'sizeBytes' | 'needed'>[]
   policyOf: PolicyLookup
   /** Whether the default policy stays as it is, instead of following the layout. */
   keepsPolicy: boolean
+  /** Whether other always-on machines belong to the drive, even if they have not reported yet. */
+  hasOtherMachines: boolean
 }
 
 export interface Capacity {
@@ -127,13 +129,14 @@ function filesBytesOf({ groups }: CapacityInput): number {
 
 /**
  * Checks that the drive's files fit on the given disks, and that there is enough space to get them
- * there.
+ * there. The check passes if other machines store files, because these need not all fit on this one.
  *
  * @param change a `move` only copies files to other disks. A `conversion` of added disks and a
  *   `rewrite` for another scheme need working space on the disks that the files are on
  * @throws RESOURCE_EXHAUSTED, with the additional space that would be enough
  */
 export function checkSpace(input: CapacityInput, change: 'conversion' | 'rewrite' | 'move'): void {
+  if (input.hasOtherMachines) return
   const [isConversion, isInPlace] = [change === 'conversion', change !== 'move']
   const { scheme, disks, usableBytes } = capacityOf(input)
   const policyOf: PolicyLookup = (name) =>
@@ -147,10 +150,18 @@ export function checkSpace(input: CapacityInput, change: 'conversion' | 'rewrite
   const filesBytes =
     input.groups.reduce((sum, each) => sum + each.sizeBytes * overheadOf(each.policies), 0) /
     overheadOf([DEFAULT_POLICY])
-  const shortfall = shortfallOf({ disks, scheme, filesBytes, isInPlace })
-  if (shortfall === undefined) return
   const refusal = (message: string, hint = 'add another disk, or free up space') =>
     new DpsError('RESOURCE_EXHAUSTED', message, { hint })
+  for (const { policies, needed } of input.groups) {
+    const code = needed > 0 ? codeWanted(policies, policyOf) : undefined
+    if (code === undefined || code.data + code.parity <= disks.length) continue
+    throw refusal(
+      `some files use ${code.data}+${code.parity} erasure coding, but there would be only ${plural(disks.length, 'disk')}`,
+      'add another disk, or change their policy; see: dps-node policy ls',
+    )
+  }
+  const shortfall = shortfallOf({ disks, scheme, filesBytes, isInPlace })
+  if (shortfall === undefined) return
   if (shortfall.bytesPerDisk === Infinity) {
     throw refusal(
       `the default policy needs ${scheme.shards} disks, but there would be only ${disks.length}`,

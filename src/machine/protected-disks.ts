@@ -1055,7 +1055,9 @@ export class ProtectedDisks {
       throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
     const others = otherMachines(members.records, this.#peerId, (peerId) => reports.of(peerId))
     const keepsPolicy = this.#keepsPolicy(policyOf(DEFAULT_POLICY))
-    return { ...(await this.#rooms(options)), others, groups, policyOf, keepsPolicy }
+    const hasOtherMachines = !runsOnOneMachine(members.records)
+    const drive = { others, groups, policyOf, keepsPolicy, hasOtherMachines }
+    return { ...(await this.#rooms(options)), ...drive }
   }
 
   /** Checks whether other machines share the default policy, or the user has chosen it. */

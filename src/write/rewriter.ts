@@ -124,6 +124,8 @@ const RETRY_MS_MAX = 10 * 60_000
 
 /** Number of files, and of their chunks, that are sampled to find the disks of an extent. */
 const SAMPLES = 8
+/** Time, in milliseconds, that one scan may spend on sampling extents that it hasn't seen before. */
+const SAMPLING_MS = 2_000
 
 type Disk = Pick<ChunkStore, 'stats'>
 type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
@@ -338,6 +340,7 @@ export function rewriter(
     const limit = groups.size * LOOKED_AT_MAX
     const numbers = index.extentsIn(groups, limit, skipped)
     const online = onlineNodes()
+    let space = storing()
     const jobs = numbers.flatMap((extent): ExtentJob | never[] => {
       const record = extentOf(view, extent)
       if (record === undefined || !isTurn(record, extent, online)) return []
@@ -352,13 +355,13 @@ export function rewriter(
       // may contain purged data, so they don't wait.
       const isHeld = () =>
         !coding?.isStale &&
-        (isShort(shards, () => spaceToRewrite(shardBytes)) ||
-          (components.clock.monotonicMs() < pausedUntilMs && isShort(shards, headroomOf)))
+        (isShort(space, shards, () => spaceToRewrite(shardBytes)) ||
+          (components.clock.monotonicMs() < pausedUntilMs && isShort(space, shards, headroomOf)))
       const run = async (signal: AbortSignal) => {
         // A busy node rewrites faster than it collects garbage.
-        if (components.collected && isShort(shards, headroomOf))
+        if (components.collected && isShort(space, shards, headroomOf))
           await raceSignal(components.collected(), signal)
-        return rewriteExtent(extent, version, signal)
+        return rewriteExtent(extent, version, signal).finally(() => (space = storing()))
       }
       const key = `extent ${extent} ${version} ${code?.data} ${code?.parity} ${nodes}`
       return { key, waitMs, isHeld, run, extent }
@@ -368,31 +371,39 @@ export function rewriter(
     return jobs
   }
 
-  /** Orders the jobs with {@link fullestFirst} if this node has several disks. */
+  /**
+   * Orders the jobs with {@link fullestFirst} if this node has several disks. Those that there was no
+   * time to sample are left for a later scan.
+   */
   async function inOrder(view: View, jobs: ExtentJob[], signal: AbortSignal): Promise<Job[]> {
     const known = footprints
     footprints = new Map()
     const hasWork = jobs.some(({ key }) => extents.get(key)?.dueMs !== Infinity)
     if (!components.store?.hasSeveral || jobs.length < 2 || !hasWork) return jobs
-    const waitingBytes = new Map<Disk, number>()
-    const items: (Job & { footprint: Footprint<Disk> })[] = []
-    for (const job of jobs) {
+    const untilMs = components.clock.monotonicMs() + SAMPLING_MS
+    // Consecutive extents tend to be on the same disk, so start with an even sample.
+    for (const { extent } of new Set([...sampleOf(jobs, SAMPLES ** 2), ...jobs])) {
+      if (!known.has(extent) && components.clock.monotonicMs() > untilMs) continue
       // An unreadable extent is reported by its job.
       const footprint =
-        known.get(job.extent) ??
-        (await footprintOf(view, job.extent, signal).catch(() => new Map<Disk, number>()))
+        known.get(extent) ??
+        (await footprintOf(view, extent, signal).catch(() => new Map<Disk, number>()))
       signal.throwIfAborted()
-      footprints.set(job.extent, footprint)
-      items.push({ ...job, footprint })
-      for (const [disk, bytes] of footprint)
-        waitingBytes.set(disk, (waitingBytes.get(disk) ?? 0) + bytes)
+      footprints.set(extent, footprint)
     }
+    const items = jobs.flatMap((job) => {
+      const footprint = footprints.get(job.extent)
+      return footprint ? { ...job, footprint } : []
+    })
+    const waitingBytes = new Map<Disk, number>()
+    for (const [disk, bytes] of items.flatMap(({ footprint }) => [...footprint]))
+      waitingBytes.set(disk, (waitingBytes.get(disk) ?? 0) + bytes)
     const freeBytes = new Map<Disk, number>()
     for (const [disk, bytes] of waitingBytes) {
       const stats = await disk.stats({ signal }).catch(() => undefined)
       if (stats === undefined) continue
       // Garbage collection lags behind, so whatever is not waiting for a rewrite counts as free.
-      const isAll = jobs.length < LOOKED_AT_MAX
+      const isAll = items.length === jobs.length && jobs.length < LOOKED_AT_MAX
       freeBytes.set(disk, stats.leftBytes + (isAll ? stats.usedBytes - bytes : 0))
     }
     return fullestFirst(items, freeBytes)
@@ -454,13 +465,6 @@ export function rewriter(
   /** Returns the number of nodes that can currently store a slice. */
   function takers(): number {
     return storing().filter(({ freeBytes }) => freeBytes > 0).length
-  }
-
-  /** Checks whether too few nodes for `shards` copies or slices have the given free space. */
-  function isShort(shards: number, bytesOf: (capacityBytes: number) => number): boolean {
-    const nodes = storing()
-    const able = nodes.filter(({ freeBytes, capacityBytes }) => freeBytes >= bytesOf(capacityBytes))
-    return able.length < Math.min(shards, nodes.length)
   }
 
   /**
@@ -605,4 +609,14 @@ function isWorthCoding(blocks: readonly UnloadedBlock[], code: ErasureCode): boo
   if (chunks.length > STRIPED_CHUNKS_MAX || manifests === 0 || packedBytes > MAX_CHUNK_BYTES)
     return false
   return savesSpace(code, chunks)
+}
+
+/** Checks whether too few nodes for `shards` copies or slices have the given free space. */
+function isShort(
+  nodes: readonly ClusterNode[],
+  shards: number,
+  bytesOf: (capacityBytes: number) => number,
+): boolean {
+  const able = nodes.filter(({ freeBytes, capacityBytes }) => freeBytes >= bytesOf(capacityBytes))
+  return able.length < Math.min(shards, nodes.length)
 }

@@ -65,6 +65,30 @@ describe('full copies of extents that await an erasure code', () => {
     expect(placed(copies, { isRewriting: true })).toBeGreaterThan(0)
   })
 
+  test('replace a lost copy also after its holder was removed', () => {
+    const copies = new TestCopies('a')
+    copies.put('file', GIB, 'a')
+    setDefault(copies, TWO_PLUS_ONE)
+    for (const peerId of 'bc') copies.set(peerId)
+    expect(placed(copies, { isRewriting: true })).toBeGreaterThan(0)
+  })
+
+  test('leave the headroom free while a disk is away', () => {
+    const copies = converting(TWO_PLUS_ONE, 150 * MIB)
+    copies.set('c', { answers: false, takes: false })
+    expect(placed(copies, {})).toBe(0)
+  })
+
+  test('move off a leaving member although some other member is full', () => {
+    const copies = mirrored()
+    setDefault(copies, TWO_PLUS_ONE)
+    for (const peerId of 'cd') copies.set(peerId)
+    copies.set('e', space(MIB))
+    copies.set('a', { leaves: true, keeps: false, takes: false })
+    expect(placed(copies, {})).toBeGreaterThan(0)
+    expect(bytesAwaitingSpace(inputOf(copies))).toBe(0)
+  })
+
   test('leave a new disk to the balancer while the others are too full for slices', () => {
     const copies = mirrored()
     setDefault(copies, TWO_PLUS_ONE)

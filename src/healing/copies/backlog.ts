@@ -39,10 +39,30 @@ function takersOf(members: BacklogInput['members']): CopyMember[] {
   return [...countedMembers(members).values()].filter(({ takes }) => takes)
 }
 
-/** Checks whether any member that accepts files has less than its headroom left. */
-export function isTight(members: BacklogInput['members']): boolean {
+/** Returns the number of members that should each have a copy or a slice under some policies. */
+function shardsOf(policies: readonly string[], policyOf: PolicyLookup): number {
+  const code = codeWanted(policies, policyOf)
+  return code ? code.data + code.parity : copiesWanted(policies, policyOf)
+}
+
+/** Checks whether too few members have their headroom left to store files of some policies. */
+export function isTight(
+  policies: readonly string[],
+  { members, policyOf }: Omit<BacklogInput, 'groups'>,
+): boolean {
   const isShared = isConverting(members)
-  return takersOf(members).some((each) => each.freeBytes < headroomOf(each.capacityBytes, isShared))
+  const takers = takersOf(members)
+  const able = takers.filter((each) => each.freeBytes >= headroomOf(each.capacityBytes, isShared))
+  return able.length < Math.min(shardsOf(policies, policyOf), takers.length)
+}
+
+/** Checks whether some policies call for an erasure code that needs more members than accept files. */
+export function lacksMembersToCode(
+  policies: readonly string[],
+  { members, policyOf }: Omit<BacklogInput, 'groups'>,
+): boolean {
+  const isCoded = codeWanted(policies, policyOf) !== undefined
+  return isCoded && takersOf(members).length < shardsOf(policies, policyOf)
 }
 
 /** Returns the groups that have to be rewritten, or none if they are small in total. */
@@ -59,7 +79,7 @@ function lacksSpaceToRewrite(
 ): boolean {
   const takers = takersOf(members)
   const code = codeWanted(policies, policyOf)
-  const shards = code ? code.data + code.parity : copiesWanted(policies, policyOf)
+  const shards = shardsOf(policies, policyOf)
   const shardBytes = Math.min(EXTENT_BYTES, sizeBytes / extents) / (code?.data ?? 1)
   const able = takers.filter(({ freeBytes }) => freeBytes >= spaceToRewrite(shardBytes))
   return able.length < Math.min(shards, takers.length)
@@ -67,15 +87,14 @@ function lacksSpaceToRewrite(
 
 /**
  * Returns the number of bytes that may be waiting for free space: those that can't be rewritten,
- * and those on leaving members while another member is short of space.
+ * and those on leaving members while the others are short of space.
  */
 export function bytesAwaitingSpace(input: BacklogInput): number {
   const { groups, members } = input
-  const isShort = isTight(members)
-  const isLeaving = ({ holders }: ExtentGroup) =>
-    holders.some(({ peerId }) => members.get(peerId)?.leaves)
+  const isStuck = ({ holders, policies }: ExtentGroup) =>
+    holders.some(({ peerId }) => members.get(peerId)?.leaves) && isTight(policies, input)
   const blocked = rewriteBacklog(input).filter((group) => lacksSpaceToRewrite(group, input))
-  return sizeOf(groups.filter((group) => blocked.includes(group) || (isShort && isLeaving(group))))
+  return sizeOf(groups.filter((group) => blocked.includes(group) || isStuck(group)))
 }
 
 /**

@@ -17,7 +17,7 @@ import {
   sparesAmong,
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
-import { isTight, rewriteBacklog } from './backlog.js'
+import { isTight, lacksMembersToCode, rewriteBacklog } from './backlog.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { betterHolders, betterSliceHolders, failuresToleratedBy } from './plan.js'
 import { type Headroom, Receivers } from './receivers.js'
@@ -68,20 +68,25 @@ export function nextPlacements(
    * slices. They are made only to replace a lost copy, or if the rewriters are not getting anywhere.
    */
   const spaceForCopies = (group: ExtentGroup): Headroom | undefined => {
+    const { policies } = group
     const holders = group.holders.filter(({ peerId }) => !partTime.has(peerId))
+    const sources = holders.map(({ peerId }) => members.get(peerId))
+    // When the missing member returns, the rewriters will need space on all of them.
+    if (lacksMembersToCode(policies, { members, policyOf })) return 'kept'
     if (!backlog.has(group)) {
       // The source of a conversion frees its copy on the same disks, but only afterwards.
-      const isInPlace = holders.some(({ peerId }) => members.get(peerId)?.overlaps)
+      const isInPlace = sources.some((each) => each?.overlaps)
       return !isInPlace ? 'used' : isPaused ? 'kept' : 'rationed'
     }
     const isSafe =
-      failuresToleratedBy(group, members) >= failuresToleratedByPolicies(group.policies, policyOf)
-    const isIntact = holders.every(
-      ({ peerId, isComplete }) => isComplete && members.get(peerId)?.answers,
-    )
-    return (isRewriting && (isSafe || isIntact)) || (isSafe && isTight(members))
-      ? undefined
-      : 'kept'
+      failuresToleratedBy(group, members) >= failuresToleratedByPolicies(policies, policyOf)
+    const isMoving = sources.some((each) => each?.keeps === false)
+    // A single copy that stays where it is may be what a loss has left.
+    const isIntact =
+      (holders.length > 1 || isMoving) &&
+      holders.every(({ isComplete }, at) => isComplete && sources[at]?.answers)
+    if (isRewriting && (isSafe || isIntact)) return undefined
+    return isSafe && !isMoving && isTight(policies, { members, policyOf }) ? undefined : 'kept'
   }
   const extras = new Receivers(partTime, groups, { shards: 1, needed: 1 })
   const allTakers = spareTakers(groups, members)

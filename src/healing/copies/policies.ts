@@ -278,7 +278,9 @@ export class Policies {
         throw tooLargeToKeep(roomBytes)
       return
     }
-    this.#checkRoomToConvert(now, policy, files, this.#groups())
+    // Duplicates and cold files count towards a folder's size, but take no space on the nodes.
+    const groups = this.#groups()
+    this.#checkRoomToConvert(now, policy, Math.min(files, sizeOf(groups)), groups)
   }
 
   /**

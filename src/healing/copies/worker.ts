@@ -89,7 +89,8 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     // A backlog that has doubled is a new one, for example after a change of policy.
     if (bytes < lowest.bytes || bytes > 2 * lowest.bytes) lowest = { bytes, atMs: nowMs }
     // A conversion that is short of space is waiting for garbage collection, and copies won't help.
-    if (isConverting(input.members) && isTight(input.members)) lowest.atMs = nowMs
+    if (isConverting(input.members) && isTight([DEFAULT_POLICY], { ...input, policyOf }))
+      lowest.atMs = nowMs
     const repairs = nextPlacements(input, {
       isRewriting: nowMs - lowest.atMs < REWRITE_IDLE_MS,
       isPaused: nowMs < pausedUntilMs,
