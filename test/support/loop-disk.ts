@@ -3,7 +3,7 @@
  * to mount.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { canMount } from './small-disk.js'
 import { cleanUp, tempDir } from './temp.js'
@@ -24,21 +24,29 @@ export function hasLoopDisks(): boolean {
 }
 
 export class LoopDisk {
-  /** An empty folder on the disk. */
-  readonly folder: string
-  readonly #mountPoint: string
+  #mountPoint: string
   readonly #image: string
   readonly #sizeBytes: number
 
-  constructor(sizeBytes: number) {
+  /** @param mountPoint where to mount the disk. By default, it gets a folder of its own */
+  constructor(sizeBytes: number, mountPoint?: string) {
     const base = tempDir('dps-disk-')
     this.#sizeBytes = sizeBytes
     this.#image = join(base, 'image')
-    this.#mountPoint = join(base, 'mnt')
-    this.folder = join(this.#mountPoint, 'dps')
-    mkdirSync(this.#mountPoint)
+    this.#mountPoint = mountPoint ?? join(base, 'mnt')
+    mkdirSync(this.#mountPoint, { recursive: true })
     cleanUp(() => this.unmount())
     this.replace()
+  }
+
+  /** Where the disk is mounted, or was mounted last. */
+  get mountPoint(): string {
+    return this.#mountPoint
+  }
+
+  /** A folder on the disk, which is empty at first. */
+  get folder(): string {
+    return join(this.#mountPoint, 'dps')
   }
 
   /**
@@ -68,8 +76,41 @@ export class LoopDisk {
     spawnSync('umount', ['-l', this.#mountPoint])
   }
 
-  mount(): void {
-    run('mount', '-o', 'loop', this.#image, this.#mountPoint)
+  mount(mountPoint = this.#mountPoint): void {
+    this.#mountPoint = mountPoint
+    run('mount', '-o', 'loop', this.#image, mountPoint)
+  }
+
+  /** Fails and unmounts the disk, as if its cable was pulled. It can be mounted again. */
+  unplug(): void {
+    this.fail()
+    this.unmount()
+    // An open file keeps the failed file system alive, and `mount` would reuse it for this image.
+    this.#overwriteWith(this.#image)
+  }
+
+  /** Copies the mounted disk to a crash-consistent image, and returns the path of the image. */
+  takeImage(): string {
+    const copy = join(tempDir('dps-image-'), 'image')
+    run('fsfreeze', '-f', this.#mountPoint)
+    try {
+      run('cp', '--sparse=always', this.#image, copy)
+    } finally {
+      run('fsfreeze', '-u', this.#mountPoint)
+    }
+    return copy
+  }
+
+  /** Rolls the disk back to an image from {@link takeImage}, and mounts it. */
+  restoreImage(image: string): void {
+    this.unmount()
+    this.#overwriteWith(image)
+    this.mount()
+  }
+
+  #overwriteWith(image: string): void {
+    run('cp', '--sparse=always', image, `${this.#image}.new`)
+    renameSync(`${this.#image}.new`, this.#image)
   }
 
   /** Mounts a new, empty disk in the same place. */
