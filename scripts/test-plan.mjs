@@ -25,7 +25,8 @@ export const PROJECTS = [
   // These files start many programs. More than two at once would delay elections, and be no faster.
   {
     name: 'processes',
-    pattern: /^test\/(smoke|integration|interop|clients|corruption)\/|^test\/web\/household/,
+    pattern:
+      /^test\/(smoke|integration|interop|clients|corruption|lifecycle)\/|^test\/web\/household/,
     workers: 2,
   },
   // Chromium aborts its requests when a test adds network interfaces. `web/household` does that, so

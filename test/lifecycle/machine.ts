@@ -1,0 +1,136 @@
+/** A machine of the household: its disks, its node, and the commands that its owner runs on it. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { isAlive } from '../../src/base/index.js'
+import type { problemJson } from '../../src/cli/node/status.js'
+import { MIB } from '../support/data.js'
+import { diskMembersOf, startMachine } from '../support/household.js'
+import { LoopDisk } from '../support/loop-disk.js'
+import { BIN, type RunResult, type TestNode } from '../support/processes.js'
+import { eventually } from '../support/temp.js'
+import type { Medium, Version } from './ledger.js'
+
+/** It only ends a command that hangs. On a busy machine, a recovery takes minutes. */
+const COMMAND_TIMEOUT_MS = 300_000
+
+export type Problem = ReturnType<typeof problemJson>
+export type Log = (line: string) => void
+
+/** The parts of `status --json` that the owner reads. */
+export interface Status {
+  peerId: string
+  cluster: { id: string; leader: string | null }
+  disks: { id: string; path: string; state: string }[]
+  health: { failuresTolerated: number | null; summary: string; problems: Problem[] }
+  spares?: { name: string; completeAt: string | null }[]
+}
+
+/** Makes the name of each medium unique. */
+let generations = 0
+
+export class Disk extends LoopDisk {
+  readonly name: string
+  isPlugged = true
+  /** Whether the drive has a reason not to know the disk at its current path. */
+  mayBeUnknown = false
+  /** `versions` are the files that the image can supply without any other disk. */
+  image: { path: string; versions: readonly Version[] } | undefined
+  #generation = ++generations
+
+  constructor(name: string, sizeMib: number, mountPoint?: string) {
+    super(sizeMib * MIB, mountPoint)
+    this.name = name
+  }
+
+  get medium(): Medium {
+    return `${this.name}#${this.#generation}`
+  }
+
+  /** Whether the disk is mounted, and holds a replica of the drive's metadata. */
+  get isProtected(): boolean {
+    return this.isPlugged && existsSync(join(this.folder, 'member'))
+  }
+
+  /** Makes the disk a new medium, and returns the former one. */
+  renew(): Medium {
+    const { medium } = this
+    this.#generation = ++generations
+    return medium
+  }
+}
+
+export class Machine {
+  readonly name: string
+  readonly system: Disk
+  readonly node: TestNode
+  /** The data disks that the owner has given to the drive, including unplugged ones. */
+  disks: Disk[] = []
+  readonly #log: Log
+
+  private constructor(name: string, system: Disk, node: TestNode, log: Log) {
+    this.name = name
+    this.system = system
+    this.node = node
+    this.#log = log
+  }
+
+  static async install(name: string, system: Disk, bin: string, log: Log): Promise<Machine> {
+    return new Machine(name, system, await startMachine(name, { dataDir: system.folder, bin }), log)
+  }
+
+  get plugged(): Disk[] {
+    return this.disks.filter(({ isPlugged }) => isPlugged)
+  }
+
+  get unplugged(): Disk[] {
+    return this.disks.filter(({ isPlugged }) => !isPlugged)
+  }
+
+  /** The media that are connected to the machine now. */
+  get media(): Medium[] {
+    return [this.system, ...this.plugged].map(({ medium }) => medium)
+  }
+
+  get isProtected(): boolean {
+    return this.disks.some(({ isProtected }) => isProtected)
+  }
+
+  get isUpdated(): boolean {
+    return this.node.bin === BIN
+  }
+
+  async boot(): Promise<void> {
+    if (!this.node.running) await this.node.start()
+  }
+
+  /** Stops the node and its disk members. `SIGKILL` is a crash. */
+  async shutDown(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
+    if (!this.node.running) return
+    const members = diskMembersOf(this.node)
+    await this.node.kill(signal)
+    for (const pid of members.filter(isAlive)) process.kill(pid, 'SIGKILL')
+    await eventually('the disk members exit', () => !members.some(isAlive))
+  }
+
+  /** Runs a command and logs its result. Most commands run in this process, which is faster. */
+  async run(args: readonly string[], input = ''): Promise<RunResult> {
+    const ownProcess = !this.isUpdated || args[0] === 'recover'
+    const options = { input, ownProcess, bin: this.node.bin, timeoutMs: COMMAND_TIMEOUT_MS }
+    const result = await this.node.run(args, options)
+    const output = `${result.stdout}${result.stderr}`.trim().slice(0, 5_000)
+    this.#log(`${this.name}$ ${args.join(' ').slice(0, 300)}: exit ${result.code}\n${output}`)
+    return result
+  }
+
+  async ok(args: readonly string[], input = ''): Promise<RunResult> {
+    const result = await this.run(args, input)
+    if (result.code === 0) return result
+    throw new Error(`${args.slice(0, 2).join(' ')} failed: ${result.stdout}${result.stderr}`)
+  }
+
+  async status(): Promise<Status> {
+    const { stdout, stderr } = await this.node.run(['status', '--json'], { ownProcess: false })
+    if (!stdout.startsWith('{"peerId"')) throw new Error(`status failed: ${stdout}${stderr}`)
+    return JSON.parse(stdout)
+  }
+}

@@ -1,0 +1,63 @@
+/** The recoveries that the owner starts, because of a remedy or because the server is gone. */
+import type { RecoveryPlan } from '../../src/recovery/plan.js'
+import { jsonLines } from '../support/processes.js'
+import { isWritable } from './files.js'
+import type { Household } from './household.js'
+import type { Machine } from './machine.js'
+
+/** Runs `recover --force`, chooses a history at random if it asks, and rejoins if it advises to. */
+export async function recover(
+  home: Household,
+  machine: Machine,
+  args: readonly string[] = [],
+): Promise<number> {
+  const run = (...choice: string[]) =>
+    machine.run(['recover', ...args, ...choice, '--force', '--json'], home.vault?.words)
+  home.doubtDisks(machine.unplugged)
+  let result = await run()
+  const [{ options = [], advice = [], isBlocked } = {}] = jsonLines<Partial<RecoveryPlan>>(
+    result.stdout,
+  )
+  if (isBlocked && machine !== home.server && advice.some((each) => each.includes('cluster join')))
+    await rejoin(home, machine)
+  const choice = options[Math.floor(home.random() * options.length)]
+  if (choice !== undefined) result = await run('--continue-from', choice.value)
+  if (result.code === 3 && !isBlocked) home.trouble.reports += result.stdout + result.stderr
+  return result.code
+}
+
+/** Returns the folders of the server's disks and of the vault, as arguments for `recover`. */
+export function sources({ server, vault }: Household): string[] {
+  return [...server.plugged, ...(vault ? [vault] : [])].map(({ folder }) => folder)
+}
+
+/** Makes the spare the server. It still has to be recovered, which its status will ask for. */
+export function promoteSpare(home: Household): void {
+  home.server = home.spare!
+  home.spare = undefined
+  home.offline.delete(home.server)
+}
+
+/** Gets a drive back after the loss of the system disk, from whatever is at hand. */
+export async function reinstall(home: Household): Promise<void> {
+  const { server, trouble } = home
+  // A vault is enough to continue without the unplugged disks, but it would leave a spare behind.
+  if (!server.isProtected && (home.vault === undefined || home.spare !== undefined)) home.replug()
+  home.doubtDisks()
+  if (!server.isProtected && home.spare !== undefined) {
+    for (const disk of server.disks) home.removeDisk(disk)
+    promoteSpare(home)
+  } else if (server.isProtected || home.vault !== undefined) {
+    const code = await recover(home, server, sources(home))
+    if (code !== 0 && code !== 3) throw new Error('invariant 3: recover failed after a reinstall')
+  }
+  trouble.needsReinstall = false
+}
+
+/** Invites a machine that is no longer part of the drive. */
+export async function rejoin(home: Household, machine: Machine): Promise<void> {
+  if (await isWritable(machine))
+    throw new Error(`invariant 3: ${machine.name} has left the drive, but is still writable`)
+  const invitation = await home.server.run(['cluster', 'invite'])
+  if (invitation.code === 0) await machine.run(['cluster', 'join', invitation.stdout.trim()])
+}
