@@ -108,7 +108,7 @@ export interface ProtectedDisksComponents {
   members: Pick<ClusterMembers, 'records' | 'onChange'>
   reports: Pick<NodeReports, 'of'>
   /** The disks that the host itself stores chunks on. */
-  disks: Pick<Disks, 'list' | 'retire'>
+  disks: Pick<Disks, 'list' | 'retire' | 'reattach'>
   drains: Pick<Drains, 'drain' | 'undrain'>
   collector: Pick<Collector, 'collect'>
   overview: Pick<ExtentOverview, 'index'>
@@ -460,12 +460,19 @@ export class ProtectedDisks {
   }
 
   /**
-   * Returns the listed disks that are not working and have no cluster member. The cluster's alerts
-   * don't cover these disks.
+   * Returns the disks that are not working and have no cluster member. The cluster's alerts don't
+   * cover these disks.
    */
   withoutMember(): DiskInfo[] {
     const failed = this.#list.disks.filter((disk) => !this.#recordOf(disk) && this.#problemOf(disk))
-    return failed.map((disk) => this.#infoOf(disk))
+    const members = this.#records().map(({ peerId }) => peerId)
+    const absent = this.#unlisted().filter((each) => !members.includes(each.peerId))
+    return [
+      ...failed.map((disk) => this.#infoOf(disk)),
+      ...absent.map(({ peerId, path }): DiskInfo => {
+        return { id: diskIdOfMember(peerId), path, ...NO_SPACE, state: 'missing' }
+      }),
+    ]
   }
 
   /**
@@ -586,6 +593,8 @@ export class ProtectedDisks {
       }
       const identities = await checkNoClones(own, this.#runningPaths())
       for (const [path, peerId] of identities) {
+        // Until a disk has been converted, the host has chunks on it too.
+        await this.#components.disks.reattach(path)
         await this.#saveDisks(withDiskAt(this.#list, path, peerId))
         await this.#restart(path)
       }

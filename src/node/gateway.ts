@@ -194,6 +194,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
           const all = await protectedDisks.list(call)
           return { disk: all.find((disk) => disk.path === resolve(path))!, change }
         }
+        const returned = await disks.reattach(path)
+        if (returned !== undefined) return { disk: returned }
         const owner = { peerId, clusterId: cluster.brief().id }
         const disk = await disks.add(path, { ...owner, capacityBytes })
         // The usable space is unknown without a quorum, but the disk has been added regardless.

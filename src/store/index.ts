@@ -19,7 +19,7 @@ export * from './chunks/chunk-store.js'
 export { LevelChunkStore, type LevelChunkStoreInit } from './chunks/level-chunk-store.js'
 export { openSavedDisk } from './chunks/saved-disk.js'
 export { DataDir, type DataDirPaths, MEMBER_FOLDER } from './filesystem/data-dir.js'
-export { diskIdOf } from './filesystem/disk-list.js'
+export { absentDisks, diskIdOf, relistDisks } from './filesystem/disk-list.js'
 export {
   diskBytesOf,
   keptBack,

@@ -53,6 +53,30 @@ test('disks: chunks are spread by free space, and each one is on one disk', asyn
   })
 })
 
+test('disks: a disk is known by its identity, in the folder of another one or in a new one', async () => {
+  const { disks, folders, root } = await several(4, 1)
+  const [, a, b, c] = folders as [string, string, string, string]
+  const chunks = Array.from({ length: 60 }, () => randomChunk(10_000))
+  for (const chunk of chunks) await disks.chunks.put([chunk])
+  await disks.stop()
+  const away = join(tempDir(), 'away')
+  for (const [from, to] of [
+    [a, away],
+    [b, a],
+    [c, b],
+  ] as const)
+    await rename(from, to)
+  const again = await openDisks(root)
+  const states = async () => (await again.list()).slice(1).map(({ path, state }) => [path, state])
+  expect(await states()).toEqual([
+    [c, 'missing'],
+    [a, 'ok'],
+    [b, 'ok'],
+  ])
+  expect(await again.reattach(away)).toMatchObject({ path: away, state: 'ok' })
+  expect(await again.chunks.has(chunks.map(({ digest }) => digest))).not.toContain(false)
+})
+
 test('disks: a wiped disk is reported once, nothing is written to its folder, and the node continues', async () => {
   const { disks, folders, root } = await several(2)
   const [, folder] = folders as [string, string]

@@ -115,6 +115,43 @@ export class DiskList {
   }
 }
 
+/** Returns the added disks that are in none of the listed folders. Nothing is modified. */
+export async function absentDisks(paths: ListPaths): Promise<ListedDisk[]> {
+  const added = (await loadList(paths)).disks.filter((disk) => !isInDataDir(disk))
+  const ids = await Promise.all(added.map(({ path }) => diskIdOf(path)))
+  return added.filter(({ id }) => !ids.includes(id))
+}
+
+/** The paths of a data directory, of the disk inside it, and of its list of disks. */
+type ListPaths = Record<'root' | 'disk' | 'disks', string>
+
+async function loadList({ root, disk: own, disks: file }: ListPaths): Promise<DiskList> {
+  const list = new DiskList({ file, root, own })
+  await list.load()
+  return list
+}
+
+/**
+ * Rewrites the list of disks of a stopped node whose list is lost or out of date. It then has the
+ * disks that are in their listed folders or in `folders`. No disk is modified.
+ *
+ * @throws the errors of {@link DiskList.load}
+ */
+export async function relistDisks(paths: ListPaths, folders: readonly string[]): Promise<void> {
+  const list = await loadList(paths)
+  const added = list.disks.filter((disk) => !isInDataDir(disk))
+  const found = new Map<string, ListedDisk>()
+  for (const path of [...added.map((disk) => disk.path), ...folders]) {
+    const id = await diskIdOf(path)
+    const listed = added.find((disk) => disk.id === id)
+    if (id !== undefined && (listed || folders.includes(path)))
+      found.set(id, { ...listed, id, path })
+  }
+  list.disks = [...list.disks.filter(isInDataDir), ...found.values()]
+  if (list.disks.length === 0) list.disks = [{ path: relative(paths.root, paths.disk) }]
+  await list.save()
+}
+
 /**
  * Checks whether a disk is the one inside the data directory. That disk is recreated if its folder
  * is empty.

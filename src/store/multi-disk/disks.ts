@@ -21,7 +21,7 @@
  */
 
 import { stat } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { isAbsolute, join, resolve } from 'node:path'
 import {
   type AbortOptions,
   assert,
@@ -235,6 +235,7 @@ export class Disks implements Part {
     if (warning !== undefined) this.#components.log.warn(warning)
     this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
     this.chunks.hasSeveral = this.#disks.length > 1
+    for (const path of this.#disks.map(({ listed }) => listed.path)) await this.#relocate(path)
     for (const disk of this.#disks) await this.#open(disk, this.#init.acceptsLoss)
     if (this.#disks.some(({ opened }) => opened !== undefined)) return
     throw this.#disks[0]?.problem ?? new DpsError('DATA_LOSS', 'the list of disks is empty')
@@ -251,6 +252,42 @@ export class Disks implements Part {
     const path = this.#list.pathOf(listed)
     const stalls = new StallWatch({ path, hangAfterMs: this.#init.hangAfterMs })
     return { listed, downSinceMs: now(), stalls }
+  }
+
+  /**
+   * Takes back a missing disk that is now mounted at `folder`.
+   *
+   * @returns undefined if the folder holds no such disk
+   */
+  reattach(folder: string): Promise<DiskInfo | undefined> {
+    return this.#changing.run(async () => {
+      const disk = await this.#relocate(resolve(folder))
+      if (disk === undefined) return undefined
+      await this.#open(disk)
+      if (disk.opened === undefined) throw disk.problem
+      return (await this.list())[this.#disks.indexOf(disk)]
+    })
+  }
+
+  /**
+   * Updates the list if the folder holds a disk that is missing from its own folder, and returns that
+   * disk. A disk that was listed in this folder is then looked for in the other one.
+   */
+  async #relocate(path: string): Promise<Disk | undefined> {
+    const id = isAbsolute(path) ? await diskIdOf(path) : undefined
+    const disk = this.#disks.find(({ listed }) => id !== undefined && listed.id === id)
+    if (disk === undefined || disk.opened || disk.closing || isInDataDir(disk.listed)) return
+    const from = disk.listed.path
+    const other = this.#disks.find(({ listed }) => this.#list.isAt(listed, path))
+    if (other?.opened || disk.stalls.problem() || (await diskIdOf(from)) === id) return
+    const moveTo = (each: Disk, to: string) =>
+      Object.assign(each, this.#diskOf(Object.assign(each.listed, { path: to })))
+    moveTo(disk, path)
+    if (other !== undefined) moveTo(other, from)
+    const { log } = this.#components
+    log.warn({ disk: path, from }, 'a disk is mounted in a different place')
+    await this.#save().catch((err) => log.warn({ err }, 'could not save the list of disks'))
+    return disk
   }
 
   /**
@@ -754,7 +791,7 @@ export class Disks implements Part {
         if (marker?.isCorrupt)
           throw lostMarkerError(path, { id: listed.id ?? '', ...(peerId && { peerId }) })
         throw new DpsError('NOT_FOUND', `the disk holding ${path} is missing`, {
-          hint: `mount it, or if it is permanently lost, run: dps-node disk retire ${shellWord(path)}`,
+          hint: `mount it. If it is mounted elsewhere, run: dps-node recover DIR; if it is permanently lost, run: dps-node disk retire ${shellWord(path)}`,
         })
       }
       const { exposure } = await this.#probe(listed)
@@ -843,6 +880,8 @@ export class Disks implements Part {
     for (const disk of this.#disks) {
       const found = await this.#look(disk)
       if (disk.opened !== undefined) await this.#closeBroken(disk, disk.opened, found)
+      if (found?.id !== undefined && found.id !== disk.listed.id)
+        await this.#relocate(disk.listed.path)
       const mayOpen = found !== undefined && disk.closing === undefined
       if (disk.opened === undefined && mayOpen) await this.#open(disk)
       await this.#compare(disk)
