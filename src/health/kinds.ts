@@ -317,7 +317,8 @@ const KINDS = {
     delayMs: NEVER,
     action: 'review',
     message: ({ clusterId }) => `this node was removed from cluster ${clusterId}`,
-    hint: () => 'rejoin with an invitation, or continue as a single node: dps-node cluster leave',
+    hint: () =>
+      'to get the drive back, run: dps-node recover; to continue as a single node instead, run: dps-node cluster leave',
   }),
   'taken-over': replica<{ rejoinHint: string }>({
     summary: 'The drive was recovered on another machine, without this one.',

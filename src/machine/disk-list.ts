@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, FEATURE_LEVEL, MirroredFile, writeFileDurably } from '../base/index.js'
-import { DataDir } from '../store/index.js'
+import { DataDir, relistDisks } from '../store/index.js'
 import { checkNoClones, HOST_FILES, machineDirOf, machineOfFolder } from './disk-folder.js'
 
 export interface ProtectedDisk {
@@ -161,6 +161,9 @@ export async function prepareRestore(
         if (name.startsWith('config.') && hasSettings && former !== undefined) continue
         await writeFileDurably(join(dataDir, name), bytes)
       }
+      // Disks that a backup lists as the host's own have been converted since, unless they still
+      // have its chunks.
+      await relistDisks(dir.paths, folders)
       let places: Places = { disks: [], ...former }
       for (const path of folders) {
         const peerId = identities.get(path)

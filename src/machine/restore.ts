@@ -45,16 +45,18 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
   async function recover(candidates: readonly RunningMember[]): Promise<RunningMember> {
     const present = [peerId, ...members.map((each) => each.peerId)]
     let refusal: unknown
-    for (const member of candidates) {
-      // The member refuses if the others can elect a leader, or if one of them has a more complete
-      // log.
-      const isBest = await member.client.cluster.recover({ force: false }, options).then(
+    // The member refuses if the others can elect a leader, or if one of them has a more complete
+    // log. It may learn of that only between the two calls.
+    const accepts = ({ client }: RunningMember, force: boolean) =>
+      client.cluster.recover({ force }, options).then(
         () => true,
         (error) => {
           refusal = error
         },
       )
-      if (!isBest) continue
+    const isChosen = (member: RunningMember) => Number(member.peerId === from)
+    for (const member of candidates.toSorted((a, b) => isChosen(b) - isChosen(a))) {
+      if (!(await accepts(member, false))) continue
       const missing = statuses[members.indexOf(member)]!.members.filter(
         (each) => each.role === 'voter' && !present.includes(each.peerId),
       )
@@ -68,8 +70,7 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
           hint: 'specify all disks and start the other machines. To discard the changes and files that exist only there, add: --force',
         })
       }
-      await member.client.cluster.recover({ force: true }, options)
-      return member
+      if (await accepts(member, true)) return member
     }
     const why =
       refusal === undefined ? 'none of the disks contains the drive' : toDpsError(refusal).message

@@ -27,9 +27,15 @@ export interface SourceFacts {
   peerId?: string | undefined
   /** Peer id of the host that a protected disk belongs to. */
   machine?: string | undefined
+  /** True for a protected disk that is mounted read-only. */
+  isReadOnly?: boolean
+  /** The id of a `disk`. */
+  diskId?: string | undefined
   history?: HistoryFacts | undefined
   /** The other members in its state. */
   members?: readonly (Pick<OtherMember, 'peerId' | 'title' | 'machine' | 'isVoter'> & {
+    /** Its id in Raft, which changes each time that it joins. */
+    nodeId?: string
     diskPath?: string | undefined
   })[]
   /** Why its file names can't be read. */
@@ -61,6 +67,8 @@ export interface RecoveryFacts {
   /** Why the data directory can't be read. */
   failure?: string | undefined
   disks: readonly DiskFacts[]
+  /** The disks from `disk add` that are not mounted in any listed folder. */
+  absentDisks?: readonly { id?: string; path: string }[]
   sources: readonly SourceFacts[]
   /** The newer files that this machine has kept. `disk` is empty for its data directory. */
   kept: readonly (KeptNewerFiles & { disk: string })[]

@@ -8,6 +8,7 @@ import {
   areRelated,
   holdsFiles,
   inspectMembership,
+  isLaterPosition,
   listVaults,
   type MemberClient,
   type MembershipFacts,
@@ -18,7 +19,7 @@ import {
   type View,
 } from '../metadata/index.js'
 import { peerOf } from '../raft/index.js'
-import { DataDir } from '../store/index.js'
+import { absentDisks, DataDir } from '../store/index.js'
 import type { DiskFacts, OwnFacts, RecoveryFacts, SourceFacts } from './facts.js'
 import { withFormerState } from './kept-branches.js'
 import { responseOf } from './plan.js'
@@ -108,15 +109,25 @@ export function inspectStopped(
           return [peerId, history ? responseOf(history, source.lineage) : SILENT] as const
         }),
       )
+      // This directory is a backup from before the machine was reinstalled and rejoined its disks.
+      const isReplaced = sources.some(
+        ({ machine, history, members }) =>
+          machine === saved.peerId &&
+          history?.lineage.at(-1) === source.current.clusterId &&
+          isLaterPosition(history.last, saved.last) &&
+          members?.some((each) => each.peerId === machine && each.nodeId !== source.current.nodeId),
+      )
+      const standing = isReplaced ? 'removed' : source.standing
       const others = source.known.filter(({ nodeId }) => !responses.has(peerOf(nodeId)))
       const membership = await withMembers(others, (client, peerId) => {
         if (peerId !== saved.peerId)
           throw new DpsError('DATA_LOSS', 'its identity.key was replaced')
-        return inspectMembership({ ...source, client, responses }, options)
+        return inspectMembership({ ...source, standing, client, responses }, options)
       })
       const own = { ...ownFactsOf(membership, view), newerThan: known.newerThan }
       const kept = await keptIn(dataDir, mounted, { view, lineage: source.lineage }, options)
-      return { ...common, own, disks, sources, kept }
+      const absent = await absentDisks(DataDir.pathsOf(dataDir))
+      return { ...common, own, disks, absentDisks: absent, sources, kept }
     } catch (error) {
       const { code, message } = toDpsError(error)
       if (code !== 'DATA_LOSS') throw error

@@ -190,6 +190,16 @@ function planReplacement(
       'if other machines still have the drive, start with an empty data directory instead, and invite this machine again',
     )
   }
+  // The host has left the drive that its running disks still have.
+  if (candidates.length === 0 && facts.disks.some(({ hasDrive }) => hasDrive)) {
+    const inUse = facts.disks.filter((disk) => disk.failure === undefined)
+    return restoreFromDisks(
+      plan,
+      inUse.map(({ path }) => path),
+      undefined,
+      sources,
+    )
+  }
   if (candidates.length === 0) {
     if (sources.some(hasHistory)) plan.continuesFrom = 'a new, empty drive'
     else if (sources.length > 0 || facts.own === undefined || facts.disks.length > 0) {
@@ -201,6 +211,12 @@ function planReplacement(
     }
     return
   }
+  const [first] = candidates
+  const other = candidates.find(
+    ({ history }) => !areRelated(history.lineage, first!.history.lineage),
+  )
+  if (other !== undefined)
+    plan.found.push(`${titleOf(first!)} and ${titleOf(other)} belong to different drives`)
   const base = chooseSource(plan, candidates, choices)
   if (base?.kind === 'protected-disk') {
     const disks = sources.filter(({ machine, failure }) => machine === base.machine && !failure)
@@ -267,6 +283,14 @@ function restoreFromDisks(
   sources: readonly SourceFacts[],
 ): undefined {
   const present = sources.filter(({ location }) => folders.includes(location))
+  const readOnly = present.find(({ isReadOnly }) => isReadOnly)?.location
+  if (readOnly !== undefined) {
+    return block(
+      plan,
+      `the disk ${readOnly} is read-only. Mount it read-write, or copy its folder to a new disk and use that one, and run this command again`,
+      `to only copy its files out, run: dps-node salvage ${folders.map(shellWord).join(' ')} --to OUT`,
+    )
+  }
   const absent = (base?.members ?? [])
     .filter(
       ({ peerId }) => peerId !== base!.machine && present.every((each) => each.peerId !== peerId),
@@ -318,7 +342,10 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
     [...disks, ...own.others].some((each) => each.peerId === peerId)
   const isInUse = ({ peerId }: SourceFacts) =>
     disks.some((disk) => disk.peerId === peerId && disk.failure === undefined)
-  const moved = ownDisks.filter((each) => isKnown(each) && !isInUse(each))
+  const moved = [
+    ...ownDisks.filter((each) => isKnown(each) && !isInUse(each)),
+    ...sources.filter(({ diskId }) => diskId && facts.absentDisks?.some(({ id }) => id === diskId)),
+  ]
   const inUse = disks.filter(({ failure }) => failure === undefined).map(({ path }) => path)
   const allFolders = [...new Set([...inUse, ...ownDisks.map(({ location }) => location)])]
   const fromDisks = (base = latestOf(ownDisks)): undefined => {
@@ -407,9 +434,11 @@ function planQuorum(
     const rejoin = joinAdvice('a machine that has the drive')
     return block(plan, `this machine was removed from the drive. ${rejoin}`, refusal.hint!)
   }
-  const elsewhere = titlesOf(successors)[0] ?? (titlesOf(machines).join(' and ') || 'the disks')
+  const isSuccessor = ({ machine }: OtherMember) => successors.some((s) => s.machine === machine)
+  const elsewhere =
+    titlesOf(machines.filter(isSuccessor))[0] ?? (titlesOf(machines).join(' and ') || 'the disks')
   if (refusal?.kind === 'superseded')
-    return block(plan, `${refusal.message}. ${joinAdvice(elsewhere)}`)
+    return block(plan, `${elsewhere} has taken over the drive. ${joinAdvice(elsewhere)}`)
   if (refusal?.kind === 'behind') {
     const [ahead] = titlesOf(
       machines.filter(
@@ -484,7 +513,7 @@ function adviseReconnecting(plan: RecoveryPlan, facts: WithOwn): void {
 }
 
 function joinAdvice(machine: string): string {
-  return `Files that only this machine has are kept when it joins. On ${machine}, run: dps-node cluster invite; then run here: dps-node cluster join TOKEN; then import those files: dps-node recover`
+  return `Files that only this machine has are kept when it joins. First run on ${machine}: dps-node cluster invite; then run here: dps-node cluster join TOKEN; then import those files: dps-node recover`
 }
 
 /** Returns the side of a divergence that a person has chosen, or else asks for the choice. */
@@ -555,10 +584,20 @@ function block(plan: RecoveryPlan, ...advice: string[]): undefined {
 }
 
 /** Returns the disks of this machine that are not in use, and not among the sources either. */
-function missingDisks({ disks, sources }: RecoveryFacts): RecoveryFacts['disks'] {
+function missingDisks({ disks, absentDisks = [], sources }: RecoveryFacts): RecoveryFacts['disks'] {
   const isFound = (peerId: string | undefined) =>
     peerId !== undefined && sources.some((each) => each.peerId === peerId && !each.failure)
-  return disks.filter(({ failure, peerId }) => failure !== undefined && !isFound(peerId))
+  // A disk that is being converted is in both lists.
+  const unprotected = absentDisks.filter(
+    ({ id, path }) =>
+      sources.every(({ diskId }) => diskId !== id) && disks.every((disk) => disk.path !== path),
+  )
+  return [
+    ...disks.filter(({ failure, peerId }) => failure !== undefined && !isFound(peerId)),
+    ...unprotected.map(({ path }) => {
+      return { path, peerId: undefined, failure: 'it is missing', hasDrive: false }
+    }),
+  ]
 }
 
 function mountAdvice(missing: RecoveryFacts['disks']): string {

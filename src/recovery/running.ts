@@ -4,6 +4,7 @@ import type { ProblemList } from '../healing/index.js'
 import { isListed } from '../health/index.js'
 import { type FanOutCall, fanOut, fanOutStream, type ProtectedDisks } from '../machine/index.js'
 import type { Cluster } from '../metadata/index.js'
+import { absentDisks, DataDir } from '../store/index.js'
 import type { RecoveryFacts } from './facts.js'
 import {
   type ImportComponents,
@@ -71,6 +72,7 @@ export class RunningRecovery {
     })
     return {
       ...{ dataDir: this.#dataDir, isRunning: true, own, sources, disks },
+      absentDisks: await absentDisks(DataDir.pathsOf(this.#dataDir)),
       kept: [{ disk: '', value: { kept } }, ...members].flatMap(({ disk, value }) =>
         value.kept.map((files) => ({ ...files, disk })),
       ),

@@ -1,5 +1,5 @@
 /** Opens the folders and the vault that a recovery was given, without modifying them. */
-import { readdir } from 'node:fs/promises'
+import { access, constants, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { HistoryKeys, parseBlock, parseNote } from '../chain/index.js'
@@ -18,7 +18,7 @@ import {
   summarizeNewer,
 } from '../metadata/index.js'
 import { peerOf } from '../raft/index.js'
-import { DataDir } from '../store/index.js'
+import { DataDir, diskIdOf } from '../store/index.js'
 import { UnlockedVault, type UnlockInit } from '../vault/index.js'
 import { HERE, type HistoryFacts, type SourceFacts } from './facts.js'
 import type { ReadableBranch } from './import-newer.js'
@@ -123,10 +123,16 @@ async function inspectFolder(
 ): Promise<{ source: SourceFacts; state?: SavedState }> {
   const kind = (await kindOfFolder(location)) ?? 'disk'
   const source: SourceFacts = { location, kind }
-  if (kind === 'disk') return { source }
+  if (kind === 'disk') return { source: { ...source, diskId: await diskIdOf(location) } }
   try {
     const isProtected = kind === 'protected-disk'
-    if (isProtected) source.machine = await machineOfFolder(location)
+    if (isProtected) {
+      source.machine = await machineOfFolder(location)
+      source.isReadOnly = await access(location, constants.W_OK).then(
+        () => false,
+        ({ code }) => code === 'EROFS',
+      )
+    }
     const opened = await openSavedMember(isProtected ? memberDirOf(location) : location, scratch)
     if (opened === undefined) return { source: { ...source, failure: 'it has no list of files' } }
     const { saved, state } = opened
@@ -135,7 +141,7 @@ async function inspectFolder(
       const peerId = peerOf(nodeId)
       const { machine = peerId, diskPath } = records.find((each) => each.peerId === peerId) ?? {}
       const title = memberTitle(records, peerId)
-      return { peerId, machine, diskPath, title, isVoter: voters.includes(nodeId) }
+      return { peerId, nodeId, machine, diskPath, title, isVoter: voters.includes(nodeId) }
     })
     const changedAtMs = state.view.mark.timeMs
     const history = { lineage, last: saved.last, changedAtMs, newerThan: {} }

@@ -232,6 +232,11 @@ const SITUATIONS: Record<string, Row> = {
     says: /cluster join TOKEN.*cluster leave/s,
   },
 
+  'the host has left the drive that its disks still have': {
+    facts: { own: own({ isEmpty: true }), disks: [listed('a'), listed('b')] },
+    plan: 'restore-from-disks',
+  },
+
   // ---- Only disks or a vault are left
   'nothing was given to a fresh installation': {
     facts: { isRunning: false },
@@ -250,6 +255,25 @@ const SITUATIONS: Record<string, Row> = {
     facts: { sources: [disk('a', ['a', 'b'])] },
     plan: 'restore-from-disks',
     says: /^first: mount the disk \/b.*unseen: the disk \/b on nas was not given.*revocations/s,
+  },
+  'a disk is mounted read-only': {
+    facts: { sources: [{ ...disk('a', ['a']), isReadOnly: true }] },
+    plan: 'blocked',
+    says: /the disk \/a is read-only/,
+  },
+  'the disks belong to two drives': {
+    facts: { sources: [disk('a', ['a']), disk('x', ['x'], { lineage: ['other'] })] },
+    plan: 'choice',
+    says: /belong to different drives/,
+  },
+  'an unprotected disk has moved, and another is missing': {
+    facts: {
+      own: own(),
+      absentDisks: ['a', 'b'].map((id) => ({ id, path: `/${id}` })),
+      sources: [{ location: '/x', kind: 'disk', diskId: 'a' }],
+    },
+    plan: 'attach-disks',
+    says: /^first: mount the disk holding \/b,/,
   },
   'only a data directory is left': {
     facts: { sources: [dataDir()] },
