@@ -72,8 +72,9 @@ export interface Shortfall {
 export function shortfallOf(change: StorageChange): Shortfall | undefined {
   const { disks, scheme, filesBytes, isInPlace } = change
   if (filesBytes === 0) return undefined
+  // At least one extent, however small the disk is.
   const workingBytes = ({ capacityBytes }: Disk) =>
-    isInPlace ? Math.min(filesBytes, headroomOf(capacityBytes) / 3) : 0
+    isInPlace ? Math.min(filesBytes, headroomOf(capacityBytes, true) / 3) : 0
   const fitsInTheEnd = (moreBytes: number) => {
     const emptied = disks.map((disk) => {
       const freeBytes = Math.max(0, disk.capacityBytes + moreBytes - workingBytes(disk))

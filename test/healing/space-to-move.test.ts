@@ -186,6 +186,14 @@ test('policy set: refuses a conversion that does not fit, but not one that frees
   await policies.set('default', TWO_PLUS_ONE)
 })
 
+test('a change in place needs space for a whole extent, also on tiny disks', () => {
+  const disks = ['a', 'b'].map((id) => {
+    return { id, node: id, zone: '', capacityBytes: 130 * MIB, freeBytes: 100 * MIB }
+  })
+  const change = { disks, scheme: TWO_COPIES, filesBytes: 86 * MIB, isInPlace: true }
+  expect(shortfallOf(change)?.bytesPerDisk).toBe(20 * MIB)
+})
+
 test('the space that a refusal names is just enough', () => {
   const lacking = (sizes: number[], moreBytes: number) => {
     const disks = sizes.map((size, at) => {
