@@ -122,9 +122,13 @@ export async function checkNoClones(
 
 /** Returns the FAILED_PRECONDITION error for a folder that has the same member as another. */
 export function clonedDisk(folder: string, original: string): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `${folder} is a copy of the disk ${original}`, {
-    hint: 'unmount one of them, or empty the copy first',
-  })
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${folder} is a copy of the disk ${original}, or the other way round`,
+    {
+      hint: 'unmount one of them; to see which one is newer, pass both to: dps-node recover --dry-run DIR',
+    },
+  )
 }
 
 /**

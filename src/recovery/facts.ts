@@ -29,6 +29,8 @@ export interface SourceFacts {
   machine?: string | undefined
   /** True for a protected disk that is mounted read-only. */
   isReadOnly?: boolean
+  /** Set by the planner for a further copy of a protected disk. */
+  isClone?: boolean
   /** The id of a `disk`. */
   diskId?: string | undefined
   history?: HistoryFacts | undefined

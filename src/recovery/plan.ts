@@ -88,13 +88,14 @@ const PLANNED = [
 ]
 
 /** Returns the plan for the given facts. */
-export function planRecovery(facts: RecoveryFacts, choices: RecoveryChoices = {}): RecoveryPlan {
+export function planRecovery(found: RecoveryFacts, choices: RecoveryChoices = {}): RecoveryPlan {
   const plan: RecoveryPlan = {
     ...{ first: [], found: [], unseen: [], continuesFrom: '', losses: [] },
     ...{ steps: [], options: [], advice: [], isBlocked: false },
   }
-  const { own } = facts
-  describe(plan, facts)
+  const { own } = found
+  describe(plan, found)
+  const facts = { ...found, sources: withoutClones(plan, found) }
   if (own === undefined || own.isEmpty) planReplacement(plan, facts, choices)
   else planRepair(plan, { ...facts, own }, choices)
   if (plan.options.length > 0) return { ...plan, steps: [], losses: [], continuesFrom: '' }
@@ -116,6 +117,22 @@ export function latestOf(sources: readonly SourceFacts[]): WithHistory | undefin
     const isLater = isLaterPosition(each.history.last, best.history.last)
     return generations > 0 || (generations === 0 && isLater) ? each : best
   }, undefined)
+}
+
+/**
+ * Turns all but one copy of each protected disk into sources that are only imported from. The one
+ * that remains is in use, or else the newest.
+ */
+function withoutClones(plan: RecoveryPlan, { sources, disks }: RecoveryFacts): SourceFacts[] {
+  return sources.map((source) => {
+    const { kind, peerId, location } = source
+    if (kind !== 'protected-disk' || peerId === undefined) return source
+    const inUse = disks.find((disk) => disk.peerId === peerId && !disk.failure)
+    const kept = inUse?.path ?? latestOf(sources.filter((each) => each.peerId === peerId))?.location
+    if (kept === undefined || kept === location) return source
+    plan.found.push(`${location} is a copy of the disk ${kept}, and will not be used as a disk`)
+    return { ...source, peerId: undefined, machine: undefined, isClone: true }
+  })
 }
 
 function describe(plan: RecoveryPlan, facts: RecoveryFacts): void {
@@ -172,7 +189,12 @@ function planReplacement(
   const isListed = ({ location }: SourceFacts) => facts.disks.some(({ path }) => path === location)
   const candidates = sources
     .filter(hasHistory)
-    .filter((each) => each.kind !== 'data-directory' && (failure === undefined || isListed(each)))
+    .filter(
+      (each) =>
+        each.kind !== 'data-directory' &&
+        !each.isClone &&
+        (failure === undefined || isListed(each)),
+    )
   for (const { kind, location, history } of sources) {
     if (kind !== 'data-directory' || history === undefined) continue
     plan.first.push(

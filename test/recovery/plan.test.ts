@@ -256,6 +256,13 @@ const SITUATIONS: Record<string, Row> = {
     plan: 'restore-from-disks',
     says: /^first: mount the disk \/b.*unseen: the disk \/b on nas was not given.*revocations/s,
   },
+  'a disk and an old clone of it are given': {
+    facts: {
+      sources: [{ ...disk('a', ['a']), location: '/clone' }, disk('a', ['a'], { last: LATER })],
+    },
+    plan: 'restore-from-disks import',
+    says: /\/clone is a copy of the disk \/a, and will not be used/,
+  },
   'a disk is mounted read-only': {
     facts: { sources: [{ ...disk('a', ['a']), isReadOnly: true }] },
     plan: 'blocked',
