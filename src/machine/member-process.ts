@@ -134,7 +134,7 @@ export class MemberProcess {
     if (this.#restarts) this.start()
   }
 
-  /** Stops the process for good, and reports `failure` as the reason. */
+  /** Stops the process permanently, and reports `failure` as the reason. */
   reject(failure: DpsError): Promise<void> {
     this.failure = failure
     return this.stop()

@@ -29,7 +29,7 @@ export interface SourceFacts {
   machine?: string | undefined
   /** True for a protected disk that is mounted read-only. */
   isReadOnly?: boolean
-  /** Set by the planner for a further copy of a protected disk. */
+  /** Set by the planner for another copy of a protected disk. */
   isClone?: boolean
   /** The id of a `disk`. */
   diskId?: string | undefined

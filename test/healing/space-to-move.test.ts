@@ -65,7 +65,7 @@ describe('full copies of extents that await an erasure code', () => {
     expect(placed(copies, { isRewriting: true })).toBeGreaterThan(0)
   })
 
-  test('replace a lost copy also after its holder was removed', () => {
+  test('replace a lost copy even after its holder was removed', () => {
     const copies = new TestCopies('a')
     copies.put('file', GIB, 'a')
     setDefault(copies, TWO_PLUS_ONE)
@@ -73,7 +73,7 @@ describe('full copies of extents that await an erasure code', () => {
     expect(placed(copies, { isRewriting: true })).toBeGreaterThan(0)
   })
 
-  test('leave the headroom free while a disk is away', () => {
+  test('leave the headroom free while a disk is offline', () => {
     const copies = converting(TWO_PLUS_ONE, 150 * MIB)
     copies.set('c', { answers: false, takes: false })
     expect(placed(copies, {})).toBe(0)
