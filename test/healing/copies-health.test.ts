@@ -262,6 +262,22 @@ test('health: lost files that are only in the trash are reported separately', ()
   expect(mixed).toMatchObject({ failuresTolerated: -1, unreadable: 'lost' })
 })
 
+test('lost files that were given up no longer count, although their extent has current files', () => {
+  const holders = ['a', 'b'].map((peerId) => ({
+    peerId,
+    state: 'confirmed' as const,
+    isComplete: false,
+  }))
+  const group = { holders, policies: ['default'], needed: 0, extents: 1, sizeBytes: GB }
+  const input = { groups: [group], pastGroups: new Map([[group, 'missing' as const]]) }
+  expect(healthOf('a b', [], 0, { groups: [group] }).unreadable).toBe('lost')
+  expect(healthOf('a b', [], 0, input)).toMatchObject({
+    failuresTolerated: 0,
+    isPastUnreadable: true,
+  })
+  expect(healthOf('a b*', [], 0, input).failuresTolerated, 'b may have the only copy').toBe(-1)
+})
+
 test('copies beyond what the policy keeps are neither counted nor promised', () => {
   const coded = { policyOf: () => ({ needed: 2, shards: 3, announce: false }) }
   expect(healthOf('a b c d e', ['abc'], 0, coded).failuresTolerated).toBe(1)

@@ -18,6 +18,7 @@ import {
   UNKNOWN_SPACE,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
+import type { PastFiles } from './past-groups.js'
 import { failuresToleratedBy, isWaitingForSpace } from './plan.js'
 import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from './summary.js'
 
@@ -105,10 +106,10 @@ export interface HealthInput {
   /** True if some member has a damaged or missing disk. */
   hasBadDisk?: boolean
   /**
-   * Extent groups known to contain only deleted files and earlier versions, although their policies
-   * do not indicate this.
+   * For unreadable extent groups, which of their files are deleted or earlier versions. Their
+   * policies do not indicate this.
    */
-  pastGroups?: ReadonlySet<object>
+  pastGroups?: ReadonlyMap<object, PastFiles | undefined>
   rebuild?: UnfinishedRebuild | undefined
 }
 
@@ -157,14 +158,22 @@ export function filesHealth(input: HealthInput): FilesHealth {
   const short: { group: Group; nodes: number }[] = []
   let lacksRoom = false
   const behind = new Set<CopyMember>()
+  const isPresent = ({ peerId, state }: Group['holders'][number]) =>
+    state === 'pending' || members.get(peerId)?.answers === true
   const weaknesses = new Set<Outlook['weakness']>()
   for (const group of groups) {
     const { holders, extents } = group
-    const now = failuresToleratedNow(group, members)
+    let now = failuresToleratedNow(group, members)
     health.extents += extents
-    if (now < 0 && (isOnlyPast(group.policies) || input.pastGroups?.has(group))) {
+    const past = isOnlyPast(group.policies) ? 'all' : input.pastGroups?.get(group)
+    if (now < 0 && past === 'all') {
       isPastUnreadable = true
       continue
+    }
+    // Lost files that were given up share their extent with others, which are still readable.
+    if (now < 0 && past === 'missing' && holders.every(isPresent)) {
+      isPastUnreadable = true
+      now = 0
     }
     const promised = lasting(group.policies)
     const doubt = doubtfulHolders(group, members)

@@ -1,5 +1,6 @@
 /**
- * Determines which groups of extents contain only deleted files and earlier versions. An extent's
+ * Determines whether the unreadable files in a group of extents are all deleted or earlier versions.
+ * An extent's
  * policies do not show this, so its content records are read in the background. This is intended
  * only for the few groups that are unreadable.
  */
@@ -7,6 +8,7 @@ import {
   contentKey,
   contentOf,
   contentsOfExtents,
+  copiesCount,
   type ExtentGroup,
   extentKey,
   isOnlyPast,
@@ -27,12 +29,15 @@ export interface PastGroupsComponents {
  */
 const WATCHED_MAX = 200_000
 
+/** Which of a group's files are not current: `all` of them, or those that no holder has. */
+export type PastFiles = 'all' | 'missing'
+
 interface Finding {
-  isOnlyPast: boolean
+  past?: PastFiles
   /** Number of extents in the group when it was examined. */
   extents: number
   /**
-   * Keys of the records that `isOnlyPast` depends on. A change to any of these records invalidates
+   * Keys of the records that `past` depends on. A change to any of these records invalidates
    * the finding.
    */
   keys: Set<KeyText>
@@ -57,22 +62,22 @@ export class HistoryOnlyGroups {
   }
 
   /**
-   * Filters the given extent groups down to those known to contain no current files. Groups that
-   * have not been examined yet are examined in the background.
+   * Returns what is known about the given extent groups. Those that have not been examined yet are
+   * examined in the background.
    */
-  among(groups: readonly ExtentGroup[]): Set<ExtentGroup> {
+  among(groups: readonly ExtentGroup[]): Map<ExtentGroup, PastFiles | undefined> {
     const asked = new Set(groups)
     for (const [group, { extents }] of this.#findings) {
       if (!asked.has(group) || extents !== group.extents) this.#findings.delete(group)
     }
     for (const group of groups) {
       if (this.#findings.has(group)) continue
-      const finding: Finding = { isOnlyPast: false, extents: group.extents, keys: new Set() }
+      const finding: Finding = { extents: group.extents, keys: new Set() }
       this.#findings.set(group, finding)
       // After a failure, the next call retries.
       this.#read(group, finding).catch(() => this.#findings.delete(group))
     }
-    return new Set(groups.filter((group) => this.#findings.get(group)?.isOnlyPast))
+    return new Map(groups.map((group) => [group, this.#findings.get(group)?.past]))
   }
 
   async #read(group: ExtentGroup, finding: Finding): Promise<void> {
@@ -81,17 +86,19 @@ export class HistoryOnlyGroups {
     const extents = overview.index?.extentsIn(new Set([group]), WATCHED_MAX) ?? []
     for (const extent of extents) finding.keys.add(extentKey(extent))
     const view = await metadata.read({ stale: true })
-    let hasPast = false
+    let [hasPast, hasCurrent] = [false, false]
     const ascending = extents.sort((a, b) => a - b)
     for await (const fileIds of contentsOfExtents(view, ascending)) {
       if (this.#findings.get(group) !== finding || finding.keys.size > WATCHED_MAX) return
       for (const fileId of fileIds) {
         finding.keys.add(contentKey(fileId))
         if (isSlice(view, fileId)) continue
-        if (!isOnlyPast(contentOf(view, fileId)?.policies.map(({ policy }) => policy) ?? [])) return
-        hasPast = true
+        const policies = contentOf(view, fileId)?.policies.map(({ policy }) => policy) ?? []
+        if (isOnlyPast(policies)) hasPast = true
+        else if (group.needed === 0 && copiesCount(view, fileId) > 0) hasCurrent = true
+        else return
       }
     }
-    finding.isOnlyPast = hasPast
+    if (hasPast) finding.past = hasCurrent ? 'missing' : 'all'
   }
 }
