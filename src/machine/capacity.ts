@@ -33,7 +33,7 @@ export interface CapacityInput {
   policyOf: PolicyLookup
   /** Whether the default policy stays as it is, instead of following the layout. */
   keepsPolicy: boolean
-  /** Whether other always-on machines belong to the drive, even if they have not reported yet. */
+  /** Whether other machines store files, even if they have not reported yet. */
   hasOtherMachines: boolean
 }
 
@@ -57,6 +57,11 @@ export interface CapacityChange {
   layout: string
 }
 
+/** Checks whether a member's copies count, and will continue to. */
+export function storesFiles({ kind, state, leaving, draining }: NodeRecord): boolean {
+  return kind === 'full-time' && state !== 'removed' && !leaving && !draining
+}
+
 /** Returns the storing members of the other machines, as far as they have reported their space. */
 export function otherMachines(
   records: readonly NodeRecord[],
@@ -64,10 +69,9 @@ export function otherMachines(
   reportOf: (peerId: string) => { usedBytes: number; freeBytes: number } | undefined,
 ): Disk[] {
   return records.flatMap((record) => {
-    const { peerId, kind, state, leaving, draining } = record
+    const { peerId } = record
     const report = reportOf(peerId)
-    const stores = kind === 'full-time' && state !== 'removed' && !leaving && !draining
-    if (!stores || report === undefined || machineOf(record) === host) return []
+    if (!storesFiles(record) || report === undefined || machineOf(record) === host) return []
     const { usedBytes, freeBytes } = report
     const space = { freeBytes, capacityBytes: usedBytes + freeBytes }
     return { id: peerId, node: peerId, zone: machineOf(record), ...space }

@@ -162,7 +162,7 @@ export async function prepareRestore(
         await writeFileDurably(join(dataDir, name), bytes)
       }
       // Disks that a backup lists as the host's own have been converted since, unless they still
-      // have its chunks.
+      // have its chunks. One that is absent now is listed again when its member starts.
       await relistDisks(dir.paths, folders)
       let places: Places = { disks: [], ...former }
       for (const path of folders) {

@@ -54,6 +54,7 @@ import {
   type ClusterMembers,
   DEFAULT_POLICY,
   diskMembersOf,
+  machineOf,
   type NodeRecord,
   type NodeReports,
   type Policy,
@@ -80,6 +81,7 @@ import {
   checkSpace,
   otherMachines,
   type Room,
+  storesFiles,
 } from './capacity.js'
 import {
   checkFileSystem,
@@ -593,8 +595,6 @@ export class ProtectedDisks {
       }
       const identities = await checkNoClones(own, this.#runningPaths())
       for (const [path, peerId] of identities) {
-        // Until a disk has been converted, the host has chunks on it too.
-        await this.#components.disks.reattach(path)
         await this.#saveDisks(withDiskAt(this.#list, path, peerId))
         await this.#restart(path)
       }
@@ -911,6 +911,10 @@ export class ProtectedDisks {
         this.#components.runtime!.connect(addr, call),
         ...others.map(({ client }) => client.node.swarmConnect({ addr }, call)),
       ])
+      // Until a disk has been converted, the host has chunks on it too.
+      await this.#components.disks
+        .reattach(disk.path, { adopts: true })
+        .catch((err) => this.#log.warn({ err }, "could not open the host's chunks on a disk"))
       this.#introduced.add(member)
       const port = Number(/\/tcp\/(\d+)/.exec(addr)![1])
       if (disk.port === port) continue
@@ -1064,7 +1068,9 @@ export class ProtectedDisks {
       throw new DpsError('UNAVAILABLE', 'the node is still loading the cluster state')
     const others = otherMachines(members.records, this.#peerId, (peerId) => reports.of(peerId))
     const keepsPolicy = this.#keepsPolicy(policyOf(DEFAULT_POLICY))
-    const hasOtherMachines = !runsOnOneMachine(members.records)
+    const hasOtherMachines = members.records.some(
+      (each) => storesFiles(each) && machineOf(each) !== this.#peerId,
+    )
     const drive = { others, groups, policyOf, keepsPolicy, hasOtherMachines }
     return { ...(await this.#rooms(options)), ...drive }
   }

@@ -13,7 +13,7 @@ export async function openDisks(
   log = silentLog,
 ): Promise<Disks> {
   const limits = { capacityBytes: 0, reserveBytes: 0, repair: false, runBytes }
-  const init = { paths: DataDir.pathsOf(root), ...limits, ...times }
+  const init = { paths: DataDir.pathsOf(root), peerId: OWNER.peerId, ...limits, ...times }
   const disks = new Disks({ log }, init)
   await disks.start()
   cleanUp(() => disks.stop())

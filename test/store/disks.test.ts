@@ -2,7 +2,7 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { digestHex } from '../../src/content/index.js'
-import { DataDir, type Disks } from '../../src/store/index.js'
+import { DataDir, type Disks, relistDisks } from '../../src/store/index.js'
 import { all, chunkStoreSuite, each, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
@@ -74,6 +74,20 @@ test('disks: a disk is known by its identity, in the folder of another one or in
     [b, 'ok'],
   ])
   expect(await again.reattach(away)).toMatchObject({ path: away, state: 'ok' })
+  expect(await again.chunks.has(chunks.map(({ digest }) => digest))).not.toContain(false)
+})
+
+test('disks: one that is absent during a restore is taken back when it returns', async () => {
+  const { disks, folders, root } = await several(2, 1)
+  const chunks = Array.from({ length: 40 }, () => randomChunk(10_000))
+  for (const chunk of chunks) await disks.chunks.put([chunk])
+  await disks.stop()
+  const away = join(tempDir(), 'away')
+  await rename(folders[1]!, away)
+  await relistDisks(DataDir.pathsOf(root), [])
+  const again = await openDisks(root)
+  expect(await again.list()).toHaveLength(1)
+  await again.reattach(away, { adopts: true })
   expect(await again.chunks.has(chunks.map(({ digest }) => digest))).not.toContain(false)
 })
 

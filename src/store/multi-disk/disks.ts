@@ -257,16 +257,29 @@ export class Disks implements Part {
   /**
    * Takes back a missing disk that is now mounted at `folder`.
    *
+   * @param options.adopts also takes back a disk of this node that is no longer listed
    * @returns undefined if the folder holds no such disk
    */
-  reattach(folder: string): Promise<DiskInfo | undefined> {
+  reattach(folder: string, { adopts = false } = {}): Promise<DiskInfo | undefined> {
     return this.#changing.run(async () => {
-      const disk = await this.#relocate(resolve(folder))
+      const path = resolve(folder)
+      const disk = (await this.#relocate(path)) ?? (adopts ? await this.#adopt(path) : undefined)
       if (disk === undefined) return undefined
       await this.#open(disk)
       if (disk.opened === undefined) throw disk.problem
       return (await this.list())[this.#disks.indexOf(disk)]
     })
+  }
+
+  async #adopt(path: string): Promise<Disk | undefined> {
+    const { id, peerId } = (await readMarker(path)) ?? {}
+    const isListed = this.#disks.some(({ listed }) => listed.id === id)
+    if (id === undefined || isListed || peerId !== this.#init.peerId) return undefined
+    const disk = this.#diskOf({ id, path })
+    this.chunks.hasSeveral = true
+    this.#disks.push(disk)
+    await this.#save()
+    return disk
   }
 
   /**
