@@ -1,8 +1,7 @@
 /**
  * Determines whether the unreadable files in a group of extents are all deleted or earlier versions.
- * An extent's
- * policies do not show this, so its content records are read in the background. This is intended
- * only for the few groups that are unreadable.
+ * An extent's policies do not show this, so its content records are read in the background. This is
+ * intended only for the few groups that are unreadable.
  */
 import {
   contentKey,
