@@ -378,12 +378,14 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
   }
 
   // This node was restored to a time before these disks were added.
+  const unknown = ownDisks
+    .filter(hasHistory)
+    .filter((each) => !isKnown(each) && areRelated(own.lineage, each.history.lineage))
+  const hasNewerFiles = ({ history }: WithHistory) => (history.newerThan[HERE]?.count ?? 0) > 0
   const later = latestOf(
-    ownDisks.filter(
+    unknown.filter(
       (each) =>
-        !isKnown(each) &&
-        areRelated(own.lineage, each.history?.lineage ?? []) &&
-        (each.history?.newerThan[HERE]?.count ?? 0) > 0,
+        hasNewerFiles(each) || (choices.isRestored && isLaterPosition(each.history.last, own.last)),
     ),
   )
   if (
@@ -394,6 +396,12 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
     const side = hasDiverged ? chooseSide(plan, titleOf(later), choices, later.location) : ELSEWHERE
     if (side === undefined) return
     if (side === ELSEWHERE) return fromDisks(later)
+  }
+
+  for (const { location } of unknown.filter((each) => !hasNewerFiles(each))) {
+    plan.advice.push(
+      `the disk ${location} is not part of the drive, and has no newer files. To use it again, run: dps-node disk protect ${shellWord(location)}`,
+    )
   }
 
   if (moved.length > 0)

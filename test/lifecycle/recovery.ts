@@ -5,7 +5,7 @@ import { isWritable } from './files.js'
 import type { Household } from './household.js'
 import type { Machine } from './machine.js'
 
-/** Runs `recover --force`, chooses a history at random if it asks, and rejoins if it advises to. */
+/** Runs `recover --force`, chooses a history at random if it asks, and follows its advice. */
 export async function recover(
   home: Household,
   machine: Machine,
@@ -20,6 +20,10 @@ export async function recover(
   )
   if (isBlocked && machine !== home.server && advice.some((each) => each.includes('cluster join')))
     await rejoin(home, machine)
+  for (const each of advice) {
+    const [, folder] = /dps-node disk protect (\S+)/.exec(each) ?? []
+    if (folder !== undefined) await machine.run(['disk', 'protect', folder])
+  }
   const choice = options[Math.floor(home.random() * options.length)]
   if (choice !== undefined) result = await run('--continue-from', choice.value)
   if (result.code === 3 && !isBlocked) home.trouble.reports += result.stdout + result.stderr

@@ -232,6 +232,16 @@ const SITUATIONS: Record<string, Row> = {
     says: /cluster join TOKEN.*cluster leave/s,
   },
 
+  'the system disk was restored to before its disk was protected, and no file is newer': {
+    facts: { own: own(), sources: [disk('a', ['a'], { last: LATER })] },
+    choices: { isRestored: true },
+    plan: 'restore-from-disks import',
+  },
+  'a disk that the drive no longer knows has no newer files': {
+    facts: { own: own(), sources: [disk('a', ['a'])] },
+    plan: '',
+    says: /advice: .*dps-node disk protect \/a/,
+  },
   'the host has left the drive that its disks still have': {
     facts: { own: own({ isEmpty: true }), disks: [listed('a'), listed('b')] },
     plan: 'restore-from-disks',
