@@ -107,11 +107,11 @@ export const minio: Rival = {
   },
 }
 
-/** One process with one drive. */
-export async function singleMinio(): Promise<S3Server> {
+/** One process. By default it has one drive, and with three it uses two data shards and one of parity. */
+export async function singleMinio(drives?: string[]): Promise<S3Server> {
   const group = new ProcessGroup()
   const [port] = await freePorts(1)
-  spawnMinio(group, `127.0.0.1:${port}`, [group.folder('drive')])
+  spawnMinio(group, `127.0.0.1:${port}`, drives ?? [group.folder('drive')])
   return group.serving(port!)
 }
 

@@ -3,9 +3,8 @@
  * GB, backs it up, syncs 20,000 files, and backs those up too. The node, its sync process and the
  * commands share that limit. Needs root on Linux.
  */
-import fs from 'node:fs'
 import path from 'node:path'
-import { until } from './cluster-meter.js'
+import { createCgroup } from './cgroup.js'
 import { buildExecutable } from './earlier-build.js'
 import {
   execute,
@@ -23,49 +22,6 @@ const LARGE_BYTES = 2e9
 const SMALL_FILES = 20_000
 const SAMPLE_MS = 100
 
-/** The names of files and fields, by the version of cgroups. */
-const V1 = {
-  root: '/sys/fs/cgroup/memory',
-  limit: 'memory.limit_in_bytes',
-  swap: ['memory.swappiness', '0'],
-  events: 'memory.oom_control',
-  anonymous: 'total_rss',
-} as const
-const V2 = {
-  root: '/sys/fs/cgroup',
-  limit: 'memory.max',
-  swap: ['memory.swap.max', '0'],
-  events: 'memory.events',
-  anonymous: 'anon',
-} as const
-
-/** Creates a cgroup without swap. `prefix` runs a command in it. */
-function createCgroup() {
-  const names = fs.existsSync(V1.root) ? V1 : V2
-  const folder = path.join(names.root, `dps-bench-${process.pid}`)
-  fs.mkdirSync(folder)
-  for (const [file, value] of [[names.limit, `${LIMIT_BYTES}`], names.swap]) {
-    if (file === names.limit || fs.existsSync(path.join(folder, file)))
-      fs.writeFileSync(path.join(folder, file), value)
-  }
-  const field = (file: string, name: string) => {
-    const text = fs.readFileSync(path.join(folder, file), 'utf8')
-    return Number(new RegExp(`^${name} (\\d+)`, 'm').exec(text)![1])
-  }
-  return {
-    prefix: ['sh', '-c', 'echo $$ >"$0/cgroup.procs" && exec "$@"', folder] as const,
-    anonymousBytes: () => field('memory.stat', names.anonymous),
-    kills: () => field(names.events, 'oom_kill'),
-    /** Also kills the sync process that a killed node has left behind. */
-    async remove() {
-      const pids = () => fs.readFileSync(path.join(folder, 'cgroup.procs'), 'utf8').match(/\d+/g)
-      for (const pid of pids() ?? []) process.kill(Number(pid), 'SIGKILL')
-      await until('the cgroup is empty', async () => pids() === null)
-      fs.rmdirSync(folder)
-    },
-  }
-}
-
 export async function run(): Promise<void> {
   if (process.platform !== 'linux' || process.getuid!() !== 0)
     return note('skipped, because it needs root on Linux')
@@ -81,7 +37,7 @@ export async function run(): Promise<void> {
     ['vault', 'run'],
   ]
 
-  const cgroup = createCgroup()
+  const cgroup = createCgroup(LIMIT_BYTES)
   const [shell, ...prefix] = cgroup.prefix
   const node = await startNode({ prefix: cgroup.prefix, program: [program] })
   let samples: number[] = []
