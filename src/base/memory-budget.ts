@@ -47,6 +47,8 @@ const SHARES = {
   handles: [8, 64],
   /** Memory for the chunks that are being sent to other nodes, across all writes. */
   copies: [16, 32],
+  /** Memory for the small files that are kept until their slices are durable, across all writes. */
+  smallFiles: [8, 32],
   /** Size of each slab pool. Each kind of transfer has its own pool. */
   slabPool: [8, 32],
   /**
@@ -103,17 +105,44 @@ export function setDataDiskSize(bytes: number): void {
 }
 
 /**
- * Sets the memory budget for caches and buffers created afterwards.
+ * Divides a machine's memory budget between its host and the processes of its protected disks. Each
+ * gets the minimum, even if that exceeds the budget. Of the rest, the host gets twice as much as a
+ * disk.
  *
- * @param bytes the budget, or 0 to use half of the machine's memory, capped at 1.5 GiB and at the
- *   limit of the container or service
+ * @param bytes the machine's budget, or 0 to use half of its memory, capped at the limit of the
+ *   container or service and at 1.5 GiB for each process
+ * @param disks the number of protected disks
  */
-export function setMemoryBudget(bytes: number): void {
+export function divideMemory(
+  bytes: number,
+  disks: number,
+): { hostBytes: number; diskBytes: number } {
   // Also ask Node.js, which knows about limits on other platforms and about cgroups that are
   // mounted elsewhere.
   const limitBytes = Math.min(cgroupMemory().limitBytes, process.constrainedMemory() || Infinity)
-  const automatic = Math.min(AMPLE_BYTES, totalmem() / 2, limitBytes)
-  budgetBytes = Math.max(MEMORY_BYTES_MIN, bytes || automatic)
+  const totalBytes = bytes || Math.min(AMPLE_BYTES * (1 + disks), totalmem() / 2, limitBytes)
+  const restBytes = Math.max(0, totalBytes - MEMORY_BYTES_MIN * (1 + disks))
+  const diskBytes = Math.floor(Math.min(AMPLE_BYTES, MEMORY_BYTES_MIN + restBytes / (2 + disks)))
+  const hostBytes = Math.min(bytes || AMPLE_BYTES, totalBytes - disks * diskBytes)
+  return { hostBytes: Math.max(MEMORY_BYTES_MIN, hostBytes), diskBytes }
+}
+
+/**
+ * Returns the budget for a disk's process. It is less than its share while the host still has the
+ * share that it got when there were fewer disks. The parameters are those of {@link divideMemory}.
+ */
+export function memoryForDisk(bytes: number, disks: number): number {
+  const { hostBytes, diskBytes } = divideMemory(bytes, disks)
+  const excessBytes = Math.max(0, budgetBytes - hostBytes) / disks
+  return Math.max(MEMORY_BYTES_MIN, Math.floor(diskBytes - excessBytes))
+}
+
+/**
+ * Sets this process's memory budget for caches and buffers created afterwards. The parameters are
+ * those of {@link divideMemory}.
+ */
+export function setMemoryBudget(bytes: number, disks = 0): void {
+  budgetBytes = divideMemory(bytes, disks).hostBytes
 }
 
 /** Returns the current memory budget in bytes. */
@@ -135,10 +164,15 @@ export function isMemoryTight(): boolean {
  * @param diskBytes the size of the disk that a write buffer belongs to. It limits the buffer, whose
  *   contents are also kept in a log file on that disk.
  * @default that of the data directory
+ * @param ofBytes the budget of another process
  */
-export function memoryFor(share: keyof typeof SHARES, diskBytes = dataDiskBytes): number {
+export function memoryFor(
+  share: keyof typeof SHARES,
+  diskBytes = dataDiskBytes,
+  ofBytes = budgetBytes,
+): number {
   const [least, ample] = SHARES[share]
-  const ofMemory = (budgetBytes - MEMORY_BYTES_MIN) / (AMPLE_BYTES - MEMORY_BYTES_MIN)
+  const ofMemory = (ofBytes - MEMORY_BYTES_MIN) / (AMPLE_BYTES - MEMORY_BYTES_MIN)
   const part = share.endsWith('Writes') ? Math.min(ofMemory, diskScale(diskBytes)) : ofMemory
   const mib = least + (ample - least) * (share in API_SHARES ? part : Math.min(1, part))
   return Math.floor(mib) * MIB

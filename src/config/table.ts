@@ -113,7 +113,7 @@ const TABLE: Table = {
     },
     memoryBytes: {
       key: 'node.memory',
-      doc: 'Memory budget, which determines the size of caches and buffers and the number of concurrent requests. An explicit size also limits the JavaScript heap. auto uses half of the machine’s memory, capped at 1536MiB and at the limit of the container or service.',
+      doc: 'Memory budget, which determines the size of caches and buffers and the number of concurrent requests. The node shares it with its protected disks. An explicit size also limits the JavaScript heap. auto uses half of the machine’s memory, capped at 1536MiB for the node and for each protected disk, and at the limit of the container or service.',
       fallback: 0,
       shape: size({ word: 'auto', minBytes: MEMORY_BYTES_MIN }),
     },

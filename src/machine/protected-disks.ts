@@ -120,7 +120,7 @@ export interface ProtectedDisksComponents {
    */
   runtime:
     | {
-        spawn(disk: ProtectedDisk): ChildProcess
+        spawn(disk: ProtectedDisk, disks: number): ChildProcess
         /** Connects the host to a multiaddr. */
         connect(addr: string, options: AbortOptions): Promise<unknown>
       }
@@ -129,7 +129,7 @@ export interface ProtectedDisksComponents {
    * Set if a command is using the data directory of a stopped node. The members then run without a
    * network too, only if the command needs them, and only once.
    */
-  offline: { spawn(disk: ProtectedDisk): ChildProcess } | undefined
+  offline: { spawn(disk: ProtectedDisk, disks: number): ChildProcess } | undefined
   log: Log
 }
 
@@ -277,7 +277,7 @@ export class ProtectedDisks {
       const disk = this.#list.disks.find((each) => each.path === path)!
       // Another program may have taken the port.
       const keepsPort = (member.failure?.code ?? 'NOT_FOUND') !== 'FAILED_PRECONDITION'
-      return runtime.spawn(keepsPort ? disk : { ...disk, port: 0 })
+      return runtime.spawn(keepsPort ? disk : { ...disk, port: 0 }, this.#list.disks.length)
     }
     // A command reports the failures of disks itself.
     const log = offline ? silentLog : this.#log.child({ disk: path })

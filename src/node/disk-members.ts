@@ -2,7 +2,7 @@
  * Wires the protected disks into the rest of the node, and derives the settings of their disk
  * members.
  */
-import { MEMORY_BYTES_MIN } from '../base/index.js'
+import { memoryForDisk } from '../base/index.js'
 import { isUnreadable, memberDirOf, type ProtectedDisk, ProtectedDisks } from '../machine/index.js'
 import type { Host } from '../network/index.js'
 import type { DurabilityPlane } from './durability.js'
@@ -37,7 +37,8 @@ export function protectedDisksOf(
   const { drains, collector, overview } = durability
   const spawn =
     spawnDiskMember &&
-    ((disk: ProtectedDisk) => spawnDiskMember(memberSettings(settings, peerId, disk)))
+    ((disk: ProtectedDisk, disks: number) =>
+      spawnDiskMember(memberSettings(settings, peerId, disk, disks)))
   const runtime = host && spawn && { spawn, connect: host.connect.bind(host) }
   const offline = settings.offline && spawn ? { spawn } : undefined
   const disks = new ProtectedDisks(
@@ -74,13 +75,14 @@ export function protectedDisksOf(
 }
 
 /**
- * Derives a disk member's settings from those of its host. Only the host serves clients, so a
- * member gets the minimum memory budget.
+ * Derives a disk member's settings from those of its host.
+ * @param disks the number of protected disks, which share the machine's memory budget
  */
 function memberSettings(
   settings: NodeSettings,
   machine: string,
   { path, capacityBytes, number, port = 0 }: ProtectedDisk,
+  disks: number,
 ): NodeSettings {
   const { node, network, api, s3, ipfs } = settings
   const [listen = '/ip4/127.0.0.1/tcp/0'] = network.listen.filter((addr) =>
@@ -97,7 +99,7 @@ function memberSettings(
       name: `${nodeNameOf(settings).slice(0, NAME_CHARS_MAX)}-disk${number}`,
       zone: node.zone,
       mode: node.mode === 'cloud' ? 'hybrid' : node.mode,
-      memoryBytes: MEMORY_BYTES_MIN,
+      memoryBytes: memoryForDisk(node.memoryBytes, disks),
     },
     network: {
       ...network,

@@ -21,6 +21,7 @@ import { historyKeysFile } from '../chain/index.js'
 import { SlabPool } from '../content/index.js'
 import type { DriveAddress } from '../contract/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
+import { readDiskList } from '../machine/index.js'
 import {
   ClusterClock,
   ClusterMembers,
@@ -200,7 +201,9 @@ async function startParts(
   instanceId: string,
   askToStop: (failure?: DpsError) => void,
 ): Promise<Running> {
-  setMemoryBudget(settings.node.memoryBytes)
+  // A list that can't be read is reported later.
+  const protectedDisks = await readDiskList(settings.dataDir).catch(() => [])
+  setMemoryBudget(settings.node.memoryBytes, protectedDisks.length)
   const dir = await DataDir.open(settings.dataDir, {
     create: !settings.offline,
     acceptsLoss: settings.acceptsLoss === true,

@@ -1,6 +1,7 @@
 /** Buffers that are freed without the garbage collector. */
 import { expect, onTestFinished, test } from 'vitest'
 import {
+  divideMemory,
   doneWith,
   freeMemory,
   handOver,
@@ -35,6 +36,17 @@ test("memory budget: shares scale with it, and above 1.5 GiB only the API's shar
   expect(sharesAt(1024 * MIB)).toEqual([100, 20])
   expect(sharesAt(1536 * MIB)).toEqual([160, 32])
   expect(sharesAt(4096 * MIB)).toEqual([457, 32])
+})
+
+test.each([
+  { totalMb: 2000, disks: 0, hostMb: 2000 },
+  { totalMb: 2024, disks: 3, hostMb: 656, diskMb: 456 },
+  { totalMb: 600, disks: 3, hostMb: 256, diskMb: 256 },
+  { totalMb: 9000, disks: 2, hostMb: 5778, diskMb: 1610 },
+])('memory budget: $disks disks share $totalMb MB with their host', (row) => {
+  const { hostBytes, diskBytes } = divideMemory(row.totalMb * 1e6, row.disks)
+  expect(Math.floor(hostBytes / 1e6)).toBe(row.hostMb)
+  if (row.disks > 0) expect(Math.floor(diskBytes / 1e6)).toBe(row.diskMb)
 })
 
 test('doneWith: the last piece frees a buffer that was handed over, and no other', () => {

@@ -1,14 +1,12 @@
 /** Starts the `start --disk-member` process of a protected disk. */
+import { memoryFor } from '../../base/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { Io } from '../output/io.js'
 import { runtimeEnvironment } from '../output/runtime-options.js'
 import { ownCommand } from './own-command.js'
 
-/**
- * V8 options for disk members. They favour low memory use over speed, because a machine runs one
- * process per disk.
- */
-const RUNTIME_OPTIONS = { semiSpaceBytes: 4 * 2 ** 20, heapBytes: 0 }
+/** Minimum size of a semi-space. With less, a disk spends most of its time collecting garbage. */
+const SEMI_SPACE_BYTES_MIN = 4 * 2 ** 20
 
 /** Returns the function that a node calls to spawn a disk member process. */
 export function diskMemberSpawner({
@@ -21,9 +19,11 @@ export function diskMemberSpawner({
   const [program, ...script] = ownCommand()
   const words = [...script, 'start', '--disk-member', '--data-dir', settings.dataDir]
   return (memberSettings) => {
+    const shareBytes = memoryFor('semiSpace', undefined, memberSettings.node.memoryBytes)
+    const options = { semiSpaceBytes: Math.max(SEMI_SPACE_BYTES_MIN, shareBytes), heapBytes: 0 }
     // Load the module lazily, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
-      env: { ...runtimeEnvironment(io.env, RUNTIME_OPTIONS), DPS_NODE: '', DPS_TOKEN: '' },
+      env: { ...runtimeEnvironment(io.env, options), DPS_NODE: '', DPS_TOKEN: '' },
       // A process that hangs on its disk can't be killed, and must not hold a command's pipe open.
       stdio: ['ignore', 'ignore', memberSettings.offline ? 'pipe' : 'inherit', 'ipc'],
       serialization: 'advanced',
