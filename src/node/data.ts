@@ -77,6 +77,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     hashOf: (cid) => hashHere(metadataParts, cid),
     isOfCluster: (cid) => cache.isOfCluster(cid),
     noteCached: (cid) => void cache.note(cid),
+    isCacheable: (cid) => cache.isCacheable(cid, metadataParts.members.records, peerId),
     noteRead: (cid) => vaultReading.readTimes.note(cid),
   })
   const lazy = settings.offline

@@ -15,6 +15,7 @@ import {
   formatCid,
   kindOf,
   type LoadManifest,
+  openRoot,
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
@@ -54,6 +55,11 @@ export interface FetcherComponents extends FetchRunComponents {
   network: FilesNetwork
   /** Called with the root of a file or folder whose blocks are about to be cached. */
   noteCached?(cid: CID): void
+  /**
+   * Checks whether the blocks below a root are worth caching on this node.
+   * @default true
+   */
+  isCacheable?(root: CID): Promise<boolean>
 }
 
 export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
@@ -102,6 +108,8 @@ export class Fetcher {
         const { references, network, noteCached } = this.#components
         const subject = formatCid(cid)
         const isOptional = options.pin === undefined
+        if (isOptional && (await this.#components.isCacheable?.(options.root ?? cid)) === false)
+          return await push(await this.#summaryOnly(cid, { ...options, signal }))
         const cache = isOptional ? new CacheWrites(this.#components.store) : undefined
         const store = cache ?? this.#components.store
         const note = () => isOptional && noteCached?.(options.root ?? cid)
@@ -176,6 +184,38 @@ export class Fetcher {
     )
   }
 
+  /** Describes content that is read straight from its holders, and so has nothing to fetch. */
+  async #summaryOnly(
+    cid: CID,
+    { root = cid, membersOnly = false, ...options }: FetchOptions,
+  ): Promise<FetchEvent> {
+    const timeoutMs = options.timeoutMs || FETCH_TIMEOUT_MS
+    const init = { timeoutMs, membersOnly, ...requestIdsOf(options) }
+    const session = this.#components.network.openSession(root, init)
+    try {
+      const load: LoadManifest = (block, where) =>
+        this.loadBlock(block, session, undefined, { ...where, isTransient: true })
+      const found =
+        kindOf(cid) === 'chunk'
+          ? { kind: 'file' as const, sizeBytes: (await load(cid, options)).length, chunks: 1 }
+          : await openRoot(cid, load, options)
+      const { kind, sizeBytes } = found
+      const chunks = found.kind === 'file' ? found.chunks : 0
+      const peers = session.peers()
+      return {
+        type: 'summary',
+        cid: formatCid(cid),
+        kind,
+        sizeBytes,
+        chunks,
+        resumedBytes: 0,
+        peers,
+      }
+    } finally {
+      session.close()
+    }
+  }
+
   /**
    * Announces a complete copy to the swarm, unless it may contain private chunks. That check runs
    * in the background.
@@ -237,7 +277,7 @@ export class Fetcher {
    */
   async loadBlock(
     cid: CID,
-    session: Pick<ContentSession, 'fetch'>,
+    session: Pick<ContentSession, 'fetch' | 'isCacheable'>,
     lease?: Lease,
     options: BlockOptions = {},
   ): Promise<Uint8Array> {
@@ -261,7 +301,9 @@ export class Fetcher {
     )
     // The digest matches, but the manifest may still be malformed.
     if (kindOf(cid) === 'manifest') decodeManifest(bytes)
-    if (options.isTransient) return bytes
+    const isForCache = lease === undefined && (options.ahead || options.cache !== undefined)
+    if (options.isTransient || (isForCache && (await session.isCacheable?.()) === false))
+      return bytes
     const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
     if (options.ahead && room) this.#keepLater(cid, bytes)
     else {

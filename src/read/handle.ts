@@ -351,14 +351,17 @@ export class ContentHandle {
   readonly #load = (cid: CID, { sizeBytes, offset }: BlockOptions = {}): Promise<Uint8Array> => {
     if (this.#isClosed) return Promise.reject(CLOSED)
     const options = { sizeBytes, offset, ahead: true }
-    return this.#components.fetcher.loadBlock(cid, { fetch: this.#fetch }, undefined, options)
+    return this.#components.fetcher.loadBlock(cid, this.#session, undefined, options)
   }
 
-  readonly #fetch: ContentSession['fetch'] = (block, into) => {
-    this.#checkOpen()
-    const { openSession, running } = this.#components
-    this.#peers ??= { session: openSession(), closing: childController(running.signal) }
-    return this.#peers.session.fetch(block, into, { signal: this.#peers.closing.signal })
+  readonly #session: Pick<ContentSession, 'fetch' | 'isCacheable'> = {
+    fetch: (block, into) => {
+      this.#checkOpen()
+      const { openSession, running } = this.#components
+      this.#peers ??= { session: openSession(), closing: childController(running.signal) }
+      return this.#peers.session.fetch(block, into, { signal: this.#peers.closing.signal })
+    },
+    isCacheable: async () => (await this.#peers?.session.isCacheable?.()) ?? true,
   }
 
   /**

@@ -53,6 +53,11 @@ export interface ContentSession {
   segmentWith?(ref: BlockRef, options: AbortOptions): Promise<Uint8Array | undefined>
   /** Returns the ids of the peers that have sent data. */
   peers(): string[]
+  /**
+   * Checks whether the fetched blocks are worth caching on this node.
+   * @default true
+   */
+  isCacheable?(): Promise<boolean>
   close(): void
 }
 

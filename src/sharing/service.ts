@@ -109,6 +109,8 @@ export interface FilesComponents {
   isOfCluster?(cid: CID): Promise<boolean>
   /** Called with a root CID when blocks below it are about to be stored as cache. */
   noteCached?(cid: CID): void
+  /** See `FetcherComponents.isCacheable`. */
+  isCacheable?(root: CID): Promise<boolean>
   /** Called with a CID when it is read or fetched, except by background work. */
   noteRead?(cid: CID): void
   /** This node's peer id, which `stat` lists among the copies. */
@@ -520,14 +522,17 @@ export class FilesService {
 
   #session(cid: CID, options: FetchOptions): ContentSession {
     const { root, timeoutMs, membersOnly, skipsPeers } = options
-    const { network, noteCached } = this.#components
+    const { network, noteCached, isCacheable: check = async () => true } = this.#components
     const session = network.openSession(root ?? cid, {
       timeoutMs: timeoutMs || FETCH_TIMEOUT_MS,
       ...requestIdsOf(options),
       ...(membersOnly !== undefined && { membersOnly }),
       ...(skipsPeers && { skipsPeers }),
     })
-    return notingFetches(session, () => noteCached?.(root ?? cid))
+    let answer: Promise<boolean> | undefined
+    const isCacheable = () => (answer ??= check(root ?? cid))
+    const note = () => void isCacheable().then((is) => is && noteCached?.(root ?? cid))
+    return { ...notingFetches(session, note), isCacheable }
   }
 
   async #withSession<T>(

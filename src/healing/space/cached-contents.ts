@@ -32,7 +32,15 @@ import {
   manifestChildren,
   parseCid,
 } from '../../content/index.js'
-import { contentOf, contentOfKey, type Metadata, PREFIX } from '../../metadata/index.js'
+import {
+  contentOf,
+  contentOfKey,
+  diskMembersOf,
+  holdersOf,
+  type Metadata,
+  type NodeRecord,
+  PREFIX,
+} from '../../metadata/index.js'
 import type { ChunkInfo, ChunkStore, References } from '../../store/index.js'
 
 export interface CachedContentsComponents {
@@ -163,6 +171,19 @@ export class CachedContents implements Part {
   async isOfCluster(cid: CID): Promise<boolean> {
     const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     return view !== undefined && contentOf(view, cid.bytes) !== undefined
+  }
+
+  /**
+   * Checks whether this node should cache content. A host with protected disks doesn't cache a file
+   * of the drive if one of them has it, or if its own disk stores only metadata. Never rejects.
+   */
+  async isCacheable(cid: CID, records: readonly NodeRecord[], self: string): Promise<boolean> {
+    const own = records.find(({ peerId }) => peerId === self)
+    const disks = diskMembersOf(records, self).map(({ peerId }) => peerId)
+    if (disks.length === 0) return true
+    const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
+    if (view === undefined || contentOf(view, cid.bytes) === undefined) return true
+    return own?.kind !== 'witness' && !holdersOf(view, cid.bytes).some((id) => disks.includes(id))
   }
 
   /** Returns a predicate that tests whether an unclassified chunk belongs to the cache. */
