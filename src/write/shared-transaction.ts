@@ -19,7 +19,7 @@ const PAUSE_MS = 100
  */
 const UNSHARED_WRITES = 8
 /** Maximum age at which a shared transaction still accepts new writes. */
-const AGE_MS_MAX = 1000
+const AGE_MS_MAX = 3000
 /**
  * Maximum total size, in bytes, of the writes in one shared transaction. Holders delay their write
  * barriers for transactions above 5 MiB.

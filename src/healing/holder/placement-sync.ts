@@ -71,7 +71,7 @@ const GATHER_MS = 100
  * batching delay doubles up to `GATHER_MS_MAX`, because each step ends with a synced write.
  */
 const STREAM_CHANGES = 4
-const GATHER_MS_MAX = 800
+const GATHER_MS_MAX = 3_200
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 10_000
 /** Interval at which a running import is polled for completion. */

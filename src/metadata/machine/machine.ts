@@ -123,7 +123,7 @@ export interface MachineInit {
    * change, so the delay only lengthens the replay after a crash. In return, flushes interfere less
    * with the log's disk syncs, and a key that changes several times is written only once.
    *
-   * @default 1_000
+   * @default 5_000
    */
   flushDelayMs?: number
 }
@@ -184,7 +184,7 @@ export class MetadataMachine implements StateMachine, View {
     this.#init = {
       overlayBytesMax: 16 * 2 ** 20,
       flushBytes: 4 * 2 ** 20,
-      flushDelayMs: 1_000,
+      flushDelayMs: 5_000,
       ...init,
     }
     this.#mark = bootMark(init.boot)
