@@ -458,6 +458,7 @@ export function nodesOf(
       freeBytes,
       capacityBytes,
       isCounted,
+      isWitness: record?.kind === 'witness',
       hasLosses,
       ...streaming,
     }

@@ -13,7 +13,7 @@
  * whole extent, or its whole slice, on disk.
  *
  * As a result, only the holders needed to reach `copiesMin` can slow a write down. For a small
- * extent with a local copy, even those are replaced after a few seconds if a spare node is
+ * extent, even those are replaced after a few seconds if a spare node is
  * available. If a replicated extent ends up with fewer than `copiesMin` copies, it is sent to spare
  * nodes before the commit.
  *
@@ -112,6 +112,8 @@ interface ExtentCopiesInit {
    */
   isSelfCounted?: boolean
   code?: ErasureCode
+  /** See {@link Copies.beginCoded}. */
+  isAttempt?: boolean
   onBytes?(bytes: number): void
 }
 
@@ -132,7 +134,7 @@ export class Copies {
   readonly #ending = new Set<ExtentCopies>()
   /** Unfinished extents without a local copy, which depend entirely on their other holders. */
   readonly #elsewhere = new Set<ExtentCopies>()
-  /** Extents with a local copy that may be waiting for another holder. */
+  /** Extents that may be waiting for another holder. */
   readonly #watched = new Set<ExtentCopies>()
   readonly #repeated = new Limit(REPEATED_AT_ONCE)
   /** One element per message that is waiting for capacity in the send window. */
@@ -149,20 +151,25 @@ export class Copies {
 
   /**
    * Starts a replicated extent with one of its copies on this node. Consecutive small files get the
-   * same holders.
+   * same holders. A witness keeps no copy, unless the file is public, or would otherwise be lost
+   * with a single holder.
    *
    * @param having peer ids of nodes that already have most of the blocks. They are preferred if
    *   they can accept new files
+   * @param options.needsOwn makes a witness keep a copy too, which saves sending those blocks
    */
-  beginOwn(having: readonly string[] = []): ExtentCopies {
+  beginOwn(having: readonly string[] = [], { needsOwn = false } = {}): ExtentCopies {
     const { holderChoice, peerId: self } = this.components
     const group = holderChoice.next(this.init.wanted)
     const near = having.filter((peerId) => peerId !== self && holderChoice.isGood(peerId))
     const others = group.holders.filter(({ peerId }) => !near.includes(peerId))
     const preferred = near.map((peerId) => ({ peerId, isUsed: true }))
     const holders = [...preferred, ...others].slice(0, group.holders.length)
-    const { isSelfCounted, add: onBytes } = group
-    return this.#copiesAt(holders, { isOwn: true, isSelfCounted, onBytes })
+    const { isSelfCounted, isSelfWitness, add: onBytes } = group
+    const { isWhole = false } = this.init.wanted
+    const used = holders.filter(({ isUsed }) => isUsed).length
+    const isOwn = !isSelfWitness || needsOwn || isWhole || used < 2
+    return this.#copiesAt(holders, { isOwn, isSelfCounted, onBytes })
   }
 
   /**
@@ -184,15 +191,19 @@ export class Copies {
   /**
    * Starts an erasure-coded extent. Returns undefined if the policy has no erasure code, or if too
    * few nodes can store a slice.
+   *
+   * @param options.isAttempt requires a holder for every slice. The caller keeps the blocks, and
+   *   writes them in another way if one of the holders fails
    */
-  beginCoded(): ExtentCopies | undefined {
+  beginCoded({ isAttempt = false } = {}): ExtentCopies | undefined {
     const { wanted } = this.init
     const { code, copiesMin } = wanted
     if (code === undefined) return undefined
     const holders = this.components.holderChoice.spread(wanted, code)
     const used = holders.filter(({ isUsed }) => isUsed).length
-    if (holders.length < sliceCount(code) || used < code.data + copiesMin - 1) return undefined
-    return this.#copiesAt(holders, { isOwn: false, code })
+    const usedMin = isAttempt ? sliceCount(code) : code.data + copiesMin - 1
+    if (holders.length < sliceCount(code) || used < usedMin) return undefined
+    return this.#copiesAt(holders, { isOwn: false, code, isAttempt })
   }
 
   #copiesAt(holders: readonly ChosenHolder[], init: ExtentCopiesInit): ExtentCopies {
@@ -302,8 +313,8 @@ export class Copies {
   }
 
   /**
-   * Starts monitoring an extent for unresponsive holders. Call it when an extent with a local copy
-   * begins to wait for a holder.
+   * Starts monitoring an extent for unresponsive holders. Call it when an extent begins to wait
+   * for a holder.
    */
   watch(extent: ExtentCopies): void {
     this.#watched.add(extent)
@@ -332,7 +343,7 @@ export class Copies {
       if (link.delayMs > timeoutMs) this.#leaveSlow(link, link.delayMs)
     }
     for (const link of this.#links.values()) {
-      if (link.waitingBytes > 0 && !this.#isMakingRoom(link)) link.silentMs += TICK_MS
+      if (link.isWaiting && !this.#isMakingRoom(link)) link.silentMs += TICK_MS
     }
     for (const extent of this.#watched) this.#replaceSilent(extent)
   }
@@ -361,10 +372,10 @@ export class Copies {
   #replaceSilent(extent: ExtentCopies): void {
     if (!extent.isWaiting) this.#watched.delete(extent)
     for (const link of extent.waiting()) {
-      if (link.silentMs <= NEEDED_STRAGGLER_TIMEOUT_MS || !extent.isSmall || !extent.needs(link))
-        continue
-      const spare = this.components.holderChoice.spare(this.#unfit(extent.holders))
-      if (spare !== undefined && !this.#isNeededElsewhere(link))
+      if (link.silentMs <= NEEDED_STRAGGLER_TIMEOUT_MS || !extent.needs(link)) continue
+      const needing = [extent, ...this.#elsewhere].filter((each) => each.needs(link))
+      if (!needing.every((each) => each.isResendable)) continue
+      if (extent.isAttempt || this.components.holderChoice.spare(this.#unfit(extent.holders)))
         this.#leaveSlow(link, link.silentMs)
     }
   }
@@ -408,6 +419,8 @@ export class Copies {
 export class ExtentCopies {
   readonly isOwn: boolean
   readonly code: ErasureCode | undefined
+  /** See {@link Copies.beginCoded}. */
+  readonly isAttempt: boolean
   /** The number of holders needed to reach `copiesMin`, not counting this node's full copy. */
   readonly linksNeeded: number
   /**
@@ -449,6 +462,7 @@ export class ExtentCopies {
     this.#links = links
     this.isOwn = isOwn
     this.code = code
+    this.isAttempt = init.isAttempt ?? false
     this.#isSelfCounted = isSelfCounted
     this.linksNeeded = write.init.wanted.copiesMin + (code?.data ?? 1) - (isSelfCounted ? 2 : 1)
     this.#onBytes = onBytes
@@ -484,9 +498,11 @@ export class ExtentCopies {
     return this.#live().map(({ peerId }) => peerId)
   }
 
-  /** Whether the extent is small enough to be resent cheaply. */
-  get isSmall(): boolean {
-    return this.#addedBytes <= SYNCED_BYTES_MAX
+  /** Whether the extent is small enough to be resent cheaply, and has a source for that. */
+  get isResendable(): boolean {
+    if (this.isAttempt) return true
+    const others = this.#live().filter(({ isDropped }) => !isDropped).length - 1
+    return this.#addedBytes <= SYNCED_BYTES_MAX && !this.code && (this.isOwn || others > 0)
   }
 
   /** Checks whether the extent would fall below `copiesMin` without this holder. */
@@ -541,8 +557,8 @@ export class ExtentCopies {
   }
 
   /**
-   * Loads blocks and sends them with {@link add}, skipping those that all holders already have.
-   * Requires an extent with a local copy.
+   * Loads blocks and sends them with {@link add}. With a local copy, it skips those that all holders
+   * already have. Without one, nothing could replace a block that they free in the meantime.
    */
   async addUnloaded(blocks: AsyncIterable<UnloadedBlock> | Iterable<UnloadedBlock>): Promise<void> {
     const { components, init } = this.#write
@@ -565,7 +581,7 @@ export class ExtentCopies {
         }
       }
     }
-    for await (const run of loadedRuns(needed())) await this.add(run)
+    for await (const run of loadedRuns(this.isOwn ? needed() : blocks)) await this.add(run)
   }
 
   /**
@@ -637,7 +653,7 @@ export class ExtentCopies {
 
   async #waitFor(link: HolderLink, answer: Promise<boolean>): Promise<boolean> {
     this.#waiting.set(link, (this.#waiting.get(link) ?? 0) + 1)
-    if (this.isOwn) this.#write.watch(this)
+    this.#write.watch(this)
     const isStored = await answer
     if (!isStored) this.#lacking.add(link)
     const left = this.#waiting.get(link)! - 1
@@ -653,6 +669,14 @@ export class ExtentCopies {
       .filter(([link]) => !this.#lacking.has(link))
       .map(([link, unsynced]) => this.#waitFor(link, link.sync(unsynced)))
     await this.#write.ending(this, Promise.all([...this.#sending, ...syncs]))
+  }
+
+  /** Gives up an extent that will never be committed, once its messages have been answered. */
+  async abandon(): Promise<void> {
+    const { leases } = this.#write.init
+    leases.noteFull(this)
+    await this.#write.ending(this, Promise.all(this.#sending))
+    leases.noteDone(this.#lease)
   }
 
   /**

@@ -148,7 +148,12 @@ export class ExtentLeases {
     if (!('holders' in written)) return
     const extent = this.#ended.get(written.holders)
     if (extent === undefined || --extent.contents !== 0) return
-    const { lease } = extent
+    this.noteDone(extent.lease)
+  }
+
+  /** Records that an extent no longer needs its lease, because it was committed or given up. */
+  noteDone(lease: ExtentLease): void {
+    if (lease.peerIds === undefined) return
     if (--lease.extents === 0 && lease !== this.#current) void this.#release(lease)
   }
 

@@ -327,8 +327,10 @@ export class FileWriter implements ChunkSink {
 
   async #alone(cid: CID): Promise<WrittenFile> {
     const extent = this.#current
-    await extent.flush()
-    return { cid, newBytes: extent.newBytes, end: () => extent.end([cid]) }
+    await extent.flush([cid])
+    // Without a local copy, only the cluster can tell that the bytes are not new.
+    const isKnown = !extent.isOwn && contentOf(await this.#components.view(), cid.bytes)
+    return { cid, newBytes: isKnown ? 0 : extent.newBytes, end: () => extent.end([cid]) }
   }
 
   /**

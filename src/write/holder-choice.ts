@@ -54,6 +54,8 @@ export interface ClusterNode {
    * node being drained. Such a node is listed only for its own puts.
    */
   isCounted: boolean
+  /** Set if the node is meant to store only metadata. */
+  isWitness?: boolean
   /** Whether the local node is connected to this node. */
   isOnline: boolean
   /** Set if the node has lost data of which it is still listed as the last holder. */
@@ -83,6 +85,8 @@ export interface HolderGroup {
   readonly holders: readonly ChosenHolder[]
   /** Whether the copy on this node counts towards redundancy. */
   readonly isSelfCounted: boolean
+  /** Whether this node is meant to store only metadata. */
+  readonly isSelfWitness: boolean
   /**
    * Adds bytes to the group's size. Once the group fills an extent, later files get new holders.
    */
@@ -94,6 +98,7 @@ interface Group {
   key: string
   holders: readonly ChosenHolder[]
   isSelfCounted: boolean
+  isSelfWitness: boolean
   /** The numbers of copies and zones that the policy requires. */
   wanted: readonly number[]
   checkedMs: number
@@ -250,8 +255,8 @@ export class HolderChoice {
     const add = (bytes: number) => {
       group.bytes += bytes
     }
-    const { holders, isSelfCounted } = group
-    return { holders, isSelfCounted, add }
+    const { holders, isSelfCounted, isSelfWitness } = group
+    return { holders, isSelfCounted, isSelfWitness, add }
   }
 
   /**
@@ -306,13 +311,15 @@ export class HolderChoice {
       group.checkedMs = now
       return group
     }
-    const isSelfCounted = nodes.every((node) => node.peerId !== this.#peerId || node.isCounted)
+    const self = nodes.find(({ peerId }) => peerId === this.#peerId)
+    const isSelfCounted = self?.isCounted ?? true
     const holders = this.#chooseOthers(nodes, wanted, isSelfCounted)
     this.#group = {
       key,
       wanted: numbers,
       holders,
       isSelfCounted,
+      isSelfWitness: self?.isWitness ?? false,
       checkedMs: now,
       files: 0,
       bytes: 0,

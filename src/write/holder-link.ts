@@ -25,7 +25,7 @@ export class HolderLink {
   failure: DpsError | undefined
   /** Total time, in milliseconds, for which this holder has delayed the put. */
   delayMs = 0
-  /** Time, in milliseconds, for which chunks have been pending since the holder's last response. */
+  /** Time, in milliseconds, for which calls have been pending since the holder's last response. */
   silentMs = 0
   readonly #components: HolderLinkComponents
   readonly #isBackground: boolean | undefined
@@ -50,6 +50,11 @@ export class HolderLink {
   /** True once the holder has been dropped and receives no more chunks. */
   get isDropped(): boolean {
     return this.#isBehind
+  }
+
+  /** Whether a call to the holder is in flight. */
+  get isWaiting(): boolean {
+    return this.#calls > 0
   }
 
   /** Drops this holder from the write: aborts calls in flight and sends nothing more. */

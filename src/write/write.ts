@@ -32,13 +32,7 @@ import {
   systemRandom,
   toDpsError,
 } from '../base/index.js'
-import {
-  cidOfBytes,
-  type ErasureCode,
-  eachOnce,
-  type LoadManifest,
-  treeBlocks,
-} from '../content/index.js'
+import { cidOfBytes, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
   type Caller,
@@ -71,7 +65,7 @@ import { ByteWindow } from './byte-window.js'
 import { Commits, type CommitsComponents, type Committed, type WrittenFile } from './commits.js'
 import { Copies, type CopiesComponents, type ExtentCopies } from './copies.js'
 import { ExtentLeases } from './extent-leases.js'
-import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
+import { ExtentWriter, type ExtentWriterInit, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
 import type { SharedChange } from './shared-change.js'
@@ -93,6 +87,12 @@ const SHARED_FILES_MAX = 256
  * cluster commits the other.
  */
 const SHARED_WRITES_MAX = 2
+/**
+ * A batch of fewer than `files` files that takes more than `ms` is waiting for a disk's flushes, and
+ * two such batches only get in each other's way.
+ */
+const FLUSH_BOUND = { files: 16, ms: 20 }
+const GATHER_MS_MAX = 50
 
 /**
  * Number of attempts for a write that fails with CONTENT_GONE. Each attempt sees the current
@@ -163,6 +163,8 @@ interface WriteComponents extends WritesComponents {
   transactions: WriteTransactions
   holderChoice: HolderChoice
   window: ByteWindow
+  /** See `ExtentWriterInit.coding`. */
+  smallFiles: ByteWindow
   /** See `ExtentLeasesComponents.growing`. */
   growing: Set<object>
 }
@@ -231,11 +233,25 @@ export class Writes {
   readonly #shared: SharedTransactions
   /** Number of small files in the batched writes that are in flight. */
   #smallFiles = 0
+  /** Number of small files that are queued or in flight. */
+  #smallPuts = 0
+  /**
+   * After a batch that was bound by flushes: how many puts were running, and until when the next
+   * batch waits for their clients to send more.
+   */
+  #gather: { puts: number; untilMs: number } | undefined
   readonly #small = new Batcher<SmallFile, EntryChange>({
     concurrency: SHARED_WRITES_MAX,
     // A write costs as much as several files, so start a second one only if that doesn't make the
     // batches smaller.
-    choose: (waiting) => (waiting.length < this.#smallFiles ? [] : likeTheFirst(waiting)),
+    choose: (waiting) => {
+      const least = this.#gather && this.#smallFiles > 0 ? FLUSH_BOUND.files : this.#smallFiles
+      return waiting.length < least ? [] : likeTheFirst(waiting)
+    },
+    delayMs: (waiting) => {
+      const { puts = 0, untilMs = 0 } = this.#gather ?? {}
+      return waiting.length < puts ? untilMs - performance.now() : 0
+    },
     handle: (batch) => this.#commitTogether(batch),
   })
 
@@ -247,7 +263,9 @@ export class Writes {
     )
     const transactions = new WriteTransactions(components)
     const window = new ByteWindow(memoryFor('copies'))
-    this.#components = { ...components, transactions, holderChoice, window, growing: new Set() }
+    const smallFiles = new ByteWindow(memoryFor('smallFiles'))
+    const shared = { transactions, holderChoice, window, smallFiles, growing: new Set<object>() }
+    this.#components = { ...components, ...shared }
     this.#shared = new SharedTransactions(transactions, components.metadata)
   }
 
@@ -302,6 +320,7 @@ export class Writes {
    */
   commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<EntryChange> {
     const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
+    this.#smallPuts++
     return this.#small.add({ tree, item, init, kind })
   }
 
@@ -321,6 +340,7 @@ export class Writes {
     }
     const trees = batch.map(({ tree }) => tree)
     const bytes = trees.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    const startedMs = performance.now()
     this.#smallFiles += batch.length
     try {
       return await this.#shared.run(bytes, init.signal, async (transaction) => {
@@ -333,7 +353,13 @@ export class Writes {
         }
       })
     } finally {
+      const [puts, nowMs] = [this.#smallPuts, performance.now()]
+      const tookMs = nowMs - startedMs
+      const isBound = puts < FLUSH_BOUND.files && tookMs > FLUSH_BOUND.ms
+      const waitMs = Math.min(tookMs / 2, GATHER_MS_MAX)
+      this.#gather = isBound ? { puts, untilMs: nowMs + waitMs } : undefined
       this.#smallFiles -= batch.length
+      this.#smallPuts -= batch.length
     }
   }
 }
@@ -429,7 +455,7 @@ export class Write {
       wanted: this.wanted,
       extentBytes: () => this.#leases.extentBytes,
       beginExtent: (isFirst) => this.#beginExtent(isFirst && !isContinuation),
-      beginCopies: (near) => this.#copies.beginOwn(near),
+      beginCopies: (near) => this.#copies.beginOwn(near, { needsOwn: near.length > 0 }),
       addSegments: (segments) => this.#addSegments(segments),
       loader: (root) => this.loader(root),
       view: (options) => this.#view(options),
@@ -447,7 +473,10 @@ export class Write {
       if (!isLarge && (isNear || code !== undefined)) return this.#copies.beginOwn()
       return this.#beginCoded() ?? (isNear ? this.#copies.beginOwn() : this.#copies.beginSpread())
     }
-    return this.#extentWriter(open, code)
+    const { smallFiles: window, store } = this.#components
+    const barrier = () => store.barrier({ signal: this.#signal })
+    const attempt = { window, barrier, open: () => this.#beginCoded({ isAttempt: true }) }
+    return this.#extentWriter(open, code && { code, attempt })
   }
 
   /**
@@ -463,15 +492,15 @@ export class Write {
     })
   }
 
-  #beginCoded(): ExtentCopies | undefined {
-    const copies = this.#copies.beginCoded()
-    this.#placesLater ||= copies !== undefined
+  #beginCoded(options?: { isAttempt: boolean }): ExtentCopies | undefined {
+    const copies = this.#copies.beginCoded(options)
+    this.#placesLater ||= copies?.holders.includes(this.#components.peerId) ?? false
     return copies
   }
 
-  #extentWriter(open: (isLarge: boolean) => ExtentCopies, code?: ErasureCode): ExtentWriter {
+  #extentWriter(open: ExtentWriterInit['open'], coding?: ExtentWriterInit['coding']): ExtentWriter {
     const { random = systemRandom } = this.#components
-    return new ExtentWriter({ open, code, random, signal: this.#signal })
+    return new ExtentWriter({ open, coding, random, signal: this.#signal })
   }
 
   /**

@@ -47,6 +47,19 @@ describe.skipIf(!hasLoopDisks())('the space of protected disks', { timeout: 900_
     expect((await server.ok(['policy', 'show', 'default'])).stdout).toContain('2+1')
   })
 
+  test('no file data passes through a system disk that stores only metadata', async () => {
+    const { folders, server, files } = await setUp(3, 800 * MIB)
+    expect((await server.ok(['disk', 'protect', ...folders])).stdout).toContain('only metadata')
+    await untilStatus(server, PROTECTED)
+    for (const sizeBytes of [500_000, 3e6, 70 * MIB]) await files.put(server, sizeBytes)
+    await files.check(server)
+    const { stdout } = await server.ok(['disk', 'ls', '--json'])
+    const own = jsonLines<{ path: string; usedBytes: number }>(stdout).find(({ path }) =>
+      path.startsWith(server.dataDir),
+    )
+    expect(own!.usedBytes).toBeLessThan(100_000)
+  })
+
   test('the capacity is shown first, and only a terminal is asked', async () => {
     const { folders, server } = await setUp(3, 800 * MIB)
     const [a, b, c] = folders as [string, string, string]

@@ -26,7 +26,7 @@ class Coded {
 
   private constructor(readonly peers: [LocalPeer, LocalPeer, LocalPeer, LocalPeer]) {}
 
-  /** @param others further files, with their sizes. Those up to 4 MiB share one extent */
+  /** @param others further files, with their sizes. Those of less than 1 MiB share one extent */
   static async start(others: Record<string, number> = {}): Promise<Coded> {
     const it = new Coded((await startPeers(4)) as Coded['peers'])
     const { client } = it.peers[0]
@@ -198,16 +198,16 @@ test('changed files: a large change is erasure coded too, and the earlier versio
 })
 
 test('coded files: data of purged and removed files is erased from slices shared with other files', async () => {
-  const it = await Coded.start({ '/secret': MIB, '/large': 4 * MIB, '/small': 1.5 * MIB })
+  const it = await Coded.start({ '/secret': MIB / 2, '/large': MIB - 1, '/small': MIB / 2 })
   const { client } = it.peers[0]
   await client.versions.setUndoWindow({ windowMs: 0 })
-  const secret = formatCid(cidOf('chunk', sha256(randomBytes(MIB, 2).subarray(0, CHUNK_BYTES))))
+  const secret = formatCid(cidOf('chunk', sha256(randomBytes(MIB / 2, 2).subarray(0, CHUNK_BYTES))))
   expect(await it.isStored(secret)).toBe(true)
   await client.history.purge({ path: '/secret' })
   await eventually('no node has the purged bytes', async () => !(await it.isStored(secret)), SLOW)
 
-  await it.untilCoded(21.5)
-  await client.namespace.removePath({ path: '/large' })
   await it.untilCoded(17.5)
+  await client.namespace.removePath({ path: '/large' })
+  await it.untilCoded(16.5)
   await it.expectWhole(it.peers[3])
 })

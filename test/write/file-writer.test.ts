@@ -2,7 +2,7 @@
 /** How a write divides files into extents, codes them, and shares the segments of other files. */
 import { setTimeout } from 'node:timers/promises'
 import type { CID } from 'multiformats/cid'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, type MockInstance, test, vi } from 'vitest'
 import { DpsError, raceSignal } from '../../src/base/index.js'
 import { openFile, openSubtree } from '../../src/content/composed-tree.js'
 import { cidOf, cidOfBytes, sha256 } from '../../src/content/index.js'
@@ -78,10 +78,10 @@ describe('write: large streams', () => {
 describe('write: streaming erasure coding', () => {
   const bytes = randomBytes(6 * MIB + 5, 1)
 
-  test('a small file gets full copies, and so does a large one while there are too few nodes', async () => {
+  test('a file of less than 1 MiB gets full copies, and so does a large one while there are too few nodes', async () => {
     const { it, state, node } = await cluster(2)
     for (const [policy, file] of [
-      ['2+1', bytes.subarray(0, 4 * MIB)],
+      ['2+1', bytes.subarray(0, MIB - 1)],
       ['4+2', bytes],
     ] as const) {
       const cid = await putBytes(node, `/${policy}`, file, { policy })
@@ -137,6 +137,78 @@ describe('write: streaming erasure coding', () => {
     const message = expect.stringContaining('the disk is full')
     await expect(putBytes(node, '/a', bytes, { policy })).rejects.toMatchObject({ code, message })
     expect(state.keys('c/')).toEqual([])
+  })
+})
+
+describe('write: photos', () => {
+  const photo = randomBytes(3e6, 1)
+
+  /** A witness with three disks. */
+  async function server() {
+    const found = await cluster(3)
+    found.it.self = { ...found.it.self, isCounted: false, isWitness: true }
+    return found
+  }
+
+  test('a photo is sent once, as slices', async () => {
+    const { it, state, sent, node } = await server()
+    const cid = await putBytes(node, '/a', photo, { policy: '2+1' })
+    expect(extentWith(state, cid.bytes)!.coding?.slices).toHaveLength(3)
+    expect(sent.bytes / photo.length).toBeLessThan(1.6)
+    await (await placedBlocks(it)).expectFile(cid, photo, ['m0'])
+  })
+
+  test('the full copy that replaces the slices is durable before it is committed', async () => {
+    const { it, node } = await cluster(2)
+    it.onSync = () =>
+      setTimeout(100).then(() => Promise.reject(new DpsError('UNAVAILABLE', 'gone')))
+    const [put, barrier] = [vi.spyOn(it.store, 'put'), vi.spyOn(it.store, 'barrier')]
+    await putBytes(node, '/a', photo, { policy: '2+1' })
+    const lastCall = ({ mock }: MockInstance) => mock.invocationCallOrder.at(-1)!
+    expect(lastCall(barrier)).toBeGreaterThan(lastCall(put))
+  })
+
+  test.each([20_000, 3e6, 70 * MIB])('a witness stores none of %d bytes', async (sizeBytes) => {
+    const { it, node } = await server()
+    for (const [seed, policy] of ['2+1', '2-copies'].entries()) {
+      const bytes = randomBytes(sizeBytes, seed + 1)
+      const cid = await putBytes(node, `/${policy}`, bytes, { policy })
+      await (await placedBlocks(it)).expectFile(cid, bytes, ['m0'])
+    }
+    expect((await it.store.stats()).bytes).toBe(0)
+  })
+
+  test.for([
+    ...['is offline', 'fails', 'is silent', 'hangs in a sync', 'loses what it has not synced'].map(
+      (what) => [what, 3e6] as const,
+    ),
+    ...['fails', 'is silent'].map((what) => [what, 20_000] as const),
+  ])('if a disk %s, a file of %d bytes gets two full copies', async ([what, sizeBytes]) => {
+    const { it, state, node } = await server()
+    const { onStore } = it
+    const fail = () => Promise.reject(new DpsError('UNAVAILABLE', 'it has crashed'))
+    let broken: string | undefined
+    if (what === 'is offline') it.others[1] = { ...it.others[1]!, isOnline: false }
+    else {
+      it.onStore = (peerId, lease, chunks, options) => {
+        broken ??= peerId
+        if (peerId === broken && what === 'fails') return fail()
+        if (peerId === broken && what === 'is silent')
+          return raceSignal(new Promise<never>(() => {}), options?.signal)
+        return onStore(peerId, lease, chunks)
+      }
+      it.onSync = async (peerId, _, options) => {
+        if (peerId !== broken) return
+        await (what === 'hangs in a sync'
+          ? raceSignal(new Promise(() => {}), options?.signal)
+          : fail())
+      }
+    }
+    const bytes = photo.subarray(0, sizeBytes)
+    const cid = await putBytes(node, '/a', bytes, { policy: '2+1' })
+    const { holders, coding } = extentWith(state, cid.bytes)!
+    expect([coding, copiesCount(state, cid.bytes)]).toEqual([undefined, 2])
+    await (await placedBlocks(it)).expectFile(cid, bytes, [holders[0]!.peerId])
   })
 })
 

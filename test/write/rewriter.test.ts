@@ -32,6 +32,8 @@ import { placedBlocks } from '../support/placed-blocks.js'
 import { eventually } from '../support/temp.js'
 
 const MIB = 1024 * 1024
+/** The size of a file that is too small to be coded alone. */
+const SMALL_BYTES = 3 * CHUNK_BYTES
 const MINUTE_MS = 60_000
 
 /** Each node has a rewriter, but all of them use the writes of this node. */
@@ -99,7 +101,7 @@ async function cluster(others = 2) {
 describe('rewriter: extents', () => {
   test('small files are coded together once no new file has arrived for five seconds', async () => {
     const { it, node, look, settle, codeOf, rewrites } = await cluster()
-    const files = [1, 2, 3].map((seed) => randomBytes(MIB + seed, seed))
+    const files = [1, 2, 3].map((seed) => randomBytes(SMALL_BYTES + seed, seed))
     const cids: CID[] = []
     for (const [at, bytes] of files.entries()) {
       cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
@@ -112,7 +114,7 @@ describe('rewriter: extents', () => {
     await settle()
     expect(rewrites()).toBe(1)
     const placed = await placedBlocks(it)
-    expect(placed.sizeBytes).toBeLessThan(6 * MIB)
+    expect(placed.sizeBytes).toBeLessThan(6 * SMALL_BYTES)
     for (const [at, cid] of cids.entries()) await placed.expectFile(cid, files[at]!, [SELF])
   })
 
@@ -160,10 +162,10 @@ describe('rewriter: extents', () => {
 
   test('an unreadable extent does not block the others, and is retried', async () => {
     const { it, node, look, codeOf } = await cluster(3)
-    const bytes = randomBytes(3 * MIB, 1)
+    const bytes = randomBytes(SMALL_BYTES, 1)
     const cids = [
       await putBytes(node, '/a', bytes, { policy: '2+1' }),
-      await putBytes(node, '/b', randomBytes(3 * MIB, 2), { policy: '3+1' }),
+      await putBytes(node, '/b', randomBytes(SMALL_BYTES, 2), { policy: '3+1' }),
     ]
     const chunk = bytes.subarray(0, CHUNK_BYTES)
     for (const disk of [it.store, ...it.members])
@@ -179,7 +181,7 @@ describe('rewriter: extents', () => {
 
   test('purged data is erased from slices immediately, and removed data once it makes up the majority', async () => {
     const { it, node, state, settle } = await cluster()
-    const files = [1, 2, 3, 4].map((seed) => randomBytes(MIB, seed))
+    const files = [1, 2, 3, 4].map((seed) => randomBytes(SMALL_BYTES, seed))
     const cids: CID[] = []
     for (const [at, bytes] of files.entries())
       cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
@@ -339,7 +341,7 @@ describe('rewriter: files', () => {
     await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
     const secret = randomBytes(CHUNK_BYTES, 2)
     const cid = await writeAt(node, '/a', secret, 0)
-    const other = await putBytes(node, '/other', randomBytes(3 * MIB, 3), { policy: '2+1' })
+    const other = await putBytes(node, '/other', randomBytes(SMALL_BYTES, 3), { policy: '2+1' })
     await settle()
     expect(extentWith(state, other.bytes)).toMatchObject({ contents: 2, coding: { needed: 2 } })
     const entries = [{ directoryId: ROOT_DIRECTORY, name: 'a' }]
@@ -411,7 +413,7 @@ describe('rewriter: files', () => {
 
 test("a rewrite's lease is not named after a put, because `gc` prints it", async () => {
   const { it, node, settle } = await cluster()
-  await putBytes(node, '/f', randomBytes(MIB, 1), { policy: '2+1' })
+  await putBytes(node, '/f', randomBytes(SMALL_BYTES, 1), { policy: '2+1' })
   const openLease = vi.spyOn(node.references, 'openLease')
   await settle()
   expect(it.metadata.commands.map(({ type }) => type)).toContain('rewriteExtent')
