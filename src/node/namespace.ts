@@ -458,7 +458,7 @@ export function nodesOf(
       freeBytes,
       capacityBytes,
       isCounted,
-      isWitness: record?.kind === 'witness',
+      ...(record?.kind === 'witness' && { isWitness: true }),
       hasLosses,
       ...streaming,
     }

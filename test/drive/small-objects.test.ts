@@ -200,13 +200,13 @@ describe('a series of small objects', () => {
     return { ...it, leases }
   }
 
-  test('shares a lease for one second, and each command is a separate change', async () => {
+  test('shares a lease for three seconds, and each command is a separate change', async () => {
     const { metadata, put, leases } = await startSeries()
     const versions = [await put('logs', 'first/0', 'new'), await put('logs', 'first/1', 'new')]
     expect(leases.size).toBe(1)
     const replaced = (await collect(pastVersions(metadata.state))).flat()
     expect(replaced.map(({ change }) => change)).toEqual(versions)
-    for (let n = 0; n < 30; n++) {
+    for (let n = 0; n < 90; n++) {
       vi.advanceTimersByTime(50)
       await put('logs', `later/${n}`)
     }

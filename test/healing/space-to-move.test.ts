@@ -1,7 +1,7 @@
 /** Files are converted and moved within the free space, or the change is refused beforehand. */
 import { describe, expect, test } from 'vitest'
 import { bytesAwaitingSpace, shortfallToDrain } from '../../src/healing/copies/backlog.js'
-import { nextPlacements, type Pace } from '../../src/healing/copies/next-extents.js'
+import { nextPlacements, type RewritePace } from '../../src/healing/copies/next-extents.js'
 import { ClusterWatch, Policies } from '../../src/healing/index.js'
 import { shortfallOf } from '../../src/placement/index.js'
 import { fullestFirst } from '../../src/write/rewrite-order.js'
@@ -43,7 +43,7 @@ function mirrored() {
   return copies
 }
 
-const placed = (copies: TestCopies, pace: Pace) => nextPlacements(copies, pace).length
+const placed = (copies: TestCopies, pace: RewritePace) => nextPlacements(copies, pace).length
 
 describe('full copies of extents that await an erasure code', () => {
   test('are not made while the rewriters make progress, but otherwise', () => {

@@ -76,7 +76,7 @@ test('in a cluster of two, the surviving node recovers and then locks out the lo
   await eventually('no leader', () => a.cluster.brief().leader === undefined)
   const impatient = { ...LOST, timeoutMs: 50 }
   await expect(a.cluster.remove('w', impatient)).rejects.toMatchObject({
-    hint: expect.stringContaining('cluster recover'),
+    hint: expect.stringContaining('dps-node recover'),
   })
 
   await a.cluster.recover({ force: true })

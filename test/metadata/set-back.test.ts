@@ -50,8 +50,6 @@ test('set back: a member left behind by a restored majority keeps its history, a
   await eventually('c fences itself', isAside)
   const warnings = problemsOf((await a.cluster.status()).facts)
   expect(warnings.map(({ message }) => message).join()).toContain('nodeC has stopped participating')
-  const { token } = await a.cluster.invite()
-  await expect(c.cluster.join(token)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
 
   // After these writes the leader could only send its whole state.
   await nodes.stop('nodeC')

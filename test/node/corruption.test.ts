@@ -77,11 +77,11 @@ test.for(['corrupt', 'truncated'])(
     await killed.start()
     const refused = await killed.run('put - /later', 'later')
     for (const text of [refused.stderr, (await killed.run('status')).stdout]) {
-      expect(text).toContain('dps-node cluster recover --force')
+      expect(text).toContain('dps-node recover')
       expect(text).not.toMatch(/offline|start the others/)
     }
     await killed.expectFiles()
-    await killed.ok('cluster recover --force')
+    await killed.ok('recover --force')
     await killed.ok('put - /later', 'later')
     await killed.expectFiles()
   },

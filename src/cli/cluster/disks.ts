@@ -1,6 +1,6 @@
 /** The `disk` commands, which list, add, protect and retire this node's disks. */
 import { basename, relative, resolve } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError } from '../../base/index.js'
 import type { CapacityChange, NodeDisk } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
@@ -89,9 +89,7 @@ export const diskProtect: CliCommand = async (context, given, { dryRun, force })
   const paths = given.flat().map((folder) => resolve(context.io.cwd, String(folder)))
   const asks = isInteractive(context) && force !== true
   if (dryRun === true || asks) {
-    const { layout, change } = await client.disks
-      .previewProtection({ paths }, longCall(context))
-      .catch(explainOldNode)
+    const { layout, change } = await client.disks.previewProtection({ paths }, longCall(context))
     if (context.json) return context.value({ event: 'planned', layout, ...changeField(change) })
     const plan = describeChange({ ...change!, layout })
     if (dryRun === true) return context.line(plan)
@@ -109,18 +107,6 @@ export const diskProtect: CliCommand = async (context, given, { dryRun, force })
 }
 
 /** A node of version 0.3.0 responds to the preview with an error that names the unknown method. */
-function explainOldNode(cause: unknown): never {
-  if (!toDpsError(cause).message.includes('DiskService/PreviewProtection')) throw cause
-  throw new DpsError(
-    'UNIMPLEMENTED',
-    'the running node is too old to show the capacity beforehand',
-    {
-      cause,
-      hint: 'restart the node to update it, or continue with --force',
-    },
-  )
-}
-
 function describeChange({ layout, beforeBytes, afterBytes, filesBytes }: CapacityChange): string {
   const capacity = `Capacity for files: ${humanBytes(beforeBytes)} before, about ${humanBytes(afterBytes)} after (${humanBytes(filesBytes)} in use).`
   return layout === '' ? capacity : `${layout}.\n${capacity}`

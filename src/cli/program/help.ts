@@ -15,7 +15,6 @@ const START_HERE = [
   ['sync add <dir> <path>', 'keep a local folder in sync with the drive'],
   ['undo', 'undo the last change'],
   ['status', 'show whether your files are safe'],
-  ['recover', "get the drive back if it doesn't work, or is missing files"],
   ['device invite', 'let a laptop use and sync with the drive'],
   ['cluster invite', 'let another machine join the drive and store copies'],
 ]
@@ -29,6 +28,7 @@ export function firstHelp(program: string): string {
   const more = [
     [`${program} help all`, 'list all commands and the global options'],
     [`${program} help put`, "show one command's options and an example"],
+    [`${program} recover`, "get the drive back if it doesn't work, or is missing files"],
     ...(isSingleExecutable()
       ? [[`${program} --licenses`, 'show the licences of bundled software']]
       : []),

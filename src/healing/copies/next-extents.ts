@@ -35,7 +35,7 @@ export interface PlanningInput {
 }
 
 /** What the worker has observed in earlier planning rounds. */
-export interface Pace {
+export interface RewritePace {
   /** Whether the rewriters are reducing their backlog. */
   isRewriting?: boolean
   /** Whether a conversion has to pause before it uses more of the nodes' headroom. */
@@ -48,7 +48,7 @@ export interface Pace {
  */
 export function nextPlacements(
   { members, index, state }: PlanningInput,
-  { isRewriting = false, isPaused = false }: Pace = {},
+  { isRewriting = false, isPaused = false }: RewritePace = {},
 ): ExtentPlacement[] {
   const groups = index.groups()
   const counted = countedMembers(members)

@@ -157,7 +157,7 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'files with too few copies get no others',
     patches: patch(
       'healing/copies/next-extents.ts',
-      'if (better({ ...group, sizeBytes: group.sizeBytes / group.extents }, 0) === undefined) continue',
+      'if (better(average, 0, headroom) === undefined) continue',
       'if (better) continue',
     ),
   },
