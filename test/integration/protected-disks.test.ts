@@ -4,7 +4,7 @@
  * write load.
  */
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { isAlive } from '../../src/base/index.js'
@@ -93,7 +93,9 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await stop()
     system.replace()
     await server.start()
-    expect((await server.run(['disk', 'add', folders[0]!])).stderr).toContain('recover DIR')
+    expect((await server.run(['disk', 'add', folders[0]!])).stderr).toContain(
+      `recover ${folders[0]}`,
+    )
     await server.ok(['disk', 'restore', ...folders])
     await server.start()
     await untilStatus(server, PROTECTED)
@@ -287,9 +289,12 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     system.fail()
     system.replace()
     const named = [a, b, copy].filter((folder) => folder !== forgotten)
+    // A disk that is still in its folder would be taken back at once.
+    renameSync(forgotten, `${forgotten}.away`)
     const { stderr } = await server.ok(['disk', 'restore', ...named])
     expect(stderr).toContain(`the disk that was at ${forgotten} is missing`)
     await server.start()
+    renameSync(`${forgotten}.away`, forgotten)
     await server.ok(['disk', 'add', forgotten])
     await untilStatus(server, PROTECTED)
     await files.check(server)

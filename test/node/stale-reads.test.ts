@@ -285,7 +285,7 @@ test.for([
     const flags = { ...FAST, 'api.stale_reads_for': readsForMs }
     const [peer, other] = (await startPeers(2, flags)) as [LocalPeer, LocalPeer]
     await other.node.stop()
-    const expected = new RegExp(`n1 is offline. ${readers}.*start n1.*cluster recover`, 's')
+    const expected = new RegExp(`n1 is offline. ${readers}.*start n1.*dps-node recover`, 's')
     for (const command of ['mkdir /new', 'status', 'cluster status']) {
       await eventually(`${command} explains it`, async () => {
         const { stdout, stderr } = await run(peer, ...command.split(' '))
