@@ -44,7 +44,7 @@ describe.skipIf(!hasLoopDisks())('the space of protected disks', { timeout: 900_
       ['disk', 'retire', folders[0]!],
     ])
       expect((await server.run(change)).stderr).toMatch(/would need \d+ MiB more/)
-    expect((await server.ok(['policy', 'show', 'default'])).stdout).toContain('2+1')
+    expect((await server.ok(['policy', 'show', 'default'])).stdout).toContain('2 data + 1 parity')
   })
 
   test('no file data passes through a system disk that stores only metadata', async () => {
