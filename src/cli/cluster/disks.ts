@@ -152,7 +152,8 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
   for await (const event of client.disks.retireDisk({ disk }, { signal })) {
     const { path, movedBytes, isEmpty, folderVaults } = event
     change ??= event.change
-    if (event.change !== undefined && !context.json) context.note(describeChange(event.change))
+    if (event.change !== undefined && !context.json)
+      for (const line of describeChange(event.change).split('\n')) context.note(line)
     context.progress.update(movedBytes, 0)
     if (!isEmpty) continue
     const place = shown(tilde(path))
