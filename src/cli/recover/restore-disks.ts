@@ -95,14 +95,20 @@ export async function restoreFromDisks(
   const missing = (base?.members ?? []).flatMap(({ peerId, machine: host, diskPath: path }) =>
     host === machine && path !== undefined ? { peerId, path } : [],
   )
+  // The node notices these only once their members have failed to start.
+  const empty: string[] = []
+  for (const { path } of missing)
+    if ((await machineOfFolder(path).catch(() => undefined)) !== machine) empty.push(path)
   await restoreInto(dataDir, { force: withoutVoters, from: base?.peerId, missing })
   context.progress.waiting('restoring the drive from its disks')
   const client = await node.client()
   for (const untilMs = performance.now() + RESTORE_MS; performance.now() < untilMs; ) {
     const { health, disks } = await client.node.status({}, { signal: context.signal })
     const { problems = [] } = health ?? {}
-    if (problems.every(({ code }) => code !== 'restoring'))
-      return disks.filter(({ state }) => state === 'missing').map(({ path }) => path)
+    if (problems.every(({ code }) => code !== 'restoring')) {
+      const absent = disks.filter(({ path, state }) => state === 'missing' || empty.includes(path))
+      return absent.map(({ path }) => path)
+    }
     const { message, hint } = problems.find(({ code }) => BLOCKING.includes(code)) ?? {}
     if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
     await delay(POLL_MS, { signal: context.signal })
