@@ -260,9 +260,15 @@ async function noteAvailability(
   const known = await Promise.all([
     client.durability.listNodes({}, call),
     client.cluster.clusterStatus({}, call),
+    client.disks.listDisks({}, call),
   ]).catch(() => context.signal.throwIfAborted())
-  if (!known || known[0].nodes.length < 2) return false
-  const [{ nodes }, { members, peerId: self }] = known
+  if (!known) return false
+  const [listed, { members, peerId: self }, { disks }] = known
+  // This machine's protected disks are joining now, and may not be recorded as disks yet.
+  const nodes = listed.nodes.filter(
+    ({ peerId }) => !disks.some(({ id }) => id && peerId.endsWith(id)),
+  )
+  if (nodes.length < 2) return false
   const idOf = context.verbose
     ? (id: string) => id
     : peerPrefixes(nodes.map(({ peerId }) => peerId))
