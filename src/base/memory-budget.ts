@@ -48,7 +48,7 @@ const SHARES = {
   /** Memory for the chunks that are being sent to other nodes, across all writes. */
   copies: [16, 32],
   /** Memory for the small files that are kept until their slices are durable, across all writes. */
-  smallFiles: [8, 32],
+  smallFiles: [8, 64],
   /** Size of each slab pool. Each kind of transfer has its own pool. */
   slabPool: [8, 32],
   /**

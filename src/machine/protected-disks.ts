@@ -31,7 +31,6 @@ import {
   type AbortOptions,
   DpsError,
   delay,
-  FEATURE_LEVEL,
   fileSystemSpace,
   PacedWorker,
   type Part,
@@ -96,6 +95,7 @@ import {
   type DiskListContent,
   type DisplacedDisk,
   diskListOf,
+  PROTECTED_DISKS_LEVEL,
   type ProtectedDisk,
   saveDiskList,
   withDiskAt,
@@ -691,7 +691,7 @@ export class ProtectedDisks {
         },
       )
     }
-    if (readFeatureLevel(await cluster.metadata.read(options)) < FEATURE_LEVEL) {
+    if (readFeatureLevel(await cluster.metadata.read(options)) < PROTECTED_DISKS_LEVEL) {
       throw new DpsError(
         'FAILED_PRECONDITION',
         'some members of the cluster run an older version of dps-node',

@@ -230,6 +230,7 @@ export {
   ADDED_SEGMENTS_MAX,
   type Attributes,
   BUDGETS,
+  BUNDLES_LEVEL,
   type BucketPolicy,
   basisOf,
   bucketIsNotFolder,

@@ -11,6 +11,7 @@ import {
   coldVaultOf,
   contentOf,
   type EntryChange,
+  EXTENT_BYTES,
   type ExecuteOptions,
   holdersOf,
   type MetadataClient,
@@ -26,9 +27,11 @@ import {
   type StateClient,
   type View,
   type WrittenContent,
+  type WrittenExtent,
 } from '../metadata/index.js'
 import type { RequestIds } from '../observability/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
+import { type BufferedFile, Bundle, type Bundles } from './bundles.js'
 import type { EndedExtent } from './extent-writer.js'
 import type { HolderChoice } from './holder-choice.js'
 import type { LocalPlacements, TransactionName } from './local-placements.js'
@@ -43,6 +46,13 @@ import { checkCopies, type WantedCopies } from './wanted-copies.js'
 const PATH_MS = 2_000
 /** Number of queued entries at which `add` starts to apply backpressure. */
 const WAITING_MAX = 4 * PUT_ITEMS_MAX
+/** Time, in milliseconds, for which a bundle of a bulk write waits for more files. */
+const GATHER_MS = 1_000
+/**
+ * Limits for the entries from a bundle's first file to its last, which must fit into one command.
+ * `unknownBytes` is reserved for the holders of each file that is not in the bundle.
+ */
+const SPAN = { entries: PUT_ITEMS_MAX / 2, bytes: PUT_BYTES_MAX / 2, unknownBytes: 1024 }
 
 export interface CommitsComponents {
   holderChoice: Pick<HolderChoice, 'onlineCounter'>
@@ -62,6 +72,10 @@ export interface CommitsInit {
   isShared?: boolean | undefined
   /** See `WriteInit.isBatch`. */
   isBatch?: boolean | undefined
+  /** See `WriteInit.isBulk`. */
+  isBulk?: boolean | undefined
+  /** Required for buffered files. */
+  bundles?: Bundles | undefined
   lease: Lease
   /** Called for each file once the cluster has committed it. */
   onKept(written: WrittenContent): void
@@ -90,7 +104,7 @@ export interface Committed extends EntryChange {
   copies: number | undefined
 }
 
-/** A file whose blocks have been sent but may not be durable yet. */
+/** A file that is ready to be committed. Its blocks may not be durable yet. */
 export interface WrittenFile {
   cid: CID
   /** The number of bytes that were not already stored. */
@@ -100,6 +114,8 @@ export interface WrittenFile {
    * by it.
    */
   isUnleased?: boolean
+  /** Set if the blocks are still in memory. The commit then stores them in a bundle, without `end`. */
+  buffered?: BufferedFile
   /**
    * Waits until the file's holders have stored it. Resolves to undefined if nothing was sent
    * because the cluster already has the file.
@@ -113,6 +129,8 @@ export type EndedFile = Omit<EndedExtent, 'written'> & { written: WrittenContent
 interface PendingEntry {
   item: PutItem
   file: WrittenFile | undefined
+  /** The bundle that was open when the entry was added. Its entries share one command. */
+  bundle: Bundle | undefined
   /** Set once the file's holders have responded. */
   ended?: EndedFile | undefined
   done(change: Committed): void
@@ -138,6 +156,14 @@ export class Commits {
   /** True once the final entries have been added. */
   #isFinishing = false
   #isClosed = false
+  /** The bundle that takes the next buffered files, with the size of its entries so far. */
+  #open:
+    | { bundle: Bundle; entries: number; bytes: number; timer: NodeJS.Timeout | undefined }
+    | undefined
+  /** Resolves once all sealed bundles fit into the memory budget. */
+  #admitted: Promise<unknown> | undefined
+  /** Number of callers that are waiting for all entries. */
+  #draining = 0
   #failure: { error: unknown } | undefined
 
   constructor(components: Components, init: CommitsInit) {
@@ -148,6 +174,7 @@ export class Commits {
   /** Queues an entry for the next commit, waiting first if the queue is full. See `Write.add`. */
   async add(item: PutItem, file?: WrittenFile): Promise<{ outcome: Promise<Committed> }> {
     const outcome = this.#enqueue(item, file)
+    await this.#admitted
     if (this.#waiting.length >= WAITING_MAX) await this.#running
     this.#throwFailure()
     return { outcome }
@@ -160,7 +187,10 @@ export class Commits {
 
   /** Waits until all entries added so far are committed. */
   async drain(): Promise<void> {
+    this.#draining++
+    this.#seal()
     while (this.#running !== undefined) await this.#running
+    this.#draining--
     this.#throwFailure()
   }
 
@@ -180,11 +210,50 @@ export class Commits {
 
   #enqueue(item: PutItem, file: WrittenFile | undefined): Promise<Committed> {
     const outcome = new Promise<Committed>((done, failed) => {
-      this.#waiting.push({ item, file, done, failed })
+      this.#waiting.push({ item, file, bundle: this.#bundle(item, file), done, failed })
     })
     outcome.catch(() => {})
     this.#running ??= this.#commitAll()
     return outcome
+  }
+
+  /** Adds an entry to the open bundle, and returns that bundle. Only a buffered file opens one. */
+  #bundle(item: PutItem, file: WrittenFile | undefined): Bundle | undefined {
+    const { bundles, isBulk } = this.#init
+    // The list of a file's segments can fill a command.
+    if (item.content.kind === 'file' && item.content.sizeBytes > EXTENT_BYTES) this.#seal()
+    if (file?.buffered !== undefined && this.#open === undefined) {
+      const timer = isBulk ? setTimeout(() => this.#seal(), GATHER_MS) : undefined
+      this.#open = { bundle: new Bundle(bundles!), entries: 0, bytes: 0, timer }
+    }
+    const open = this.#open
+    if (open === undefined) return undefined
+    if (file?.buffered !== undefined) open.bundle.add(file.buffered)
+    else if (file !== undefined) open.bytes += SPAN.unknownBytes
+    open.bytes += putItemBytesMax(item)
+    if (++open.entries >= SPAN.entries || open.bytes >= SPAN.bytes || open.bundle.isFull)
+      this.#seal()
+    return open.bundle
+  }
+
+  /** Starts storing the open bundle, and lets its entries be committed. */
+  #seal(): void {
+    if (this.#open === undefined) return
+    const { bundle, timer } = this.#open
+    this.#open = undefined
+    clearTimeout(timer)
+    this.#admitted = Promise.all([this.#admitted, bundle.seal()]).then(() => {})
+    this.#running ??= this.#commitAll()
+  }
+
+  /** Returns the entries for the next command. They include no bundle that is still gathering files. */
+  #nextBatch(): PendingEntry[] {
+    if (!this.#init.isBulk || this.#draining > 0 || this.hasFailed) this.#seal()
+    const first = this.#waiting.slice(0, PUT_ITEMS_MAX + 1)
+    const open = first.findIndex(
+      ({ bundle }) => bundle !== undefined && bundle === this.#open?.bundle,
+    )
+    return open === -1 ? wholeBundles(first, PUT_ITEMS_MAX) : first.slice(0, open)
   }
 
   #throwFailure(): void {
@@ -194,8 +263,7 @@ export class Commits {
   async #commitAll(): Promise<void> {
     // Entries that are added in the same event-loop turn go into the same commit.
     await Promise.resolve()
-    while (this.#waiting.length > 0) {
-      let batch = this.#waiting.slice(0, PUT_ITEMS_MAX)
+    for (let batch = this.#nextBatch(); batch.length > 0; batch = this.#nextBatch()) {
       try {
         if (this.#failure === undefined) {
           // An item's encoded size is not known until its holders are.
@@ -218,7 +286,8 @@ export class Commits {
     const files = batch.filter((entry) => entry.file !== undefined && !('ended' in entry))
     if (files.length === 0) return
     const end = async (entry: PendingEntry) => {
-      entry.ended = await entry.file!.end()
+      const { buffered, end } = entry.file!
+      entry.ended = await (buffered ? entry.bundle!.end(buffered) : end())
       entry.item = withWritten(entry.item, entry.ended)
     }
     // The data must be durable before its entry becomes visible, so that it survives a power
@@ -345,10 +414,19 @@ function fitting(entries: readonly PendingEntry[]): PendingEntry[] {
   let bytes = 0
   const end = entries.findIndex(({ item, ended }) => {
     // Small files share their holder list, so it doesn't count towards each item's size.
-    bytes += putItemBytesMax(wholeCopiesOf(ended) ? withWritten(item, undefined) : item)
+    const isShared = ended?.isBundle || wholeCopiesOf(ended)
+    bytes += putItemBytesMax(isShared ? withWritten(item, undefined) : item)
     return bytes > PUT_BYTES_MAX
   })
-  return entries.slice(0, end === -1 ? entries.length : Math.max(1, end))
+  return wholeBundles(entries, end === -1 ? entries.length : Math.max(1, end))
+}
+
+/** Returns the first `count` entries, but without splitting a bundle, and never none for that reason. */
+function wholeBundles(entries: readonly PendingEntry[], count: number): PendingEntry[] {
+  const split = entries[count]?.bundle
+  const isInSplit = ({ bundle }: PendingEntry) => bundle === split
+  if (split === undefined) return entries.slice(0, count)
+  return entries.slice(0, entries.findIndex(isInSplit) || entries.findLastIndex(isInSplit) + 1)
 }
 
 function wholeCopiesOf(ended: EndedFile | undefined): readonly PlacedHolder[] | undefined {
@@ -357,25 +435,35 @@ function wholeCopiesOf(ended: EndedFile | undefined): readonly PlacedHolder[] | 
 }
 
 /**
- * Builds the items of a `put` command, deduplicating the holder lists of fully replicated files
- * into `placements`.
+ * Builds the items of a `put` command. What several files share goes into `placements` and `bundles`.
  */
 function withPlacements(
   batch: readonly PendingEntry[],
-): Pick<CommandOf<'put'>, 'items' | 'placements'> {
+): Pick<CommandOf<'put'>, 'items' | 'placements' | 'bundles'> {
+  const bundles: WrittenExtent[] = []
   const placements = new Map<string, { index: number; holders: readonly PlacedHolder[] }>()
   const items = batch.map(({ item, ended }) => {
+    if (item.content.kind !== 'file') return item
+    const { written: _, ...content } = item.content
+    if (ended?.isBundle && 'holders' in ended.written) {
+      if (!bundles.includes(ended.written)) bundles.push(ended.written)
+      return { ...item, content: { ...content, bundle: bundles.indexOf(ended.written) } }
+    }
     const holders = wholeCopiesOf(ended)
-    if (holders === undefined || item.content.kind !== 'file') return item
+    if (holders === undefined) return item
     const key = holders.map(({ peerId, state }) => `${state} ${peerId}`).join()
     const { index } = placements.get(key) ?? { index: placements.size }
     placements.set(key, { index, holders })
-    const { written: _, ...content } = item.content
     // Files that don't specify a placement use the first one.
     return { ...item, content: index === 0 ? content : { ...content, written: index } }
   })
-  if (placements.size === 0) return { items }
-  return { items, placements: [...placements.values()].map(({ holders }) => holders) }
+  return {
+    items,
+    ...(bundles.length > 0 && { bundles }),
+    ...(placements.size > 0 && {
+      placements: [...placements.values()].map(({ holders }) => holders),
+    }),
+  }
 }
 
 /**

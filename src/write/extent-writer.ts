@@ -7,26 +7,19 @@ import type { Random } from '../base/index.js'
 import {
   digestKey,
   type ErasureCode,
+  MAX_CHUNK_BYTES,
   SliceEncoder,
+  STRIPED_CHUNKS_MAX,
   type StripedChunk,
   slicesBytes,
 } from '../content/index.js'
 import { DEFAULT_COPIES, type WrittenExtent } from '../metadata/index.js'
 import type { NewChunk } from '../store/index.js'
 import { withOwnBytes } from './blocks.js'
-import type { ByteWindow } from './byte-window.js'
 import type { ExtentCopies } from './copies.js'
 
-/**
- * Maximum size, in bytes, of a small file. It stays in memory until its holders have it, so that it
- * can get full copies if one of them fails.
- */
+/** Maximum size, in bytes, of a small file. Under an erasure code, it is stored in a `Bundle`. */
 export const SMALL_BYTES = 4 * 1024 * 1024
-/**
- * Minimum size, in bytes, of a file that is erasure-coded alone. Each coded extent adds several rows
- * to the state, so smaller files get full copies, and are coded later in groups.
- */
-const CODED_BYTES_MIN = 1024 * 1024
 /**
  * Maximum ratio of erasure-coded size to replicated size. Above it, erasure coding saves too little
  * space to be worthwhile.
@@ -37,10 +30,25 @@ const SPACE_SHARE_MAX = 0.8
  * Checks whether erasure coding is worthwhile for these chunks: they fill at least one stripe, and
  * the slices are sufficiently smaller than full copies.
  */
-export function savesSpace(code: ErasureCode, chunks: readonly StripedChunk[]): boolean {
+function savesSpace(code: ErasureCode, chunks: readonly StripedChunk[]): boolean {
   const sizeBytes = chunks.reduce((sum, chunk) => sum + chunk.sizeBytes, 0)
   const spaceMax = SPACE_SHARE_MAX * DEFAULT_COPIES * sizeBytes
   return chunks.length >= code.data && slicesBytes(code, chunks) <= spaceMax
+}
+
+/** Checks whether these blocks can be erasure-coded, and whether doing so saves space. */
+export function isWorthCoding(
+  blocks: readonly (StripedChunk & Pick<NewChunk, 'kind'>)[],
+  code: ErasureCode,
+): boolean {
+  const chunks = blocks.filter(({ kind }) => kind === 'chunk')
+  const sizeOf = (some: readonly StripedChunk[]) =>
+    some.reduce((sum, each) => sum + each.sizeBytes, 0)
+  const manifests = blocks.length - chunks.length
+  const packedBytes = sizeOf(blocks) - sizeOf(chunks) + 4 * manifests
+  if (chunks.length > STRIPED_CHUNKS_MAX || manifests === 0 || packedBytes > MAX_CHUNK_BYTES)
+    return false
+  return savesSpace(code, chunks)
 }
 
 export interface ExtentWriterInit {
@@ -50,16 +58,10 @@ export interface ExtentWriterInit {
    */
   open(isLarge: boolean): ExtentCopies
   /**
-   * Set if the policy has an erasure code. The choice of holders then depends on the size, so the
-   * first blocks are buffered in memory.
+   * The erasure code to use if the extent turns out to be large. If set, the choice of holders
+   * depends on the size, so the first blocks are buffered in memory.
    */
-  coding?:
-    | {
-        code: ErasureCode
-        /** What is needed to code a small file. `window` limits the memory of all of them. */
-        attempt: { window: ByteWindow; open(): ExtentCopies | undefined; barrier(): Promise<void> }
-      }
-    | undefined
+  code?: ErasureCode | undefined
   random: Random
   signal: AbortSignal
 }
@@ -76,6 +78,8 @@ export interface EndedExtent {
   copies: number
   /** Explains, for error messages, why `copies` is not higher. */
   problem: string
+  /** Whether the slices contain several files, which must then be committed by one command. */
+  isBundle?: boolean
 }
 
 /** Writes one extent. Add its blocks with `add`, and then call `end` to wait for the holders. */
@@ -90,9 +94,6 @@ export class ExtentWriter {
   #waiting: NewChunk[] = []
   #copies: ExtentCopies | undefined
   #encoder: SliceEncoder | undefined
-  /** The attempt to code a small file. It resolves to undefined once full copies were sent instead. */
-  #attempt: Promise<EndedExtent | undefined> | undefined
-  #flushed: Promise<void> | undefined
   #ended: Promise<EndedExtent> | undefined
 
   constructor(init: ExtentWriterInit) {
@@ -132,7 +133,7 @@ export class ExtentWriter {
     })
     if (
       this.#copies !== undefined ||
-      this.#init.coding === undefined ||
+      this.#init.code === undefined ||
       this.sizeBytes > SMALL_BYTES
     ) {
       return this.#send(added)
@@ -146,58 +147,20 @@ export class ExtentWriter {
    * segment is encoded right away instead of later with other small files.
    */
   addLastOfSegment(blocks: readonly NewChunk[]): Promise<void> {
-    const { coding } = this.#init
-    if (coding !== undefined && savesSpace(coding.code, this.chunks)) this.#open(true)
+    const { code } = this.#init
+    if (code !== undefined && savesSpace(code, this.chunks)) this.#open(true)
     return this.add(blocks)
   }
 
-  /**
-   * Sends any buffered blocks and waits for pending `add` calls. Call it after the last chunk.
-   * @param contents see {@link end}
-   */
-  flush(contents: readonly CID[]): Promise<void> {
-    this.#flushed ??= this.#flush(contents)
-    return this.#flushed
+  /** Removes and returns all blocks if they are still buffered. The writer is then finished. */
+  takeBuffered(): NewChunk[] | undefined {
+    return this.#copies === undefined && this.#init.code ? this.#waiting.splice(0) : undefined
   }
 
-  async #flush(contents: readonly CID[]): Promise<void> {
-    if (this.#copies === undefined && !(await this.#beginAttempt(contents))) await this.#send([])
-    if (this.#attempt === undefined) await Promise.all(this.#adding)
-  }
-
-  /** Starts coding a small file in the background. Returns false if it gets full copies instead. */
-  async #beginAttempt(contents: readonly CID[]): Promise<boolean> {
-    const { coding, signal } = this.#init
-    if (coding === undefined || this.sizeBytes < CODED_BYTES_MIN) return false
-    if (!savesSpace(coding.code, this.chunks)) return false
-    const release = await coding.attempt.window.acquire(this.sizeBytes, { signal })
-    try {
-      const copies = coding.attempt.open()
-      if (copies !== undefined) this.#attempt = this.#codeOrCopy(copies, contents)
-    } finally {
-      if (this.#attempt === undefined) release()
-      else this.#attempt.then(release, release)
-    }
-    return this.#attempt !== undefined
-  }
-
-  async #codeOrCopy(
-    copies: ExtentCopies,
-    contents: readonly CID[],
-  ): Promise<EndedExtent | undefined> {
-    const blocks = [...this.#waiting]
-    this.#use(copies)
-    const ended = await this.#send([])
-      .then(() => this.#finish(contents))
-      .catch(() => this.#init.signal.throwIfAborted())
-    if (ended && ended.copies > copies.code!.parity) return ended
-    await copies.abandon()
-    this.#copies = this.#encoder = undefined
-    this.#adding.clear()
-    await this.#send(blocks)
-    // The commit's own barrier may have run before these blocks were stored.
-    if (this.isOwn) await this.#init.coding!.attempt.barrier()
-    return undefined
+  /** Sends any buffered blocks and waits for pending `add` calls. Call it after the last chunk. */
+  async flush(): Promise<void> {
+    if (this.#copies === undefined) await this.#send([])
+    await Promise.all(this.#adding)
   }
 
   /**
@@ -215,11 +178,7 @@ export class ExtentWriter {
   }
 
   async #end(contents: readonly CID[]): Promise<EndedExtent> {
-    await this.flush(contents)
-    return (await this.#attempt) ?? (await this.#finish(contents))
-  }
-
-  async #finish(contents: readonly CID[]): Promise<EndedExtent> {
+    await this.flush()
     const copies = this.#copies!
     const coded = await this.#encoder?.finish([...this.#manifests.values()])
     if (coded !== undefined) await copies.addSlices(coded.blocks)
@@ -229,16 +188,14 @@ export class ExtentWriter {
   }
 
   #open(isLarge: boolean): ExtentCopies {
-    return this.#copies ?? this.#use(this.#init.open(isLarge))
-  }
-
-  #use(copies: ExtentCopies): ExtentCopies {
-    const { random, signal } = this.#init
-    const { code } = copies
-    const id = code && Math.floor(random.next() * 2 ** 53)
-    this.#encoder = code && new SliceEncoder({ code, id: id!, signal })
-    this.#copies = copies
-    return copies
+    const { open, random, signal } = this.#init
+    if (this.#copies === undefined) {
+      this.#copies = open(isLarge)
+      const { code } = this.#copies
+      const id = code && Math.floor(random.next() * 2 ** 53)
+      this.#encoder = code && new SliceEncoder({ code, id: id!, signal })
+    }
+    return this.#copies
   }
 
   #send(added: readonly NewChunk[]): Promise<void> {

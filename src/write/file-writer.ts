@@ -98,6 +98,8 @@ export interface FileWriterComponents {
    * @param near nodes that already have most of the blocks
    */
   beginCopies(near: readonly string[]): ExtentCopies
+  /** Returns a file whose blocks are sent when it is committed, with those that arrive with it. */
+  buffered(cid: CID, blocks: NewChunk[]): WrittenFile
   /** Adds segments to the write transaction, and resolves once the cluster has committed them. */
   addSegments(segments: readonly NewSegment[]): Promise<void>
   /**
@@ -327,10 +329,13 @@ export class FileWriter implements ChunkSink {
 
   async #alone(cid: CID): Promise<WrittenFile> {
     const extent = this.#current
-    await extent.flush([cid])
+    const blocks = extent.takeBuffered()
+    if (blocks === undefined) await extent.flush()
     // Without a local copy, only the cluster can tell that the bytes are not new.
     const isKnown = !extent.isOwn && contentOf(await this.#components.view(), cid.bytes)
-    return { cid, newBytes: isKnown ? 0 : extent.newBytes, end: () => extent.end([cid]) }
+    const newBytes = isKnown ? 0 : extent.newBytes
+    if (blocks === undefined) return { cid, newBytes, end: () => extent.end([cid]) }
+    return { ...this.#components.buffered(cid, blocks), newBytes }
   }
 
   /**

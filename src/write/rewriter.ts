@@ -29,15 +29,7 @@ import {
   toDpsError,
   yieldEvery,
 } from '../base/index.js'
-import {
-  cidOfBytes,
-  type Digest,
-  digestKey,
-  type ErasureCode,
-  MAX_CHUNK_BYTES,
-  STRIPED_CHUNKS_MAX,
-  treeBlocks,
-} from '../content/index.js'
+import { cidOfBytes, type Digest, digestKey, treeBlocks } from '../content/index.js'
 import {
   contentOf,
   contentsOfExtents,
@@ -69,7 +61,7 @@ import type { WorkerComponents } from '../observability/index.js'
 import { headroomOf, spaceToRewrite, tightPauseMs } from '../placement/index.js'
 import type { ChunkStore } from '../store/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
-import { savesSpace } from './extent-writer.js'
+import { isWorthCoding } from './extent-writer.js'
 import type { ClusterNode } from './holder-choice.js'
 import { copiesOfContent, rewriteContent } from './rewrite-content.js'
 import { type Footprint, fullestFirst, sampleOf } from './rewrite-order.js'
@@ -597,18 +589,6 @@ function policyNamesOf({ policies }: ExtentRecord): string[] {
  */
 function isMember(view: View, peerId: string): boolean {
   return readNode(view, peerId)?.state !== 'removed'
-}
-
-/** Checks whether these blocks can be erasure-coded, and whether doing so saves space. */
-function isWorthCoding(blocks: readonly UnloadedBlock[], code: ErasureCode): boolean {
-  const chunks = blocks.filter(({ kind }) => kind === 'chunk')
-  const sizeOf = (some: readonly UnloadedBlock[]) =>
-    some.reduce((sum, each) => sum + each.sizeBytes, 0)
-  const manifests = blocks.length - chunks.length
-  const packedBytes = sizeOf(blocks) - sizeOf(chunks) + 4 * manifests
-  if (chunks.length > STRIPED_CHUNKS_MAX || manifests === 0 || packedBytes > MAX_CHUNK_BYTES)
-    return false
-  return savesSpace(code, chunks)
 }
 
 /** Checks whether too few nodes for `shards` copies or slices have the given free space. */

@@ -10,8 +10,8 @@
  * `Writes` exists once per node and holds what all writes share: the memory budget, the spare
  * transactions, and knowledge of slow holders. It also batches small files from separate calls into
  * one write, because a write has a fixed cost comparable to that of several such files. `Write`
- * connects the parts that do the work: `FileWriter` splits files into extents, `Copies` sends them,
- * and `Commits` commits the entries in order.
+ * connects the parts that do the work: `FileWriter` splits files into extents, `Bundles` groups small
+ * files, `Copies` sends them, and `Commits` commits the entries in order.
  *
  * @example
  * const write = await writes.begin({ wanted: copiesOfPut(view, policy), caller, signal })
@@ -59,8 +59,9 @@ import {
   sharedRequestIds,
 } from '../observability/index.js'
 import { type FilesNetwork, missingOf } from '../read/index.js'
-import type { Lease } from '../store/index.js'
-import { blockLoader } from './blocks.js'
+import type { Lease, NewChunk } from '../store/index.js'
+import { blockLoader, withOwnBytes } from './blocks.js'
+import { Bundle, Bundles } from './bundles.js'
 import { ByteWindow } from './byte-window.js'
 import { Commits, type CommitsComponents, type Committed, type WrittenFile } from './commits.js'
 import { Copies, type CopiesComponents, type ExtentCopies } from './copies.js'
@@ -156,6 +157,11 @@ export interface WriteInit extends RequestIds {
    * then omit the path and the number of copies.
    */
   isBatch?: boolean | undefined
+  /**
+   * True if the caller adds many entries without waiting for their outcomes. Small files then wait
+   * briefly for others to share their bundle.
+   */
+  isBulk?: boolean | undefined
   signal: AbortSignal
 }
 
@@ -163,7 +169,7 @@ interface WriteComponents extends WritesComponents {
   transactions: WriteTransactions
   holderChoice: HolderChoice
   window: ByteWindow
-  /** See `ExtentWriterInit.coding`. */
+  /** See `BundlesComponents.window`. */
   smallFiles: ByteWindow
   /** See `ExtentLeasesComponents.growing`. */
   growing: Set<object>
@@ -377,6 +383,8 @@ export class Write {
   readonly #transaction: TransactionUse
   readonly #leases: ExtentLeases
   readonly #copies: Copies
+  /** Undefined without an erasure code. */
+  readonly #bundles: Bundles | undefined
   readonly #commits: Commits
   readonly #loadFirst: WriteInit['loadFirst']
   /**
@@ -388,7 +396,7 @@ export class Write {
 
   constructor(
     components: WriteComponents,
-    { wanted, caller, change, loadFirst, isBatch, signal, ...init }: WriteInit,
+    { wanted, caller, change, loadFirst, isBatch, isBulk, signal, ...init }: WriteInit,
     transaction: TransactionUse,
   ) {
     const { name, lease, isShared } = transaction
@@ -404,10 +412,24 @@ export class Write {
     const leases = new ExtentLeases(components, { name: leaseNameOf(name), lease, roomBytes })
     this.#leases = leases
     this.#copies = new Copies(components, { leases, wanted, isBatch, ids, signal })
+    this.#bundles =
+      wanted.code &&
+      new Bundles({
+        code: wanted.code,
+        copies: this.#copies,
+        beginAttempt: () => this.#beginCoded({ isAttempt: true }),
+        writerOf: (copies) => this.#extentWriter(() => copies),
+        window: components.smallFiles,
+        barrier: () => components.store.barrier({ signal }),
+        view: () => this.#view(),
+        signal,
+      })
     this.#commits = new Commits(components, {
       transaction: name,
       isShared,
       isBatch,
+      isBulk,
+      bundles: this.#bundles,
       lease,
       onKept: (written) => leases.noteKept(written),
       wanted,
@@ -456,6 +478,7 @@ export class Write {
       extentBytes: () => this.#leases.extentBytes,
       beginExtent: (isFirst) => this.#beginExtent(isFirst && !isContinuation),
       beginCopies: (near) => this.#copies.beginOwn(near, { needsOwn: near.length > 0 }),
+      buffered: (cid, blocks) => this.#buffered(cid, blocks),
       addSegments: (segments) => this.#addSegments(segments),
       loader: (root) => this.loader(root),
       view: (options) => this.#view(options),
@@ -473,10 +496,18 @@ export class Write {
       if (!isLarge && (isNear || code !== undefined)) return this.#copies.beginOwn()
       return this.#beginCoded() ?? (isNear ? this.#copies.beginOwn() : this.#copies.beginSpread())
     }
-    const { smallFiles: window, store } = this.#components
-    const barrier = () => store.barrier({ signal: this.#signal })
-    const attempt = { window, barrier, open: () => this.#beginCoded({ isAttempt: true }) }
-    return this.#extentWriter(open, code && { code, attempt })
+    return this.#extentWriter(open, code)
+  }
+
+  #buffered(cid: CID, blocks: NewChunk[]): WrittenFile {
+    const sizeBytes = blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+    const buffered = { cid, sizeBytes, blocks }
+    let alone: Bundle | undefined
+    const end = () => {
+      alone ??= new Bundle(this.#bundles!).add(buffered)
+      return alone.end(buffered)
+    }
+    return { cid, newBytes: 0, buffered, end }
   }
 
   /**
@@ -498,9 +529,9 @@ export class Write {
     return copies
   }
 
-  #extentWriter(open: ExtentWriterInit['open'], coding?: ExtentWriterInit['coding']): ExtentWriter {
+  #extentWriter(open: ExtentWriterInit['open'], code?: ExtentWriterInit['code']): ExtentWriter {
     const { random = systemRandom } = this.#components
-    return new ExtentWriter({ open, coding, random, signal: this.#signal })
+    return new ExtentWriter({ open, code, random, signal: this.#signal })
   }
 
   /**
@@ -508,6 +539,8 @@ export class Write {
    * them.
    */
   async addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
+    if (this.#bundles !== undefined)
+      return trees.map(({ cid, blocks }) => this.#buffered(cid, blocks.map(withOwnBytes)))
     const extent = this.#extentWriter(() => this.#copies.beginOwn())
     await extent.add(blocksOf(trees))
     const cids = trees.map(({ cid }) => cid)

@@ -256,6 +256,15 @@ async function extents(log: Recorder): Promise<void> {
   const written = slicesAt([A, B, C], 2)
   await run({ type: 'rewriteExtent', transactionId, ...log.extentOf('large'), written })
 
+  // The last file is already stored, so the bundle is stale.
+  const items = ['bundled', 'also bundled', 'large'].map((name) => {
+    const sizeBytes = name === 'large' ? 2 ** 26 : 1000
+    const content = { kind: 'file' as const, fileId: fileId(name), sizeBytes, policy: '2+1' }
+    return { place: place(`/bundle-${name}`), content: { ...content, bundle: 0 }, attributes }
+  })
+  const bundles = [slicesAt([A, B, C], 2, { name: 'bundle' })]
+  await run({ type: 'put', transactionId, items, bundles, closes: false, by })
+
   const parts = ['index', 'segment'].map((name) => ({ fileId: fileId(name), sizeBytes: 2000 }))
   const added = parts.map((part, at) => ({ ...part, isIndex: at === 0, written: copiesAt([A]) }))
   await run({ type: 'addSegments', transactionId, policy: 'default', copies: 1, segments: added })

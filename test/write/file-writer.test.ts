@@ -81,7 +81,7 @@ describe('write: streaming erasure coding', () => {
   test('a file of less than 1 MiB gets full copies, and so does a large one while there are too few nodes', async () => {
     const { it, state, node } = await cluster(2)
     for (const [policy, file] of [
-      ['2+1', bytes.subarray(0, MIB - 1)],
+      ['2+1', bytes.subarray(0, 1e6)],
       ['4+2', bytes],
     ] as const) {
       const cid = await putBytes(node, `/${policy}`, file, { policy })

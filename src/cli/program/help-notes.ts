@@ -46,7 +46,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   policy: [
     'These policies are built in: default keeps three copies, or one on each node if there are fewer than three; 1-copies to 9-copies keep that many copies; 2+1 to 16+4 use a Reed-Solomon erasure code.',
     'The public policy is like default, but anyone can read the files, and each copy is stored whole on one node regardless of its size. Only admins can apply this policy, or any other that announces files.',
-    'With 4+2, a file is spread over six nodes, survives the loss of any two, and takes 1.5 times its size. Files of less than 1 MiB are first stored as full copies, and are erasure coded together a few seconds later. All files are stored as full copies while too few nodes are online.',
+    'With 4+2, a file is spread over six nodes, survives the loss of any two, and takes 1.5 times its size. Small files that arrive together are erasure coded together. If they add up to less than 1 MiB, they are first stored as full copies, and are erasure coded a few seconds later. All files are stored as full copies while too few nodes are online.',
     'Identical data is stored only once, under the strictest of the policies that apply to it.',
   ],
   'policy set': [

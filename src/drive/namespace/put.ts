@@ -75,6 +75,7 @@ export function putPath(
         push,
         caller,
         wanted,
+        isBulk: true,
         signal: controller.signal,
         stop,
         ...requestIdsOf(call),

@@ -50,7 +50,7 @@ export {
 export { contentCommand } from './commands/define.js'
 export { LedgerDraft } from './commands/draft.js'
 export { checkWritten } from './commands/holders.js'
-export { markPurged, markSlices, replaceHolders } from './commands/placement.js'
+export { markIfIncomplete, markPurged, markSlices, replaceHolders } from './commands/placement.js'
 export { checkPolicy } from './commands/policies.js'
 export {
   changeReference,

@@ -49,6 +49,7 @@ export const RELEASES: Release[] = [
     commands: [37, 38],
     versions: { 91: 2, 140: 2, 160: 2, 220: 2, 223: 2, 224: 2 },
   },
+  { name: '0.4.0', commands: [], versions: { 50: 2 } },
 ]
 
 /** The feature level of a new cluster, which every program supports. */

@@ -18,16 +18,20 @@ import type { ExtentNumber, FileId } from '../types.js'
 import type { LedgerDraft } from './draft.js'
 import { findOpenExtent, rememberOpen } from './open-extents.js'
 
+/** An erasure coded extent whose slices contain several files of one command. */
+export type WrittenBundle = WrittenExtent & { isBundle: true }
+
 /**
  * Assigns a file to an extent and returns the extent's number. A file that is stored as full copies
  * is added to one of the writing node's open extents, provided that the extent has enough space and
- * the same policies and holders. Otherwise a new extent is created.
+ * the same policies and holders. The files of a bundle share one extent. Otherwise a new extent is
+ * created.
  */
 export function placeContent(
   draft: LedgerDraft,
   fileId: FileId,
   content: Pick<ContentRecord, 'sizeBytes' | 'policies'>,
-  written: WrittenExtent,
+  written: WrittenExtent | WrittenBundle,
   putter: string,
 ): ExtentNumber {
   const { sizeBytes } = content
@@ -35,7 +39,9 @@ export function placeContent(
   const isWhole = written.coding === undefined
   const room = isWhole
     ? findOpenExtent(draft, { sizeBytes, policies }, written.holders, putter)
-    : undefined
+    : 'isBundle' in written
+      ? extentOfBundle(draft, written)
+      : undefined
   if (room !== undefined) {
     join(draft, room, fileId, content, written.holders)
     return room
@@ -48,6 +54,29 @@ export function placeContent(
   draft.setExtentContent(extent, fileId, true)
   if (isWhole) rememberOpen(draft, putter, extent)
   return extent
+}
+
+/** Returns the extent that an earlier file of the bundle has created, if there is one. */
+function extentOfBundle(draft: LedgerDraft, { coding }: WrittenExtent): ExtentNumber | undefined {
+  const slice = coding?.slices[0]?.fileId
+  const extent = slice && draft.content(slice)?.extent
+  const first = extent === undefined ? undefined : draft.extent(extent).coding?.slices[0]
+  return first && isSameFile(first, slice!) ? extent : undefined
+}
+
+/**
+ * Marks a bundle's extent for rewriting unless it has all of `fileIds`. Otherwise its slices would keep
+ * the bytes of a rejected or duplicate file, where a purge can't find them.
+ */
+export function markIfIncomplete(
+  draft: LedgerDraft,
+  bundle: WrittenExtent,
+  fileIds: readonly FileId[],
+): void {
+  const extent = extentOfBundle(draft, bundle)
+  if (extent === undefined || fileIds.every((id) => draft.content(id)?.extent === extent)) return
+  const record = draft.extent(extent)
+  draft.setExtent(extent, { ...record, coding: { ...record.coding!, isStale: true } })
 }
 
 /**
@@ -105,7 +134,9 @@ function join(
         isLacking(holder, i) ? { ...holder, missing: [...holder.missing, fileId] } : holder,
       )
     : record.holders
+  const { coding } = record
   draft.setExtent(extent, {
+    ...(coding && { coding: { ...coding, sizeBytes: coding.sizeBytes + content.sizeBytes } }),
     contents: record.contents + 1,
     sizeBytes: record.sizeBytes + content.sizeBytes,
     policies: countContent(record.policies, content, 1),

@@ -25,7 +25,13 @@ import { HOLDERS_MAX } from '../limits.js'
 import { SLICE_POLICY } from '../policies.js'
 import type { ExtentNumber, FileId } from '../types.js'
 import { checkSize, type LedgerDraft } from './draft.js'
-import { countContent, placeContent, removeFromExtent, withoutMissing } from './placement.js'
+import {
+  countContent,
+  placeContent,
+  removeFromExtent,
+  type WrittenBundle,
+  withoutMissing,
+} from './placement.js'
 
 export interface NewReference {
   sizeBytes: number
@@ -36,7 +42,7 @@ export interface NewReference {
    * Where the data was written. Undefined if the node wrote nothing because it expects the cluster
    * to have the data already.
    */
-  written: WrittenContent | undefined
+  written: WrittenContent | WrittenBundle | undefined
   /**
    * The desired number of copies. If the cluster already has the content, one of the newly written
    * copies is kept only if fewer than this many online nodes have it. Otherwise the new data is not

@@ -10,8 +10,10 @@ import type { Attributes, EntryChange, Put, PutItem, PutResult } from '../../../
 import {
   checkWritten,
   isSameFile,
+  markIfIncomplete,
   type NewReference,
   type PlacedHolder,
+  type WrittenExtent,
 } from '../../contents/index.js'
 import { basisOf } from '../basis.js'
 import { isUploadPath } from '../bucket-names.js'
@@ -46,9 +48,14 @@ const ATTRIBUTES = [...ACCESS, 'mtimeNs'] as const
 
 type PutOptions = Omit<Put, 'type'>
 
+/** The feature level from which the files of a put may share an erasure coded extent. */
+export const BUNDLES_LEVEL = 3
+
 export const put = namespaceCommand({
   type: 'put',
   tag: 50,
+  version: 2,
+  leastVersion: ({ bundles }) => (bundles === undefined ? 1 : 2),
   request: wire.Put,
   result: wire.PutResult,
   audit: null,
@@ -75,6 +82,12 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
     return { ...made, id: made.directoryId ?? idOf(spotAt(draft, item.place).entry!) }
   })
   if (transactionId === undefined) return result
+  for (const [at, bundle] of target!.bundles.entries()) {
+    const fileIds = items.flatMap(({ content }) =>
+      content.kind === 'file' && content.bundle === at ? [content.fileId] : [],
+    )
+    markIfIncomplete(draft.ledger, bundle, fileIds)
+  }
   const { holder, ...rest } = draft.requireOpenTransaction(transactionId)
   if (closes) draft.setTransaction(transactionId, undefined)
   else if (rest.change === undefined)
@@ -108,18 +121,18 @@ function checkBasis(
 /** The nodes on which the files of a put are placed. */
 interface Target extends Pick<NewReference, 'putter' | 'copies'> {
   placements: readonly (readonly PlacedHolder[])[]
+  bundles: readonly WrittenExtent[]
 }
 
 function targetOf(
   draft: NamespaceDraft,
-  { placements, copies = 1 }: Pick<Put, 'placements' | 'copies'>,
+  { placements, bundles = [], copies = 1 }: Pick<Put, 'placements' | 'bundles' | 'copies'>,
   putter: string,
 ): Target {
-  if (placements === undefined) {
-    return { putter, copies, placements: [[{ peerId: putter, state: 'confirmed' }]] }
-  }
-  for (const holders of placements) checkWritten(draft.ledger.view, { holders })
-  return { putter, copies, placements }
+  for (const holders of placements ?? []) checkWritten(draft.ledger.view, { holders })
+  for (const bundle of bundles) checkWritten(draft.ledger.view, bundle)
+  const own = [[{ peerId: putter, state: 'confirmed' as const }]]
+  return { putter, copies, bundles, placements: placements ?? own }
 }
 
 function putItem(
@@ -172,7 +185,7 @@ function putItem(
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.
-    const written = writtenOf(draft, content, target.placements)
+    const written = writtenOf(draft, content, target)
     const ofFolder = draft.policies.nearest(directoryId).policy
     draft.policies.checkMayGive(policy, [ofFolder, ownPolicy(before)])
     if (draft.isDevice && before !== undefined && policy !== DEFAULT_POLICY)
@@ -234,9 +247,14 @@ function putItem(
  */
 function writtenOf(
   draft: NamespaceDraft,
-  { written = 0 }: PutFile,
-  placements: Target['placements'],
+  { written = 0, bundle }: PutFile,
+  { placements, bundles }: Target,
 ): NewReference['written'] {
+  if (bundle !== undefined) {
+    if (bundles[bundle]?.coding === undefined)
+      throw new DpsError('INVALID_ARGUMENT', 'a file has no bundle')
+    return { ...bundles[bundle], isBundle: true }
+  }
   if (written === 'nothing') return undefined
   if (typeof written === 'object') {
     if ('holders' in written) checkWritten(draft.ledger.view, written)

@@ -1,0 +1,122 @@
+// @module-tag slow
+/** Small files that arrive together are erasure coded as they arrive, and share their extents. */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { BUNDLES_LEVEL, contentOf, copiesCount, extentWith } from '../../src/metadata/index.js'
+import { MIB, randomBytes } from '../support/data.js'
+import { collect } from '../support/files.js'
+import { NamespaceWorld, putBytes } from '../support/namespace.js'
+import { placedBlocks } from '../support/placed-blocks.js'
+import { tempDir } from '../support/temp.js'
+
+const files = (count: number, sizeBytes: number) =>
+  Array.from({ length: count }, (_, at) => randomBytes(sizeBytes, at + 1))
+
+/** A witness with three disks. */
+async function server(level = BUNDLES_LEVEL) {
+  const it = await NamespaceWorld.create()
+  it.addHolders(3)
+  it.self = { ...it.self, isCounted: false, isWitness: true }
+  await it.metadata.execute({ type: 'raiseLevel', level })
+  const node = await it.start()
+  const { onStore } = it
+  const sent = { bytes: 0 }
+  it.onStore = (peerId, lease, chunks) => {
+    for (const { bytes } of chunks) sent.bytes += bytes.length
+    return onStore(peerId, lease, chunks)
+  }
+  const { state } = it.metadata
+  const nameOf = (at: number, prefix = '') => `${prefix}${String(at).padStart(5, '0')}`
+
+  /** Puts a folder, checks its files without the first holder of each, and returns their extents. */
+  async function put(contents: readonly Buffer[], { prefix = '', rejected = -1 } = {}) {
+    const path = join(tempDir(), 'a')
+    mkdirSync(path)
+    for (const [at, bytes] of contents.entries())
+      writeFileSync(join(path, nameOf(at, prefix)), bytes)
+    if (rejected !== -1) await node.namespace.mkdir(`/a/${nameOf(rejected)}`, { parents: true })
+    const options = { recursive: true, policy: '2+1' }
+    await collect(node.namespace.putPath({ path, dev: '', ino: '' }, '/', options))
+    const placed = await placedBlocks(it)
+    const extents = new Map<unknown, NonNullable<ReturnType<typeof extentWith>>>()
+    for (const [at, bytes] of contents.entries()) {
+      if (at === rejected) continue
+      const cid = (await node.namespace.stat(`/a/${nameOf(at, prefix)}`)).cid!
+      const record = extentWith(state, cid.bytes)!
+      extents.set(contentOf(state, cid.bytes)!.extent, record)
+      expect(copiesCount(state, cid.bytes)).toBeGreaterThanOrEqual(2)
+      if (at % 50 < 3) await placed.expectFile(cid, bytes, [record.holders[0]!.peerId])
+    }
+    return [...extents.values()]
+  }
+  return { it, node, sent, put }
+}
+
+test.for([
+  [400, 20_000],
+  [20, 500_000],
+  [12, 3e6],
+] as const)('%d files of %d bytes are sent once, into few extents', async ([count, sizeBytes]) => {
+  const { sent, put } = await server()
+  const extents = await put(files(count, sizeBytes))
+  // On a busy machine, the last files may be too few for a bundle.
+  const coded = extents.filter(({ coding }) => coding?.isStale === false)
+  const codedBytes = coded.reduce((sum, { coding }) => sum + coding!.sizeBytes, 0)
+  expect(codedBytes).toBeGreaterThan(count * sizeBytes - MIB)
+  expect(sent.bytes / (count * sizeBytes)).toBeLessThan(1.7)
+  expect(extents.length).toBeLessThanOrEqual(count / 2)
+})
+
+test('a bundle is committed by one command, however long the names are', async () => {
+  const { put } = await server()
+  const extents = await put(files(1500, 6000), { prefix: 'x'.repeat(240) })
+  expect(extents.filter(({ coding }) => coding).length).toBeGreaterThan(1)
+  expect(extents.filter(({ coding }) => coding?.isStale)).toEqual([])
+})
+
+test('empty, repeated and known files leave no dead weight in a bundle', async () => {
+  const { node, put } = await server()
+  const contents = files(80, 500_000)
+  await putBytes(node, '/known', contents[5]!, { policy: '2+1' })
+  const extents = await put([Buffer.alloc(0), contents[0]!, ...contents, ...contents.slice(0, 40)])
+  expect(extents.filter(({ coding }) => coding?.isStale)).toEqual([])
+})
+
+test('the slices of a rejected file are rewritten', async () => {
+  const { put } = await server()
+  const extents = await put(files(8, 500_000), { rejected: 1 })
+  expect(extents[0]).toMatchObject({ coding: { isStale: true } })
+})
+
+test('a few tiny files get full copies', async () => {
+  const { put } = await server()
+  expect(await put(files(20, 20_000))).toEqual([
+    expect.not.objectContaining({ coding: expect.anything() }),
+  ])
+})
+
+test.each(['is offline', 'fails', 'fails to sync'])(
+  'if a disk %s, every file gets two copies',
+  async (what) => {
+    const { it, put } = await server()
+    const { onStore } = it
+    const failOn = async (peerId: string) => {
+      if (peerId === 'm1') throw new DpsError('UNAVAILABLE', 'it has crashed')
+    }
+    if (what === 'is offline') it.others[1] = { ...it.others[1]!, isOnline: false }
+    else if (what === 'fails')
+      it.onStore = (...call) => failOn(call[0]).then(() => onStore(...call))
+    else it.onSync = failOn
+    const extents = await put([...files(8, 3e6), ...files(50, 20_000)])
+    expect(extents.filter(({ coding }) => coding)).toEqual([])
+  },
+)
+
+test('while a member runs 0.3.0, photos are coded alone', async () => {
+  const { it, put } = await server(BUNDLES_LEVEL - 1)
+  const extents = await put([...files(3, 3e6), ...files(10, 500_000)])
+  expect(extents.flatMap(({ coding, contents }) => (coding ? contents : []))).toEqual([1, 1, 1])
+  expect(it.metadata.commands.filter((command) => 'bundles' in command)).toEqual([])
+})
