@@ -7,6 +7,7 @@ import {
   coldVaultOf,
   contentOf,
   copiesWanted,
+  EXTENT_BYTES,
   type ExtentGroup,
   extentWith,
   type FileId,
@@ -17,6 +18,7 @@ import {
   isOnlyPast,
   isPublic,
   isSegmentPolicy,
+  isSlice,
   type PolicyLookup,
   policiesOf,
   purgeOf,
@@ -140,7 +142,9 @@ export function checkSpaceToJoin(
 /** Checks whether a file that is larger than an extent should be split into segments. */
 export function needsSegments(view: View, fileId: FileId): boolean {
   const content = contentOf(view, fileId)
-  if (content === undefined || !isNamed(content)) return false
+  if (content === undefined || content.sizeBytes <= EXTENT_BYTES) return false
+  // The slices of a large extent can be this large too, but they are not files.
+  if (!isNamed(content) || isSlice(view, fileId)) return false
   const names = content.policies.map(({ policy }) => policy)
   // Past versions expire on their own, so they are not worth splitting.
   return !names.some(isSegmentPolicy) && !isOnlyPast(names) && !mustBeWhole(view, fileId, content)

@@ -4,7 +4,7 @@
 import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { sha256 } from '../../src/content/index.js'
+import { sha256, treeBlocks } from '../../src/content/index.js'
 import { untidyFileKey } from '../../src/metadata/contents/keys.js'
 import {
   contentOf,
@@ -16,9 +16,11 @@ import {
 } from '../../src/metadata/index.js'
 import { bytesOfKey, PREFIX } from '../../src/metadata/machine/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { rewriter } from '../../src/write/index.js'
+import { loadedRuns } from '../../src/write/blocks.js'
+import { copiesOfPut, rewriter } from '../../src/write/index.js'
 import { fileId, place } from '../metadata/namespace-support.js'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
+import { collect } from '../support/files.js'
 import { ManualTime } from '../support/manual-time.js'
 import {
   edit,
@@ -116,6 +118,32 @@ describe('rewriter: extents', () => {
     const placed = await placedBlocks(it)
     expect(placed.sizeBytes).toBeLessThan(6 * SMALL_BYTES)
     for (const [at, cid] of cids.entries()) await placed.expectFile(cid, files[at]!, [SELF])
+  })
+
+  // The segments of a file beyond 64 GiB are this large.
+  test('the slices of an extent of more than 64 MiB are not mistaken for files', async () => {
+    const { it, node, state, settle, rewrites } = await cluster()
+    const bytes = randomBytes(6 * MIB, 1)
+    const source = await putBytes(node, '/source', bytes)
+    const signal = new AbortController().signal
+    const wanted = copiesOfPut(state, '2+1')
+    const write = await node.writes.begin({ wanted, caller: undefined, signal })
+    onTestFinished(() => write.close())
+    const writer = write.beginExtent({ isCoded: true })
+    const load = write.loader(source)
+    const blocks = await collect(treeBlocks(source, load))
+    for await (const run of loadedRuns(blocks.map((block) => ({ ...block, load }))))
+      await writer.add(run)
+    const { written } = await writer.end([source])
+    const slices = written.coding!.slices.map((slice) => ({ ...slice, sizeBytes: 128 * MIB }))
+    const large = { ...written, coding: { ...written.coding!, slices } }
+    const segment = { fileId: fileId('segment'), sizeBytes: 256 * MIB, isIndex: false }
+    const how = { transactionId: write.id, policy: '2+1', copies: 2 }
+    await write.execute({ type: 'addSegments', ...how, segments: [{ ...segment, written: large }] })
+    const begin = vi.spyOn(node.writes, 'begin')
+    await settle()
+    expect([begin.mock.calls.length, rewrites()]).toEqual([0, 0])
+    expect(extentWith(it.metadata.state, segment.fileId)?.coding?.slices).toHaveLength(3)
   })
 
   test('a single chunk is not worth coding', async () => {
