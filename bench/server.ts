@@ -112,7 +112,7 @@ async function startOurs(program: string, count: number, prefix: readonly string
   await rclone(access, 'mkdir', ':s3:bench')
   await settle(node.pid)
   return {
-    ...{ pid: node.pid, disks, access, command, api: node.api },
+    ...{ pid: node.pid, disks, access, command, api: node.api, client: node.client },
     put: (name: string) => command('put', '-r', local(name), `/${name}`),
     get: (name: string) => command('get', `/${name}`, '-o', local('back')),
     async destroy() {
@@ -231,13 +231,15 @@ async function background(program: string): Promise<void> {
   const { api, disks, command, pid } = server
   let importSeconds = 0
   for (const name of ['photos', 'video']) importSeconds += await seconds(() => server.put(name))
-  const timed = async (route: string) => {
-    const startedMs = performance.now()
+  const timed = async (action: () => Promise<unknown>) => 1000 * (await seconds(action))
+  const list = async () => {
+    for await (const _ of server.client.namespace.listPath({ path: '/photos' }));
+  }
+  const read = async (n: number) => {
     const headers = { authorization: `Bearer ${api.token}` }
-    const response = await fetch(`${api.url}/v1/files/${route}`, { headers })
+    const response = await fetch(`${api.url}/v1/files/photos/${n}`, { headers })
     await response.arrayBuffer()
-    if (!response.ok) throw new Error(`${route}: status ${response.status}`)
-    return performance.now() - startedMs
+    if (!response.ok) throw new Error(`photo ${n}: status ${response.status}`)
   }
   /** Reads each photo at most once. */
   const browse = async (job: () => Promise<unknown>) => {
@@ -247,8 +249,8 @@ async function background(program: string): Promise<void> {
     const running = seconds(job).finally(() => (isOver = true))
     const times = { 'listing a folder': [] as number[], 'reading a cold photo': [] as number[] }
     for (let n = 0; n < PHOTOS && !isOver; n++) {
-      times['listing a folder'].push(await timed('photos'))
-      times['reading a cold photo'].push(await timed(`photos/${(37 * n) % PHOTOS}`))
+      times['listing a folder'].push(await timed(list))
+      times['reading a cold photo'].push(await timed(() => read((37 * n) % PHOTOS)))
       await sleep(100)
     }
     return { times, seconds: await running }
