@@ -9,7 +9,15 @@ import type { CID } from 'multiformats/cid'
 import { runs } from '../base/index.js'
 import { digestKey, type ErasureCode } from '../content/index.js'
 import { blocksOf, SLAB_BYTES } from '../ingest/index.js'
-import { BUNDLES_LEVEL, contentOf, readFeatureLevel, type View } from '../metadata/index.js'
+import {
+  BUNDLES_LEVEL,
+  contentOf,
+  DEFAULT_POLICY,
+  type PutItem,
+  policyOfNew,
+  readFeatureLevel,
+  type View,
+} from '../metadata/index.js'
 import type { NewChunk } from '../store/index.js'
 import type { ByteWindow } from './byte-window.js'
 import type { Copies, ExtentCopies } from './copies.js'
@@ -30,6 +38,8 @@ export interface BufferedFile {
 
 export interface BundlesComponents {
   code: ErasureCode
+  /** The storage policy that has this code. */
+  policy: string
   copies: Pick<Copies, 'beginOwn'>
   /** Starts a coded extent with a holder for every slice, or returns undefined. */
   beginAttempt(): ExtentCopies | undefined
@@ -42,13 +52,16 @@ export interface BundlesComponents {
   signal: AbortSignal
 }
 
+/** A file in a bundle, with its entry if that is known. */
+type BundledFile = BufferedFile & { item?: PutItem | undefined }
+
 /** Where each file was stored, by {@link keyOf}. */
 type Stored = Map<string, EndedExtent>
 
 /** Files that are stored together. Add them, and then call `seal` or `end`. */
 export class Bundle {
   readonly #bundles: Bundles
-  readonly #files = new Map<string, BufferedFile>()
+  readonly #files = new Map<string, BundledFile>()
   #sizeBytes = 0
   #sealed: ReturnType<Bundles['store']> | undefined
 
@@ -60,10 +73,10 @@ export class Bundle {
     return this.#sizeBytes >= this.#bundles.fullBytes
   }
 
-  add(file: BufferedFile): this {
+  add(file: BufferedFile, item?: PutItem): this {
     const blocks = file.blocks.splice(0)
     if (this.#files.has(keyOf(file))) return this
-    this.#files.set(keyOf(file), { ...file, blocks })
+    this.#files.set(keyOf(file), { ...file, blocks, item })
     this.#sizeBytes += file.sizeBytes
     return this
   }
@@ -100,7 +113,7 @@ export class Bundles {
   }
 
   /** See {@link Bundle.seal}. */
-  store(files: readonly BufferedFile[], sizeBytes: number) {
+  store(files: readonly BundledFile[], sizeBytes: number) {
     const { window, signal } = this.#components
     const earlier = this.#recent
     this.#recent = [new Set(files.map(keyOf)), ...earlier.slice(0, 2 * BUNDLES_PER_WINDOW)]
@@ -112,15 +125,20 @@ export class Bundles {
     return { stored, admitted: acquired.then(nothing, nothing) }
   }
 
-  async #store(files: readonly BufferedFile[], earlier: ReadonlySet<string>[]): Promise<Stored> {
+  async #store(files: readonly BundledFile[], earlier: ReadonlySet<string>[]): Promise<Stored> {
     const view = await this.#components.view()
-    // A file that stays in another extent would be dead weight in this one.
     const isNew = (file: BufferedFile) =>
       contentOf(view, file.cid.bytes) === undefined &&
       !earlier.some((keys) => keys.has(keyOf(file)))
     // Chunks of similar sizes need the least parity.
-    const fresh = files.filter(isNew).sort((a, b) => b.sizeBytes - a.sizeBytes)
-    const groups = readFeatureLevel(view) >= BUNDLES_LEVEL ? [fresh] : fresh.map((file) => [file])
+    const coded = files
+      .filter((file) => this.#hasPolicy(view, file))
+      .sort((a, b) => b.sizeBytes - a.sizeBytes)
+    // Known files are only needed if the cluster has lost them, so they must not add to the new ones.
+    const groups =
+      readFeatureLevel(view) >= BUNDLES_LEVEL
+        ? [coded.filter(isNew), coded.filter((file) => !isNew(file))]
+        : coded.map((file) => [file])
     const stored: Stored = new Map()
     const keep = async (some: readonly BufferedFile[], end: Promise<EndedExtent | undefined>) => {
       const ended = await end
@@ -133,6 +151,17 @@ export class Bundles {
     for await (const run of runs(left, SMALL_BYTES)) copied.push(run)
     await Promise.all(copied.map((run) => keep(run, this.#copy(run))))
     return stored
+  }
+
+  /** An extent is stored in one way, so a subfolder with its own policy must not share it. */
+  #hasPolicy(view: View, { item }: BundledFile): boolean {
+    if (item?.content.kind !== 'file' || item.content.policy !== DEFAULT_POLICY) return true
+    try {
+      return policyOfNew(view, item.place) === this.#components.policy
+    } catch {
+      // The commit reports what is wrong with the place.
+      return true
+    }
   }
 
   /** Resolves to undefined unless every slice has been stored. */
@@ -154,15 +183,22 @@ export class Bundles {
     return undefined
   }
 
-  async #copy(files: readonly BufferedFile[]): Promise<EndedExtent> {
-    const { copies, writerOf, barrier } = this.#components
-    const own = copies.beginOwn()
+  async #copy(files: readonly BufferedFile[], needsOwn = false): Promise<EndedExtent> {
+    const { copies, writerOf, barrier, signal } = this.#components
+    const own = copies.beginOwn([], { needsOwn })
     const writer = writerOf(own)
-    await writer.add(blocksOf(files))
-    // The commit's own barrier may have run before these blocks were stored.
-    const ending = writer.end(files.map(({ cid }) => cid))
-    const [ended] = await Promise.all([ending, own.isOwn && barrier()])
-    return ended
+    try {
+      await writer.add(blocksOf(files))
+      // The commit's own barrier may have run before these blocks were stored.
+      const ending = writer.end(files.map(({ cid }) => cid))
+      const [ended] = await Promise.all([ending, own.isOwn && barrier()])
+      return ended
+    } catch (error) {
+      if (own.isOwn || signal.aborted) throw error
+      // All chosen holders have failed. A copy on this node can be sent to others.
+      await own.abandon()
+      return this.#copy(files, true)
+    }
   }
 }
 

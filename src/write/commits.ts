@@ -10,9 +10,12 @@ import {
   type CommandOf,
   coldVaultOf,
   contentOf,
+  copiesCount,
   type EntryChange,
   EXTENT_BYTES,
   type ExecuteOptions,
+  extentWith,
+  type FileId,
   holdersOf,
   type MetadataClient,
   onlyChange,
@@ -137,6 +140,16 @@ interface PendingEntry {
   failed(error: unknown): void
 }
 
+/** The bundle that takes the next buffered files. */
+interface OpenBundle {
+  bundle: Bundle
+  /** The number of its entries, their encoded size, and the size of their files. */
+  entries: number
+  bytes: number
+  fileBytes: number
+  timer: NodeJS.Timeout | undefined
+}
+
 interface Components extends CommitsComponents {
   transactions: Pick<WriteTransactions, 'nextTtlMs' | 'addSpare' | 'forgetSpare'>
 }
@@ -156,10 +169,7 @@ export class Commits {
   /** True once the final entries have been added. */
   #isFinishing = false
   #isClosed = false
-  /** The bundle that takes the next buffered files, with the size of its entries so far. */
-  #open:
-    | { bundle: Bundle; entries: number; bytes: number; timer: NodeJS.Timeout | undefined }
-    | undefined
+  #open: OpenBundle | undefined
   /** Resolves once all sealed bundles fit into the memory budget. */
   #admitted: Promise<unknown> | undefined
   /** Number of callers that are waiting for all entries. */
@@ -220,17 +230,19 @@ export class Commits {
   /** Adds an entry to the open bundle, and returns that bundle. Only a buffered file opens one. */
   #bundle(item: PutItem, file: WrittenFile | undefined): Bundle | undefined {
     const { bundles, isBulk } = this.#init
-    // The list of a file's segments can fill a command.
-    if (item.content.kind === 'file' && item.content.sizeBytes > EXTENT_BYTES) this.#seal()
+    // A sparse file counts towards its extent in full, and a list of segments can fill a command.
+    const sizeBytes = item.content.kind === 'file' ? item.content.sizeBytes : 0
+    if (sizeBytes + (this.#open?.fileBytes ?? 0) > EXTENT_BYTES) this.#seal()
     if (file?.buffered !== undefined && this.#open === undefined) {
       const timer = isBulk ? setTimeout(() => this.#seal(), GATHER_MS) : undefined
-      this.#open = { bundle: new Bundle(bundles!), entries: 0, bytes: 0, timer }
+      this.#open = { bundle: new Bundle(bundles!), entries: 0, bytes: 0, fileBytes: 0, timer }
     }
     const open = this.#open
     if (open === undefined) return undefined
-    if (file?.buffered !== undefined) open.bundle.add(file.buffered)
+    if (file?.buffered !== undefined) open.bundle.add(file.buffered, item)
     else if (file !== undefined) open.bytes += SPAN.unknownBytes
     open.bytes += putItemBytesMax(item)
+    open.fileBytes += sizeBytes
     if (++open.entries >= SPAN.entries || open.bytes >= SPAN.bytes || open.bundle.isFull)
       this.#seal()
     return open.bundle
@@ -373,7 +385,7 @@ export class Commits {
   async #checkCopies(batch: readonly PendingEntry[]): Promise<void> {
     const { wanted, signal } = this.#init
     if (wanted.strictPolicy === undefined) return
-    const { metadata, holderChoice, peerId } = this.#components
+    const { metadata, holderChoice } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const copiesOnline = holderChoice.onlineCounter()
     for (const { file, ended } of batch) {
@@ -382,14 +394,8 @@ export class Commits {
       // The file refers to data in cold storage, so nothing was written.
       if (ended === undefined && coldVaultOf(view, bytes) !== undefined) continue
       const online = copiesOnline(view, bytes)
-      if (contentOf(view, bytes) === undefined || (online === 0 && !ended?.isOwn)) {
-        checkCopies(ended?.copies ?? 0, wanted, ended?.problem)
-        continue
-      }
-      // Data that the cluster already has stays on its holders, and this node becomes an additional
-      // one.
-      const isNew = ended?.isOwn && !holdersOf(view, bytes).includes(peerId)
-      checkCopies(online + (isNew ? 1 : 0), wanted)
+      const copies = ended === undefined ? online : copiesAfter(view, bytes, online, ended)
+      checkCopies(copies, wanted, ended?.problem)
     }
   }
 
@@ -402,6 +408,21 @@ export class Commits {
       return undefined
     }
   }
+}
+
+/**
+ * Predicts the online copies of a file once `ended` is committed, following `addWritten`.
+ * @param online its online copies so far
+ */
+function copiesAfter(view: View, fileId: FileId, online: number, ended: EndedFile): number {
+  if (contentOf(view, fileId) === undefined) return ended.copies
+  const added = wholeCopiesOf(ended)?.find(({ state }) => state === 'confirmed')
+  const extent = extentWith(view, fileId)
+  // Full copies stay on their holders, and gain one.
+  if (added !== undefined && extent !== undefined && extent.coding === undefined)
+    return online === 0 || !holdersOf(view, fileId).includes(added.peerId) ? online + 1 : online
+  const isReplaced = online === 0 || ended.copies >= copiesCount(view, fileId)
+  return isReplaced ? Math.max(online, ended.copies) : online
 }
 
 function withWritten(item: PutItem, ended: EndedFile | undefined): PutItem {

@@ -416,6 +416,7 @@ export class Write {
       wanted.code &&
       new Bundles({
         code: wanted.code,
+        policy: wanted.policy,
         copies: this.#copies,
         beginAttempt: () => this.#beginCoded({ isAttempt: true }),
         writerOf: (copies) => this.#extentWriter(() => copies),

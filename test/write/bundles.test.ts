@@ -4,7 +4,15 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { BUNDLES_LEVEL, contentOf, copiesCount, extentWith } from '../../src/metadata/index.js'
+import {
+  BUNDLES_LEVEL,
+  contentOf,
+  copiesCount,
+  EXTENT_BYTES,
+  extentWith,
+  policyOf,
+} from '../../src/metadata/index.js'
+import { place } from '../metadata/namespace-support.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
 import { NamespaceWorld, putBytes } from '../support/namespace.js'
@@ -71,7 +79,7 @@ test.for([
 
 test('a bundle is committed by one command, however long the names are', async () => {
   const { put } = await server()
-  const extents = await put(files(1500, 6000), { prefix: 'x'.repeat(240) })
+  const extents = await put(files(1500, 12_000), { prefix: 'x'.repeat(240) })
   expect(extents.filter(({ coding }) => coding).length).toBeGreaterThan(1)
   expect(extents.filter(({ coding }) => coding?.isStale)).toEqual([])
 })
@@ -119,4 +127,38 @@ test('while a member runs 0.3.0, photos are coded alone', async () => {
   const extents = await put([...files(3, 3e6), ...files(10, 500_000)])
   expect(extents.flatMap(({ coding, contents }) => (coding ? contents : []))).toEqual([1, 1, 1])
   expect(it.metadata.commands.filter((command) => 'bundles' in command)).toEqual([])
+})
+
+test('sparse files do not make an extent larger than its limit', async () => {
+  const { put } = await server()
+  const sparse = files(3, 1e6).map((bytes) => Buffer.concat([bytes], 30e6))
+  const extents = await put([...sparse, ...files(4, 3e6)])
+  expect(Math.max(...extents.map(({ sizeBytes }) => sizeBytes))).toBeLessThanOrEqual(EXTENT_BYTES)
+})
+
+test('a subfolder with another policy shares no extent with its neighbours', async () => {
+  const { it, node } = await server()
+  const path = join(tempDir(), 'a')
+  const names = ['1', '2', 'own/1', 'own/2']
+  mkdirSync(join(path, 'own'), { recursive: true })
+  for (const [at, bytes] of files(4, 3e6).entries()) writeFileSync(join(path, names[at]!), bytes)
+  await node.namespace.mkdir('/a/own', { parents: true })
+  await it.metadata.execute({ type: 'applyPolicy', place: place('/a'), policy: '2+1' })
+  await it.metadata.execute({ type: 'applyPolicy', place: place('/a/own'), policy: '3-copies' })
+  await collect(node.namespace.putPath({ path, dev: '', ino: '' }, '/', { recursive: true }))
+  const isCoded = async (name: string) => {
+    const { cid } = await node.namespace.stat(`/a/${name}`)
+    return extentWith(it.metadata.state, cid!.bytes)!.coding !== undefined
+  }
+  expect(await Promise.all(names.map(isCoded))).toEqual([true, true, false, false])
+})
+
+test('under min-copies, a photo can be put again while a disk is offline', async () => {
+  const { it, node } = await server()
+  const policy = { ...policyOf(it.metadata.state, '2+1'), minCopies: 2 }
+  await it.metadata.execute({ type: 'setPolicy', name: 'strict', policy })
+  const [photo] = files(1, 3e6)
+  const cid = await putBytes(node, '/a', photo!, { policy: 'strict' })
+  it.others[1] = { ...it.others[1]!, isOnline: false }
+  expect(await putBytes(node, '/b', photo!, { policy: 'strict' })).toEqual(cid)
 })

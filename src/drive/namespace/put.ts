@@ -64,7 +64,9 @@ export function putPath(
     firstIndex ??= view.appliedIndex
     const at = (file.stats.isDirectory() ? folderDestinationOf : destinationOf)(view, path, name)
     if (file.stats.isFile()) checkQuota(allowanceAt(view, at.place), Number(file.stats.size))
-    const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
+    // The files of a folder get that folder's policy, if it exists, and not its parent's.
+    const names = file.stats.isDirectory() ? [...at.place.names, name] : at.place.names
+    const wanted = copiesOfPut(view, policyOfNew(view, { ...at.place, names }, options.policy))
     const controller = childController(parent)
     const stop = (reason: unknown) => controller.abort(reason)
     let run: PutRun | undefined

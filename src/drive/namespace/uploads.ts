@@ -215,7 +215,7 @@ export class Uploads {
         // Don't hash the file on a node that has no copy of the base, because it would have to
         // fetch the whole file.
         const isHere = base === undefined || holdersOf(view, base.cid.bytes).includes(peerId)
-        const isHashed = stored.sha256 === undefined && (isHere || stored.sizeBytes === 0)
+        const isHashed = stored.sha256 === undefined && isHere
         const hash = isHashed ? await knownHash(hasher, cid, write.loader(cid)) : {}
         return await commit(write, { ...stored, ...hash })
       })
@@ -301,7 +301,11 @@ class Upload {
       for (const each of [pieces, source]) each.return?.(undefined).catch(() => {})
       this.#isOver = true
     }
-    if (sha256 === undefined && isOrdinary && isCutBy(chunking, this.#chunks))
+    if (
+      sha256 === undefined &&
+      (isOrdinary || this.#sizeBytes === 0) &&
+      isCutBy(chunking, this.#chunks)
+    )
       sha256 = await this.#readBack()
     const emit: EmitManifest = (block) => draft.add([{ ...block, kind: 'manifest' }])
     const { cid, sizeBytes, chunks } = await (sha256

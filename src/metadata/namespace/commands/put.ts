@@ -54,10 +54,10 @@ export const BUNDLES_LEVEL = 3
 export const put = namespaceCommand({
   type: 'put',
   tag: 50,
-  version: 2,
-  leastVersion: ({ bundles }) => (bundles === undefined ? 1 : 2),
   request: wire.Put,
   result: wire.PutResult,
+  version: 2,
+  leastVersion: ({ bundles }) => (bundles === undefined ? 1 : 2),
   audit: null,
   apply: applyPut,
 })
