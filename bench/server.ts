@@ -271,7 +271,7 @@ async function background(program: string): Promise<void> {
   const rebuildSeconds = await seconds(rebuild)
   const during = {
     'an import': await browse(() => server.put('more-photos')),
-    'a scrub': await browse(() => command('scrub')),
+    'a scrub': await browse(() => command('scrub', 'run')),
     'a rebuild': await replace().then(() => browse(rebuild)),
   }
   await server.destroy()
