@@ -588,7 +588,11 @@ export class ExtentCopies {
    * Sends each slice's blocks to its holder. This is the erasure-coded counterpart of {@link add}.
    */
   addSlices(blocks: SliceBlocks): Promise<void> {
-    return this.#send([...new Set(blocks.flat())], () => blocks)
+    const distinct = [...new Set(blocks.flat())]
+    return this.#send(distinct, (own) => {
+      const ownOf = new Map(distinct.map((block, at) => [block, own[at]!]))
+      return blocks.map((slice) => slice.map((block) => ownOf.get(block)!))
+    })
   }
 
   /**

@@ -201,9 +201,8 @@ export class ExtentWriter {
   #send(added: readonly NewChunk[]): Promise<void> {
     const copies = this.#open(this.sizeBytes > SMALL_BYTES)
     const blocks = [...this.#waiting.splice(0), ...added]
-    const chunks = () => blocks.filter(({ kind }) => kind === 'chunk').map(withOwnBytes)
     const adding =
-      this.#encoder?.add(chunks()).then((shards) => copies.addSlices(shards)) ?? copies.add(blocks)
+      this.#encoder === undefined ? copies.add(blocks) : this.#encode(this.#encoder, blocks)
     this.#adding.add(adding)
     // A failed promise stays in the set, so that the extent can't be finished.
     adding.then(
@@ -211,6 +210,17 @@ export class ExtentWriter {
       () => {},
     )
     return adding
+  }
+
+  async #encode(encoder: SliceEncoder, blocks: readonly NewChunk[]): Promise<void> {
+    const copies = this.#copies!
+    const chunks = blocks.filter(({ kind }) => kind === 'chunk')
+    // Only the chunks of an incomplete stripe outlive this call.
+    const keptFrom = chunks.length - (this.chunks.length % copies.code!.data)
+    const shards = encoder.add(
+      chunks.map((each, at) => (at < keptFrom ? each : withOwnBytes(each))),
+    )
+    await copies.addSlices(await shards)
   }
 }
 

@@ -68,7 +68,7 @@ export class SliceEncoder {
    * Appends chunks and encodes every stripe that they complete. Calls may overlap, and the chunks
    * are striped in call order.
    *
-   * @param chunks the next chunks, whose bytes must not be modified afterwards
+   * @param chunks the next chunks. Their bytes must not change until their stripe has been returned
    * @returns the shards of the newly completed stripes, grouped by slice
    */
   add(chunks: readonly NewBlock[]): Promise<SliceBlocks> {
