@@ -1,7 +1,7 @@
 // @module-tag full
 /** Disks that are really full or really hang. These tests need root or `mkfifo`. */
 import { execFileSync } from 'node:child_process'
-import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { randomChunk } from '../support/chunk-store-suite.js'
@@ -69,3 +69,14 @@ test.skipIf(process.platform === 'win32')(
     )
   },
 )
+
+test('disks: no new store is created after the data directory has disappeared', async () => {
+  const mountPoint = tempDir()
+  const root = join(mountPoint, 'data')
+  await mkdir(root)
+  const disks = await openDisks(root, 10_000, { checkMs: 50 })
+  await rename(root, join(tempDir(), 'unplugged'))
+  disks.watch(async () => {})
+  await eventually('it is missing', async () => (await disks.list())[0]!.state === 'missing')
+  expect(await readdir(mountPoint)).toEqual([])
+})

@@ -197,6 +197,8 @@ export class Disks implements Part {
   #disks: Disk[] = []
   /** Detects a hang of the disk that holds the data directory, and therefore the metadata. */
   readonly #rootStalls: StallWatch
+  /** The file system that held the data directory at the start. */
+  #rootDevice: number | undefined
   readonly #sensors = new DriveSensors()
   /** Number of times that a disk was closed because it failed or disappeared. */
   #closings = 0
@@ -230,6 +232,7 @@ export class Disks implements Part {
    */
   async start(): Promise<void> {
     const repairList = await this.#list.load()
+    this.#rootDevice = await deviceOf(this.#init.paths.root)
     for (const listed of this.#list.disks) await checkDiskFormat(this.#list.pathOf(listed))
     const warning = await repairList()
     if (warning !== undefined) this.#components.log.warn(warning)
@@ -807,6 +810,12 @@ export class Disks implements Part {
           hint: `mount it. If it is mounted elsewhere, run: dps-node recover DIR; if it is permanently lost, run: dps-node disk retire ${shellWord(path)}`,
         })
       }
+      // Don't start a new store where the data directory used to be mounted.
+      const isUnmounted = (await deviceOf(this.#init.paths.root)) !== this.#rootDevice
+      if (isUnmounted && (await readMarker(path)) === undefined)
+        throw new DpsError('NOT_FOUND', `the disk holding ${path} is missing`, {
+          hint: 'mount it, and restart the node',
+        })
       const { exposure } = await this.#probe(listed)
       const store = new LevelChunkStore(
         { log, stalls: disk.stalls, ...(onDamage && { onDamage }) },
