@@ -242,7 +242,7 @@ async function background(program: string): Promise<void> {
     if (!response.ok) throw new Error(`photo ${n}: status ${response.status}`)
   }
   /** Reads each photo at most once. */
-  const browse = async (job: () => Promise<unknown>) => {
+  const browse = async (name: string, job: () => Promise<unknown>) => {
     await settle(pid)
     for (const disk of disks) disk.cool()
     let isOver = false
@@ -253,7 +253,8 @@ async function background(program: string): Promise<void> {
       times['reading a cold photo'].push(await timed(() => read((37 * n) % PHOTOS)))
       await sleep(100)
     }
-    return { times, seconds: await running }
+    note(`  ${name}: ${(await running).toFixed(1)} s`)
+    return { times }
   }
   const isSafe = async () =>
     (await command('status').catch(() => '')).startsWith('The drive can tolerate the loss of 1')
@@ -266,13 +267,13 @@ async function background(program: string): Promise<void> {
     await until('the loss is noticed', async () => !(await isSafe()))
   }
 
-  const idle = await browse(() => sleep(10_000))
+  const idle = await browse('idle', () => sleep(10_000))
   await replace()
   const rebuildSeconds = await seconds(rebuild)
   const during = {
-    'an import': await browse(() => server.put('more-photos')),
-    'a scrub': await browse(() => command('scrub', 'run')),
-    'a rebuild': await replace().then(() => browse(rebuild)),
+    'an import': await browse('import', () => server.put('more-photos')),
+    'a scrub': await browse('scrub', () => command('scrub', 'run')),
+    'a rebuild': await replace().then(() => browse('rebuild', rebuild)),
   }
   await server.destroy()
   for (const [job, { times }] of Object.entries(during)) {

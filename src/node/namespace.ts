@@ -233,6 +233,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     peerId,
     writes,
     hasher,
+    userDelays,
   })
   const keptBranches = new KeptBranches(
     {

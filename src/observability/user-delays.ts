@@ -26,6 +26,12 @@ const SHARE = 0.2
  */
 const STEP_MS_MAX = 100
 
+/**
+ * The rate of a throttled import. Its work is spread over processes and happens after its steps, so
+ * it can't be limited to a share of the time.
+ */
+const IMPORT_BYTES_PER_MS = 10_000
+
 export interface UserDelaysComponents {
   clock: MonotonicClock
   timers: Pick<Timers, 'after'>
@@ -37,6 +43,7 @@ export class UserDelays {
   readonly #usualMs = new Map<string, number>()
   #slowHereAtMs = Number.NEGATIVE_INFINITY
   #slowAnywhereAtMs = Number.NEGATIVE_INFINITY
+  #slowReadAtMs = Number.NEGATIVE_INFINITY
   #stepAtMs = Number.NEGATIVE_INFINITY
   #resting: Promise<void> | undefined
 
@@ -50,10 +57,11 @@ export class UserDelays {
    * @param kind the type of request, from a fixed set of names. Requests of the same kind should
    *   have similar latencies
    */
-  observe(kind: string, durationMs: number): void {
+  observe(kind: string, durationMs: number, { isRead = false } = {}): void {
     const usualMs = this.#usualMs.get(kind) ?? Math.min(durationMs, NOTICED_MS)
     if (durationMs > Math.max(NOTICED_MS, SLOW_FACTOR * usualMs)) {
       this.#slowHereAtMs = this.#slowAnywhereAtMs = this.#components.clock.monotonicMs()
+      if (isRead) this.#slowReadAtMs = this.#slowHereAtMs
     }
     // Clamp the sample, so that a single long request, such as a large upload, doesn't skew the
     // average.
@@ -81,6 +89,23 @@ export class UserDelays {
   async throttle({ signal }: AbortOptions = {}): Promise<void> {
     this.#resting ??= this.#beginRest()
     if (this.#resting !== undefined) await raceSignal(this.#resting, signal)
+  }
+
+  /**
+   * Returns a throttle for an import that starts now. Call it with the size of each piece that was
+   * read. An import is a user's request too, so it yields only to reads that are slow while it runs.
+   */
+  importThrottle(): (bytes: number, options?: AbortOptions) => Promise<void> {
+    const { clock, timers } = this.#components
+    const startedMs = clock.monotonicMs()
+    let turn = Promise.resolve()
+    return (bytes, { signal } = {}) => {
+      turn = turn.then(() => {
+        if (this.#slowReadAtMs <= Math.max(startedMs, clock.monotonicMs() - SLOWED_MS)) return
+        return new Promise((resolve) => void timers.after(bytes / IMPORT_BYTES_PER_MS, resolve))
+      })
+      return raceSignal(turn, signal)
+    }
   }
 
   #beginRest(): Promise<void> | undefined {

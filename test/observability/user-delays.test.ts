@@ -13,10 +13,10 @@ function setUp() {
   for (let i = 0; i < 2000; i++) delays.observe('get', 30)
   nowMs += 10_000
   /** Works for 10 ms, and returns the length of the pause after it. */
-  const step = async (callers = 1) => {
+  const step = async (callers = 1, throttle = () => delays.throttle()) => {
     const endedMs = nowMs + 10
     nowMs = endedMs
-    await Promise.all(Array.from({ length: callers }, () => delays.throttle()))
+    await Promise.all(Array.from({ length: callers }, throttle))
     return nowMs - endedMs
   }
   return { delays, step }
@@ -53,4 +53,16 @@ test('user delays: one very long request does not make slow ones look normal', a
   while (delays.isSlowHere) await step()
   delays.observe('get', 50)
   expect(delays.isSlowHere).toBe(true)
+})
+
+test('user delays: an import yields only to reads that are slow while it runs', async () => {
+  const { delays, step } = setUp()
+  delays.observe('get', 100, { isRead: true })
+  await step()
+  const throttle = delays.importThrottle()
+  const pause = () => step(1, () => throttle(1e6))
+  delays.observe('put', 100)
+  expect(await pause()).toBe(0)
+  delays.observe('get', 100, { isRead: true })
+  expect(await step(3, () => throttle(1e6))).toBe(300)
 })

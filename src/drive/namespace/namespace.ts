@@ -72,6 +72,7 @@ import {
   unsetAttributes,
   type View,
 } from '../../metadata/index.js'
+import type { UserDelays } from '../../observability/index.js'
 import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
@@ -139,6 +140,7 @@ export interface NamespaceComponents {
   feed: Pick<ChangeFeed, 'read'>
   history: Pick<History, 'stateAt' | 'sealBefore'>
   hashes: HashPool
+  userDelays?: UserDelays | undefined
   /** Peer ID of this node. */
   peerId: string
 }

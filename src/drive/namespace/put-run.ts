@@ -52,6 +52,7 @@ import {
   type StateReader,
   type View,
 } from '../../metadata/index.js'
+import type { UserDelays } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { FileWriter, WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
 import type { Drafts } from './drafts.js'
@@ -80,6 +81,7 @@ export interface PutRunComponents {
   drafts: Pick<Drafts, 'using'>
   hashes: HashPool
   slabs: SlabPool
+  userDelays?: UserDelays | undefined
 }
 
 export interface PutRunInit {
@@ -111,6 +113,7 @@ export class PutRun {
   readonly #walker: FolderWalker
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
+  readonly #throttle: ReturnType<UserDelays['importThrottle']> | undefined
   readonly #components: PutRunComponents
   readonly #metadata: PutRunComponents['metadata']
   /** Path of the file or folder that is being put. */
@@ -134,6 +137,7 @@ export class PutRun {
     this.#metadata = components.metadata
     this.#components = components
     this.#write = write
+    this.#throttle = components.userDelays?.importThrottle()
     const { signal, stop } = init
     this.#walker = new FolderWalker({ signal, notify: push, onFailure: stop, needsText: true })
     this.progress = new ProgressReporter(push)
@@ -376,7 +380,14 @@ export class PutRun {
     sink: Pick<FileWriter, 'add' | 'finish'>,
     signal: AbortSignal,
   ): Promise<Stored> {
-    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
+    const add: FileWriter['add'] = async (blocks) => {
+      await sink.add(blocks)
+      await this.#throttle?.(
+        blocks.reduce((sum, { bytes }) => sum + bytes.length, 0),
+        { signal },
+      )
+    }
+    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink: { add } })
     const { cid, sizeBytes } = ingested
     const written = await (isKnown
       ? this.#write.addStored(cid, sizeBytes)

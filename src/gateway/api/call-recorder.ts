@@ -83,7 +83,8 @@ export class CallRecorder {
     this.#measure(call.name, error?.code, durationMs / 1000)
     // Calls without paths, such as `status`, don't count toward the latency that users experience.
     const isOnPaths = call.paths.length > 0 && call.paths !== EVERYTHING
-    if (isOnPaths && error === undefined) this.#userDelays?.observe(call.name, durationMs)
+    if (isOnPaths && error === undefined)
+      this.#userDelays?.observe(call.name, durationMs, { isRead: call.verb === 'read' })
     if (this.#audit !== undefined) audit(this.#audit, call, error)
     this.#spans?.add({
       name: call.name,
