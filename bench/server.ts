@@ -36,6 +36,8 @@ const RELEASE_COMMIT = process.env.BENCH_COMMIT ?? '55ab828d'
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const PARTS = (process.env.BENCH_PARTS ?? 'jobs one-disk background cgroup').split(' ')
 const PHOTOS = 100
+/** So small that the system disk stores only metadata. A large one would be a fourth, fast disk. */
+const SYSTEM_DISK = '4GiB'
 const CGROUP_BYTES = 1e9
 /** A server is at rest if it uses less than a tenth of a core for this long. */
 const SETTLE_MS = 7_000
@@ -104,7 +106,8 @@ async function settle(pid: number): Promise<void> {
 async function startOurs(program: string, count: number, prefix: readonly string[] = []) {
   const disks = Array.from({ length: count }, () => new HardDisk())
   const dataDir = count === 1 ? disks[0]!.folder : tempPath('node')
-  const node = await startNode({ program: [program], dataDir, prefix })
+  const env = count === 1 ? {} : { DPS_STORE_CAPACITY: SYSTEM_DISK }
+  const node = await startNode({ program: [program], dataDir, prefix, env })
   const command = (...words: string[]) => execute(program, [...words, '--data-dir', dataDir])
   if (count > 1) await command('disk', 'protect', ...disks.map(({ folder }) => folder))
   const { endpoint, id, secret } = await node.client.s3.createKey({})
