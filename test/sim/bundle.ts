@@ -97,6 +97,11 @@ const TINY_CHUNKS: Patch[] = [
     find: 'SMALL_BYTES = 4 * 1024 * 1024',
     replace: 'SMALL_BYTES = 2 * 1024',
   },
+  {
+    file: 'write/bundles.ts',
+    find: 'CODED_BYTES_MIN = 1024 * 1024',
+    replace: 'CODED_BYTES_MIN = 1024',
+  },
   { file: 'write/file-writer.ts', find: 'EXTENT_BYTES / 32', replace: '1025' },
   { file: 'write/file-writer.ts', find: 'TINY_MAX = 16', replace: 'TINY_MAX = 1' },
   { file: 'write/rewriter.ts', find: 'REST_MS = 10 * 60_000', replace: 'REST_MS = 10_000' },

@@ -117,16 +117,16 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'a put is acknowledged with too few shards',
     patches: patch(
       'write/extent-writer.ts',
-      'copies.addSlices(shards)',
-      'copies.addSlices(shards.map((blocks, slice) => (slice === 0 ? [] : blocks)))',
+      'copies.addSlices(await shards)',
+      'copies.addSlices((await shards).map((blocks, slice) => (slice === 0 ? [] : blocks)))',
     ),
   },
   {
     name: 'a write sends two shards of a stripe to one node',
     patches: patch(
       'write/copies.ts',
-      '() => blocks)',
-      '() => [blocks.slice(0, 2).flat(), [], ...blocks.slice(2)])',
+      'return blocks.map((slice)',
+      'return [blocks.slice(0, 2).flat(), [], ...blocks.slice(2)].map((slice)',
     ),
   },
   {
