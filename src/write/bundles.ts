@@ -13,6 +13,7 @@ import {
   BUNDLES_LEVEL,
   contentOf,
   DEFAULT_POLICY,
+  extentWith,
   type PutItem,
   policyOfNew,
   readFeatureLevel,
@@ -132,7 +133,7 @@ export class Bundles {
       !earlier.some((keys) => keys.has(keyOf(file)))
     // Chunks of similar sizes need the least parity.
     const coded = files
-      .filter((file) => this.#hasPolicy(view, file))
+      .filter((file) => this.#hasPolicy(view, file) && !hasCopies(view, file))
       .sort((a, b) => b.sizeBytes - a.sizeBytes)
     // Known files are only needed if the cluster has lost them, so they must not add to the new ones.
     const groups =
@@ -200,6 +201,12 @@ export class Bundles {
       return this.#copy(files, true)
     }
   }
+}
+
+/** Checks whether the cluster has full copies of a file. Only another full copy can add to them. */
+function hasCopies(view: View, { cid }: BufferedFile): boolean {
+  const extent = extentWith(view, cid.bytes)
+  return extent !== undefined && extent.coding === undefined
 }
 
 function keyOf({ cid }: BufferedFile): string {
