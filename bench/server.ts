@@ -106,7 +106,7 @@ async function settle(pid: number): Promise<void> {
 async function startOurs(program: string, count: number, prefix: readonly string[] = []) {
   const disks = Array.from({ length: count }, () => new HardDisk())
   const dataDir = count === 1 ? disks[0]!.folder : tempPath('node')
-  const env = count === 1 ? {} : { DPS_STORE_CAPACITY: SYSTEM_DISK }
+  const env: Record<string, string> = count === 1 ? {} : { DPS_STORE_CAPACITY: SYSTEM_DISK }
   const node = await startNode({ program: [program], dataDir, prefix, env })
   const command = (...words: string[]) => execute(program, [...words, '--data-dir', dataDir])
   if (count > 1) await command('disk', 'protect', ...disks.map(({ folder }) => folder))

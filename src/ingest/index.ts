@@ -15,6 +15,7 @@ export {
   type ChunkSink,
   Ingest,
   type Ingested,
+  type IngestInit,
   SLAB_BYTES,
   type SmallTree,
   smallTree,

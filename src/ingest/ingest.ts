@@ -45,6 +45,8 @@ export interface IngestInit {
   lease?: Lease
   /** Progress callback, called with the number of bytes read since the previous call. */
   onRead(bytes: number): void
+  /** Delays further reading after this many bytes. No slab is held for it, as others share them. */
+  throttle?: ((bytes: number, options: AbortOptions) => Promise<void>) | undefined
 }
 
 /**
@@ -111,6 +113,7 @@ export class Ingest {
     const { blocks, digest, ...tree } = await smallTree(bytes, this.#components.hashes, chunking)
     if (bytes.length > 0) onRead(bytes.length)
     await this.#put(blocks, result, options)
+    await this.#init.throttle?.(bytes.length, options)
     return { ...tree, ...result, sha256: digest }
   }
 
@@ -178,7 +181,9 @@ export class Ingest {
         runs++
         this.#init.onRead(run.bytes)
         if (run.last && runs === 1) {
-          return await this.#onlyRun(slab.buffer, run, storing).finally(slab.release)
+          const file = await this.#onlyRun(slab.buffer, run, storing).finally(slab.release)
+          await this.#init.throttle?.(run.bytes, { signal })
+          return file
         }
         const bytes = slab.buffer.subarray(0, run.bytes)
         const hashed = options.sha256 ? Promise.resolve() : whole.update(bytes)
@@ -201,6 +206,7 @@ export class Ingest {
           .then(() => hashed)
         inOrder.catch((error) => controller.abort(error))
         backlog.add(inOrder)
+        await this.#init.throttle?.(run.bytes, { signal })
         if (run.last) break
       }
       await inOrder

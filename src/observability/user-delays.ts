@@ -99,10 +99,16 @@ export class UserDelays {
     const { clock, timers } = this.#components
     const startedMs = clock.monotonicMs()
     let turn = Promise.resolve()
+    let owedMs = 0
     return (bytes, { signal } = {}) => {
       turn = turn.then(() => {
         if (this.#slowReadAtMs <= Math.max(startedMs, clock.monotonicMs() - SLOWED_MS)) return
-        return new Promise((resolve) => void timers.after(bytes / IMPORT_BYTES_PER_MS, resolve))
+        owedMs += bytes / IMPORT_BYTES_PER_MS
+        // Timers are too coarse for the pause of one tiny file.
+        if (owedMs < NOTICED_MS) return
+        const pauseMs = owedMs
+        owedMs = 0
+        return new Promise((resolve) => void timers.after(pauseMs, resolve))
       })
       return raceSignal(turn, signal)
     }

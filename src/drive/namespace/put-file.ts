@@ -9,7 +9,13 @@
 import type { CID } from 'multiformats/cid'
 import { nowNs, type RunningOperations, type WallClock } from '../../base/index.js'
 import type { Chunking, HashPool, SlabPool } from '../../content/index.js'
-import { chunkingOf, Ingest, type Ingested, StreamReader } from '../../ingest/index.js'
+import {
+  chunkingOf,
+  Ingest,
+  type Ingested,
+  type IngestInit,
+  StreamReader,
+} from '../../ingest/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
@@ -153,8 +159,9 @@ export function ingestOf(
   components: Pick<PutFileComponents, 'store' | 'hashes' | 'slabs'>,
   chunking: Chunking,
   onRead: (sizeBytes: number) => void = () => {},
+  throttle?: IngestInit['throttle'],
 ): Ingest {
-  return new Ingest(components, { chunking, onlyHash: true, onRead })
+  return new Ingest(components, { chunking, onlyHash: true, onRead, throttle })
 }
 
 interface FileIdentity {

@@ -113,7 +113,6 @@ export class PutRun {
   readonly #walker: FolderWalker
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
-  readonly #throttle: ReturnType<UserDelays['importThrottle']> | undefined
   readonly #components: PutRunComponents
   readonly #metadata: PutRunComponents['metadata']
   /** Path of the file or folder that is being put. */
@@ -137,13 +136,17 @@ export class PutRun {
     this.#metadata = components.metadata
     this.#components = components
     this.#write = write
-    this.#throttle = components.userDelays?.importThrottle()
     const { signal, stop } = init
     this.#walker = new FolderWalker({ signal, notify: push, onFailure: stop, needsText: true })
     this.progress = new ProgressReporter(push)
     this.#files = new LocalFiles(
       {
-        ingest: ingestOf(components, chunking, (bytes) => this.progress.read(bytes)),
+        ingest: ingestOf(
+          components,
+          chunking,
+          (bytes) => this.progress.read(bytes),
+          components.userDelays?.importThrottle(),
+        ),
         known: components.known,
       },
       {
@@ -380,14 +383,7 @@ export class PutRun {
     sink: Pick<FileWriter, 'add' | 'finish'>,
     signal: AbortSignal,
   ): Promise<Stored> {
-    const add: FileWriter['add'] = async (blocks) => {
-      await sink.add(blocks)
-      await this.#throttle?.(
-        blocks.reduce((sum, { bytes }) => sum + bytes.length, 0),
-        { signal },
-      )
-    }
-    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink: { add } })
+    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
     const { cid, sizeBytes } = ingested
     const written = await (isKnown
       ? this.#write.addStored(cid, sizeBytes)

@@ -109,7 +109,7 @@ export interface ServiceOptions extends CallerOptions {
 }
 
 /** The verbs of calls that don't change any files. */
-const READING: ReadonlySet<Verb> = new Set(['read', 'guest', 'view'])
+export const READING: ReadonlySet<Verb> = new Set(['read', 'guest', 'view'])
 
 /**
  * Placeholder memory account for calls that have not been admitted. It is not part of any server's

@@ -9,7 +9,7 @@ import type {
 } from '../../observability/index.js'
 import { EVERYTHING, STRANGER } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import type { ApiCall } from './api-call.js'
+import { type ApiCall, READING } from './api-call.js'
 import { audit } from './audited-calls.js'
 
 export interface CallRecorderComponents {
@@ -84,7 +84,7 @@ export class CallRecorder {
     // Calls without paths, such as `status`, don't count toward the latency that users experience.
     const isOnPaths = call.paths.length > 0 && call.paths !== EVERYTHING
     if (isOnPaths && error === undefined)
-      this.#userDelays?.observe(call.name, durationMs, { isRead: call.verb === 'read' })
+      this.#userDelays?.observe(call.name, durationMs, { isRead: READING.has(call.verb) })
     if (this.#audit !== undefined) audit(this.#audit, call, error)
     this.#spans?.add({
       name: call.name,
