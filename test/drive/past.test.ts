@@ -538,9 +538,9 @@ describe('the last copies of files', () => {
     const peers = await startPeers(3)
     const [survivor, ...lost] = peers as [LocalPeer, ...LocalPeer[]]
     const { client } = survivor
-    await client.durability.applyPolicy({ path: '/', policy: '2+1' })
     const film = randomBytes(4 * MIB, 1)
     await client.put(film, '/film')
+    await client.durability.applyPolicy({ path: '/', policy: '2+1' })
     const placedMib = async () =>
       (await client.durability.listNodes({})).nodes.map(({ placedBytes }) => placedBytes / MIB)
     await eventually(
