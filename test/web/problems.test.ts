@@ -157,6 +157,8 @@ async function corruptMetadata(): Promise<void> {
   await corruptState()
   await untilStatus(desktop, /Health +ok\n/)
   await corruptState()
+  // A corrupt replica stops at the next change that it has to apply.
+  await putFiles(nas, { '/next': 'text' })
   expect(await outlets.raised('replica-stopped')).toMatchObject({
     node: desktop.peerId,
     hint: expect.stringMatching(/^on desktop, .*restart the node/),
