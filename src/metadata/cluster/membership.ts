@@ -156,7 +156,8 @@ export class ClusterMembership {
    */
   get lineage(): string[] {
     const { replica, current } = this
-    const isReadable = replica !== undefined && replica.runner.failure === undefined
+    const isReadable =
+      replica !== undefined && replica.runner.failure === undefined && !replica.machine.isDamaged
     const { formerIds = [] } = (isReadable && readCluster(replica.machine)) || {}
     return [...formerIds, current.clusterId]
   }
