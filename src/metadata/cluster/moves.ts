@@ -202,7 +202,8 @@ export class ClusterMoves {
     const { pendingImport } = current
     const hasFiles = pendingImport !== undefined || (machine !== undefined && holdsFiles(machine))
     const hasPins = machine !== undefined && (await holdsPins(machine))
-    if (machine !== undefined && pendingImport !== undefined) throw importing(pendingImport)
+    const canImport = machine !== undefined && !isRejoin && current.supersededAt === undefined
+    if (canImport && pendingImport !== undefined) throw importing(pendingImport)
     const others = membership.members.others()
     // The cluster admits a bound node only if the two share a history.
     const bound = isRejoin || (hasFiles && under === undefined) || others.length > 0
