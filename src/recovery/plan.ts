@@ -659,5 +659,6 @@ function filesText({ count, sizeBytes, examples }: NewerSummary): string {
 }
 
 function timeOf(timeMs: number): string {
+  if (timeMs === 0) return 'an unknown time'
   return new Date(timeMs).toISOString().replace(/T(.*)\..*/, ' $1Z')
 }

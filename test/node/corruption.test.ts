@@ -87,18 +87,26 @@ test.for(['corrupt', 'truncated'])(
   },
 )
 
-test('if the state and its log are gone, startup suggests salvage, which recovers the sealed files', async () => {
+test('if the state and its log are gone, salvage and recover bring back the sealed files', async () => {
   const { node } = await stoppedNode()
   for (const name of ['state-0', 'log', 'log.promises']) remove(join(node.dataDir, 'raft', name))
   const { hint } = await node.start().then(
     () => ({ hint: 'it has started' }),
     (error) => error,
   )
-  expect(hint).toContain(`dps-node salvage ${node.dataDir} --to rescued`)
+  expect(hint).toContain('dps-node recover')
   const out = join(tempDir(), 'rescued')
   const { code, stdout } = await cli(['salvage', node.dataDir, '--to', out])
   expect([code, stdout]).toEqual([3, expect.stringContaining('may be missing')])
   for (const name of NAMES) expect(readFileSync(join(out, name), 'utf8')).toBe(name)
+
+  const broken = `${node.dataDir}.broken`
+  onTestFinished(() => remove(broken))
+  expect((await node.run('recover')).stdout).toContain(`dps-node recover ${broken}`)
+  renameSync(node.dataDir, broken)
+  const [folder] = /\/recovered-\d\S+/.exec(await node.ok(`recover ${broken} --force`))!
+  await node.start()
+  for (const name of NAMES) expect(await node.ok(`cat ${folder}/${name}`)).toBe(name)
 })
 
 test('salvage without a state folder recovers everything from the log', async () => {
