@@ -2,7 +2,7 @@
 /** Small files that arrive together are erasure coded as they arrive, and share their extents. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import {
   BUNDLES_LEVEL,
@@ -96,6 +96,20 @@ test('the slices of a rejected file are rewritten', async () => {
   const { put } = await server()
   const extents = await put(files(8, 500_000), { rejected: 1 })
   expect(extents[0]).toMatchObject({ coding: { isStale: true } })
+})
+
+test('the holder of a slice does no work for each file in it', async () => {
+  const it = await NamespaceWorld.create()
+  it.addHolders(2)
+  await it.metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
+  const node = await it.start()
+  const unplace = vi.spyOn(node.references, 'unplace')
+  const path = tempDir()
+  for (const [at, bytes] of files(100, 20_000).entries()) writeFileSync(join(path, `${at}`), bytes)
+  const options = { recursive: true, policy: '2+1' }
+  await collect(node.namespace.putPath({ path, dev: '', ino: '' }, '/', options))
+  await node.placementSync.settled()
+  expect(unplace.mock.calls.flatMap(([cids]) => cids)).toEqual([])
 })
 
 test('a few tiny files get full copies', async () => {

@@ -157,6 +157,16 @@ export class PlacedContents {
     if (!options.isPublic) await this.#forget(werePublic)
   }
 
+  /** Returns the objects that are recorded on this node, whether or not it has their chunks. */
+  async recordedAmong(cids: readonly CID[]): Promise<CID[]> {
+    const { references } = this.#components
+    const [placements, isIncomplete] = await Promise.all([
+      references.placements(cids),
+      references.incomplete.includes(cids),
+    ])
+    return cids.filter((_, i) => placements[i] !== undefined || isIncomplete[i])
+  }
+
   /**
    * Removes the placements of the given objects. Their chunks stay on disk until the next garbage
    * collection.

@@ -624,7 +624,11 @@ export class PlacementSync implements Part, LocalPlacements {
         const others = cids.filter((cid) => !this.#placing.has(keyOf(cid)))
         return this.#placed.place(view, others, options)
       })
-      const gone = new Batch((cids) => this.#drop(cids, options))
+      // The holder of a slice also sees the changes of the extent's files, which it never records.
+      const gone = new Batch(async (cids) => {
+        const recorded = await this.#placed.recordedAmong(cids)
+        if (recorded.length > 0) await this.#drop(recorded, options)
+      })
       const look = async (fileIds: readonly Uint8Array[]) => {
         for (const fileId of fileIds) {
           await (isPlacedOn(view, this.#peerId, fileId) ? placed : gone).add(cidOfBytes(fileId))
