@@ -293,8 +293,8 @@ export class ProtectedDisks {
     member.start()
   }
 
-  async #restart(path: string): Promise<void> {
-    await this.#processes.get(path)?.stop()
+  async #restart(path: string, timeoutMs?: number): Promise<void> {
+    await this.#processes.get(path)?.stop(timeoutMs)
     this.#run(path)
   }
 
@@ -590,8 +590,15 @@ export class ProtectedDisks {
     return this.#commands.run(async () => {
       const own: string[] = []
       for (const path of folders.map((each) => resolve(each))) {
-        const isIdle = this.#components.runtime && !this.#runningOn({ path })
-        if (isIdle && (await machineOfFolder(path)) === this.#peerId) own.push(path)
+        if (this.#components.runtime === undefined) break
+        const isOwn = (await machineOfFolder(path)) === this.#peerId
+        if (this.#runningOn({ path }) === undefined) {
+          if (isOwn) own.push(path)
+        } else if (!isOwn) {
+          // The disk was just swapped, and its member has not noticed yet. It must write no more.
+          await this.#restart(path, 0)
+          await this.settled(options)
+        }
       }
       const identities = await checkNoClones(own, this.#runningPaths())
       for (const [path, peerId] of identities) {

@@ -73,6 +73,13 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
       await server.ok(['disk', 'add', disk.folder])
       await untilStatus(server, PROTECTED)
     }
+    // The member of a swapped disk may not have noticed the swap yet.
+    const member = diskMembersOf(server).at(-1)!
+    process.kill(member, 'SIGSTOP')
+    disks.at(-1)!.replace()
+    await server.ok(['disk', 'add', folders.at(-1)!])
+    expect(diskMembersOf(server)).not.toContain(member)
+    await untilStatus(server, PROTECTED)
 
     await server.ok(['user', 'add', 'mira', '--password-stdin'], {
       input: 'a long family password',
