@@ -42,7 +42,8 @@ const PARTS = {
     parent: 'cli',
     sources: [
       ENTRIES.library,
-      ...indexesOf('gateway', 'machine', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault'),
+      ...indexesOf('gateway', 'machine', 'metadata', 'mount', 'node', 'recovery', 'sharing'),
+      ...indexesOf('store', 'vault'),
       'src/cli/content/serve.ts',
       'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',
