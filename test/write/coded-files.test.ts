@@ -198,7 +198,7 @@ test('changed files: a large change is erasure coded too, and the earlier versio
 })
 
 test('coded files: data of purged and removed files is erased from slices shared with other files', async () => {
-  const it = await Coded.start({ '/secret': MIB / 2, '/large': MIB - 1, '/small': MIB / 2 })
+  const it = await Coded.start({ '/secret': MIB / 2, '/large': MIB - 4096, '/small': MIB / 2 })
   const { client } = it.peers[0]
   await client.versions.setUndoWindow({ windowMs: 0 })
   const secret = formatCid(cidOf('chunk', sha256(randomBytes(MIB / 2, 2).subarray(0, CHUNK_BYTES))))
