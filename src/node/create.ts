@@ -1,4 +1,3 @@
-import type { WithMembers } from '../recovery/index.js'
 import type { DpsNode } from './node.js'
 import type { NodeSettings } from './settings.js'
 
@@ -10,9 +9,4 @@ import type { NodeSettings } from './settings.js'
 export async function createNode(settings: NodeSettings): Promise<DpsNode> {
   const { DpsNode } = await import('./node.js')
   return new DpsNode(settings)
-}
-
-/** Returns a function that connects to the other members of a stopped node. */
-export async function membersOfStopped(settings: NodeSettings): Promise<WithMembers> {
-  return (await import('./members-of-stopped.js')).connectAsStopped(settings)
 }

@@ -9,7 +9,7 @@
  * const node = await createNode(settings)
  * await node.start()
  */
-export { createNode, membersOfStopped } from './create.js'
+export { createNode } from './create.js'
 export type { DpsNode } from './node.js'
 export {
   hostNameAsName,

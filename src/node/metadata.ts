@@ -47,7 +47,7 @@ import {
   tokenSweeper,
   usableFeatureLevel,
 } from '../metadata/index.js'
-import { type Host, ownMacs } from '../network/index.js'
+import type { Host } from '../network/index.js'
 import { Libp2pTransport, peerOf, type Transport } from '../raft/index.js'
 import { DataDir } from '../store/index.js'
 import { ContributionLedger } from './contribution.js'
@@ -119,7 +119,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
             onClock: (id, clockMs) => clock.learn(id, clockMs),
           },
         )
-  const network = client && host && networkOf(client, host)
+  const network = host && client?.networkOn(host)
   const pageCalls = new PageCalls({ current, members, network, log })
   const memberKeys = new MemberKeys({
     path: dir.paths.historyKeys,
@@ -336,21 +336,6 @@ async function ownReport(
   const freeBytes = Math.max(0, Math.min(leftBytes, capacityBytes - usedBytes))
   const complete = storage.disks.areLossesReported && (await storage.references.isComplete())
   return { usedBytes, freeBytes, capacityBytes, complete }
-}
-
-/** Adapts a host to the interface through which members call each other. */
-export function networkOf(client: ClusterClient, host: Host) {
-  return {
-    call: async (
-      peerId: string,
-      method: string,
-      payload: Uint8Array,
-      options: { timeoutMs: number; signal?: AbortSignal },
-    ) => (await client.calls.call(peerId, method, { payload }, options)).payload,
-    learn: (peerId: string, addrs: readonly string[]) => host.learn(peerId, addrs),
-    macs: () => ownMacs(),
-    addrs: () => host.addrs().map((addr) => addr.replace(/\/p2p\/[^/]+$/, '')),
-  }
 }
 
 /**

@@ -7,8 +7,9 @@
  */
 export { HistoryArchive } from './archive.js'
 export type { RecoveryFacts, SourceFacts } from './facts.js'
-export { inspectStopped, type WithMembers } from './inspect.js'
+export { inspectStopped } from './inspect.js'
 export { KeptBranches } from './kept-branches.js'
+export { connectAsStopped } from './members-of-stopped.js'
 export {
   latestOf,
   planRecovery,

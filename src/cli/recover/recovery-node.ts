@@ -41,11 +41,8 @@ export class RecoveryNode {
       const request = { sources: sourcesMessage(sources) }
       return JSON.parse((await client.recovery.inspectRecovery(request, this.call)).json)
     }
-    const { inspectStopped } = await import('../../recovery/index.js')
-    const { membersOfStopped } = await import('../../node/index.js')
-    return await inspectStopped(settings.dataDir, sources, await membersOfStopped(settings), {
-      signal,
-    })
+    const { connectAsStopped, inspectStopped } = await import('../../recovery/index.js')
+    return await inspectStopped(settings.dataDir, sources, connectAsStopped(settings), { signal })
   }
 
   /**

@@ -10,13 +10,16 @@ import {
   type CallComponents,
   type CallHandler,
   CallServer,
+  type Host,
   type IncomingCall,
+  ownMacs,
   type Reply,
   type StreamOpener,
 } from '../../network/index.js'
 import type { RequestIds } from '../../observability/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import { decodeProposeRequest, encodeProposeRequest, type ProposeTarget } from '../machine/index.js'
+import type { ClusterNetwork } from './member-calls.js'
 
 const CLUSTER_PROTOCOL = protocolId('cluster')
 const PROPOSE_METHOD = 'propose'
@@ -85,6 +88,17 @@ export class ClusterClient implements Part, Peers {
   /** Stops the underlying call client. */
   stop(): Promise<void> {
     return this.calls.stop()
+  }
+
+  /** Combines this client and its host into the interface through which members call each other. */
+  networkOn(host: Pick<Host, 'learn' | 'addrs'>): ClusterNetwork {
+    return {
+      call: async (peerId, method, payload, options) =>
+        (await this.calls.call(peerId, method, { payload }, options)).payload,
+      learn: (peerId, addrs) => host.learn(peerId, addrs),
+      macs: () => ownMacs(),
+      addrs: () => host.addrs().map((addr) => addr.replace(/\/p2p\/[^/]+$/, '')),
+    }
   }
 
   /** Forwards an encoded proposal to the target member and returns the encoded outcome. */

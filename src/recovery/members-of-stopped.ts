@@ -5,13 +5,16 @@ import { ClusterClient, MemberClient } from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
 import { silentLog as log } from '../observability/index.js'
 import { peerOf } from '../raft/index.js'
-import type { WithMembers } from '../recovery/index.js'
 import { DataDir } from '../store/index.js'
-import { networkOf } from './metadata.js'
-import type { NodeSettings } from './settings.js'
+import type { WithMembers } from './inspect.js'
 
 /** Returns a function that connects with the node's identity, but listens on no port. */
-export function connectAsStopped({ dataDir, version, node }: NodeSettings): WithMembers {
+export function connectAsStopped(settings: {
+  dataDir: string
+  version: string
+  node: { mode: string }
+}): WithMembers {
+  const { dataDir, version, node } = settings
   return async (members, use) => {
     const path = DataDir.pathsOf(dataDir).identity
     if (!existsSync(path) && !existsSync(`${path}.copy`))
@@ -25,7 +28,7 @@ export function connectAsStopped({ dataDir, version, node }: NodeSettings): With
       await host.start()
       await client.start()
       for (const { nodeId, addrs } of members) await host.learn(peerOf(nodeId), addrs)
-      return await use(new MemberClient(networkOf(client, host)), identity.peerId)
+      return await use(new MemberClient(client.networkOn(host)), identity.peerId)
     } finally {
       await client.stop()
       await host.stop()
