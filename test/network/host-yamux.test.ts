@@ -64,8 +64,11 @@ test.each<[string, Buffer[]]>([
 
 test('yamux: a host accepts a frame with any content up to its window size, but no larger', async () => {
   const peer = await rawPeer((await startHost()).addr)
-  const tooLarge = yamuxFrame({ type: data, streamId: 99, length: 2 * MIB + 1 })
-  peer.wire.send(yamuxFrame({ type: data, streamId: 99, body: Buffer.alloc(2 * MIB, tooLarge) }))
+  // Versions before 0.4.0 may send 768 KiB more than the largest window.
+  const windowBytes = 2.75 * MIB
+  const tooLarge = yamuxFrame({ type: data, streamId: 99, length: windowBytes + 1 })
+  const body = Buffer.alloc(windowBytes, tooLarge)
+  peer.wire.send(yamuxFrame({ type: data, streamId: 99, body }))
   const stream = await peer.connection.newStream('/ipfs/ping/1.0.0')
   expect(stream.status).toBe('open')
   peer.wire.send(tooLarge)

@@ -11,9 +11,7 @@ import { createLibp2p } from 'libp2p'
 import type { AbortOptions } from '../../base/index.js'
 import { parseMultiaddr } from './address.js'
 import { peerError } from './errors.js'
-import { limitedYamux } from './yamux.js'
-
-const MIB = 1024 * 1024
+import { nodeYamux } from './yamux.js'
 
 /** A temporary libp2p host with a single outgoing connection to a peer of another system. */
 export class Guest {
@@ -34,12 +32,11 @@ export class Guest {
    */
   static async connect(addr: string, options: AbortOptions = {}): Promise<Guest> {
     const target = parseMultiaddr(addr)
-    const streamOptions = { initialStreamWindowSize: MIB, maxStreamWindowSize: 2 * MIB }
     const libp2p = await createLibp2p({
       addresses: { listen: [] },
       transports: [tcp()],
       connectionEncrypters: [noise()],
-      streamMuxers: [limitedYamux({ streamOptions }, 2 * MIB)],
+      streamMuxers: [nodeYamux()],
       services: { identify: identify() },
     })
     try {

@@ -1,6 +1,6 @@
 /** Wraps yamux with per-peer limits that protect a node's memory and event loop. */
 import { yamux } from '@chainsafe/libp2p-yamux'
-import type { MessageStream, Stream } from '@libp2p/interface'
+import type { MessageStream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
 import { addSendWindow } from '../frames/send-window.js'
@@ -23,24 +23,42 @@ export interface YamuxLimits {
 
 const LIMITS: YamuxLimits = { framesUnreadMax: 50_000, framesPerTurn: 100, idleFramesMax: 10_000 }
 
-/** The initial window size of each stream between nodes of this program. */
+/**
+ * The window with which every stream starts, according to
+ * https://github.com/hashicorp/yamux/blob/master/spec.md.
+ */
+const STANDARD_WINDOW_BYTES = 256 * 1024
+/** The window that the first window update grants, so that a transfer starts at full speed. */
 const FIRST_WINDOW_BYTES = 1024 * 1024
-const WINDOW_BYTES_MAX = 2 * FIRST_WINDOW_BYTES
+/**
+ * Number of bytes that a peer may send beyond its window. Versions 0.2.0 and 0.3.0 assume that a
+ * stream starts with 1 MiB, and add every update to that.
+ */
+const TOLERATED_BYTES = FIRST_WINDOW_BYTES - STANDARD_WINDOW_BYTES
+/** The largest window, including the tolerance. */
+const WINDOW_BYTES_MAX = 2 * FIRST_WINDOW_BYTES + TOLERATED_BYTES
 
 type YamuxInit = NonNullable<Parameters<typeof yamux>[0]>
 type YamuxFactory = ReturnType<ReturnType<typeof yamux>>
 type YamuxMuxer = ReturnType<YamuxFactory['createStreamMuxer']>
 
-/**
- * Returns the stream muxer that this program uses. Both ends of a connection must use the same
- * initial window size.
- */
+/** The private members of a yamux stream that hold its windows, in bytes. */
+interface StreamWindows {
+  /** What the peer still accepts. */
+  sendWindowCapacity: number
+  /** What the peer may still send. */
+  recvWindowCapacity: number
+  /** The capacity that the next window update restores. */
+  recvWindow: number
+}
+
+/** Returns the stream muxer that this program uses. */
 export function nodeYamux(): () => YamuxFactory {
   const streamOptions = {
     initialStreamWindowSize: FIRST_WINDOW_BYTES,
     maxStreamWindowSize: WINDOW_BYTES_MAX,
     // The window must be smaller than the read buffer.
-    maxReadBufferLength: 2 * WINDOW_BYTES_MAX,
+    maxReadBufferLength: 4 * FIRST_WINDOW_BYTES,
     // Long-lived streams are often idle. If this timeout closes one, the next call opens a new
     // stream.
     inactivityTimeout: 10 * 60_000,
@@ -53,7 +71,42 @@ export function nodeYamux(): () => YamuxFactory {
     // Heartbeats are sent by `Liveness`.
     keepAliveInterval: 5 * 60_000,
   }
-  return limitedYamux(init, WINDOW_BYTES_MAX)
+  const create = limitedYamux(init, WINDOW_BYTES_MAX)
+  return () => withMuxerHook(create(), negotiateWindows)
+}
+
+/**
+ * Makes each stream start with the standard window, and grant the rest in its first window update.
+ * The library would use `initialStreamWindowSize` in both directions without telling the peer, and
+ * other implementations close the connection when their window is exceeded.
+ */
+function negotiateWindows(muxer: YamuxMuxer): void {
+  const internals = muxer as unknown as { _newStream(...args: unknown[]): StreamWindows }
+  const newStream = internals._newStream.bind(muxer)
+  internals._newStream = (...args) =>
+    Object.assign(newStream(...args), {
+      sendWindowCapacity: STANDARD_WINDOW_BYTES,
+      recvWindowCapacity: STANDARD_WINDOW_BYTES + TOLERATED_BYTES,
+      recvWindow: FIRST_WINDOW_BYTES + TOLERATED_BYTES,
+    })
+}
+
+/**
+ * Calls `hook` with each muxer that the factory creates. The factory is modified in place, because
+ * libp2p also reads its other properties.
+ */
+function withMuxerHook(
+  factory: YamuxFactory,
+  hook: (muxer: YamuxMuxer, connection: MessageStream) => void,
+): YamuxFactory {
+  const createStreamMuxer = factory.createStreamMuxer.bind(factory)
+  return Object.assign(factory, {
+    createStreamMuxer: (connection: MessageStream): YamuxMuxer => {
+      const muxer = createStreamMuxer(connection)
+      hook(muxer, connection)
+      return muxer
+    },
+  })
 }
 
 /**
@@ -68,22 +121,14 @@ export function limitedYamux(
   limits = LIMITS,
 ): () => YamuxFactory {
   const create = yamux(init)
-  return () => {
-    const factory = create()
-    const createStreamMuxer = factory.createStreamMuxer.bind(factory)
-    // Modify yamux's objects in place, because libp2p also reads their other properties.
-    return Object.assign(factory, {
-      createStreamMuxer: (connection: MessageStream): YamuxMuxer => {
-        const muxer = createStreamMuxer(connection)
-        const checker = new FrameChecker(frameBytesMax, limits.idleFramesMax)
-        const inbox = new Inbox(connection, muxer, checker, limits)
-        muxer.onData = (data) => inbox.receive(data)
-        addSendWindow(muxer)
-        copyWhileBlocked(connection)
-        return muxer
-      },
+  return () =>
+    withMuxerHook(create(), (muxer, connection) => {
+      const checker = new FrameChecker(frameBytesMax, limits.idleFramesMax)
+      const inbox = new Inbox(connection, muxer, checker, limits)
+      muxer.onData = (data) => inbox.receive(data)
+      addSendWindow(muxer)
+      copyWhileBlocked(connection)
     })
-  }
 }
 
 /**
@@ -189,22 +234,4 @@ class Inbox {
       if (this.#connection.status === 'open') this.#connection.pause()
     })
   }
-}
-
-/** The initial stream window size defined by the yamux specification. */
-const STANDARD_WINDOW_BYTES = 256 * 1024
-
-/**
- * Limits a new stream to the standard initial yamux window. Use this for peers that run other
- * software. Our yamux assumes that the peer's initial window is as large as ours, but other
- * implementations close the connection if they receive more than the standard window.
- * https://github.com/hashicorp/yamux/blob/master/spec.md
- *
- * @returns the same stream
- */
-export function withStandardWindow(stream: Stream): Stream {
-  const { sendWindowCapacity: assumed } = stream as Stream & { sendWindowCapacity?: number }
-  if (assumed === undefined) return stream
-  const extraBytes = FIRST_WINDOW_BYTES - STANDARD_WINDOW_BYTES
-  return Object.assign(stream, { sendWindowCapacity: assumed - extraBytes })
 }

@@ -10,6 +10,7 @@ import { HopMessage, type RelayPeer, StopMessage } from '../../wire/network/rela
 
 export const RELAY_STATUS = {
   ok: 100,
+  reservationRefused: 200,
   permissionDenied: 202,
   connectionFailed: 203,
   noReservation: 204,
@@ -17,7 +18,7 @@ export const RELAY_STATUS = {
   malformedMessage: 400,
 } as const
 
-const HOP = { connect: 1, status: 2 }
+const HOP = { reserve: 0, connect: 1, status: 2 }
 const STOP = { connect: 0, status: 1 }
 
 type Bytes = Uint8Array | Uint8ArrayList
@@ -38,12 +39,14 @@ export const encodeStopStatus = (status: number) =>
   StopMessage.encode({ type: STOP.status, status })
 
 /**
- * Decodes a connection request sent to a relay, and returns the id of the target peer.
+ * Decodes a request sent to a relay. Returns the id of the target peer, or undefined if it asks for
+ * a reservation.
  *
  * @throws INVALID_ARGUMENT if the message is malformed or of another type
  */
-export function decodeHopConnect(bytes: Bytes): string {
+export function decodeHopRequest(bytes: Bytes): string | undefined {
   const { type, peer } = decodeMessage('relay message', () => HopMessage.decode(bytes))
+  if (type === HOP.reserve) return undefined
   return peerFrom(type === HOP.connect ? peer : undefined)
 }
 

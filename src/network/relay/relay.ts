@@ -15,7 +15,7 @@ import { withoutPeer, withPeer } from '../host/address.js'
 import { boundedSignal } from '../host/signal.js'
 import { isDialled } from '../nat/hole-punch.js'
 import {
-  decodeHopConnect,
+  decodeHopRequest,
   decodeHopStatus,
   decodeStopConnect,
   decodeStopStatus,
@@ -119,11 +119,12 @@ export class MemberRelay {
     const { signal, done } = boundedSignal(HANDSHAKE_TIMEOUT_MS)
     try {
       const messages = lpStream(stream, MESSAGE)
-      const target = decodeHopConnect(await messages.read({ signal }))
+      const target = decodeHopRequest(await messages.read({ signal }))
       const refuse = async (status: number) => {
         await messages.write(encodeHopStatus(status), { signal })
         await stream.close({ signal })
       }
+      if (target === undefined) return await refuse(RELAY_STATUS.reservationRefused)
       const { isMember, isDevice } = this.#parts
       const isAllowed = () => (isMember(source) || isDevice(source)) && isMember(target)
       if (!connection.direct || !isAllowed()) return await refuse(RELAY_STATUS.permissionDenied)

@@ -9,7 +9,7 @@ import type { Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { DpsError, type Part } from '../../base/index.js'
 import { CODE_SHA256, CODEC_DAG_PB, CODEC_RAW } from '../../content/index.js'
-import { type StreamOpener, withStandardWindow } from '../../network/index.js'
+import type { StreamOpener } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import {
   BITSWAP_PROTOCOL,
@@ -92,9 +92,7 @@ export class BitswapServer implements Part {
         for (const want of decodeWants(await requests.read({ signal }))) {
           const reply = await this.#answer(want)
           if (reply === undefined) continue
-          replies ??= lpStream(
-            withStandardWindow(await streams.openStream(peerId, BITSWAP_PROTOCOL, { signal })),
-          )
+          replies ??= lpStream(await streams.openStream(peerId, BITSWAP_PROTOCOL, { signal }))
           // The write applies backpressure: it waits until the peer has read most of the reply.
           await replies.write(reply, { signal })
         }
