@@ -95,6 +95,7 @@ const NEEDS = [
   program('the playbook in deploy/', 'ansible-playbook', 'ansible-core'),
   installed('IPFS', 'kubo', 'bin/ipfs'),
   installed('IPFS', 'helia', 'node_modules/helia'),
+  installed('a peer built on go-libp2p', 'go-peer', 'go-peer'),
   installed('the Compose file in deploy/', 'compose', 'bin/docker-compose'),
   installed('the Python client in examples/', 'grpc-python', 'installed.txt'),
   installed('the alerts in deploy/', 'promtool', 'usr/bin/promtool'),
