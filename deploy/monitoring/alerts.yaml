@@ -542,6 +542,22 @@ groups:
           summary: "A backup includes what looks like another vault."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsPrivateFilePinned
+        expr: max by (job, code) (dps_problem{code="private-file-pinned"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "A pin from before version 0.4.0 lets anyone fetch a private file of the drive."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
+      - alert: DpsPublishedCopiesMissing
+        expr: max by (job, code) (dps_problem{code="published-copies-missing"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "Too few other peers keep a publication, and its copies could not be replaced."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsSyncAsking
         expr: max by (job, code) (dps_problem{code="sync-asking"}) > 0
         for: 30s

@@ -101,7 +101,8 @@ export function list(item: Shape<string>): Shape<string[]> {
     fromText: (text) => {
       const trimmed = text.trim()
       if (trimmed === '') return []
-      if (!trimmed.startsWith('[')) return all(trimmed.split(',').map((part) => part.trim()))
+      // An IPv6 address may begin with a bracket too.
+      if (!/^\[\s*["\]]/.test(trimmed)) return all(trimmed.split(',').map((part) => part.trim()))
       try {
         return all(JSON.parse(trimmed) as unknown[])
       } catch {
@@ -253,6 +254,26 @@ export const text = {
       return false
     }
   }),
+}
+
+/**
+ * Returns the shape of a peer's address: a multiaddr, `HOST` or `HOST:PORT`. The last two are
+ * parsed as TCP multiaddrs.
+ */
+export function peerAddress(defaultPort: number): Shape<string> {
+  const parse = (value: string) => {
+    if (value.startsWith('/')) return isMultiaddr(value) ? value : undefined
+    const withPort = isIP(value) === 6 ? `[${value}]:${defaultPort}` : `${value}:${defaultPort}`
+    const { host, port } = splitHostPort(value) ?? splitHostPort(withPort) ?? {}
+    if (host === undefined || port === 0 || hasPeerIdForm(host)) return undefined
+    return `/${isIP(host) === 0 ? 'dns' : `ip${isIP(host)}`}/${host}/tcp/${port}`
+  }
+  return {
+    accepts: `addresses like nas.lan, 192.168.1.5:${defaultPort} or /ip4/192.168.1.5/tcp/${defaultPort}/p2p/12D3KooW…`,
+    fromText: parse,
+    fromToml: (value) => ifText(value, parse),
+    toToml: tomlString,
+  }
 }
 
 /** Checks whether a string has the form of a base58btc peer id (Ed25519, secp256k1 or RSA). */

@@ -19,7 +19,17 @@
 
 import { HOUR_MS, MEMORY_BYTES_MIN, MINUTE_MS } from '../base/index.js'
 import type { NodeSettings } from '../node/index.js'
-import { boolean, choice, duration, integer, list, type Shape, size, text } from './shapes.js'
+import {
+  boolean,
+  choice,
+  duration,
+  integer,
+  list,
+  peerAddress,
+  type Shape,
+  size,
+  text,
+} from './shapes.js'
 
 /**
  * All settings of a node and its commands, as returned by `loadSettings`. Sizes are in bytes and
@@ -44,6 +54,8 @@ export interface Settings extends NodeSettings {
     /** How long published files stay pinned, in milliseconds. 0 means forever. */
     ttlMs: number
     pin: boolean
+    /** Whether to store on the node even if it is stopped, remote or closed to other peers. */
+    store: boolean
   }
   /**
    * Defaults for the commands that read content. They fail if no peer responds for `timeoutMs`, and
@@ -135,7 +147,7 @@ const TABLE: Table = {
       key: 'network.bootstrap',
       doc: 'Peers to connect to in order to join the swarm. The node keeps retrying them indefinitely.',
       fallback: [],
-      shape: list(text.multiaddr('/ip4/192.168.1.5/tcp/4101/p2p/12D3KooW…')),
+      shape: list(peerAddress(4101)),
     },
     mdns: {
       key: 'network.mdns',
@@ -395,9 +407,21 @@ const TABLE: Table = {
   exchange: {
     allow: {
       key: 'exchange.allow',
-      doc: 'IDs of the peers that are allowed to store chunks on this node and request copies.',
+      doc: 'IDs of the peers that are allowed to store chunks on this node, and whose publications it keeps copies of.',
       fallback: [],
       shape: list(text.peerId),
+    },
+    quotaBytes: {
+      key: 'exchange.quota',
+      doc: 'Maximum total size of the publications that this node keeps for each peer in exchange.allow.',
+      fallback: 0,
+      shape: size({ word: 'none', minBytes: 1024 }),
+    },
+    repairAfterMs: {
+      key: 'exchange.repair_after',
+      doc: 'How long a publication can have too few copies on other peers before this node replaces them. It checks them twice in that time.',
+      fallback: 6 * HOUR_MS,
+      shape: duration({ minMs: 1_000, maxMs: INTERVAL_MS_MAX }),
     },
     uploadLimitBytes: {
       key: 'exchange.upload_limit',
@@ -537,7 +561,7 @@ const TABLE: Table = {
     },
     replicate: {
       key: 'publish.replicate',
-      doc: 'Number of copies to create on other peers while publishing.',
+      doc: 'Number of other peers that keep a copy of each publication. Lost copies are replaced.',
       fallback: 0,
       shape: integer(0, 100),
     },
@@ -551,6 +575,12 @@ const TABLE: Table = {
       key: 'publish.pin',
       doc: 'Pin published files, so that gc keeps them.',
       fallback: true,
+      shape: boolean,
+    },
+    store: {
+      key: 'publish.store',
+      doc: 'Always store published files on the node, even if it is stopped, remote or closed to other peers, instead of serving them as a temporary peer.',
+      fallback: false,
       shape: boolean,
     },
   },

@@ -109,11 +109,15 @@ export class ChunkClient implements Part {
   }
 
   /** Checks which of the CIDs the peer has. Returns one boolean per CID, in the same order. */
-  async has(peer: string, cids: readonly CID[], options: ExchangeOptions = {}): Promise<boolean[]> {
+  async has(
+    peer: string,
+    cids: readonly CID[],
+    { onlyPublic, ...options }: ExchangeOptions & { onlyPublic?: boolean } = {},
+  ): Promise<boolean[]> {
     const present: boolean[] = []
     for (let from = 0; from < cids.length; from += HAS_DIGESTS_MAX) {
       const batch = cids.slice(from, from + HAS_DIGESTS_MAX).map(digestOf)
-      const payload = encodeHasRequest(batch)
+      const payload = encodeHasRequest(batch, onlyPublic)
       const reply = await this.#calls.call(peer, METHOD.has, { payload }, noBody(options))
       present.push(...decodeHasReply(reply.payload, batch.length))
     }
@@ -369,9 +373,9 @@ export class ChunkClient implements Part {
     peer: string,
     cid: CID,
     from: PeerAddress,
-    options: ExchangeOptions = {},
+    { order, ...options }: ExchangeOptions & { order?: Uint8Array } = {},
   ): Promise<Replicated> {
-    const payload = encodeReplicateRequest(cid, from)
+    const payload = encodeReplicateRequest(cid, from, order)
     const reply = await this.#calls.call(
       peer,
       METHOD.replicate,

@@ -61,8 +61,8 @@ export interface PeerAddress {
 }
 
 /** Encodes a `has` request, which asks a peer which of the given chunks it has. */
-export function encodeHasRequest(digests: readonly Digest[]): Uint8Array {
-  return HasRequest.encode({ digests: packDigests(digests) })
+export function encodeHasRequest(digests: readonly Digest[], onlyPublic = false): Uint8Array {
+  return HasRequest.encode({ digests: packDigests(digests), onlyPublic })
 }
 
 /**
@@ -70,9 +70,9 @@ export function encodeHasRequest(digests: readonly Digest[]): Uint8Array {
  *
  * @throws INVALID_ARGUMENT if the request is malformed, is empty or has too many digests
  */
-export function decodeHasRequest(bytes: Uint8Array): Digest[] {
-  const { digests } = decodeMessage('has request', () => HasRequest.decode(bytes))
-  return unpackDigests('has request', digests, HAS_DIGESTS_MAX)
+export function decodeHasRequest(bytes: Uint8Array): { digests: Digest[]; onlyPublic: boolean } {
+  const { digests, onlyPublic } = decodeMessage('has request', () => HasRequest.decode(bytes))
+  return { digests: unpackDigests('has request', digests, HAS_DIGESTS_MAX), onlyPublic }
 }
 
 /** Encodes the response to a `has` request, with one bit per requested digest. */
@@ -328,27 +328,36 @@ export function decodeSyncReply(bytes: Uint8Array): string {
  * Encodes a `replicate` request, which asks a peer to copy `cid` from the peer `from`. Addresses
  * that exceed the protocol limits are omitted.
  */
-export function encodeReplicateRequest(cid: CID, from: PeerAddress): Uint8Array {
+export function encodeReplicateRequest(
+  cid: CID,
+  from: PeerAddress,
+  order?: Uint8Array,
+): Uint8Array {
   return ReplicateRequest.encode({
     digest: wireBytes(digestOf(cid)),
     kind: codecOfKind(kindOf(cid)),
     fromPeerId: from.peerId,
     fromAddrs: fitted(from.addrs),
+    ...(order && { order: wireBytes(order) }),
   })
 }
 
 /**
- * Decodes and validates a `replicate` request, returning the CID to copy and the peer to copy it
- * from.
+ * Decodes and validates a `replicate` request, returning the CID to copy, the peer to copy it from,
+ * and the publisher's order, which is not validated here.
  */
-export function decodeReplicateRequest(bytes: Uint8Array): { cid: CID; from: PeerAddress } {
+export function decodeReplicateRequest(bytes: Uint8Array): {
+  cid: CID
+  from: PeerAddress
+  order: Uint8Array | undefined
+} {
   const wire = decodeMessage('replicate request', () =>
     ReplicateRequest.decode(bytes, { limits: { fromAddrs: PROVIDER_ADDRS_MAX } }),
   )
   const from = peerFrom('replicate request', wire.fromPeerId, wire.fromAddrs)
   const kind = kindFrom('replicate request', wire.kind)
   const cid = cidOf(kind, digestFrom('replicate request', wire.digest))
-  return { cid, from }
+  return { cid, from, order: wire.order.length > 0 ? new Uint8Array(wire.order) : undefined }
 }
 
 /** Drops addresses that are too long for a message and truncates the list to the maximum count. */

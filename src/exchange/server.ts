@@ -47,13 +47,20 @@ export interface ChunkServerComponents {
    */
   readable(peer: string, digests: readonly Digest[], options: AbortOptions): Promise<boolean[]>
   /**
+   * Checks which of the chunks peers outside the cluster may read.
+   * @default all that the asking peer may read
+   */
+  arePublic?(digests: readonly Digest[], options: AbortOptions): Promise<boolean[]>
+  /**
    * Fetches the CID and all blocks it references from the peer `from`, and stores them durably.
    * @param options.by the peer that requested the replication
+   * @param options.order a publisher's signed order. If there is one, `by` may be any peer, and this
+   *   function must decide whether the copy is allowed
    */
   fetchFrom(
     from: PeerAddress,
     cid: CID,
-    options: AbortOptions & RequestIds & { by: string },
+    options: Required<AbortOptions> & RequestIds & { by: string; order: Uint8Array | undefined },
   ): Promise<Replicated>
   /**
    * The blocks of fetches in progress, which any peer may read.
@@ -103,7 +110,8 @@ const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
 
 /**
  * Serves chunk requests from peers. Any peer can call `has` and `retrieve` for the chunks it is
- * allowed to read, but only allowed peers can call `store`, `sync` and `replicate`.
+ * allowed to read, but only allowed peers can call `store`, `sync` and `replicate`. Other peers may
+ * call `replicate` with an order that an allowed peer has signed.
  *
  * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the local copy of the chunk is corrupt. A
  *   caller that will share the chunk may be referred to an earlier fetcher, and a caller that was
@@ -191,25 +199,26 @@ export class ChunkServer implements Part {
 
   #admit(peer: string, method: string, bodyBytes: number): void {
     const stores = method === METHOD.store || method === METHOD.storeWhenRoom
-    const changes =
-      stores || [METHOD.release, METHOD.sync, METHOD.replicate].some((m) => m === method)
-    if (changes && !this.#components.allowed(peer)) {
-      throw new DpsError(
-        'PERMISSION_DENIED',
-        `peer ${peer} is not allowed to ${method} chunks on this node`,
-        {
-          hint: 'add the peer id to exchange.allow on the other node',
-        },
-      )
-    }
+    if (stores || method === METHOD.release || method === METHOD.sync) this.#authorise(peer, method)
     if (bodyBytes > 0 && !stores) {
       throw new DpsError('INVALID_ARGUMENT', `${method} requests must not have a body`)
     }
   }
 
+  #authorise(peer: string, method: string): void {
+    if (this.#components.allowed(peer)) return
+    throw new DpsError(
+      'PERMISSION_DENIED',
+      `peer ${peer} is not allowed to ${method} chunks on this node`,
+      { hint: 'add the peer id to exchange.allow on the other node' },
+    )
+  }
+
   async #has({ peer, payload, signal }: Call): Promise<Reply> {
-    const present = await this.#present(peer, decodeHasRequest(payload), { signal })
-    return { payload: encodeHasReply(present) }
+    const { digests, onlyPublic } = decodeHasRequest(payload)
+    const present = await this.#present(peer, digests, { signal })
+    const arePublic = onlyPublic && (await this.#components.arePublic?.(digests, { signal }))
+    return { payload: encodeHasReply(present.map((is, i) => is && (!arePublic || arePublic[i]!))) }
   }
 
   /**
@@ -372,8 +381,9 @@ export class ChunkServer implements Part {
 
   async #replicate(call: Call): Promise<Reply> {
     const { signal, peer } = call
-    const { cid, from } = decodeReplicateRequest(call.payload)
-    const options = { signal, by: peer, ...requestIdsOf(call) }
+    const { cid, from, order } = decodeReplicateRequest(call.payload)
+    if (order === undefined) this.#authorise(peer, METHOD.replicate)
+    const options = { signal, by: peer, order, ...requestIdsOf(call) }
     const replicated = await this.#components.fetchFrom(from, cid, options)
     this.#components.onStored?.(replicated.newBytes)
     return { payload: encodeReplicateReply(replicated) }

@@ -85,7 +85,7 @@ export type ContentFiles = Pick<
   | 'stat'
   | 'chunks'
   | 'pinAdd'
-  | 'pinRemove'
+  | 'withdraw'
   | 'pins'
 > & {
   /**
@@ -344,6 +344,8 @@ export interface NodeIdentity {
   instanceId: string
   /** The Node.js version that the node is running on. */
   nodeVersion: string
+  /** Whether the node's mode keeps peers outside its cluster from fetching anything. */
+  isClosed?: boolean
 }
 
 export interface NodeStatus {
@@ -472,7 +474,11 @@ export interface NodeControl {
   swarmAddrs(call?: CallOptions): Promise<PeerAddrs[]>
   /** Connects to a multiaddr and returns the id of the connected peer. */
   swarmConnect(addr: string, call?: CallOptions): Promise<string>
-  swarmIntroduce(peerId: string, addrs: readonly string[], call?: CallOptions): Promise<void>
+  swarmIntroduce(
+    peerId: string,
+    addrs: readonly string[],
+    call?: CallOptions & { ticketCid?: CID },
+  ): Promise<void>
   swarmDisconnect(peer: string, call?: CallOptions): Promise<string>
   /**
    * Yields the peers that provide a CID, stopping after `limit` of them. A limit of 0 means no

@@ -10,8 +10,17 @@
  *
  * Non-goal: deciding what to keep, which is up to pins and the cluster state.
  */
+export {
+  type Challenge,
+  type ChunkRange,
+  decodeChallenge,
+  decodeProofs,
+  encodeChallenge,
+  encodeProofs,
+} from './checks/codec.js'
 export { CopiesCheck } from './checks/copies-check.js'
 export { CorruptChunks } from './checks/corrupt-chunks.js'
+export { newChallenge, prove, randomRange, wrongProofs } from './checks/proofs.js'
 export { refetcher } from './checks/refetch.js'
 export { Scrubber } from './checks/scrubber.js'
 export { Verifier, type VerifyEvent } from './checks/verifier.js'

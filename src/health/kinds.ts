@@ -754,6 +754,34 @@ const KINDS = {
     },
   }),
 
+  // ---- Publications
+
+  'private-file-pinned': node<{ count: number; cid: string }>({
+    summary: 'A pin from before version 0.4.0 lets anyone fetch a private file of the drive.',
+    serviceId: 'files',
+    // Whoever knows the CID can fetch the file.
+    audience: 'admins',
+    action: 'review',
+    message: ({ count, cid }) =>
+      `anyone can fetch ${plural(count, 'private file')} of the drive by CID, because this node pins ${count > 1 ? 'them, such as' : 'it:'} ${cid}`,
+    hint: ({ cid }) =>
+      `if it is meant to be public, publish the file again. Otherwise run on that machine: dps-node pin rm ${cid}`,
+  }),
+  'published-copies-missing': node<{
+    count: number
+    cid: string
+    wanted: number
+    confirmed: number
+  }>({
+    summary: 'Too few other peers keep a publication, and its copies could not be replaced.',
+    serviceId: 'files',
+    action: 'review',
+    message: ({ count, cid, wanted, confirmed }) =>
+      `the publication ${cid} has ${confirmed} of ${wanted} wanted copies on other peers${count > 1 ? `. ${count} publications have too few in total` : ''}`,
+    hint: ({ cid }) =>
+      `ask more friends to add this node to their exchange.allow, publish it again with a lower --replicate, or unpin it. See when each copy was last confirmed: dps-node stat ${cid}`,
+  }),
+
   // ---- Devices
 
   'sync-asking': device<OfDevice>({

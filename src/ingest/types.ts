@@ -126,6 +126,11 @@ export interface CopyResult {
   error: string
   /** The error code, if the copy failed. */
   code?: ErrorCode
+  /**
+   * When the copy was last confirmed, in milliseconds since the epoch. Absent if the peer has only
+   * announced it.
+   */
+  confirmedAtMs?: number
 }
 
 /** A warning for the user about a non-fatal problem. */

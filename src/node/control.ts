@@ -49,6 +49,8 @@ import { isListed, type Problem } from '../health/index.js'
 import type { ProtectedDisks } from '../machine/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
+import type { SwarmNetwork } from '../read/index.js'
+import type { PrivacyGuard } from '../sharing/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 
@@ -76,6 +78,8 @@ const COUNT_WAIT_MS = 1_000
 export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
+  swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
+  privacy: Pick<PrivacyGuard, 'check'>
   store: Pick<ChunkStore, 'stats' | 'has'>
   disks: Pick<Disks, 'areReadable' | 'isHanging'>
   protectedDisks: Pick<ProtectedDisks, 'list' | 'isRestoring'>
@@ -164,6 +168,7 @@ export class Control implements NodeControl {
       protocols: host?.protocols() ?? [],
       instanceId,
       nodeVersion: process.version,
+      isClosed: settings.node.mode === 'cluster_only' || settings.node.mode === 'local_only',
     }
   }
 
@@ -325,7 +330,12 @@ export class Control implements NodeControl {
    * Connects to a peer at addresses that were learned from another source. Unlike with
    * {@link swarmConnect}, the peer is not redialled later.
    */
-  swarmIntroduce(peerId: string, addrs: readonly string[], call: CallOptions = {}): Promise<void> {
+  swarmIntroduce(
+    peerId: string,
+    addrs: readonly string[],
+    { ticketCid, ...call }: CallOptions & { ticketCid?: CID } = {},
+  ): Promise<void> {
+    if (ticketCid !== undefined) this.#components.swarm?.noteTicket(ticketCid)
     return this.#host().introduce(peerId, addrs, call)
   }
 
@@ -379,6 +389,7 @@ export class Control implements NodeControl {
   /**
    * Announces to the swarm that this node provides a CID.
    * @throws NOT_FOUND if it is not stored on this node, because peers rely on announcements
+   * @throws FAILED_PRECONDITION if it is private
    */
   async provide(cid: CID, call: CallOptions = {}): Promise<{ peers: number }> {
     const discovery = this.#discovery()
@@ -388,6 +399,7 @@ export class Control implements NodeControl {
         hint: `fetch and pin it first: dps-node pin add ${formatCid(cid)}`,
       })
     }
+    await this.#components.privacy.check(cid, call)
     // Peers that learn that this node has the object must also be allowed to read it.
     await this.#components.references.share([cid], call)
     return discovery.provide([cid], call)

@@ -18,9 +18,13 @@ import { Discovery, type Host, IpfsDht } from '../network/index.js'
 import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
 import {
   BitswapServer,
+  CopyKeeper,
+  type CopyKeeperComponents,
+  ExposedPins,
   FilesService,
   IpfsContents,
   ipfsAnnouncer,
+  PrivacyGuard,
   pinAnnouncer,
 } from '../sharing/index.js'
 import { type Environment, tableOf } from './environment.js'
@@ -72,8 +76,21 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     references,
     table: tableOf(environment, 'cached'),
   })
+  const { members } = metadataParts
+  const privacy = new PrivacyGuard({
+    store,
+    references,
+    client: swarm?.client,
+    metadata,
+    isMember: (peer) => members.isMember(peer),
+    connectedPeers: () => host?.peers().map(({ peerId }) => peerId) ?? [],
+  })
+  const exposedPins = new ExposedPins({ references, metadata, log })
+  const orders = copyKeeperOf(environment, init, swarm && host && { ...swarm, host })
   const files = new FilesService({
     ...shared,
+    orders,
+    privacy,
     hashOf: (cid) => hashHere(metadataParts, cid),
     isOfCluster: (cid) => cache.isOfCluster(cid),
     noteCached: (cid) => void cache.note(cid),
@@ -113,11 +130,12 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ...vaultReading.parts,
     ...(swarm?.parts ?? []),
     files,
+    orders,
     ...paths.parts,
   ]
   if (host !== undefined) {
     const { offers } = swarm!
-    parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases, offers }))
+    parts.push(chunkServerOf(environment, { ...init, host, files, orders, peerLeases, offers }))
   }
   const ipfs = ipfsOf(environment, init)
   parts.push(...ipfs.parts)
@@ -126,8 +144,12 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   if (swarm !== undefined && settings.provide.strategy !== 'none') {
     background.push(pinAnnouncer({ references, discovery: swarm.discovery, log }))
   }
+  if (host !== undefined && settings.node.mode !== 'cluster_only') background.push(exposedPins)
   return {
     files,
+    orders,
+    privacy,
+    exposedPins,
     cache,
     ipfs: ipfs.contents,
     paths,
@@ -211,15 +233,43 @@ function swarmOf(
     },
     { strategy },
   )
-  return { discovery, network, reputation, offers, parts: [client, discovery] as Part[] }
+  return { discovery, client, network, reputation, offers, parts: [client, discovery] as Part[] }
+}
+
+/** Creates the service that keeps copies of publications on independent peers. */
+function copyKeeperOf(
+  { settings, identity, peerId, meta, clock, log }: Environment,
+  { storage: { store, references }, metadataParts: { members } }: DataPlaneInit,
+  swarm: CopyKeeperComponents['swarm'],
+): CopyKeeper {
+  const { allow, quotaBytes, repairAfterMs } = settings.exchange
+  const rows = meta.sublevel<string, Uint8Array>('copy-orders', { valueEncoding: 'view' })
+  const table: CopyKeeperComponents['table'] = {
+    put: (key, value) => meta.batch().put(key, value, { sublevel: rows }).write({ sync: true }),
+    del: (key) => rows.del(key),
+    iterator: (range) => rows.iterator(range),
+  }
+  // A protected disk is not a peer of its own.
+  const isAllowed = (peer: string) =>
+    settings.diskOf === undefined && (members.isMember(peer) || allow.includes(peer))
+  const sign = (bytes: Uint8Array) => identity.privateKey.sign(bytes)
+  return new CopyKeeper(
+    { store, references, table, swarm, sign, isAllowed, quotaBytes, peerId, clock, log },
+    { graceMs: repairAfterMs },
+  )
 }
 
 /** Creates the server that sends chunks to other nodes and stores chunks on behalf of members. */
 function chunkServerOf(
   { settings, log, metrics, userDelays }: Environment,
-  init: Online & { files: FilesService; peerLeases: PeerLeases; offers: Offers },
+  init: Online & {
+    files: FilesService
+    orders: CopyKeeper
+    peerLeases: PeerLeases
+    offers: Offers
+  },
 ): ChunkServer {
-  const { storage, host, metadataParts, files, offers, peerLeases: leases } = init
+  const { storage, host, metadataParts, files, orders, offers, peerLeases: leases } = init
   const { store, references, hashes } = storage
   const { members } = metadataParts
   const allowed = new Set(settings.exchange.allow)
@@ -236,7 +286,12 @@ function chunkServerOf(
           ? digests.map(() => isMember)
           : references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
       },
-      fetchFrom: (from, cid, options) => files.keepFrom(from.peerId, cid, options),
+      arePublic: (digests, options) =>
+        references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS }),
+      fetchFrom: (from, cid, { by, order, ...options }) =>
+        orders.store({ cid, by, order, signal: options.signal }, (pin) =>
+          files.keepFrom(from.peerId, cid, pin, options),
+        ),
       offers,
       referrals: new Referrals((peer, asker) => host.addrsFor(peer, asker)),
       onServed: (bytes) => metadataParts.contribution.add('servedBytes', bytes),

@@ -56,6 +56,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     {
       host,
       discovery,
+      swarm: data.swarm,
+      privacy: data.privacy,
       disks,
       protectedDisks,
       spares: durability.spares,

@@ -47,6 +47,7 @@ import {
   type ChangeFeed,
   type Cluster,
   type ClusterMembers,
+  contentOf,
   EXTENT_BYTES,
   failureDomainsOf,
   folderPolicyWorker,
@@ -375,15 +376,24 @@ export async function otherHoldersOf(
     .map((peerId) => ({ peerId, addrs: [...cluster.addressesOf(nodeIdOf(peerId, 0))] }))
 }
 
+/** How long to wait for a quorum to confirm that the drive doesn't have an object. */
+const PRIVACY_WAIT_MS = 3_000
+
 /**
- * Checks whether an object is private according to this node's replica. Returns undefined if there
- * is no replica.
+ * Checks whether the drive keeps an object private. Returns undefined if this node's replica doesn't
+ * know the object, and no quorum confirms that the replica is up to date.
  */
 export async function isPrivateHere(
   { metadata }: { metadata: Metadata },
   cid: CID,
 ): Promise<boolean | undefined> {
-  const view = await metadata.read({ stale: true }).catch(() => undefined)
+  const local = await metadata.read({ stale: true }).catch(() => undefined)
+  if (local !== undefined && contentOf(local, cid.bytes) !== undefined) return isPrivate(local, cid)
+  // The callback makes the read fail at once if the quorum is known to be lost.
+  const onStale = () => {
+    throw new DpsError('UNAVAILABLE', 'no quorum')
+  }
+  const view = await metadata.read({ onStale, timeoutMs: PRIVACY_WAIT_MS }).catch(() => undefined)
   return view && isPrivate(view, cid)
 }
 

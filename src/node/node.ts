@@ -180,6 +180,7 @@ export class DpsNode {
 const SAVED_BY_REPAIR: SavedRows = {
   alerts: (value) => value,
   'automatic-join': (value) => value,
+  'copy-orders': (value) => value,
   durability: (value, key) => (key === 'unclean' ? value : undefined),
   ipfs: (value) => value,
   'ipfs-roots': (value) => value,

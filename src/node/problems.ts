@@ -43,6 +43,8 @@ export function registerProblemSources(environment: Environment, planes: Planes)
   for (const each of [
     ...components,
     data.paths.keptBranches,
+    data.orders,
+    data.exposedPins,
     collector,
     purged,
     corruptChunks,

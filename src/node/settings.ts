@@ -162,6 +162,10 @@ export interface NodeSettings {
   exchange: {
     /** Ids of the peers that may store chunks on this node and request replication. */
     allow: string[]
+    /** Maximum total size, in bytes, of the copies kept for each of them. 0 means no limit. */
+    quotaBytes: number
+    /** Grace period, in milliseconds, before a lost copy of a publication is replaced. */
+    repairAfterMs: number
     /** Maximum upload rate to all peers combined, in bytes per second. 0 means no limit. */
     uploadLimitBytes: number
   }

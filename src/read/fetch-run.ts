@@ -71,6 +71,8 @@ interface FileInit {
 export class FetchRun {
   /** Maximum number of entries in a folder, or undefined to use the default. */
   maxEntries: number | undefined
+  /** Maximum declared size of the content, in bytes, or undefined for no limit. */
+  sizeBytesMax: number | undefined
   /** True if the fetched data doesn't have to be stored locally. */
   isOptional = false
   /** The offer through which peers can read fetched chunks from memory until they are stored. */
@@ -131,6 +133,10 @@ export class FetchRun {
    * written.
    */
   async #refuseWhatCannotFit(cid: CID, sizeBytes: number): Promise<void> {
+    if (sizeBytes > (this.sizeBytesMax ?? sizeBytes)) {
+      const message = `${formatCid(cid)} has ${sizeBytes} bytes, but only ${this.sizeBytesMax} are allowed`
+      throw new DpsError('RESOURCE_EXHAUSTED', message)
+    }
     const { store, isOfCluster } = this.#components
     const { freeBytes, bytes } = await store.stats()
     if (sizeBytes <= freeBytes + bytes) return

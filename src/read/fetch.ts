@@ -62,6 +62,20 @@ export interface FetcherComponents extends FetchRunComponents {
   isCacheable?(root: CID): Promise<boolean>
 }
 
+/** How to pin what a fetch has stored. */
+export interface FetchPin {
+  name: string
+  ttlMs?: number
+  /** The fetch fails with RESOURCE_EXHAUSTED, before any chunk is stored, if the content is larger. */
+  sizeBytesMax?: number
+  /**
+   * Called when everything is stored. It prevents the pin by rejecting.
+   *
+   * @param peers the ids of the peers that have sent data
+   */
+  approve(peers: string[], signal: AbortSignal): Promise<void>
+}
+
 export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
   /**
    * Returns the bytes without waiting for them to be stored. Intended for callers that only read.
@@ -101,7 +115,7 @@ export class Fetcher {
    */
   fetch(
     cid: CID,
-    options: FetchOptions & { from?: string; pin?: { name: string; ttlMs?: number } } = {},
+    options: FetchOptions & { from?: string; pin?: FetchPin } = {},
   ): AsyncGenerator<FetchEvent> {
     return streamEvents<FetchEvent>(
       async (push, signal) => {
@@ -142,13 +156,16 @@ export class Fetcher {
           )
           run.isOptional = isOptional
           run.offer = offer
+          run.sizeBytesMax = options.pin?.sizeBytesMax
           run.maxEntries = options.maxEntries
           run.reportsFolder = options.reportsFolder === true
           const { kind, sizeBytes } = await run.root(cid, signal)
           await store.barrier({ signal })
           // Pin while the lease still protects the chunks, because garbage collection may start at
           // any time.
-          const earlier = options.pin && (await references.pin(cid, { ...options.pin, lease }))
+          await options.pin?.approve(session.peers(), signal)
+          const earlier =
+            options.pin && (await references.pin(cid, { ...options.pin, lease, isIntended: true }))
           if (earlier) await push(longerPinNotice(formatCid(cid), earlier))
           // Announce the pinned copy, because the original publisher may disappear.
           if (options.pin !== undefined) network.announceLater([cid])

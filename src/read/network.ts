@@ -96,7 +96,7 @@ export type SessionWrapper = (root: CID, open: () => ContentSession) => ContentS
 export const ONLY_PEERS: SessionWrapper = (_, open) => open()
 
 /**
- * Fetches, announces and replicates files between peers. See `SwarmNetwork` and
+ * Fetches, announces and transfers files between peers. See `SwarmNetwork` and
  * {@link offlineNetwork}.
  */
 export interface FilesNetwork {
@@ -118,8 +118,6 @@ export interface FilesNetwork {
   announceCopy(cid: CID): Promise<void>
   /** Stops announcing these CIDs. */
   forget(cids: readonly CID[]): Promise<void>
-  /** Asks `copies` other peers to fetch and keep `root`. */
-  seed(root: CID, copies: number, options?: AbortOptions): Promise<CopyResult[]>
   /**
    * Returns, for each CID, the connected cluster members that have its root block. Peers outside of
    * the cluster are never queried.
@@ -182,7 +180,6 @@ export function offlineNetwork(dataDir: string, wrapSession = ONLY_PEERS): Files
     announceLater: () => {},
     announceCopy: async () => {},
     forget: async () => {},
-    seed: offline,
     store: offline,
     sync: offline,
     membersWith: async (cids) => cids.map(() => []),

@@ -3,7 +3,7 @@
  * is the `FilesNetwork` of a running node.
  *
  * Its main responsibility is to keep private CIDs inside the cluster. Asking a peer for a CID
- * reveals that CID, and anyone who knows a CID can read the data. For a root that is known to be
+ * reveals that CID, and anyone who knows a CID can read the data. For a root that is or may be
  * private, the provider search is therefore restricted to connected members and never uses the DHT.
  * A fetched copy is offered and announced only if its root is known not to be private.
  *
@@ -22,8 +22,9 @@
  * providers again.
  */
 
+import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, batches, DpsError, raceSignal, toDpsError } from '../base/index.js'
+import { type AbortOptions, batches, DpsError, raceSignal } from '../base/index.js'
 import { cidOf, digestOf, formatCid, type HashPool, treeBlocks } from '../content/index.js'
 import {
   type ChunkClient,
@@ -53,11 +54,10 @@ import {
 import { OpenExtents } from './open-extents.js'
 import { providersOf, strangersOf } from './providers.js'
 
-/**
- * Timeout, in milliseconds, for a peer to fetch a copy that it was asked to store. It is a whole
- * day, because a copy may be terabytes in size.
- */
-const SEED_TIMEOUT_MS = 24 * 3600 * 1000
+/** Number of CIDs from recent tickets that are remembered. */
+const TICKETS_MAX = 1024
+const PRIVACY_UNKNOWN =
+  "only the drive's own machines were asked, because too few of them are online to tell whether this CID is private. Turn them on, or use a ticket"
 /**
  * Time, in milliseconds, for which an unused fetch session stays open, so that the next call of the
  * same request can reuse it.
@@ -152,6 +152,7 @@ export class SwarmNetwork implements FilesNetwork {
   readonly #strategy: SwarmNetworkInit['strategy']
   readonly #shared = new Map<string, SharedSession>()
   readonly #openExtents: OpenExtents
+  readonly #tickets = new LRUCache<string, true>({ max: TICKETS_MAX })
 
   constructor(components: SwarmNetworkComponents, init: SwarmNetworkInit) {
     const log = components.log.child({ component: 'files', service_id: 'files' })
@@ -200,6 +201,17 @@ export class SwarmNetwork implements FilesNetwork {
     return (await this.#mayShare(root)) ? this.#components.offers?.open() : undefined
   }
 
+  /** Records that a CID came from a ticket, so that it is no secret even while its privacy is unknown. */
+  noteTicket(cid: CID): void {
+    this.#tickets.set(formatCid(cid), true)
+  }
+
+  /** Checks whether only members may be asked for `root`. Returns undefined if that is so only for now. */
+  async #isSecret(root: CID): Promise<boolean | undefined> {
+    const { isPrivate = async () => false } = this.#components
+    return (await isPrivate(root)) ?? (this.#tickets.has(formatCid(root)) ? false : undefined)
+  }
+
   async #mayShare(root: CID): Promise<boolean> {
     const { isPrivate = async () => false } = this.#components
     return this.#strategy !== 'none' && (await isPrivate(root)) === false
@@ -216,24 +228,32 @@ export class SwarmNetwork implements FilesNetwork {
     const strangers = strangersOf(host, isMember)
     const ids = requestIdsOf(options)
     let isFirst = true
+    let isSecret: boolean | undefined = true
+    const checkSecret = async () => {
+      if (membersOnly) return true
+      // An answer of "no" stays, because strangers have been asked by then.
+      if (isSecret !== false) {
+        isSecret = undefined
+        isSecret = await this.#isSecret(root)
+      }
+      return isSecret
+    }
     const findProviders = (cid: CID, options: AbortOptions = {}) => {
       const known = this.#knownProviders(cid, from)
-      const others = this.#findProviders(cid, root, { ...options, ...ids, membersOnly })
+      const others = this.#findProviders(cid, checkSecret, { ...options, ...ids })
       const found = knownFirst(known, others, { isFirst })
       isFirst = false
       return found
     }
     // The search report describes this machine's network, which must not be revealed to someone who
     // is only reading a file on the drive.
-    let isPublic = false
-    const whyUnreadable = async () => {
-      isPublic = !membersOnly && (await this.#components.isPrivate?.(root)) !== true
-      return await this.whyUnreadable(root)
-    }
-    const whyNoPeers = () =>
-      isPublic && host.peers().length === 0 && host.describeSearch
+    const whyUnreadable = () => this.whyUnreadable(root)
+    const whyNoPeers = () => {
+      if (isSecret === undefined) return PRIVACY_UNKNOWN
+      return !isSecret && host.peers().length === 0 && host.describeSearch
         ? `this node has no peers. It has tried: ${host.describeSearch()}`
         : undefined
+    }
     const session = options.skipsPeers
       ? NO_PEERS
       : new FetchSession(
@@ -275,15 +295,15 @@ export class SwarmNetwork implements FilesNetwork {
 
   /**
    * Searches for the peers that have a CID. Asking a peer for a CID reveals the CID, and anyone who
-   * knows a CID can read its data, so only cluster members are queried if `root` is private.
+   * knows a CID can read its data, so only cluster members are queried unless `isSecret` resolves to
+   * false.
    */
   async *#findProviders(
     cid: CID,
-    root: CID,
-    { membersOnly = false, ...options }: AbortOptions & RequestIds & { membersOnly?: boolean },
+    isSecret: () => Promise<boolean | undefined>,
+    options: AbortOptions & RequestIds,
   ): AsyncGenerator<FoundProvider> {
-    const { isPrivate } = this.#components
-    if (!membersOnly && (await isPrivate?.(root)) !== true) {
+    if ((await isSecret()) === false) {
       yield* providersOf(cid, this.#components, options)
       return
     }
@@ -343,38 +363,6 @@ export class SwarmNetwork implements FilesNetwork {
   /** Stops announcing these CIDs. */
   async forget(cids: readonly CID[]): Promise<void> {
     await this.#components.discovery.forget(cids)
-  }
-
-  /**
-   * Asks connected peers to fetch and keep `root`, until `copies` of them have succeeded or no
-   * candidates remain. Returns one result per peer that was asked.
-   */
-  async seed(root: CID, copies: number, options: AbortOptions = {}): Promise<CopyResult[]> {
-    const { client, host } = this.#components
-    const from = { peerId: host.peerId, addrs: host.addrs() }
-    const candidates = host.peers().map(({ peerId, addr }) => ({ peerId, addr }))
-    const results: CopyResult[] = []
-    let made = 0
-    const takeTurns = async () => {
-      while (made < copies) {
-        const candidate = candidates.shift()
-        if (candidate === undefined) return
-        const { peerId, addr } = candidate
-        // Count the copy before it exists, so that parallel tasks never create too many.
-        made++
-        try {
-          await client.replicate(peerId, root, from, { ...options, timeoutMs: SEED_TIMEOUT_MS })
-          results.push({ peerId, where: addr, error: '' })
-        } catch (error) {
-          made--
-          options.signal?.throwIfAborted()
-          const { code, message } = toDpsError(error)
-          results.push({ peerId, where: addr, error: message, code })
-        }
-      }
-    }
-    await Promise.all(Array.from({ length: Math.min(copies, candidates.length) }, takeTurns))
-    return results
   }
 
   /**
@@ -456,7 +444,8 @@ export class SwarmNetwork implements FilesNetwork {
     const signal = options.signal ? AbortSignal.any([options.signal, deadline]) : deadline
     const found: CopyResult[] = []
     try {
-      for await (const { peerId, addrs } of this.#findProviders(cid, cid, { signal })) {
+      const isSecret = () => raceSignal(this.#isSecret(cid), signal)
+      for await (const { peerId, addrs } of this.#findProviders(cid, isSecret, { signal })) {
         found.push({ peerId, where: addrs[0] ?? '', error: '' })
       }
     } catch {

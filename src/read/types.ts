@@ -60,10 +60,12 @@ export interface StatResult {
    */
   chunking: '' | 'fixed' | 'fastcdc' | 'composed'
   /**
-   * The nodes that have a copy: this node if it has all of the data, plus the providers that were
-   * found within a second.
+   * The nodes that have a copy: this node if it has all of the data, the holders that it has checked,
+   * and the providers that were found within a second.
    */
   copies: CopyResult[]
+  /** Number of copies that the publisher wants on other peers, if this node helps to keep them. */
+  copiesWanted?: number
   /** Number of bytes, out of `sizeBytes`, that are stored on this node's disk. */
   localBytes: number
   /** `recursive` if the CID is pinned, and empty otherwise. */

@@ -12,6 +12,7 @@ import {
   clusterPinOf,
   clusterPins,
   copiesCount,
+  isPrivate,
   policyOf,
   type StateClient,
   type View,
@@ -86,7 +87,8 @@ export class ClusterPins {
       if (!wasPinned) await files.pinRemove(cid)
       throw error
     }
-    await files.pinRemove(cid)
+    // The cluster doesn't serve what also has a private path, so then the local pin has to.
+    if (!isPrivate(await metadata.read({ signal }), cid)) await files.pinRemove(cid)
     yield summary
   }
 

@@ -1,5 +1,6 @@
 /**
- * Shares files and folders by CID: publishing, fetching, pinning and IPFS interoperability.
+ * Shares files and folders by CID: publishing, fetching, pinning, keeping copies on independent
+ * peers, and IPFS interoperability.
  *
  * Goals: an `added` event means that the data is durable. Only public content is announced.
  *
@@ -9,6 +10,8 @@
  * for await (const event of files.publishPaths([{ path: '/data', dev: '', ino: '' }], {})) …
  */
 export { ClusterPins } from './cluster-pins.js'
+export { CopyKeeper, type CopyKeeperComponents } from './copies/keeper.js'
+export { ExposedPins } from './exposed-pins.js'
 export { BitswapBlocks } from './ipfs/bitswap-blocks.js'
 export { BitswapServer } from './ipfs/bitswap-server.js'
 export { GatewayBlocks } from './ipfs/gateway-blocks.js'
@@ -17,4 +20,5 @@ export { IpfsContents, parseIpfsCid } from './ipfs/ipfs-contents.js'
 export { type BlockSource, IpfsReader } from './ipfs/ipfs-reader.js'
 export { OnlyHash } from './only-hash.js'
 export { pinAnnouncer } from './pin-announcer.js'
+export { PrivacyGuard } from './privacy-guard.js'
 export { type FilesComponents, FilesService } from './service.js'

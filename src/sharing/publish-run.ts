@@ -38,6 +38,7 @@ import {
 } from '../ingest/index.js'
 import { type FilesNetwork, longerPinNotice, type NewDirectoryEntry } from '../read/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
+import type { CopyKeeper } from './copies/keeper.js'
 
 /**
  * How long a publish waits for its roots to be announced. After that, the announcement queue
@@ -66,6 +67,8 @@ export interface PublishRunComponents {
    * next startup.
    */
   network: FilesNetwork
+  /** Keeps copies on other peers. If omitted, none are made. */
+  orders?: Pick<CopyKeeper, 'issue'> | undefined
   /** Called with each manifest that is not stored because of `onlyHash`. */
   onManifest?: ((block: ManifestBlock) => void) | undefined
 }
@@ -94,7 +97,7 @@ export class PublishRun {
   readonly #files: LocalFiles
   readonly #walker: FolderWalker
   readonly #smallReads = new SmallReads()
-  readonly #roots: CID[] = []
+  readonly #roots: Item[] = []
   readonly #unannounced: CID[] = []
   readonly #excluded: ExcludedEntries = { ignored: 0, hidden: 0, paths: [] }
   /**
@@ -228,7 +231,7 @@ export class PublishRun {
     const { store, references } = this.#components
     const { options, signal, push } = this.#init
     this.#count(item)
-    this.#roots.push(item.cid)
+    this.#roots.push(item)
     if (!options.onlyHash) {
       await store.barrier({ signal })
       if (options.noPin) {
@@ -236,6 +239,7 @@ export class PublishRun {
       } else {
         const earlier = await references.pin(item.cid, {
           name: options.name ?? name,
+          isIntended: true,
           ...(this.#init.lease && { lease: this.#init.lease }),
           ...(options.ttlMs ? { ttlMs: options.ttlMs } : {}),
         })
@@ -248,16 +252,18 @@ export class PublishRun {
 
   /** Announces the roots, replicates them to peers if requested, and emits the summary event. */
   async finish(): Promise<void> {
-    const root = this.#roots.at(-1)
-    const { network } = this.#components
+    const cids = this.#roots.map(({ cid }) => cid)
+    const root = cids.at(-1)
+    const { network, orders } = this.#components
     const { options, signal, push } = this.#init
     const live = !options.onlyHash && root !== undefined
-    const announced = live && (await network.announce(this.#roots, ANNOUNCE_WAIT_MS, signal))
+    const announced = live && (await network.announce(cids, ANNOUNCE_WAIT_MS, signal))
     const copiesWanted = options.replicate ?? 0
     const copies: CopyResult[] = []
-    if (live && copiesWanted > 0) {
-      for (const cid of this.#roots) {
-        copies.push(...(await network.seed(cid, copiesWanted, { signal })))
+    if (live && copiesWanted > 0 && orders !== undefined) {
+      for (const { cid, sizeBytes } of this.#roots) {
+        const wish = { cid, sizeBytes, copies: copiesWanted, ttlMs: options.ttlMs ?? 0 }
+        copies.push(...(await orders.issue(wish, { signal })))
       }
     }
     await push({

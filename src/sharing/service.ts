@@ -19,7 +19,13 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, batches, DpsError, RunningOperations } from '../base/index.js'
+import {
+  type AbortOptions,
+  batches,
+  DpsError,
+  RunningOperations,
+  toDpsError,
+} from '../base/index.js'
 import {
   AUTO_CHUNKING,
   chunkBytesMax,
@@ -39,6 +45,7 @@ import {
   treeBlocks,
 } from '../content/index.js'
 import {
+  type CopyResult,
   type EntryKind,
   type KnownFiles,
   type PublishEvent,
@@ -59,6 +66,7 @@ import {
   type FetchEvent,
   Fetcher,
   type FetchOptions,
+  type FetchPin,
   type FetchSummary,
   type FilesNetwork,
   getIfIntact,
@@ -71,7 +79,10 @@ import {
   type StatResult,
 } from '../read/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
+import type { CopyKeeper } from './copies/keeper.js'
+import type { PrivacyGuard } from './privacy-guard.js'
 import { Publisher } from './publish.js'
+import { storedBlocks } from './stored-blocks.js'
 
 /**
  * Number of 4 MiB slabs in each of the publish and fetch pools. The pools bound memory use
@@ -95,6 +106,7 @@ export interface FilesComponents {
     | 'share'
     | 'arePublic'
     | 'isPublicRoot'
+    | 'isPublicNow'
     | 'openLease'
     | 'suspendedLeases'
     | 'leaseWithId'
@@ -103,6 +115,10 @@ export interface FilesComponents {
   known: KnownFiles
   hashes: HashPool
   network: FilesNetwork
+  /** Keeps copies of publications on other peers. If omitted, none are made. */
+  orders?: Pick<CopyKeeper, 'issue' | 'withdraw' | 'describe'>
+  /** Keeps pins from exposing private files. If omitted, nothing is private. */
+  privacy?: Pick<PrivacyGuard, 'checkRoot' | 'check'>
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
   /** Returns whether the cluster stores this CID. */
@@ -323,17 +339,30 @@ export class FilesService {
     }
   }
 
-  /** Fetches a file or folder and pins it on this node. */
-  pinAdd(
+  /**
+   * Fetches a file or folder and pins it on this node, which makes it public.
+   *
+   * @throws FAILED_PRECONDITION if it is or includes private data of the drive
+   */
+  async *pinAdd(
     cid: CID,
-    pin: { name?: string; ttlMs?: number; from?: string } & Pick<
-      FetchOptions,
-      'timeoutMs' | 'maxEntries'
-    > = {},
+    pin: Partial<FetchPin> & { from?: string } & Pick<
+        FetchOptions,
+        'timeoutMs' | 'maxEntries'
+      > = {},
     call: CallOptions = {},
   ): AsyncIterable<FetchEvent> {
-    const { name = '', ttlMs, ...options } = pin
-    return this.#fetcher.fetch(cid, { ...options, ...call, pin: { name, ...(ttlMs && { ttlMs }) } })
+    const { name = '', ttlMs = 0, sizeBytesMax = Infinity, approve: check, ...options } = pin
+    const { privacy } = this.#components
+    const { from } = options
+    // A peer that offers the content may show that it has its own copy of a private file.
+    if (from === undefined) await privacy?.checkRoot(cid)
+    const approve: FetchPin['approve'] = async (peers, signal) => {
+      await privacy?.check(cid, { sources: peers, from, signal })
+      await check?.(peers, signal)
+    }
+    const fetchPin = { name, ttlMs, sizeBytesMax, approve }
+    yield* this.#fetcher.fetch(cid, { ...options, ...call, pin: fetchPin })
   }
 
   /**
@@ -343,10 +372,11 @@ export class FilesService {
   async keepFrom(
     peerId: string,
     cid: CID,
+    pin: Partial<FetchPin>,
     options: CallOptions = {},
   ): Promise<{ chunks: number; newBytes: number }> {
     let summary: FetchSummary | undefined
-    for await (const event of this.pinAdd(cid, { from: peerId }, options)) {
+    for await (const event of this.pinAdd(cid, { ...pin, from: peerId }, options)) {
       if (event.type === 'summary') summary = event
     }
     const { sizeBytes = 0, resumedBytes = 0, chunks = 0 } = summary ?? {}
@@ -405,6 +435,21 @@ export class FilesService {
   }
 
   /**
+   * Removes a pin at a person's request, and tells other peers to stop repairing its copies.
+   *
+   * @returns whether anyone can still fetch it, because something else that is public includes it
+   * @throws NOT_FOUND if the CID was neither pinned nor replicated
+   */
+  async withdraw(cid: CID, options: AbortOptions = {}): Promise<{ isStillPublic: boolean }> {
+    const { orders, references } = this.#components
+    const wasOrdered = await orders?.withdraw(cid)
+    await this.pinRemove(cid, options).catch((error) => {
+      if (!wasOrdered || toDpsError(error).code !== 'NOT_FOUND') throw error
+    })
+    return { isStillPublic: await references.isPublicNow(cid, options) }
+  }
+
+  /**
    * Lists this node's pins without using the network. A pin whose manifest is missing or corrupt is
    * reported with size 0.
    */
@@ -423,12 +468,7 @@ export class FilesService {
   }
 
   async #pinned(cid: CID): Promise<{ kind: EntryKind; sizeBytes: number }> {
-    const load: LoadManifest = async (cid) => {
-      const bytes = await getIfIntact(this.#components.store, digestOf(cid))
-      if (bytes === undefined)
-        throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored on this node`)
-      return bytes
-    }
+    const load = storedBlocks(this.#components.store)
     try {
       if (kindOf(cid) === 'manifest') {
         const { kind, sizeBytes } = await openRoot(cid, load)
@@ -441,20 +481,26 @@ export class FilesService {
   }
 
   async #stat(cid: CID, session: ContentSession, options: FetchOptions): Promise<StatResult> {
-    const { references, network, peerId } = this.#components
+    const { references, network, orders, peerId } = this.#components
     const abort = options.signal ? { signal: options.signal } : {}
     const copies = network.providers(cid, COPIES_WAIT_MS, abort)
     copies.catch(() => {})
     const load = this.#fetcher.loader(session)
     const local = await this.#localBytes(cid, session, abort)
+    const { copiesWanted, holders = [] } = orders?.describe(cid) ?? {}
+    const providers = await copies.catch(() => [])
+    const isChecked = ({ peerId }: CopyResult) => holders.some((each) => each.peerId === peerId)
+    const own = { peerId, where: 'this node', error: '', confirmedAtMs: Date.now() }
     const known = {
       cid: formatCid(cid),
       localBytes: local.bytes,
       pinned: (await references.pinOf(cid)) === undefined ? ('' as const) : ('recursive' as const),
       copies: [
-        ...(local.complete ? [{ peerId, where: 'this node', error: '' }] : []),
-        ...(await copies.catch(() => [])),
+        ...(local.complete ? [own] : []),
+        ...holders,
+        ...providers.filter((provider) => !isChecked(provider)),
       ],
+      ...(copiesWanted && { copiesWanted }),
     }
     if (kindOf(cid) === 'chunk') {
       const { sizeBytes } = await describe(cid, this.#fetcher, session, abort)

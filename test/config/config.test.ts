@@ -164,12 +164,28 @@ describe('addresses', () => {
     ['/ip4/300.0.0.1/tcp/4101', false],
     ['/ip4/1.2.3.4/tcp/99999', false],
     ['/ip4/1.2.3.4/tcp/1/p2p/12D3', false],
-    ['1.2.3.4:4101', false],
+    ['1.2.3.4:99999', false],
+    ['1.2.3.4:0', false],
+    ['1.2.3', false],
+    ['http://nas', false],
+    [PEER, false],
     ['/ip4/1.2.3.4/tcp/1/', false],
   ])('multiaddr: %s', async (addr, accepted) => {
     const work = async () => parseSetting('network.bootstrap', addr, '--bootstrap')
     if (accepted) expect(await work()).toEqual([addr])
     else expect(await problemOf(work)).toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
+  test.each([
+    ['nas.lan', '/dns/nas.lan/tcp/4101'],
+    ['nas:5000', '/dns/nas/tcp/5000'],
+    ['1.2.3.4', '/ip4/1.2.3.4/tcp/4101'],
+    ['1.2.3.4:80', '/ip4/1.2.3.4/tcp/80'],
+    ['fd00::1', '/ip6/fd00::1/tcp/4101'],
+    ['[fd00::1]', '/ip6/fd00::1/tcp/4101'],
+    ['[fd00::1]:80', '/ip6/fd00::1/tcp/80'],
+  ])('host and port: %s', (text, addr) => {
+    expect(parseSetting('network.bootstrap', text, '--bootstrap')).toEqual([addr])
   })
 
   test('peer ids: base58 of the right length', () => {

@@ -13,7 +13,7 @@ test('exchange: every message round-trips', () => {
   fc.assert(
     fc.property(fc.array(digest, { minLength: 1, maxLength: 40 }), (digests) => {
       const back = codec.decodeHasRequest(codec.encodeHasRequest(digests))
-      expect(back.map(plain)).toEqual(digests.map(plain))
+      expect(back.digests.map(plain)).toEqual(digests.map(plain))
     }),
   )
   fc.assert(

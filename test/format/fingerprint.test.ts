@@ -44,6 +44,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-10.jsonl': '0c36466f53a56abd46f788b408753b3ea56928456d4a5759acc64927d17be9a6',
   'samples-11.jsonl': 'c0508fe6ea53cd545eaa7f455db4d78cc3894885d80370af9efa1e835567456a',
   'samples-12.jsonl': '691ac437d55849639578c6a20e54544c1f81d9b2a05919516f3c71dcdc55fef5',
+  'samples-13.jsonl': '54ac0e86c12ccba5cb6258935cb407f68df9f8bb4c11c5c09804ab3d602198dc',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',

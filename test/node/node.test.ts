@@ -101,6 +101,8 @@ test('node: only stored content is announced', async () => {
     {
       host: undefined,
       reputation: undefined,
+      swarm: undefined,
+      privacy: { check: async () => {} },
       contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,
       protectedDisks: { list: async () => [], isRestoring: false },

@@ -72,16 +72,16 @@ async function askedFor(isPrivate: boolean | undefined): Promise<string[]> {
   return [...asked].sort()
 }
 
-test('swarm: private files are requested only from members', async () => {
-  expect(await askedFor(true)).toEqual(['holder', 'member'])
-})
-
-test.each([false, undefined])(
-  'swarm: other files are requested from all peers (private: %s)',
-  async (known) => {
-    expect(await askedFor(known)).toEqual(['DHT', 'holder', 'member', 'stranger'])
+test.each([true, undefined])(
+  'swarm: files that may be private are requested only from members (private: %s)',
+  async (isPrivate) => {
+    expect(await askedFor(isPrivate)).toEqual(['holder', 'member'])
   },
 )
+
+test('swarm: other files are requested from all peers', async () => {
+  expect(await askedFor(false)).toEqual(['DHT', 'holder', 'member', 'stranger'])
+})
 
 test('swarm: while a connected holder sends a file, nobody else is asked', async () => {
   const { swarm, asked, components } = network(false, ['holder', 'member', 'stranger'])

@@ -247,9 +247,14 @@ export const pinRemove: CliCommand = async (context, [given]) => {
 
 async function unpin(context: CommandContext, cid: string): Promise<void> {
   const { client } = await context.node()
-  await client.content.pinRemove({ cid }, { signal: context.signal })
+  const { isStillPublic } = await client.content.pinRemove({ cid }, { signal: context.signal })
   if (context.json) context.value({ event: 'unpinned', cid })
   else context.line(`unpinned ${cid}`)
+  if (isStillPublic) {
+    context.note(
+      'note: anyone can still fetch it, because another pin or a public folder includes it; list the pins with: dps-node pin ls',
+    )
+  }
 }
 
 /**

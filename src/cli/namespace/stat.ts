@@ -3,7 +3,7 @@
 import type { StatResponse } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { MemberNames } from '../api/node-names.js'
-import { count, grouped, humanBytes, shown } from '../output/format.js'
+import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
 
 /** Prints one line of `stat` output, with the label padded to a fixed width. */
 export function row(context: CommandContext, label: string, text: string): void {
@@ -28,7 +28,12 @@ export function statJson(answer: StatResponse): Record<string, unknown> {
     chunks,
     chunkSizeBytes,
     sha256: sha256 || null,
-    copies: answer.copies.map(({ peerId, where }) => ({ peerId, where })),
+    copies: answer.copies.map(({ peerId, where, confirmedAtMs }) => ({
+      peerId,
+      where,
+      confirmedAt: confirmedAtMs > 0 ? new Date(confirmedAtMs).toISOString() : null,
+    })),
+    ...(answer.copiesWanted > 0 && { copiesWanted: answer.copiesWanted }),
     chunking,
     localBytes: answer.localBytes,
     pinned: answer.pinned || null,
@@ -57,9 +62,18 @@ export function statScreen(
   row(context, 'Pinned', pinnedText(answer))
   if (answer.failuresTolerated !== undefined)
     row(context, 'Redundancy', redundancyText(answer.failuresTolerated, { hasDisks }))
+  if (answer.copiesWanted > 0)
+    row(
+      context,
+      'Wanted',
+      `${count(answer.copiesWanted, 'copy', 'copies')} besides the publisher's`,
+    )
   if (answer.copies.length === 0) row(context, 'Copies', 'none known')
-  for (const { peerId, where } of answer.copies)
-    row(context, 'Copy', `${names.get(peerId) ?? peerId}  ${shown(where)}`)
+  for (const { peerId, where, confirmedAtMs } of answer.copies) {
+    const peer = [names.get(peerId) ?? peerId, shown(where)].filter(Boolean).join('  ')
+    if (confirmedAtMs === 0) row(context, 'Announced', `${peer}  (not confirmed)`)
+    else row(context, 'Copy', `${peer}  (confirmed ${localTime(confirmedAtMs)})`)
+  }
 }
 
 function pinnedText({ pinned, policy }: StatResponse): string {

@@ -172,7 +172,7 @@ export function contentService(
       },
     },
     pinAdd: {
-      // Anyone can read pinned content, even if it also has a private path.
+      // Anyone can read pinned content.
       verb: 'manage',
       run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
         if (policy !== '' && ttlMs > 0) {
@@ -198,7 +198,7 @@ export function contentService(
         const root = parseCid(cid)
         const wasClusters = await pins.remove(root, call.options)
         try {
-          await files.pinRemove(root, call.options)
+          return await files.withdraw(root, call.options)
         } catch (error) {
           if (!wasClusters || toDpsError(error).code !== 'NOT_FOUND') throw error
         }

@@ -53,8 +53,9 @@ export function nodeService(
     },
     swarmIntroduce: {
       verb: 'manage',
-      async run({ peerId, addrs }, { options }) {
-        await node.swarmIntroduce(peerId, addrs, options)
+      async run({ peerId, addrs, cid }, { options }) {
+        const ticket = cid !== '' && { ticketCid: parseCid(cid) }
+        await node.swarmIntroduce(peerId, addrs, { ...options, ...ticket })
         return {}
       },
     },

@@ -8,6 +8,7 @@ import { createHmac, randomBytes, randomInt, timingSafeEqual } from 'node:crypto
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
 import {
   cidOfBytes,
+  type Digest,
   digestOf,
   eachOnce,
   type LoadManifest,
@@ -80,13 +81,28 @@ export async function newAudit(
     const chunks = await chunksOf(view, extent, store, options)
     for (let n = 0; n < Math.floor(RANGES_MAX / count) && chunks.length > 0; n++) {
       const [chunk] = chunks.splice(randomInt(chunks.length), 1)
-      const { digest, sizeBytes } = chunk!
-      const offset = randomInt(sizeBytes)
-      ranges.push({ digest, offset, length: Math.min(RANGE_BYTES_MAX, sizeBytes - offset) })
+      ranges.push(randomRange(chunk!))
       extents.push(extent)
     }
   }
-  return { nonce: randomBytes(NONCE_BYTES), ranges, extents }
+  return { ...newChallenge(ranges), extents }
+}
+
+/** Picks a random range of a block that is not empty. */
+export function randomRange({
+  digest,
+  sizeBytes,
+}: {
+  digest: Digest
+  sizeBytes: number
+}): ChunkRange {
+  const offset = randomInt(sizeBytes)
+  return { digest, offset, length: Math.min(RANGE_BYTES_MAX, sizeBytes - offset) }
+}
+
+/** Returns a challenge for these ranges, with a fresh nonce. */
+export function newChallenge(ranges: readonly ChunkRange[]): Challenge {
+  return { nonce: randomBytes(NONCE_BYTES), ranges }
 }
 
 /**
@@ -133,9 +149,18 @@ export async function failedExtents(
   answer: readonly Uint8Array[],
   options: AbortOptions,
 ): Promise<ExtentNumber[]> {
-  const own = await prove(store, audit, options)
-  // Ranges that are corrupt locally are ignored, because they say nothing about the other node.
-  const isWrong = (proof: Uint8Array, i: number) =>
-    proof.length > 0 && (answer[i]!.length !== proof.length || !timingSafeEqual(answer[i]!, proof))
-  return [...new Set(audit.extents.filter((_, i) => isWrong(own[i]!, i)))]
+  const areWrong = wrongProofs(await prove(store, audit, options), answer)
+  return [...new Set(audit.extents.filter((_, i) => areWrong[i]))]
+}
+
+/**
+ * Checks whether each of another node's proofs differs from the local one. Ranges that are corrupt
+ * locally never count as wrong, because they say nothing about the other node.
+ */
+export function wrongProofs(own: readonly Uint8Array[], answer: readonly Uint8Array[]): boolean[] {
+  return own.map(
+    (proof, i) =>
+      proof.length > 0 &&
+      (answer[i]!.length !== proof.length || !timingSafeEqual(answer[i]!, proof)),
+  )
 }

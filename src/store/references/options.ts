@@ -7,6 +7,8 @@ export interface PinOptions extends AbortOptions {
   name?: string
   /** Lifetime of the pin, in milliseconds. If it is 0 or absent, the pin never expires. */
   ttlMs?: number
+  /** Records that a person has published it, or that it was found to include nothing private. */
+  isIntended?: boolean
   /**
    * A lease that covers everything reachable from the CID. Release it after the pin has been
    * written. Without a lease, a running garbage collection frees nothing until the reference counts

@@ -213,7 +213,7 @@ export class References implements Part {
    * @returns the existing pin if it lasts longer than the requested lifetime
    */
   async pin(cid: CID, options: PinOptions = {}): Promise<Pin | undefined> {
-    const { name = '', ttlMs = 0, lease, signal } = options
+    const { name = '', ttlMs = 0, lease, isIntended, signal } = options
     signal?.throwIfAborted()
     return this.#addRoots(lease, async () => {
       const now = this.#clock.now()
@@ -221,6 +221,7 @@ export class References implements Part {
       const row: PinRow = {
         name: name || (before?.name ?? ''),
         createdAt: before?.createdAt ?? now,
+        ...((isIntended || before?.isIntended) && { isIntended: true }),
       }
       const forEver = ttlMs === 0 || (before !== undefined && before.expiresAt === undefined)
       if (!forEver) row.expiresAt = Math.max(now + ttlMs, before?.expiresAt ?? 0)
@@ -357,6 +358,15 @@ export class References implements Part {
     options: AbortOptions & { waitMs: number },
   ): Promise<boolean[]> {
     return this.#public.includes(digests, options)
+  }
+
+  /**
+   * Checks whether peers outside the cluster may read a CID, after counting all recent changes.
+   * Unlike {@link arePublic}, it doesn't report what has just been unpinned.
+   */
+  async isPublicNow(cid: CID, options: AbortOptions = {}): Promise<boolean> {
+    await this.#public.settle(options)
+    return (await this.arePublic([digestOf(cid)], { ...options, waitMs: 0 }))[0]!
   }
 
   /**
@@ -802,8 +812,8 @@ export class References implements Part {
       // The pin may have been extended after the clock was corrected.
       const isExtended = pin.createdAt < EARLIEST_MS && pin.expiresAt >= EARLIEST_MS
       const expiresAt = isExtended ? pin.expiresAt : createdAt + pin.expiresAt - pin.createdAt
-      const row = { name: pin.name, createdAt, expiresAt }
-      await this.#setPin(cid, row)
+      const { cid: _, ...row } = pin
+      await this.#setPin(cid, { ...row, createdAt, expiresAt })
     })
   }
 

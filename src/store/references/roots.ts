@@ -47,6 +47,11 @@ export interface Pin {
   createdAt: number
   /** Expiry time, in milliseconds since the epoch. Absent if the pin never expires. */
   expiresAt?: number
+  /**
+   * Absent in pins from before 0.4.0, which may have made a private file public without anyone asking
+   * for that.
+   */
+  isIntended?: boolean
 }
 
 export type PinRow = Omit<Pin, 'cid'>
@@ -483,8 +488,13 @@ function isThere(row: unknown): boolean {
 export function rowOf(key: string, text: string): PinRow {
   try {
     const row = JSON.parse(text) as Partial<PinRow>
-    const { name = '', createdAt = 0, expiresAt } = row
-    return { name, createdAt, ...(expiresAt !== undefined && { expiresAt }) }
+    const { name = '', createdAt = 0, expiresAt, isIntended } = row
+    return {
+      name,
+      createdAt,
+      ...(expiresAt !== undefined && { expiresAt }),
+      ...(isIntended && { isIntended }),
+    }
   } catch (error) {
     throw new DpsError('DATA_LOSS', `the pin for ${key} is damaged`, { cause: error })
   }

@@ -1,0 +1,121 @@
+/** Signs, encodes and validates the messages of `protos/dps/exchange/v1/copies.proto`. */
+import type { CID } from 'multiformats/cid'
+import { DpsError, decodeMessage, wireBytes } from '../../base/index.js'
+import { isSignedBy } from '../../chain/index.js'
+import { cidOfBytes } from '../../content/index.js'
+import { type Challenge, decodeChallenge, encodeChallenge } from '../../healing/index.js'
+import { CheckCopyReply, CheckCopyRequest, Order, SignedOrder } from '../../wire/exchange/copies.js'
+
+const COPIES_MAX = 100
+/** Maximum number of ranges in one challenge. Each makes the holder read a whole chunk. */
+export const CHALLENGE_RANGES = 8
+const ORDER_BYTES_MAX = 512
+const STATES = ['accepts', 'fetching', 'holds'] as const
+
+/** What a publisher orders. See the message `Order` for the meaning of the fields. */
+export interface OrderTerms {
+  cid: CID
+  publisher: string
+  sequence: number
+  copies: number
+  sizeBytes: number
+  expiresAtMs: number
+  isTtl: boolean
+}
+
+/** An order whose signature has been verified. */
+export interface CopyOrder extends OrderTerms {
+  /** The encoded `SignedOrder`. */
+  bytes: Uint8Array
+}
+
+/** A peer's response to a check. */
+export interface CopyAnswer {
+  state: (typeof STATES)[number]
+  /** The peer's own order, if it is newer than the one that it was shown. */
+  order?: CopyOrder | undefined
+  /** An encoded `ProveReply`, if it holds a copy. */
+  proofs?: Uint8Array
+  /** Bytes that it would still store for this publisher, if it accepts a copy. */
+  freeBytes?: number
+}
+
+/** Signs an order with the publisher's Ed25519 key. */
+export async function signOrder(
+  terms: OrderTerms,
+  sign: (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>,
+): Promise<CopyOrder> {
+  const order = Order.encode({ ...terms, cid: wireBytes(terms.cid.bytes) })
+  const signature = wireBytes(await sign(Buffer.from(signedText(order))))
+  return { ...terms, bytes: SignedOrder.encode({ order: wireBytes(order), signature }) }
+}
+
+/**
+ * Decodes a `SignedOrder` and verifies its signature.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed, or was not signed by its publisher
+ */
+export function decodeOrder(received: Uint8Array): CopyOrder {
+  if (received.length > ORDER_BYTES_MAX) throw bad('it is too large')
+  // The order outlives the network buffers.
+  const bytes = new Uint8Array(received)
+  const { order, signature } = decodeMessage('order', () => SignedOrder.decode(bytes))
+  const { cid, ...terms } = decodeMessage('order', () => Order.decode(order))
+  if (!isSignedBy(signedText(order), { signer: terms.publisher, signature }))
+    throw bad('its publisher has not signed it')
+  const numbers = [terms.sequence, terms.sizeBytes, terms.expiresAtMs]
+  if (terms.copies > COPIES_MAX || !numbers.every(Number.isSafeInteger))
+    throw bad('a number is too large')
+  return { ...terms, cid: cidOfBytes(cid), bytes }
+}
+
+/** The prefix keeps the signature from being valid for anything else that the key signs. */
+function signedText(order: Uint8Array): string {
+  return `dps-copy-order:${Buffer.from(order).toString('hex')}`
+}
+
+/** Encodes a `check-copy` request. */
+export function encodeCheck(order: CopyOrder, challenge: Challenge): Uint8Array {
+  return CheckCopyRequest.encode({
+    order: wireBytes(order.bytes),
+    challenge: wireBytes(encodeChallenge(challenge)),
+  })
+}
+
+/**
+ * Decodes a `check-copy` request.
+ *
+ * @throws INVALID_ARGUMENT if the order or the challenge is invalid
+ */
+export function decodeCheck(bytes: Uint8Array): { order: CopyOrder; challenge: Challenge } {
+  const wire = decodeMessage('check-copy request', () => CheckCopyRequest.decode(bytes))
+  const challenge = decodeChallenge(wire.challenge)
+  if (challenge.ranges.length > CHALLENGE_RANGES) throw bad('its challenge has too many ranges')
+  return { order: decodeOrder(wire.order), challenge }
+}
+
+/** Encodes the response to a `check-copy` request. */
+export function encodeAnswer({ state, order, proofs, freeBytes = 0 }: CopyAnswer): Uint8Array {
+  return CheckCopyReply.encode({
+    state: STATES.indexOf(state),
+    freeBytes,
+    ...(order && { order: wireBytes(order.bytes) }),
+    ...(proofs && { proofs: wireBytes(proofs) }),
+  })
+}
+
+/**
+ * Decodes the response to a `check-copy` request.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed, or has an invalid order
+ */
+export function decodeAnswer(bytes: Uint8Array): CopyAnswer {
+  const wire = decodeMessage('check-copy reply', () => CheckCopyReply.decode(bytes))
+  const state = STATES[wire.state]
+  if (state === undefined) throw bad('the reply has an unknown state')
+  return { ...wire, state, order: wire.order.length > 0 ? decodeOrder(wire.order) : undefined }
+}
+
+function bad(what: string): DpsError {
+  return new DpsError('INVALID_ARGUMENT', `order for copies: ${what}`)
+}

@@ -1,0 +1,258 @@
+/** The holder's side of orders for copies: admits and stores copies, and proves that it has them. */
+import type { CID } from 'multiformats/cid'
+import {
+  type AbortOptions,
+  type Clock,
+  DAY_MS,
+  DpsError,
+  delay,
+  HOUR_MS,
+  humanBytes,
+  SerialQueue,
+} from '../../base/index.js'
+import { eachOnce, formatCid, treeBlocks } from '../../content/index.js'
+import { type Challenge, encodeProofs, prove } from '../../healing/index.js'
+import type { FetchPin } from '../../read/index.js'
+import type { ChunkStore, References } from '../../store/index.js'
+import { storedBlocks } from '../stored-blocks.js'
+import type { CopyAnswer, CopyOrder } from './codec.js'
+import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
+import type { CopySurvey } from './survey.js'
+
+/** Lifetime of an order without a `--ttl`. */
+export const ORDER_MS = 30 * DAY_MS
+/** How far the publisher's clock may be ahead. */
+const CLOCK_AHEAD_MS = 25 * HOUR_MS
+const PUBLIC_WAIT_MS = 5_000
+/** The least that a copy counts towards the quota, which bounds the number of orders too. */
+const CHARGED_BYTES_MIN = 64 * 1024
+const TIE_ROUNDS_MAX = 6
+const TIE_PAUSE_MS = 2_000
+
+export interface CopyHolderComponents {
+  book: OrderBook
+  store: Pick<ChunkStore, 'get' | 'quarantine' | 'stats'>
+  references: Pick<References, 'pin' | 'pinOf' | 'arePublic' | 'isPublicNow'>
+  clock: Pick<Clock, 'now'>
+  /** Checks whether this node stores copies for a publisher. */
+  isAllowed(publisher: string): boolean
+  /** Maximum total size, in bytes, of the copies for one publisher. 0 means no limit. */
+  quotaBytes: number
+  peerId: string
+}
+
+/** Fetches and pins the content from the requesting peer. */
+export type KeepCopy<T> = (pin: Partial<FetchPin>) => Promise<T>
+
+/** Decides which copies this node stores for other publishers, and responds to checks. */
+export class CopyHolder {
+  readonly #components: CopyHolderComponents
+  /** The orders whose content is being fetched, by key. */
+  readonly #fetching = new Map<string, Pick<OrderRecord, 'order' | 'chargedBytes'>>()
+  /** Serialises admissions, so that concurrent requests can't exceed the quota together. */
+  readonly #admitting = new SerialQueue()
+
+  constructor(components: CopyHolderComponents) {
+    this.#components = components
+  }
+
+  /**
+   * Responds to a check, and adopts the order if it replaces one that this node keeps.
+   *
+   * @throws the errors of {@link store} if this node neither has a copy nor would store one
+   */
+  async answer(shown: CopyOrder, challenge: Challenge, options: AbortOptions): Promise<CopyAnswer> {
+    const { store, references } = this.#components
+    const record = (await this.recordOf(shown)) && (await this.adopt(shown))
+    const order = record && record.order.sequence > shown.sequence ? record.order : undefined
+    if (record !== undefined && (await references.pinOf(shown.cid)) !== undefined) {
+      // A proof for any other block would reveal that this node has it.
+      const digests = challenge.ranges.map(({ digest }) => digest)
+      const arePublic = await references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
+      if (arePublic.includes(false)) throw new DpsError('NOT_FOUND', 'a block is not stored here')
+      return { state: 'holds', order, proofs: encodeProofs(await prove(store, challenge, options)) }
+    }
+    // The caller needs the newer order even from a peer without a copy, such as a publisher that has
+    // withdrawn it.
+    if (order !== undefined) return { state: 'accepts', order }
+    if (this.#fetching.has(keyOf(shown))) return { state: 'fetching' }
+    return { state: 'accepts', freeBytes: await this.#admit(shown) }
+  }
+
+  /**
+   * Returns the record of an order. It is deleted instead once the order has expired and the content
+   * is no longer pinned. Until then it counts towards the quota, and can be renewed.
+   */
+  async recordOf(order: CopyOrder): Promise<OrderRecord | undefined> {
+    const { book, references, clock } = this.#components
+    const record = book.get(order)
+    if (record === undefined || record.order.expiresAtMs > clock.now()) return record
+    if ((await references.pinOf(order.cid)) !== undefined) return record
+    await book.delete(record)
+    return undefined
+  }
+
+  /** Stores an order unless a newer one is known, and extends the pin of its content to match. */
+  async adopt(order: CopyOrder): Promise<OrderRecord> {
+    const { book, references, isAllowed, peerId } = this.#components
+    const isNewer = order.sequence > (book.get(order)?.order.sequence ?? 0)
+    const isForeign = order.publisher !== peerId && isAllowed(order.publisher)
+    if (isNewer && isForeign && this.isActive(order)) {
+      const pin = await references.pinOf(order.cid)
+      if (pin?.expiresAt !== undefined) await references.pin(order.cid, this.#ttlOf(order))
+    }
+    return await book.put(order)
+  }
+
+  /** Checks whether an order has neither expired nor been withdrawn. */
+  isActive({ copies, expiresAtMs }: CopyOrder): boolean {
+    return copies > 0 && expiresAtMs > this.#components.clock.now()
+  }
+
+  /**
+   * Stores a copy for an order, or for a peer from before 0.4.0 that sends none.
+   *
+   * @param request.newSurvey starts a survey. Unless the publisher itself asks, the copy is kept only
+   *   if too few others can prove theirs, so that replaying an order spreads nothing
+   * @throws PERMISSION_DENIED if this node keeps nothing for the publisher, or has unpinned this
+   * @throws RESOURCE_EXHAUSTED if the disk or the publisher's quota is too small
+   * @throws FAILED_PRECONDITION if the order has expired, or has been replaced
+   * @throws ALREADY_EXISTS if the copy is already on its way, or is not needed
+   */
+  async store<T>(
+    request: { cid: CID; by: string; order: CopyOrder | undefined; signal: AbortSignal },
+    keep: KeepCopy<T>,
+    newSurvey: (order: CopyOrder, signal: AbortSignal) => CopySurvey,
+  ): Promise<T> {
+    const { book, references, quotaBytes } = this.#components
+    const { cid, by, order, signal } = request
+    if (order === undefined) {
+      if (quotaBytes === 0) return await keep({})
+      const message = 'this node has a quota for each publisher, which needs version 0.4.0 or later'
+      throw new DpsError('FAILED_PRECONDITION', message)
+    }
+    if (!order.cid.equals(cid))
+      throw new DpsError('INVALID_ARGUMENT', 'the order is for another CID')
+    const isRepair = by !== order.publisher
+    const isPinned = (await references.pinOf(cid)) !== undefined
+    await this.#admitting.run(async () => {
+      if (this.#fetching.has(keyOf(order)) || (isRepair && isPinned && book.get(order)))
+        throw new DpsError('ALREADY_EXISTS', 'this node already has a copy, or is fetching one')
+      await this.#reserve(order, order.sizeBytes)
+    })
+    try {
+      if (isRepair) {
+        const survey = newSurvey(order, signal)
+        await survey.showOrder()
+        if (!this.isActive(survey.order)) throw unneeded()
+      }
+      const approve: FetchPin['approve'] = async () => {
+        // The declared size leaves out the manifests, and may be false.
+        const storedBytes = await this.#storedBytes(cid, signal)
+        await this.#admitting.run(() => this.#reserve(order, storedBytes))
+        if (isRepair) await this.#requireShortage(() => newSurvey(order, signal), signal)
+      }
+      const pin = { ...this.#ttlOf(order), sizeBytesMax: order.sizeBytes, approve }
+      const kept = await keep(isPinned ? pin : { ...pin, name: `copy for ${order.publisher}` })
+      const record = await book.put(order)
+      record.chargedBytes = this.#fetching.get(keyOf(order))!.chargedBytes
+      await book.save(record)
+      // The sender checks the copy next, and only public blocks are proven.
+      await references.isPublicNow(cid, { signal })
+      return kept
+    } finally {
+      this.#fetching.delete(keyOf(order))
+    }
+  }
+
+  async #reserve(order: CopyOrder, sizeBytes: number): Promise<void> {
+    const chargedBytes = Math.max(CHARGED_BYTES_MIN, sizeBytes)
+    await this.#admit(order, chargedBytes)
+    this.#fetching.set(keyOf(order), { order, chargedBytes })
+  }
+
+  async #storedBytes(cid: CID, signal: AbortSignal): Promise<number> {
+    const load = storedBlocks(this.#components.store)
+    let bytes = 0
+    for await (const { sizeBytes } of treeBlocks(cid, load, { signal, skip: eachOnce() }))
+      bytes += sizeBytes
+    return bytes
+  }
+
+  /**
+   * Checks that too few other peers prove a copy. Peers that are finishing one at the same time go in
+   * the order of their ids, but are not awaited for long, because anyone can claim that.
+   */
+  async #requireShortage(newSurvey: () => CopySurvey, signal: AbortSignal): Promise<void> {
+    for (let round = 1; ; round++) {
+      const survey = newSurvey()
+      await Promise.all([survey.checkKnown(), survey.search()])
+      const { order } = survey
+      const others = survey.peers.filter(({ peerId }) => peerId !== order.publisher)
+      const held = others.filter(({ state }) => state === 'holds').length
+      if (!this.isActive(order) || held >= order.copies) throw unneeded()
+      const { peerId: self } = this.#components
+      const ahead = others.filter(
+        ({ peerId, state }) => state === 'fetching' && peerId < self,
+      ).length
+      if (held + ahead < order.copies || round === TIE_ROUNDS_MAX) return
+      await delay(TIE_PAUSE_MS * round, { signal })
+    }
+  }
+
+  #ttlOf({ isTtl, expiresAtMs }: CopyOrder): { ttlMs: number } {
+    return { ttlMs: isTtl ? Math.max(1, expiresAtMs - this.#components.clock.now()) : 0 }
+  }
+
+  /** Checks whether this node would store a copy, and returns the bytes that it has for it. */
+  async #admit(order: CopyOrder, sizeBytes = order.sizeBytes): Promise<number> {
+    const { references, clock, isAllowed, peerId } = this.#components
+    const { cid, publisher } = order
+    if (publisher === peerId || !isAllowed(publisher)) {
+      throw new DpsError('PERMISSION_DENIED', `this node keeps no copies for ${publisher}`, {
+        hint: 'add the peer id to exchange.allow on the other node',
+      })
+    }
+    const known = (await this.recordOf(order))?.order
+    if (!this.isActive(order) || order.sequence < (known?.sequence ?? 0))
+      throw new DpsError('FAILED_PRECONDITION', 'the order has expired or been replaced')
+    if (!order.isTtl && order.expiresAtMs > clock.now() + ORDER_MS + CLOCK_AHEAD_MS)
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'the clock of the publisher or of this node is wrong',
+      )
+    const isPinned = (await references.pinOf(cid)) !== undefined
+    if (known !== undefined && !isPinned)
+      throw new DpsError(
+        'PERMISSION_DENIED',
+        `the owner of this node has unpinned ${formatCid(cid)}`,
+      )
+    const freeBytes = await this.#freeBytesFor(order, isPinned)
+    if (freeBytes >= sizeBytes) return freeBytes
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `it needs ${humanBytes(sizeBytes)}, but this node has only ${humanBytes(freeBytes)} left for its publisher`,
+    )
+  }
+
+  async #freeBytesFor(order: CopyOrder, isPinned: boolean): Promise<number> {
+    const { book, store, references, quotaBytes } = this.#components
+    const isOther = (it: { order: CopyOrder }) => keyOf(it.order) !== keyOf(order)
+    const arriving = [...this.#fetching.values()].filter(isOther)
+    // What is pinned or has been fetched needs no more space.
+    const isStored = isPinned || this.#fetching.has(keyOf(order))
+    let diskBytes = isStored ? Number.MAX_SAFE_INTEGER : (await store.stats()).leftBytes
+    for (const { chargedBytes } of arriving) diskBytes -= chargedBytes
+    let quotaLeftBytes = quotaBytes || Infinity
+    for (const other of quotaBytes > 0 ? [...arriving, ...book.list().filter(isOther)] : []) {
+      if (other.order.publisher !== order.publisher) continue
+      const isKept = arriving.includes(other) || (await references.pinOf(other.order.cid))
+      if (isKept) quotaLeftBytes -= other.chargedBytes
+    }
+    return Math.max(0, Math.floor(Math.min(diskBytes, quotaLeftBytes)))
+  }
+}
+
+function unneeded(): DpsError {
+  return new DpsError('ALREADY_EXISTS', 'the publisher wants no additional copy')
+}
