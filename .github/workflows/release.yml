@@ -38,7 +38,7 @@ jobs:
           DPS_PATH: ${{ runner.temp }}/data
         run: |
           "$FILE" init
-          "$FILE" cat "$("$FILE" publish -Q README.md)" | cmp - README.md
+          "$FILE" cat "$("$FILE" publish --store -Q README.md)" | cmp - README.md
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.file }}

@@ -1,3 +1,4 @@
+import type { DownloadLink } from './download-link.js'
 import type { ApiServer } from './server.js'
 
 /**
@@ -6,4 +7,9 @@ import type { ApiServer } from './server.js'
  */
 export async function loadApiServer(): Promise<typeof ApiServer> {
   return (await import('./server.js')).ApiServer
+}
+
+/** Loads the server of `publish --web` on demand. */
+export async function loadDownloadLink(): Promise<typeof DownloadLink> {
+  return (await import('./download-link.js')).DownloadLink
 }

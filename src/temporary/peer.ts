@@ -6,6 +6,9 @@ import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyOf, DpsError, delay } from '../base/index.js'
 import {
+  compareNames,
+  type DirectoryEntry,
+  DirectoryTreeBuilder,
   digestOf,
   fileChunks,
   formatCid,
@@ -183,11 +186,7 @@ export class TemporaryPeer {
     path: string,
     onUnreadable: (path: string, error: unknown) => void,
   ): Promise<void> {
-    const load: LoadManifest = async (cid) => {
-      const bytes = this.#blocks.kept(digestOf(cid))
-      if (bytes === undefined) throw new DpsError('INTERNAL', `${formatCid(cid)} was not hashed`)
-      return bytes
-    }
+    const { load } = this
     const serveFile = async (cid: CID, path: string) => {
       let isReported = false
       const report = (error: unknown) => {
@@ -203,6 +202,29 @@ export class TemporaryPeer {
         if (entry.kind === 'file') await serveFile(entry.cid, join(path, folder, entry.name))
     }
     this.#dht.announce(root)
+  }
+
+  /** Serves and announces a new folder whose entries are already being served. */
+  async serveFolder(entries: readonly DirectoryEntry[]): Promise<{ cid: CID; sizeBytes: number }> {
+    const builder = new DirectoryTreeBuilder(async ({ digest, bytes }) =>
+      this.#blocks.keep(digest, copyOf(bytes)),
+    )
+    for (const entry of entries.toSorted((a, b) => compareNames(a.name, b.name)))
+      await builder.add(entry)
+    const folder = await builder.finish()
+    this.#dht.announce(folder.cid)
+    return folder
+  }
+
+  /**
+   * Returns the verified bytes of a manifest or chunk that this peer serves.
+   *
+   * @throws DATA_LOSS if its file has changed or is unreadable
+   */
+  readonly load: LoadManifest = async (cid) => {
+    const block = await this.#blocks.get(digestOf(cid))
+    if (block === undefined) throw new DpsError('INTERNAL', `${formatCid(cid)} was not hashed`)
+    return block.bytes
   }
 
   /**

@@ -7,7 +7,7 @@ import type { ContentFiles } from '../../src/gateway/index.js'
 import type { LeasedSpace } from '../../src/healing/index.js'
 import type { PublishEvent, PublishOptions, PublishSummary } from '../../src/ingest/index.js'
 import { aborted, bytesOf, cidOfBytes, collectBytes, deferred } from '../gateway/fakes.js'
-import { cli as bareCli, fakeNode, jsonLines, tempDir } from './support.js'
+import { cli as bareCli, fakeNode, fakePublisher, jsonLines, tempDir } from './support.js'
 
 type Entries = Awaited<ReturnType<typeof listed>>
 async function listed(entries: AsyncIterable<unknown>) {
@@ -487,7 +487,7 @@ describe('publish', () => {
 
   test('publish: plain output, -q, -Q and --json', async () => {
     const { files, calls } = publishing([added('d/a'), added('d', 'directory'), summary()])
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     await mkdir(join(cwd, 'd'))
     const run = async (...argv: string[]) =>
@@ -525,13 +525,10 @@ describe('publish', () => {
 
   test('publish: sends every option to the node, with settings as defaults', async () => {
     const { files, calls } = publishing([summary()])
-    const { cli, dataDir } = await fakeNode({ files })
+    const { cli, dataDir } = await fakePublisher({ files })
     const cwd = await tempDir()
     await writeFile(join(cwd, 'f'), 'x')
-    await writeFile(
-      join(dataDir, 'config.toml'),
-      '[publish]\nreplicate = 2\nttl = "2d"\npin = false\n',
-    )
+    await writeFile(join(dataDir, 'config.toml'), '[publish]\nreplicate = 2\nttl = "2d"\n')
     await cli(['publish', 'f'], { cwd })
     await cli(
       [
@@ -546,6 +543,7 @@ describe('publish', () => {
         '--name',
         'n',
         '--force-read',
+        '--no-pin',
       ],
       { cwd },
     )
@@ -553,7 +551,7 @@ describe('publish', () => {
     expect(options[0]).toMatchObject({
       replicate: 2,
       ttlMs: 172_800_000,
-      noPin: true,
+      noPin: false,
       onlyHash: false,
     })
     expect(options[1]).toMatchObject({
@@ -561,6 +559,7 @@ describe('publish', () => {
       chunker: 'fixed',
       ttlMs: 3_600_000,
       name: 'n',
+      noPin: true,
       forceRead: true,
     })
     // On the wire 0 is absent: none.
@@ -570,7 +569,7 @@ describe('publish', () => {
   test('publish: counts skipped entries, exits with code 3, and prints a summary on a terminal', async () => {
     const notice = { type: 'notice', code: 'PERMISSION_DENIED', message: 'd/x: no', path: 'd/x' }
     const events = [notice as PublishEvent, added('d', 'directory'), summary({ failed: 1 })]
-    const { cli } = await fakeNode({ files: publishing(events).files })
+    const { cli } = await fakePublisher({ files: publishing(events).files })
     const cwd = await tempDir()
     await mkdir(join(cwd, 'd'))
     const piped = await cli(['publish', '-r', 'd'], { cwd })
@@ -599,7 +598,7 @@ describe('publish', () => {
 
   test('publish: uploads stdin unchanged, in the order of the arguments', async () => {
     const { files, calls } = publishing([added(''), summary()])
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     for (const name of ['a', 'b', 'c']) await writeFile(join(cwd, name), name)
     const bytes = bytesOf(300_000)
@@ -623,7 +622,7 @@ describe('publish', () => {
 
   test('publish: rejects a missing path, or a folder without -r, before publishing anything', async () => {
     const { files, calls } = publishing([summary()])
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     await mkdir(join(cwd, 'd'))
     await writeFile(join(cwd, 'f'), 'x')
@@ -655,7 +654,7 @@ describe('publish', () => {
       { peerId: 'p2', where: '', error: 'not allowed', code: 'PERMISSION_DENIED' as const },
     ]
     const { files } = publishing([added('f'), summary({ copies, copiesWanted: 2 })])
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     await writeFile(join(cwd, 'f'), 'x')
     const plain = await cli(['publish', 'f', '--replicate', '2'], { cwd })
@@ -665,7 +664,7 @@ describe('publish', () => {
       stderr:
         'copied to p1 (alpha)\nno copy on p2: not allowed\n' +
         'hint: a peer accepts copies only from the peer ids in its exchange.allow setting\n' +
-        'only 1 of 2 copies made\n',
+        'only 1 of 2 copies made\nnote: the node keeps trying, and its status reports the missing copies\n',
     })
     const json = await cli(['publish', 'f', '--replicate', '2', '--json'], { cwd })
     expect(json.code).toBe(3)
@@ -680,7 +679,7 @@ describe('publish', () => {
     ] as const) {
       const notice = { type: 'notice', code, message: 'd/x is odd', path: 'd/x' } as const
       const { files } = publishing([notice, summary()])
-      const { cli } = await fakeNode({ files })
+      const { cli } = await fakePublisher({ files })
       const cwd = await tempDir()
       await mkdir(join(cwd, 'd'))
       const result = await cli(['publish', '-r', 'd'], { cwd })
@@ -690,7 +689,7 @@ describe('publish', () => {
 
   test('publish: a stream that ends without its summary is a failure', async () => {
     const { files } = publishing([added('f')])
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     await writeFile(join(cwd, 'f'), 'x')
     const { code, stderr } = await cli(['publish', 'f'], { cwd })
@@ -726,7 +725,7 @@ describe('publish', () => {
         yield summary({ files: 0, sizeBytes: 0, newBytes: 10 })
       },
     }
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     await mkdir(join(cwd, 'd', 'sub'), { recursive: true })
     await writeFile(join(cwd, 'd', 'b'), 'bb')
@@ -768,7 +767,7 @@ describe('publish', () => {
         },
         publishStream: () => expect.unreachable(),
       }
-      const { cli } = await fakeNode({ files })
+      const { cli } = await fakePublisher({ files })
       const cwd = await tempDir()
       await mkdir(join(cwd, 'd', 'sub'), { recursive: true })
       await writeFile(join(cwd, 'd', 'first'), 'x')
@@ -788,7 +787,7 @@ describe('publish', () => {
         throw new DpsError('RESOURCE_EXHAUSTED', 'disk d1 is full')
       },
     }
-    const { cli } = await fakeNode({ files })
+    const { cli } = await fakePublisher({ files })
     const cwd = await tempDir()
     await writeFile(join(cwd, 'f'), 'x')
     expect(await cli(['publish', 'f'], { cwd })).toMatchObject({
@@ -810,7 +809,7 @@ describe('ls, stat, pin, gc, verify', () => {
   test('pin: folders of the cluster', async () => {
     const photos = { path: '/photos', files: 3, sizeBytes: 2e6, missingFiles: 1, isBusy: false }
     const { cli } = await fakeNode({
-      files: { pins: async function* () {}, pinRemove: async () => {} },
+      files: { pins: async function* () {}, withdraw: async () => ({ isStillPublic: false }) },
       keptFolders: {
         add: async function* () {
           yield photos
@@ -917,9 +916,10 @@ describe('ls, stat, pin, gc, verify', () => {
             peers: [],
           }
         },
-        async pinRemove(cid) {
+        async withdraw(cid) {
           if (formatCid(cid) === CID) throw new DpsError('NOT_FOUND', `${CID} is not pinned`)
           removed.push(formatCid(cid))
+          return { isStillPublic: false }
         },
       },
     })
@@ -1012,7 +1012,10 @@ describe('ls, stat, pin, gc, verify', () => {
     const { cli } = await fakeNode({ files: { stat: async () => stat } })
     const json = JSON.parse((await cli(['stat', CID, '--json'])).stdout)
     const { entries: _entries, ...expected } = stat
-    expect(json).toEqual({ ...expected, copies: [{ peerId: 'p', where: 'here' }] })
+    expect(json).toEqual({
+      ...expected,
+      copies: [{ peerId: 'p', where: 'here', confirmedAt: null }],
+    })
     const screen = (await cli(['stat', CID])).stdout
     expect(screen).toContain(`SHA-256     ${'ab'.repeat(32)}\n`)
     expect(screen).toContain('Chunk size  256.0 KiB'.replace('256.0', '256'))

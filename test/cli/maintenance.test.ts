@@ -31,7 +31,7 @@ test('reset: lists what exists only on this node, and deletes nothing without co
   const file = join(await tempDir(), 'diary.txt')
   await writeFile(file, 'x')
   await run(['init'])
-  await run(['publish', file])
+  await run(['publish', '--store', file])
   await run(['history', 'key', 'create'])
   const identity = readFileSync(join(dataDir, 'identity.key'))
 

@@ -17,7 +17,14 @@ import type { PutEvent } from '../../src/drive/index.js'
 import type { NodeStatus } from '../../src/gateway/services.js'
 import type { FeedPage } from '../../src/metadata/index.js'
 import { bound, NamespaceWorld } from '../support/namespace.js'
-import { cli as bareCli, type CliOptions, fakeNode, jsonLines, tempDir } from './support.js'
+import {
+  cli as bareCli,
+  type CliOptions,
+  fakeNode,
+  jsonLines,
+  PUBLISHER,
+  tempDir,
+} from './support.js'
 
 /**
  * A node with a namespace of its own behind its API. Nothing is kept for `undo`, so `rm` has no
@@ -30,6 +37,7 @@ async function node() {
     namespace: { ...bound(namespace), sync: namespace.sync },
     files: bound(files),
     node: {
+      id: async () => PUBLISHER,
       status: async () =>
         ({
           past: await namespace.past.space(),

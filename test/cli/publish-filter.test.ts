@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { DpsError, type ErrorCode } from '../../src/base/index.js'
 import type { ContentFiles } from '../../src/gateway/services.js'
 import { world } from '../support/files.js'
-import { cli, fakeNode, jsonLines, tempDir } from './support.js'
+import { cli, fakePublisher, jsonLines, tempDir } from './support.js'
 
 async function project(): Promise<string> {
   const cwd = await tempDir()
@@ -31,7 +31,7 @@ async function nodeRefusing(code?: ErrorCode) {
     publishStream: (...args) => real.publishStream(...args),
     publishDirectory: (...args) => real.publishDirectory(...args),
   }
-  return (await fakeNode({ files })).cli
+  return (await fakePublisher({ files })).cli
 }
 
 test.each<[string, ErrorCode | undefined, string[]]>([

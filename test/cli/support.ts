@@ -123,6 +123,33 @@ export async function fakeNode(fakes: Fakes = {}): Promise<FakeNode> {
   }
 }
 
+/**
+ * As {@link fakeNode}, with an address for tickets. The tickets and the note about `--web` are cut
+ * from the output; `integration/sending` tests them.
+ */
+export async function fakePublisher(fakes: Fakes = {}): Promise<FakeNode> {
+  const node = await fakeNode({ ...fakes, node: { id: async () => PUBLISHER, ...fakes.node } })
+  const cut = (text: string) =>
+    text.replace(/^(ticket |\{"event":"ticket"|note: .*--web$).*\n/gm, '')
+  return {
+    ...node,
+    cli: async (argv, options) => {
+      const result = await node.cli(argv, options)
+      return { ...result, stdout: cut(result.stdout), stderr: cut(result.stderr) }
+    },
+  }
+}
+
+export const PUBLISHER = {
+  peerId: '12D3KooWGC6TvWhfapngX6wvJHZtMYhFKRKGNhA7tSBKJrjVHFcH',
+  name: 'nas',
+  addrs: ['/ip4/127.0.0.1/tcp/4101'],
+  version: '0.3.0',
+  protocols: [],
+  instanceId: 'i1',
+  nodeVersion: 'v20',
+}
+
 export function jsonLines(text: string): Record<string, unknown>[] {
   return text
     .split('\n')

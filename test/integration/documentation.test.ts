@@ -34,7 +34,7 @@ const howTo = (names: string) => names.split(' ').map((name) => `docs/how-to/${n
 
 /** In this order: a page may use the files of an earlier one, and `machines` removes a node. */
 const CLUSTER_PAGES = [
-  ...howTo('files undo share people publish monitor policies'),
+  ...howTo('files undo share people publish friends monitor policies'),
   'docs/reference/api.md',
   ...howTo('remote-access network machines backup restore overflow'),
 ]

@@ -224,7 +224,9 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     const planted = join(tmp, 'node_modules/@node-rs/crc32-wasm32-wasi')
     fs.mkdirSync(planted, { recursive: true })
     fs.writeFileSync(join(planted, 'index.js'), 'console.log("planted")')
-    const output = await sh('dps-node init; echo text | NAPI_RS_FORCE_WASI=true dps-node publish -')
+    const output = await sh(
+      'dps-node init; echo text | NAPI_RS_FORCE_WASI=true dps-node publish --store -',
+    )
     expect(output).not.toContain('planted')
     expect([fs.readdirSync(unpacked).length, fs.readdirSync(fallback).length]).toEqual([0, 1])
   })

@@ -110,11 +110,6 @@ test('tickets: a bare CID is found through a bootstrap node that stores nothing 
   expect(bytes.equals(file.bytes)).toBe(true)
 })
 
-test('tickets: a temporary publisher rejects operations that need a store', async () => {
-  const { stderr, code } = await runTemporary(['publish', '-'], { input: 'text' })
-  expect([code, stderr]).toEqual([2, expect.stringContaining('stdin ("-") requires a node')])
-})
-
 test('tickets: a folder whose publisher has exited fails once, and the next get resumes it', async () => {
   const [folder, cwd] = [join(tempDir(), 'album'), tempDir()]
   mkdirSync(folder)

@@ -161,6 +161,6 @@ test('a private cluster offers nothing to IPFS, regardless of its settings', asy
       DPS_IPFS_ANNOUNCE_THROUGH: '/ip4/127.0.0.1/tcp/1',
     },
   })
-  const { stderr } = await node.run(['publish', '--ipfs', '-'], { input: 'hello' })
+  const { stderr } = await node.run(['publish', '--store', '--ipfs', '-'], { input: 'hello' })
   expect(stderr).toContain('this node does not serve public content')
 })

@@ -191,7 +191,7 @@ test('package: runs with only its external packages installed', () => {
   expect(help.stdout).toMatch(/usage/i)
   const data = join(home, 'data')
   expect(run(['init', '--data-dir', data]).status).toBe(0)
-  const published = run(['publish', '-Q', '-', '--data-dir', data], 'hello')
+  const published = run(['publish', '--store', '-Q', '-', '--data-dir', data], 'hello')
   expect(published.status, published.stderr).toBe(0)
   const read = run(['cat', published.stdout.trim(), '--data-dir', data])
   expect(read.stdout, read.stderr).toBe('hello')

@@ -16,7 +16,7 @@ test('cluster_only: only members can find published files', async () => {
   await stranger.connectedTo(first)
   const file = join(tempDir(), 'file')
   await writeRandomFile(file, 10 * KIB, 1)
-  const { cid } = await publish(first, [file])
+  const { cid } = await publish(first, ['--store', file])
   await untilProvided(second, cid, first)
   await second.ok(['cat', cid])
   expect((await stranger.run(['cat', cid, '--timeout', '3s'])).code).not.toBe(0)

@@ -25,6 +25,7 @@ export function spawnTemporary(args: readonly string[], options: RunOptions = {}
   const running = {
     stdout: '',
     stderr: '',
+    stdin: child.stdin!,
     exited,
     /** Presses Ctrl-C. @returns the exit code */
     interrupt() {

@@ -1,4 +1,4 @@
-/** Decides whether a node or a temporary peer fetches a CID or a ticket. */
+/** Decides whether a node or a temporary peer handles a CID or a ticket. */
 import { opendirSync } from 'node:fs'
 import { MINUTE_MS } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
@@ -27,7 +27,7 @@ export function hasNetworkFlags({ sources }: CommandContext): boolean {
  * Checks whether the user has no node to use: there is no remote node, and the data directory is
  * missing or uninitialized. Returns false if the directory is unreadable.
  */
-export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
+function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
   if (isRemote || hasDataDir(dataDir)) return false
   try {
     opendirSync(dataDir).closeSync()
@@ -37,22 +37,32 @@ export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): 
   }
 }
 
+/** Checks whether the mode of this machine's node keeps it away from peers outside its cluster. */
+export function isClosedToStrangers({ settings: { node } }: CommandContext): boolean {
+  return node.mode === 'cluster_only' || node.mode === 'local_only'
+}
+
+/**
+ * Decides whether a ticket is fetched or published by a temporary peer. A node does that only if it
+ * is running on this machine and connects to peers outside its cluster.
+ */
+export async function ticketNeedsTemporaryPeer(context: CommandContext): Promise<boolean> {
+  if (hasNetworkFlags(context) || context.isRemote || isClosedToStrangers(context)) return true
+  return (await context.findNode()) === undefined
+}
+
 /**
  * Decides whether the target must be fetched by a temporary peer instead of a node.
  *
  * A bare CID goes to the user's node or drive if there is one, even if it isn't running, because a
- * public search would reveal a private CID to untrusted peers. A ticket is not secret. It goes to a
- * node only if the node is running on this machine and connects to peers outside its cluster.
+ * public search would reveal a private CID to untrusted peers. A ticket is not secret.
  */
 export async function needsTemporaryPeer(
   context: CommandContext,
   target: Target,
 ): Promise<boolean> {
-  const { node } = context.settings
-  if (hasNetworkFlags(context)) return true
-  if (target.publisher === undefined) return hasNoNode(context)
-  if (context.isRemote || node.mode === 'cluster_only' || node.mode === 'local_only') return true
-  return (await context.findNode()) === undefined
+  if (target.publisher !== undefined) return await ticketNeedsTemporaryPeer(context)
+  return hasNetworkFlags(context) || hasNoNode(context)
 }
 
 /**
@@ -61,13 +71,13 @@ export async function needsTemporaryPeer(
  */
 export async function introducePublisher(
   context: CommandContext,
-  { publisher }: Pick<Target, 'publisher'>,
+  { publisher, cid }: Pick<Target, 'publisher' | 'cid'>,
 ): Promise<void> {
   if (publisher === undefined) return
   const { client } = await context.node()
   const ended = new AbortController()
   context.onClose(async () => ended.abort())
-  client.node.swarmIntroduce(publisher, { signal: ended.signal }).catch((error) => {
+  client.node.swarmIntroduce({ ...publisher, cid }, { signal: ended.signal }).catch((error) => {
     if (ended.signal.aborted) return
     const { message } = context.explain(error)
     context.noteAsIs(

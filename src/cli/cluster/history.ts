@@ -93,7 +93,7 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   for (const signer of signers) context.line(`  ${signer}`)
   if (qr !== true) return
   const { blockText } = await import('./known-blocks.js')
-  const { qrCode } = await import('./qr-code.js')
+  const { qrCode } = await import('../output/qr-code.js')
   row('Text', blockText(block))
   context.line(qrCode(blockText(block)))
 }

@@ -19,9 +19,11 @@ import { isInterruption, RetryingNode } from '../api/retrying-node.js'
 import type { Target } from '../api/target.js'
 import { FolderArrival } from '../local/arriving-folder.js'
 import { writeFile } from '../local/download.js'
+import { requireSpace } from '../local/free-space.js'
 import {
   nameOfTarget,
   placeFor,
+  placeForTarget,
   refuseOverwrite,
   requireFileName,
   requireParentFolder,
@@ -96,10 +98,17 @@ export const get: CliCommand = async (context, [given], options) => {
     // over.
     progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz || 1,
   }
+  const placeOf = (kind: string) =>
+    typeof target === 'string'
+      ? placeFor(wanted, kind, name)
+      : placeForTarget(target, { wanted, output, force }, kind)
   let mostBytes = 0
+  let onSize: ((sizeBytes: number) => void) | undefined
   const onProgress = (doneBytes: number, totalBytes: number) => {
     if (doneBytes > mostBytes) node.noteProgress()
     mostBytes = Math.max(mostBytes, doneBytes)
+    onSize?.(totalBytes)
+    onSize = undefined
     if (context.json) context.value({ event: 'progress', doneBytes, totalBytes })
   }
   const fetch = (signal: AbortSignal, onFolder?: Parameters<typeof followFetch>[4]) =>
@@ -117,6 +126,13 @@ export const get: CliCommand = async (context, [given], options) => {
   const { attributes } = source
   const arrival = new FolderArrival()
   const fetching = childController(signal)
+  // Don't let the node fetch what can't be saved. An update is checked later, once its path is known.
+  if (!force) {
+    onSize = (sizeBytes) =>
+      void placeOf('file')
+        .then((path) => requireSpace(path, sizeBytes))
+        .catch((error) => fetching.abort(error))
+  }
   let onFolderBegun: (folder: { cid: string; sizeBytes: number; kind: string }) => void
   const folderBegun = new Promise<Parameters<typeof onFolderBegun>[0]>((resolve) => {
     onFolderBegun = resolve
@@ -125,6 +141,7 @@ export const get: CliCommand = async (context, [given], options) => {
     onFolderBegun({ cid, sizeBytes, kind: 'directory' })
     arrival.advance(storedBytes)
   }).catch(async (error) => {
+    if (!signal.aborted) fetching.signal.throwIfAborted()
     // Only files in the namespace have attributes, so a source with attributes can't be a folder.
     arrival.isIncomplete =
       attributes === undefined &&
@@ -145,8 +162,7 @@ export const get: CliCommand = async (context, [given], options) => {
   )
   try {
     const { cid, kind, sizeBytes } = await Promise.race([folderBegun, fetched])
-    const isNamedByTicket = output === undefined && typeof target !== 'string' && target.publisher
-    const path = await placeFor(wanted, kind, isNamedByTicket ? undefined : name)
+    const path = await placeOf(kind)
     await refuseOverwrite(path, force, kind)
     let written: WrittenFolder = { sizeBytes, leftOut: [] }
     if (kind === 'directory') {
@@ -156,7 +172,7 @@ export const get: CliCommand = async (context, [given], options) => {
       written = await writeFolder(context, from, init)
     } else await writeFile(context, from, { cid, sizeBytes, path, force, attributes })
     const { resumedBytes, peers } = await fetched
-    return reportSaved(context, written, { cid, path, resumedBytes, peers, kind })
+    return reportSaved(context, written, { cid, path, resumedBytes, peers, kind }, target)
   } finally {
     fetching.abort(new DpsError('ABORTED', 'the output is no longer being written'))
     fetching.dispose()

@@ -3,6 +3,7 @@
  * command.
  */
 
+import { posix } from 'node:path'
 import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { TicketPublisher } from '../api/ticket.js'
@@ -15,9 +16,20 @@ const HARMLESS = ['SKIPPED', 'KEPT']
 /** Maximum number of excluded entries that the text output lists. */
 const EXCLUDED_SHOWN_MAX = 10
 
+export const WEB_HINT = 'to let a phone download it with its browser alone, add --web'
+
+/** A folder that has each published root as an entry, so that one ticket covers them all. */
+export interface RootBundle {
+  name: string
+  /** The entries, in the order of the roots. */
+  entries: Pick<Added, 'name' | 'cid' | 'kind' | 'sizeBytes'>[]
+}
+
 export interface PublishReportInit {
   /** What to print: a full line per entry, only the CIDs, or only the CID of the last root. */
   style: 'full' | 'cids' | 'root'
+  /** The value of `--name`, which a root may be reported under. */
+  name: string | undefined
   /** The verb used in the summary line. */
   verb: 'published' | 'hashed'
 }
@@ -29,7 +41,7 @@ export interface PublishReportInit {
 export class PublishReport {
   added = 0
   /** The top-level files and folders that were published, excluding the folders' contents. */
-  readonly roots: Pick<Added, 'cid' | 'name'>[] = []
+  readonly roots: Pick<Added, 'cid' | 'name' | 'kind' | 'sizeBytes'>[] = []
   readonly #context: CommandContext
   readonly #init: PublishReportInit
   readonly #startedAtMs = performance.now()
@@ -37,7 +49,8 @@ export class PublishReport {
   #copies: Pick<Copy, 'peerId' | 'where' | 'error' | 'code'>[] = []
   readonly #excluded: Excluded = { ignored: 0, hidden: 0, paths: [] }
   #copiesWanted = 0
-  #copiesMissing = false
+  #copiesMissing = 0
+  #summarisedRoots = 0
   #summaries = 0
   #partly = false
 
@@ -53,22 +66,47 @@ export class PublishReport {
     if (this.#summaries === before) throw incompleteStreamError()
   }
 
+  /** Whether the output is the full text, as opposed to JSON or only CIDs. */
+  get isForPeople(): boolean {
+    return this.#init.style === 'full' && !this.#context.json
+  }
+
+  /** Checks whether this many paths get one ticket. Scripts get one for each path. */
+  bundles(paths: number): boolean {
+    return paths > 1 && this.isForPeople
+  }
+
+  /** Returns a folder of all roots so far. Equal names are numbered. */
+  bundle(name: string | undefined): RootBundle {
+    const taken = new Set<string>()
+    const entries = this.roots.map((root) => {
+      const { name: stem, ext } = posix.parse(root.name.replaceAll('/', '_') || 'stdin')
+      let name = stem + ext
+      for (let n = 2; taken.has(name.toLowerCase()); n++) name = `${stem} (${n})${ext}`
+      taken.add(name.toLowerCase())
+      return { ...root, name }
+    })
+    return { name: name ?? `${entries[0]!.name} and ${entries.length - 1} more`, entries }
+  }
+
   /**
    * Prints a ticket for each published root. With `-q` or `-Q`, stdout is reserved for CIDs.
    *
-   * @param name overrides the file or folder name stored in each ticket
-   * @param isNeeded whether to print the tickets to stderr in quiet mode instead of omitting them
+   * @param options.name overrides the file or folder name stored in each ticket
+   * @param options.isBundled whether the last root is the {@link bundle}, which alone gets a ticket
+   * @param options.isNeeded whether to print the tickets to stderr in quiet mode instead of omitting
+   *   them
    */
   async printTickets(
     publisher: TicketPublisher,
-    name: string | undefined,
-    isNeeded = false,
+    options: { name: string | undefined; isBundled: boolean; isNeeded?: boolean },
   ): Promise<void> {
+    const { name, isBundled, isNeeded } = options
     const context = this.#context
     const isQuiet = this.#init.style !== 'full' && !context.json
     if (isQuiet && !isNeeded) return
     const { formatTicket } = await import('../api/ticket-codec.js')
-    for (const root of this.roots) {
+    for (const root of isBundled ? this.roots.slice(-1) : this.roots) {
       const named = { cid: root.cid, name: name ?? root.name }
       const ticket = formatTicket({ ...named, publisher })
       if (context.json) context.value({ event: 'ticket', ...named, ticket })
@@ -107,7 +145,7 @@ export class PublishReport {
         context.printSummary(`${verb} ${transferred({ ...this.#sum, elapsedMs })}`)
       if (failed > 0) context.note(`${entries(failed)} could not be ${verb}`)
     }
-    return this.#partly || failed > 0 || this.#copiesMissing ? EXIT_PARTIAL : 0
+    return this.#partly || failed > 0 || this.#copiesMissing > 0 ? EXIT_PARTIAL : 0
   }
 
   #printExcluded(): void {
@@ -137,9 +175,10 @@ export class PublishReport {
         'hint: a peer accepts copies only from the peer ids in its exchange.allow setting',
       )
     }
-    if (!this.#copiesMissing) return
+    if (this.#copiesMissing === 0) return
     const made = this.#copies.filter(({ error }) => error === '').length
-    context.note(`only ${made} of ${count(this.#copiesWanted, 'copy', 'copies')} made`)
+    context.note(`only ${made} of ${count(made + this.#copiesMissing, 'copy', 'copies')} made`)
+    context.note('note: the node keeps trying, and its status reports the missing copies')
   }
 
   /**
@@ -179,7 +218,10 @@ export class PublishReport {
         this.#excluded.hidden += hidden
         this.#excluded.paths.push(...paths)
         const made = copies.filter(({ error }) => error === '').length
-        if (made < copiesWanted) this.#copiesMissing = true
+        // The copies are listed for all roots of the call, but wanted for each.
+        const total = copiesWanted * Math.max(1, this.roots.length - this.#summarisedRoots)
+        this.#summarisedRoots = this.roots.length
+        this.#copiesMissing += Math.max(0, total - made)
         this.#copiesWanted = Math.max(this.#copiesWanted, copiesWanted)
         this.#copies.push(
           ...copies.map(({ peerId, where, error, code }) => ({ peerId, where, error, code })),
@@ -198,7 +240,9 @@ export class PublishReport {
   /** Prints a batch of added entries in a single write, and records the top-level ones as roots. */
   #printAdded(added: readonly Added[]): void {
     this.added += added.length
-    for (const { cid, name } of added) if (!name.includes('/')) this.roots.push({ cid, name })
+    for (const { cid, name, kind, sizeBytes } of added)
+      if (!name.includes('/') || name === this.#init.name)
+        this.roots.push({ cid, name, kind, sizeBytes })
     const context = this.#context
     if (context.json || this.#init.style !== 'root') {
       context.line(added.map((each) => this.#lineOf(each)).join('\n'))

@@ -1,9 +1,10 @@
 /**
  * The `publish` command. The node reads the files itself if it has access to them; otherwise this
- * process uploads them. If there is no node, this process serves the files as a temporary peer.
+ * process uploads them. If no node can give a working ticket, this process serves the files as a
+ * temporary peer.
  */
 
-import { toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import {
   type CliCommand,
   type CommandContext,
@@ -11,13 +12,14 @@ import {
   noNodeError,
   type Options,
 } from '../api/context.js'
-import { hasNetworkFlags, hasNoNode } from '../api/fetching.js'
+import { hasNetworkFlags, isClosedToStrangers, ticketNeedsTemporaryPeer } from '../api/fetching.js'
+import type { TicketPublisher } from '../api/ticket.js'
 import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { pinContent } from './content.js'
-import { PublishReport } from './publish-report.js'
+import { PublishReport, WEB_HINT } from './publish-report.js'
 
 /**
  * Runs `publish`: makes local files, folders or stdin available to other peers, and prints their
@@ -43,6 +45,7 @@ export const publish: CliCommand = async (context, [given], options) => {
   }
   const report = new PublishReport(context, {
     style: options.quieter === true ? 'root' : options.quiet === true ? 'cids' : 'full',
+    name: options.name as string | undefined,
     verb: options.onlyHash === true ? 'hashed' : 'published',
   })
   if (options.onlyHash === true) {
@@ -51,13 +54,21 @@ export const publish: CliCommand = async (context, [given], options) => {
     return report.finish()
   }
   const name = options.name as string | undefined
-  if (options.serve === true || hasNoNode(context) || hasNetworkFlags(context)) {
-    refuseWhatNeedsNode(context, paths, options)
+  if (await usesTemporaryPeer(context, options)) {
     const { chunker, chunkSizeBytes } = settings
     const hashing = { chunker, chunkSizeBytes, recursive, hidden, total: context.progress.enabled }
-    return (await import('./serve.js')).serve(context, { sources, options: hashing, report, name })
+    const webPort = (options.webPort as number | undefined) ?? (options.web ? 0 : undefined)
+    const inOrder = paths.map((path) => (path === '-' ? path : sources.shift()!))
+    const init = { sources: inOrder, options: hashing, report, name, webPort }
+    return (await import('./serve.js')).serve(context, init)
+  }
+  if (!settings.pin && settings.replicate > 0) {
+    throw usageError(
+      "--replicate checks the copies against this node's own, so it can't be used with --no-pin",
+    )
   }
   const connection = await context.node()
+  let isBundled = report.bundles(paths.length)
   const policy = options.policy as string | undefined
   if (policy !== undefined) {
     if (!settings.pin || settings.ttlMs > 0) {
@@ -65,19 +76,32 @@ export const publish: CliCommand = async (context, [given], options) => {
         "--policy keeps files indefinitely, so it can't be used with --ttl or --no-pin",
       )
     }
+    if (settings.replicate > 0) {
+      throw usageError(
+        "--policy lets the cluster keep the copies, so it can't be used with --replicate",
+        'omit one of them, or add: --replicate 0',
+      )
+    }
     // Check that the policy exists before storing anything.
-    await connection.client.durability.showPolicy({ name: policy }, { signal: context.signal })
+    const found = await connection.client.durability.showPolicy(
+      { name: policy },
+      { signal: context.signal },
+    )
+    // A folder can't be erasure coded.
+    if (found.needed > 1) isBundled = false
   }
   // Only a running node can replicate to peers, so fail before storing anything.
   if (connection.offline && settings.replicate > 0) throw noNodeError(context.settings.dataDir)
+  const publisher = await publisherOf(context, connection)
   const wire: WireOptions = {
     chunkSizeBytes: settings.chunkSizeBytes,
     chunker: settings.chunker,
     onlyHash: false,
     noPin: !settings.pin,
-    replicate: settings.replicate,
+    // The copies of a bundle include everything in it.
+    replicate: isBundled ? 0 : settings.replicate,
     ttlMs: settings.ttlMs,
-    name: name ?? '',
+    name: isBundled ? '' : (name ?? ''),
   }
   context.progress.start('publishing')
   const forceRead = options.forceRead === true
@@ -118,47 +142,91 @@ export const publish: CliCommand = async (context, [given], options) => {
     const isQuiet = options.quiet === true || options.quieter === true
     await offerToIpfs(context, connection, { roots: report.roots, isQuiet })
   }
-  if (context.json || (options.quiet !== true && options.quieter !== true))
-    await printTickets(context, connection, report, name)
+  const bundle = isBundled ? report.bundle(name) : undefined
+  if (bundle !== undefined) {
+    const options = { ...wire, name: bundle.name, replicate: settings.replicate }
+    const request = { entries: bundle.entries, options }
+    const call = { signal: context.signal }
+    await report.follow(connection.client.content.publishDirectory(request, call))
+    if (policy !== undefined)
+      await pinContent(context, report.roots.at(-1)!.cid, { name: bundle.name, policy })
+  }
+  if (publisher !== undefined) {
+    await report.printTickets(publisher, { name, isBundled })
+    const isPlain =
+      policy === undefined && settings.replicate + settings.ttlMs === 0 && !options.ipfs
+    if (report.isForPeople && isPlain && !settings.store) context.noteAsIs(`note: ${WEB_HINT}`)
+  } else if (report.isForPeople) {
+    context.note(
+      connection.offline
+        ? 'note: there is no ticket, because others can fetch it only while your node is running; start it with: dps-node'
+        : "note: there is no ticket, because other peers can't reach this node",
+    )
+  }
   return report.finish()
 }
 
 /**
- * Throws a usage error if any argument requires a node. A temporary peer can't support these
- * arguments because it stores nothing.
+ * Decides whether a temporary peer publishes, by the same rule by which one fetches a ticket.
+ *
+ * @throws a usage error if an option needs a node and there is none to use, or if the node's mode
+ *   forbids publishing
  */
-function refuseWhatNeedsNode({ sources }: CommandContext, paths: string[], options: Options): void {
-  const given = {
-    'stdin ("-")': paths.includes('-'),
+async function usesTemporaryPeer(context: CommandContext, options: Options): Promise<boolean> {
+  const { settings, sources } = context
+  const isFlag = (key: string) => sources.get(`publish.${key}`) === 'flag'
+  const [needsNode] = Object.entries({
+    '--store': isFlag('store'),
     '--policy': options.policy !== undefined,
     '--ipfs': options.ipfs === true,
-    '--ttl': sources.get('publish.ttl') === 'flag',
-    '--replicate': sources.get('publish.replicate') === 'flag',
+    '--ttl': isFlag('ttl') && settings.publish.ttlMs > 0,
+    '--replicate': isFlag('replicate') && settings.publish.replicate > 0,
+  }).find(([, isGiven]) => isGiven) ?? [undefined]
+  if (options.serve || options.web || options.webPort || hasNetworkFlags(context)) {
+    if (needsNode === undefined) return true
+    throw usageError(
+      `${needsNode} requires a node, but a temporary peer only serves existing files and stores nothing`,
+      `omit either ${needsNode}, or --serve, --web, --bootstrap, --listen and --no-mdns`,
+    )
   }
-  const [what] = Object.entries(given).find(([, isGiven]) => isGiven) ?? []
-  if (what === undefined) return
-  throw usageError(
-    `${what} requires a node, because a temporary peer only serves existing files and stores nothing`,
-    'start one with: dps-node',
-  )
+  if (settings.publish.store) return false
+  if (!context.isRemote && isClosedToStrangers(context))
+    throw cannotPublish(`this node's mode is ${settings.node.mode}`)
+  if (!(await ticketNeedsTemporaryPeer(context))) return false
+  if (needsNode === undefined) return true
+  if (context.remote !== undefined) return false
+  if (context.isDevice) {
+    throw usageError(
+      `${needsNode} requires a node, but this computer is a device`,
+      `omit ${needsNode} to serve it from here until you press Ctrl-C, or publish it on a machine of the drive`,
+    )
+  }
+  const { code, message, reason, hint } = noNodeError(settings.dataDir)
+  throw new DpsError(code, `${message}, and ${needsNode} requires one`, { reason, hint })
 }
 
-/** Prints the tickets, or explains why other peers can't fetch from this node. */
-async function printTickets(
+function cannotPublish(why: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `${why}, so other peers can't fetch from it`, {
+    hint: 'to serve it from this command until you press Ctrl-C, add --serve. To store it on the node anyway, add --store',
+  })
+}
+
+/**
+ * Returns the node's peer id and addresses for a ticket. With `--store`, returns undefined if no
+ * ticket would work.
+ *
+ * @throws FAILED_PRECONDITION in that case otherwise
+ */
+async function publisherOf(
   context: CommandContext,
   { client, offline }: Connection,
-  report: PublishReport,
-  name: string | undefined,
-): Promise<void> {
-  if (offline)
-    return context.printSummary(
-      'note: others can fetch it only while your node is running; start it with: dps-node',
-    )
-  if (!context.isRemote && context.settings.node.mode === 'cluster_only') return
-  // Publishing has succeeded, so ignore the error if the caller isn't allowed to query the node's
-  // addresses.
-  const id = await client.node.id({}, { signal: context.signal }).catch(() => undefined)
-  if (id !== undefined && id.addrs.length > 0) await report.printTickets(id, name)
+): Promise<TicketPublisher | undefined> {
+  const id = offline ? undefined : await client.node.id({}, { signal: context.signal })
+  if (id !== undefined && id.addrs.length > 0 && !id.isClosed) return id
+  if (context.settings.publish.store) return undefined
+  throw cannotPublish(
+    id?.isClosed ? "the node's mode doesn't allow publishing" : 'the node listens on no address',
+  )
 }
 
 /** Creates an IPFS representation of each published root, and prints its IPFS CID. */

@@ -3,22 +3,31 @@
  * presses Ctrl-C.
  */
 import { once } from 'node:events'
+import { createWriteStream, rmSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import type { CID } from 'multiformats/cid'
 import { toDpsError } from '../../base/index.js'
-import { parseCid, readableName } from '../../content/index.js'
-import { asReceived } from '../../gateway/index.js'
+import { formatCid, parseCid, readableName } from '../../content/index.js'
+import { asReceived, loadDownloadLink } from '../../gateway/index.js'
 import type { PublishOptions } from '../../ingest/index.js'
+import { localError } from '../../localfs/index.js'
 import type { Host } from '../../network/index.js'
+import type { TemporaryPeer } from '../../temporary/index.js'
 import type { CommandContext } from '../api/context.js'
 import { displayPath } from '../local/get-place.js'
-import type { PathSource } from '../local/sources.js'
+import { type PathSource, sourceOf } from '../local/sources.js'
 import { count, humanBytes, shown } from '../output/format.js'
-import type { PublishReport } from './publish-report.js'
+import { type PublishReport, WEB_HINT } from './publish-report.js'
 import { createTemporaryPeer } from './temporary-peer.js'
 
 const REDRAW_MS = 250
 
 export interface ServeInit {
-  sources: readonly PathSource[]
+  /** What to publish, in order. "-" is stdin. */
+  sources: readonly (PathSource | '-')[]
   options: PublishOptions & { recursive: boolean }
   report: PublishReport
   /**
@@ -26,6 +35,8 @@ export interface ServeInit {
    * @default the name of each file or folder
    */
   name: string | undefined
+  /** The port of the link for browsers, 0 for any free port, or undefined for no link. */
+  webPort: number | undefined
 }
 
 /**
@@ -33,7 +44,7 @@ export interface ServeInit {
  * Returns the exit code.
  */
 export async function serve(context: CommandContext, init: ServeInit): Promise<number> {
-  const { sources, options, report } = init
+  const { options, report, name, webPort } = init
   const { signal } = context
   const onServed = (bytes: number, peerId: string) => fetchers.served(bytes, peerId)
   const peer = await createTemporaryPeer(context, { role: 'publisher', onServed })
@@ -42,21 +53,110 @@ export async function serve(context: CommandContext, init: ServeInit): Promise<n
   const hasher = peer.hasher()
   context.onClose(() => hasher.close())
   context.progress.start('hashing')
-  for await (const event of hasher.paths(sources, options, signal))
-    report.process(asReceived(event))
+  const sources: PathSource[] = []
+  for (const source of init.sources) sources.push(source === '-' ? await spool(context) : source)
+  const stdinAt = init.sources.indexOf('-')
+  for await (const event of hasher.paths(sources, options, signal)) {
+    const isStdin = event.type === 'added' && report.roots.length === stdinAt
+    report.process(asReceived(isStdin ? { ...event, name: name ?? '' } : event))
+  }
   await hasher.close()
   for (const [at, { cid }] of report.roots.entries())
     await peer.serve(parseCid(cid), sources[at]!.path, (path, error) => warn(context, path, error))
-  await report.printTickets({ peerId: peer.host.peerId, addrs: peer.host.addrs() }, init.name, true)
+  let whole = { cid: parseCid(report.roots[0]!.cid), name: name ?? report.roots[0]!.name }
+  const isBundled = report.bundles(sources.length)
+  if (sources.length > 1) {
+    const bundle = report.bundle(name)
+    const entries = bundle.entries.map(({ cid, kind, ...entry }) => ({
+      ...entry,
+      kind: kind as 'file' | 'directory',
+      cid: parseCid(cid),
+    }))
+    const { cid, sizeBytes } = await peer.serveFolder(entries)
+    whole = { cid, name: bundle.name }
+    if (isBundled)
+      report.roots.push({ cid: formatCid(cid), name: bundle.name, kind: 'directory', sizeBytes })
+  }
+  const link = webPort === undefined ? undefined : await openLink(context, peer, whole, webPort)
+  const publisher = { peerId: peer.host.peerId, addrs: peer.host.addrs() }
+  await report.printTickets(publisher, { name, isBundled, isNeeded: true })
+  if (link !== undefined) await printLink(context, report, link)
+  else if (report.isForPeople) context.noteAsIs(`note: ${WEB_HINT}`)
   const code = report.finish()
+  const { replicate, ttlMs } = context.settings.publish
+  if (replicate > 0 || ttlMs > 0)
+    context.noteAsIs('note: the settings publish.replicate and publish.ttl apply only to a node')
+  const from =
+    stdinAt < 0 ? 'your files from their current location' : 'its input from a temporary file'
   context.noteAsIs(
-    'note: this is a temporary peer. It stores nothing, and serves your files from their current location until you press Ctrl-C',
+    `note: this is a temporary peer. It stores nothing, and serves ${from} until you press Ctrl-C`,
   )
   const redrawing = setInterval(() => fetchers.draw(), REDRAW_MS)
   if (!signal.aborted) await once(signal, 'abort')
   clearInterval(redrawing)
   fetchers.finish()
   return code
+}
+
+/** Copies stdin to a private file that is removed when the command ends. */
+async function spool(context: CommandContext): Promise<PathSource> {
+  try {
+    const folder = await mkdtemp(join(tmpdir(), 'dps-publish-'))
+    const remove = () => rmSync(folder, { recursive: true, force: true })
+    // Closing the terminal ends the process without closing the command, unless a listener
+    // already handles that.
+    const onHangUp = () => {
+      remove()
+      process.kill(process.pid, 'SIGHUP')
+    }
+    if (process.listenerCount('SIGHUP') === 0) process.once('SIGHUP', onHangUp)
+    context.onClose(async () => {
+      process.off('SIGHUP', onHangUp)
+      remove()
+    })
+    const path = join(folder, 'stdin')
+    await pipeline(context.io.stdin, createWriteStream(path), { signal: context.signal })
+    return await sourceOf(folder, path, { recursive: false, verb: 'publish' })
+  } catch (error) {
+    context.signal.throwIfAborted()
+    throw localError(tmpdir(), error)
+  }
+}
+
+/** Starts serving the publication to browsers until the command ends, and returns its URL. */
+async function openLink(
+  context: CommandContext,
+  peer: TemporaryPeer,
+  { cid, name }: { cid: CID; name: string },
+  port: number,
+): Promise<string> {
+  const DownloadLink = await loadDownloadLink()
+  const link = new DownloadLink({
+    cid,
+    name: name || 'download',
+    load: peer.load,
+    onSent: (address) => {
+      if (context.json) context.value({ event: 'downloaded', address })
+      else context.noteAsIs(`${address} has downloaded it with a browser`)
+    },
+  })
+  context.onClose(() => link.close())
+  // The link is reachable wherever the peer is.
+  const ips = context.settings.network.listen.map((addr) => addr.split('/')[2]!)
+  const ip = ips.some((each) => each === '0.0.0.0' || each === '::') ? undefined : ips[0]
+  return await link.listen({ ip, port })
+}
+
+async function printLink(context: CommandContext, report: PublishReport, url: string) {
+  if (context.json) context.value({ event: 'link', url })
+  else if (!report.isForPeople) context.noteAsIs(`link ${url}`)
+  else {
+    const { qrCode } = await import('../output/qr-code.js')
+    context.line(`link ${url}\n${qrCode(url)}`)
+  }
+  context.noteAsIs(
+    "note: this link isn't encrypted, so others on your network may see it and what is downloaded",
+  )
 }
 
 function warn(context: CommandContext, path: string, error: unknown): void {

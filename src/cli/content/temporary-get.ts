@@ -11,7 +11,7 @@ import type { Target } from '../api/target.js'
 import { writeFile } from '../local/download.js'
 import {
   nameOfTarget,
-  placeFor,
+  placeForTarget,
   refuseOverwrite,
   requireFileName,
   requireParentFolder,
@@ -47,7 +47,7 @@ export async function getAsTemporaryPeer(
   const { peer, reader, found } = await find(context, target)
   const { kind, sizeBytes } = found
   const cid = formatCid(found.cid)
-  const path = await placeFor(wanted, kind, output === undefined ? undefined : name)
+  const path = await placeForTarget(target, { wanted, output, force }, kind)
   await refuseOverwrite(path, force, kind)
   context.progress.start('fetching')
   const from = downloaderOf(reader)
@@ -59,7 +59,7 @@ export async function getAsTemporaryPeer(
       ? await writeFolder(context, from, { ...init, folder: folderOf(reader, cid), maxEntries })
       : await writeFile(context, from, { ...init, cid }).then(() => ({ sizeBytes, leftOut: [] }))
   const summary = { cid, path, resumedBytes: from.resumedBytes, peers: reader.peers(), kind }
-  const code = reportSaved(context, written, summary)
+  const code = reportSaved(context, written, summary, target)
   if (peer.isNeeded) {
     context.progress.waiting(
       'sending the last chunks to other fetchers; it is safe to press Ctrl-C',

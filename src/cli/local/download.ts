@@ -9,6 +9,7 @@ import type { CommandContext } from '../api/context.js'
 import type { ChunkDigest, Downloader } from '../api/downloaders.js'
 import { isInterruption } from '../api/retrying-node.js'
 import { count } from '../output/format.js'
+import { isDiskFull, requireSpace } from './free-space.js'
 import { DownloadParts, removeParts } from './parts.js'
 
 export interface WriteFileInit {
@@ -22,25 +23,26 @@ export interface WriteFileInit {
 const ANY_FILE_MODE = 0o666
 
 /**
- * Creates a new file for writing, and fails if it already exists.
- *
- * @param hasAttributes true if the caller will set the mode and modification time afterwards
+ * Returns the permissions of the file that a download replaces, if the download brings none of its
+ * own. They are kept, so that an update doesn't make a private file readable.
  */
-function createFile(path: string, hasAttributes: boolean): Promise<FileHandle> {
-  return open(localPath(path), 'wx', hasAttributes ? NEW_FILE_MODE : ANY_FILE_MODE)
+function modeToKeep({ finalPath, hasAttributes }: DownloadInit): number | undefined {
+  const stats = hasAttributes ? undefined : statOf(finalPath)
+  return stats?.isFile() ? stats.mode & 0o777 : undefined
 }
 
 /**
- * Downloads one file and moves it into place. If the download is interrupted, the partial file is
- * kept so that the next run can resume.
+ * Downloads one file and moves it into place. If the download is interrupted or the disk fills up,
+ * the partial file is kept so that the next run can resume.
  *
- * @throws the errors of {@link saveFile} and {@link download}
+ * @throws the errors of {@link requireSpace}, {@link saveFile} and {@link download}
  */
 export async function writeFile(
   context: CommandContext,
   client: Downloader,
   { cid, sizeBytes, path, force, attributes }: WriteFileInit,
 ): Promise<void> {
+  await requireSpace(path, sizeBytes)
   const hasAttributes = attributes !== undefined
   const { path: temporary, earlier } = await new DownloadParts().begin(path, cid)
   const init = { cid, sizeBytes, hasAttributes, earlier, onBytes: showBytes(context, sizeBytes) }
@@ -49,7 +51,8 @@ export async function writeFile(
       download(context, client, { ...init, path: unfinished, finalPath: path }),
     )
   } catch (error) {
-    const mayPass = isInterruption(error) || toDpsError(error).code === 'UNAVAILABLE'
+    const mayPass =
+      isInterruption(error) || isDiskFull(error) || toDpsError(error).code === 'UNAVAILABLE'
     if (mayPass && client.chunks && statOf(temporary)?.size) noteKept(context)
     else await removeParts([temporary])
     throw error
@@ -99,12 +102,10 @@ export interface DownloadInit {
  * Writes a small file whose bytes are already in memory. It uses synchronous I/O, because for small
  * files the overhead of the thread pool outweighs its benefit.
  */
-export function writeBytes(
-  bytes: Uint8Array,
-  { cid, sizeBytes, path, hasAttributes, onBytes }: DownloadInit,
-): void {
+export function writeBytes(bytes: Uint8Array, init: DownloadInit): void {
+  const { cid, sizeBytes, path, hasAttributes, onBytes } = init
   if (bytes.length !== sizeBytes) throw wrongSize(cid, bytes.length, sizeBytes)
-  const mode = hasAttributes ? NEW_FILE_MODE : ANY_FILE_MODE
+  const mode = hasAttributes ? NEW_FILE_MODE : (modeToKeep(init) ?? ANY_FILE_MODE)
   writeFileSync(localPath(path), bytes, { flag: 'wx', mode })
   onBytes(sizeBytes)
 }
@@ -131,7 +132,9 @@ export async function download(
 ): Promise<void> {
   const { cid, sizeBytes, path, hasAttributes, timeoutMs, onBytes } = init
   const { settings, signal } = context
-  let handle = await createFile(path, hasAttributes)
+  const keptMode = modeToKeep(init)
+  const isPrivate = hasAttributes || keptMode !== undefined
+  let handle = await open(localPath(path), 'wx', isPrivate ? NEW_FILE_MODE : ANY_FILE_MODE)
   try {
     let seen = 0
     if (client.chunks && init.earlier?.length) {
@@ -171,6 +174,8 @@ export async function download(
     if (seen !== sizeBytes) throw wrongSize(cid, seen, sizeBytes)
     await watch.runOwnWrite(() => handle.truncate(sizeBytes))
     if (watch.isChangedOrReplaced(localPath(path))) await verify(client, init)
+    // Some file systems don't support permissions.
+    if (keptMode !== undefined) await handle.chmod(keptMode).catch(() => {})
   } finally {
     await handle.close()
   }

@@ -1,8 +1,9 @@
 /** Determines the local path that `get` writes to, and guards against overwriting files. */
 import { lstat, readdir, stat } from 'node:fs/promises'
-import paths, { dirname, join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import paths, { basename, dirname, join } from 'node:path'
+import { DpsError, shellWord } from '../../base/index.js'
 import { fileNameProblem } from '../../content/index.js'
+import { statOf } from '../../localfs/index.js'
 import type { Target } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
@@ -12,18 +13,49 @@ const NAME_BYTES_MAX = 255
 /**
  * Returns the path at which to save a download. If `wanted` is an existing folder, a file is saved
  * inside it, as `cp` does.
- *
- * @param name the file's name, or undefined if `wanted` came from a ticket. In that case `wanted`
- *   is never entered, because it could be a symlink that points outside the current folder
  */
-export async function placeFor(
-  wanted: string,
-  kind: string,
-  name: string | undefined,
-): Promise<string> {
-  if (name === undefined || kind === 'directory' || !(await isFolder(wanted))) return wanted
+export async function placeFor(wanted: string, kind: string, name: string): Promise<string> {
+  if (kind === 'directory' || !(await isFolder(wanted))) return wanted
   requireFileName(name)
   return join(wanted, name)
+}
+
+/**
+ * Returns the path at which to save a CID or a ticket. For a ticket, an existing folder always
+ * means "inside", because only the sender knows whether it is a file or a folder.
+ *
+ * @param output the value of `-o`, which resolves to `wanted`
+ * @throws INVALID_ARGUMENT if `force` is set and `wanted` looks like an earlier download itself
+ */
+export async function placeForTarget(
+  target: Target,
+  { wanted, output, force }: { wanted: string; output: string | undefined; force: boolean },
+  kind: string,
+): Promise<string> {
+  const name = nameOfTarget(target)
+  if (target.publisher === undefined) return await placeFor(wanted, kind, name)
+  if (output === undefined) return wanted
+  const isFolderPath = /(^|[/\\])\.{0,2}$/.test(output)
+  if (isFolderPath) await requireParentFolder(join(wanted, name))
+  const path = await placeFor(wanted, 'file', name)
+  if (!force || kind !== 'directory' || path === wanted || statOf(path) !== undefined) return path
+  // There is nothing to overwrite, so this may be `-o EARLIER_DOWNLOAD --force` from before 0.4.0.
+  const hasSameName = basename(wanted) === name
+  if ((isFolderPath && !hasSameName) || (await readdir(wanted)).length === 0) return path
+  const update = `to update an earlier download there, ${updateHint(target, wanted)}`
+  throw usageError(
+    `-o names the folder that a ticket is saved in, and ${wanted} has no ${shown(name)} to update`,
+    hasSameName ? update : `${update}. To save it inside instead, omit --force`,
+  )
+}
+
+/** Returns how to update the folder at `path` from a target, as the end of a sentence. */
+export function updateHint(target: Target | string, path: string): string {
+  if (typeof target === 'string' || target.publisher === undefined)
+    return 'run the command again with --force'
+  const name = nameOfTarget(target)
+  const rename = basename(path) === name ? '' : `rename it to ${shown(name)}, and `
+  return `${rename}name its parent: -o ${shellWord(dirname(path))} --force`
 }
 
 /**

@@ -40,7 +40,7 @@ export class DownloadParts {
   async begin(target: string, source: string): Promise<{ path: string; earlier: string[] }> {
     const folder = dirname(target)
     if (!this.#folders.has(folder)) this.#folders.set(folder, leftoversIn(folder))
-    const [targetTag, sourceTag] = [tagOf(target.slice(folder.length), 12), tagOf(source, 8)]
+    const [targetTag, sourceTag] = [targetTagOf(target), tagOf(source, 8)]
     const newPath = () =>
       temporaryBeside(
         target,
@@ -64,6 +64,13 @@ export class DownloadParts {
     }
     return { path: newPath(), earlier }
   }
+}
+
+/** Lists the partial downloads that earlier commands left for `target`, without claiming them. */
+export async function partsOf(target: string): Promise<string[]> {
+  const leftovers = await leftoversIn(dirname(target))
+  const tag = targetTagOf(target)
+  return leftovers.filter(({ targetTag }) => targetTag === tag).map(({ path }) => path)
 }
 
 /**
@@ -116,6 +123,10 @@ async function leftoversIn(folder: string): Promise<Leftover[]> {
     else leftovers.push({ path, targetTag, sourceTag })
   }
   return leftovers
+}
+
+function targetTagOf(target: string): string {
+  return tagOf(target.slice(dirname(target).length), 12)
 }
 
 function tagOf(text: string, length: number): string {

@@ -46,11 +46,13 @@ import {
 import type { CommandContext } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { isInterruption, type RetryingNode } from '../api/retrying-node.js'
+import type { Target } from '../api/target.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, grouped, humanBytes, shown } from '../output/format.js'
 import { type DownloadInit, download, noteKept, writeBytes } from './download.js'
 import { ExtraEntries } from './extra-entries.js'
-import { displayPath } from './get-place.js'
+import { isDiskFull, requireSpace } from './free-space.js'
+import { displayPath, updateHint } from './get-place.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { DownloadParts, pathsInParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
@@ -210,6 +212,7 @@ export async function writeFolder(
   client: Downloader,
   { folder, path, force, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
+  await requireSpace(path, init.sizeBytes)
   const merge = force && statOf(path) !== undefined
   const parts = new DownloadParts()
   const { path: temporary, earlier } = await parts.begin(path, folder.source)
@@ -240,12 +243,14 @@ export async function writeFolder(
  * Prints the entries that were skipped, and a summary of what was saved.
  *
  * @param summary additional fields for the final line of `--json` output
+ * @param target what was downloaded, if it may be a ticket
  * @returns the exit code
  */
 export function reportSaved(
   context: CommandContext,
   { sizeBytes, leftOut, merged }: WrittenFolder,
   summary: { path: string } & Record<string, unknown>,
+  target: Target | string = '',
 ): number {
   context.progress.clear()
   for (const { path, reason } of leftOut)
@@ -264,7 +269,7 @@ export function reportSaved(
     context.line(`saved ${path} (${humanBytes(sizeBytes)}${unchanged})${without}`)
   }
   if (leftOut.some(({ hasFailed }) => hasFailed)) {
-    context.note('to retry the missing files, run the command again with --force')
+    context.noteAsIs(`to retry the missing files, ${updateHint(target, summary.path)}`)
   }
   return isComplete ? 0 : EXIT_PARTIAL
 }
@@ -576,10 +581,6 @@ class FolderWriter {
 
 function isLocal(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && 'syscall' in error
-}
-
-function isDiskFull(error: unknown): boolean {
-  return isLocal(error) && (error.code === 'ENOSPC' || error.code === 'EDQUOT')
 }
 
 function isNameTaken(error: unknown): boolean {

@@ -14,7 +14,7 @@ export async function remoteAccessLines(
   { url, ca, otherUrls }: DriveAddress,
   login?: () => string | Promise<string>,
 ): Promise<string[]> {
-  const { qrCode } = await import('../cluster/qr-code.js')
+  const { qrCode } = await import('../output/qr-code.js')
   // Each login works only once, so the QR code (for a phone) and the address (for a laptop) get
   // separate ones.
   const address = async () => (login === undefined ? url : `${url}/${await login()}`)

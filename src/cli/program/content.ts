@@ -3,7 +3,13 @@
  * or a path in the drive.
  */
 
-import { durationArgument, momentArgument, SettingOption, sizeArgument } from '../options.js'
+import {
+  durationArgument,
+  momentArgument,
+  SettingOption,
+  sizeArgument,
+  wholeNumber,
+} from '../options.js'
 import type { Build } from './build.js'
 
 const STALE = "read a path from this node's local state, which may be out of date"
@@ -19,9 +25,9 @@ const AT =
 // Each of these three options makes the command run as a temporary peer.
 const bootstrap = () =>
   new SettingOption(
-    '--bootstrap <multiaddr>',
+    '--bootstrap <address>',
     'network.bootstrap',
-    'run as a temporary peer and connect to this address; may be repeated',
+    'run as a temporary peer and connect to this HOST, HOST:PORT or multiaddr; may be repeated',
   )
 const listen = () =>
   new SettingOption(
@@ -70,7 +76,11 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
         ),
       )
       .addOption(
-        new SettingOption('--replicate <n>', 'publish.replicate', 'also copy to this many peers'),
+        new SettingOption(
+          '--replicate <n>',
+          'publish.replicate',
+          'keep copies on this many other peers',
+        ),
       )
       .addOption(new SettingOption('--ttl <duration>', 'publish.ttl', 'unpin after this duration'))
       .addOption(
@@ -82,6 +92,19 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       .option(
         '--serve',
         'run as a temporary peer that stores nothing and serves the files until Ctrl-C',
+      )
+      .option('--web', 'like --serve, and also print a link and a QR code for browsers')
+      .option(
+        '--web-port <port>',
+        'like --web, on this port (default: any free port)',
+        wholeNumber('--web-port', 1, 65_535),
+      )
+      .addOption(
+        new SettingOption(
+          '--store',
+          'publish.store',
+          'store it on the node even if that is stopped, remote or closed to other peers',
+        ),
       )
       .addOption(bootstrap())
       .addOption(listen())
@@ -107,7 +130,10 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       'download a file or folder, resuming if it was interrupted',
       'get zDMZof1m… -o photos',
     )
-      .option('-o, --output <out>', 'output path (default: the name or the CID; "-" is stdout)')
+      .option(
+        '-o, --output <out>',
+        'output path, or the folder to save a ticket in (default: the name or the CID; "-" is stdout)',
+      )
       .option('--force', 'overwrite existing files')
       .option('--from <address>', FROM)
       .addOption(maxEntries())
