@@ -2,7 +2,7 @@
  * Publishing and fetching as people do it: a classroom that fetches at once, temporary peers beside
  * Kubo, and folders between nodes. Each command is a process of its own and is timed to its end.
  * The classroom needs root, and the comparisons need `ipfs`. BENCH_SWARM selects parts:
- * `classroom`, `large`, `folder` or `ticket`.
+ * `classroom`, `large`, `folder`, `ticket` or `latency`.
  */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -11,6 +11,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { formatTicket, parseTicket } from '../src/cli/api/ticket-codec.js'
 import { canMakeLan, Lan } from '../test/support/lan.js'
 import { cleanUpFile } from '../test/support/temp.js'
 import { Figures, OWN, type Rounds } from './comparison.js'
@@ -25,15 +26,19 @@ import {
   randomFile,
   report,
   seconds,
+  smallFiles,
   startNode,
   tempPath,
   track,
 } from './harness.js'
 import { kuboVersion, startKubo } from './kubo.js'
+import { SlowLine } from './slow-line.js'
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 /** Version 0.2.0, whose fetchers didn't help each other. */
 const EARLIER = process.env.BENCH_COMMIT ?? '5f592f94'
+/** Version 0.3.0, which assumed a first yamux window of 1 MiB without granting it. */
+const PREVIOUS = '55ab828d'
 const KUBO = 'Kubo'
 const NODE_START = "a node's start"
 const LOOPBACK = ['--listen', '/ip4/127.0.0.1/tcp/0', '--no-mdns']
@@ -51,6 +56,11 @@ const TARGETS = {
   'fetch-5000x4KiB': { unit: 's', must: 0.6, aim: 0.3, against: EARLIER },
   'fetch-5000x4KiB-again': { unit: 's', must: 0.8, aim: 0.3, against: KUBO },
   'small-ticket': { unit: 's', must: 1.5, aim: 1, against: NODE_START },
+  // A time of at most 1.11 is a rate of at least 0.9.
+  'fetch-128MiB-0ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
+  'fetch-128MiB-40ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
+  'fetch-2000x4KiB-0ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
+  'fetch-2000x4KiB-40ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
 }
 const figures = new Figures<keyof typeof TARGETS>()
 
@@ -79,14 +89,19 @@ function reportMeasure(bench: keyof typeof TARGETS, rounds: Rounds): void {
 }
 
 /** The words that run a command on a machine without a data directory. */
-function temporary(prefix: readonly string[], ...args: string[]): [string, string[]] {
-  const [command, ...rest] = [...prefix, ...commandOf(BIN, args).flat()]
+function temporary(prefix: readonly string[], args: string[], bin = BIN): [string, string[]] {
+  const [command, ...rest] = [...prefix, ...commandOf(bin, args).flat()]
   return [command!, [...rest, '--data-dir', tempPath('none')]]
 }
 
 /** Starts a temporary publisher, and resolves when it has printed the ticket. */
-async function publishTemporarily(file: string, prefix: readonly string[], flags: string[] = []) {
-  const [command, args] = temporary(prefix, 'publish', '--json', file, ...flags)
+async function publishTemporarily(
+  file: string,
+  prefix: readonly string[],
+  flags: string[] = [],
+  bin = BIN,
+) {
+  const [command, args] = temporary(prefix, ['publish', '--json', file, ...flags], bin)
   const child = track(spawn(command, args, { stdio: ['ignore', 'pipe', 'ignore'] }))
   for await (const line of createInterface(child.stdout)) {
     const { ticket } = JSON.parse(line) as { ticket?: string }
@@ -113,7 +128,7 @@ async function classroom(fetchers: number, sizeBytes: number) {
   const { ticket, stop } = await publishTemporarily(file, teacher.prefix)
   const took = await seconds(() =>
     Promise.all(
-      pupils.map(({ on, out }) => execute(...temporary(on.prefix, 'get', ticket, '-o', out))),
+      pupils.map(({ on, out }) => execute(...temporary(on.prefix, ['get', ticket, '-o', out]))),
     ),
   )
   const sent = teacher.sentBytes() / sizeBytes
@@ -186,7 +201,7 @@ async function temporaryPair(): Promise<Pair> {
       publisher = await publishTemporarily(source, [], LOOPBACK)
       return publisher.ticket
     },
-    fetch: (ticket, out) => execute(...temporary([], 'get', ticket, '-o', out, ...LOOPBACK)),
+    fetch: (ticket, out) => execute(...temporary([], ['get', ticket, '-o', out, ...LOOPBACK])),
     destroy: async () => publisher?.stop(),
   }
 }
@@ -262,8 +277,45 @@ async function smallTicket(): Promise<void> {
   })
 }
 
+/** Temporary peers of one version, whose connection goes through a line with this round trip. */
+async function distantPair(bin: string, roundTripMs: number): Promise<Pair> {
+  const stops: (() => unknown)[] = []
+  return {
+    async publish(source) {
+      const { ticket, stop } = await publishTemporarily(source, [], ['-r', ...LOOPBACK], bin)
+      stops.push(stop)
+      if (roundTripMs === 0) return ticket
+      const { publisher, ...named } = parseTicket(ticket)
+      const line = await SlowLine.to(`http://127.0.0.1:${publisher.addrs[0]!.split('/')[4]}`)
+      line.shape = { roundTripMs, bitsPerSecond: Number.POSITIVE_INFINITY }
+      const addrs = [`/ip4/127.0.0.1/tcp/${new URL(line.url).port}`]
+      return formatTicket({ ...named, publisher: { ...publisher, addrs } })
+    },
+    fetch: (ticket, out) => execute(...temporary([], ['get', ticket, '-o', out, ...LOOPBACK], bin)),
+    destroy: () => Promise.all(stops.map((stop) => stop())),
+  }
+}
+
+async function latency(): Promise<void> {
+  const previous = buildEarlier(PREVIOUS)
+  const sources = { '128MiB': randomFile(128 * MIB), '2000x4KiB': smallFiles(2000) }
+  for (const roundTripMs of [0, 40] as const) {
+    const programs = {
+      [OWN]: () => distantPair(BIN, roundTripMs),
+      [PREVIOUS]: previous === undefined ? undefined : () => distantPair(previous, roundTripMs),
+    }
+    await inRounds(programs, async (program, pair) => {
+      for (const size of ['128MiB', '2000x4KiB'] as const) {
+        const [ticket, out] = [await pair.publish(sources[size]), tempPath('out')]
+        await timed(`fetch-${size}-${roundTripMs}ms`, program, () => pair.fetch(ticket, out))
+        await expectSame(sources[size], out)
+      }
+    })
+  }
+}
+
 export async function run(): Promise<void> {
-  const parts = { classroom: classrooms, large: largeFile, folder, ticket: smallTicket }
+  const parts = { classroom: classrooms, large: largeFile, folder, ticket: smallTicket, latency }
   const wanted = process.env.BENCH_SWARM?.split(',') ?? Object.keys(parts)
   note(kuboVersion ?? 'no measure beside Kubo: there is no command `ipfs`')
   try {
