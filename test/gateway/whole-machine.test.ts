@@ -219,6 +219,20 @@ test.for(methodsWith('machine'))('%s covers the disks, and names those that fail
   })
 })
 
+test('status claims no tolerance while it names a disk that the cluster has not missed yet', async () => {
+  const summary = 'The drive can tolerate the loss of 1 disk'
+  const health = { ok: true, problems: [], failuresTolerated: 1, summary }
+  const node = {
+    status: async () => ({ online: true, disks: [], health }) as unknown as NodeStatus,
+  }
+  const healthWith = async (disk: DiskConnection) =>
+    (await (await startHost([disk], { node })).node.status({})).health
+  expect(await healthWith(await connectionTo('/a', processWith(10)))).toMatchObject({ summary })
+  const doubtful = await healthWith({ path: '/a', failure: new DpsError('NOT_FOUND', 'missing') })
+  expect(doubtful!.summary).toMatch(/may have no redundancy/)
+  expect(doubtful!.failuresTolerated).toBeUndefined()
+})
+
 test('pausing the scrub pauses every disk, and one paused disk shows', async () => {
   const disk = processWith(10)
   const connections = [await connectionTo('/a', disk)]

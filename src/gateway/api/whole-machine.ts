@@ -14,7 +14,7 @@ import type {
   SpaceUse,
   StatusResponse,
 } from '../../contract/index.js'
-import { type CollectEvent, total, type VerifyEvent } from '../../healing/index.js'
+import { assumesAllWork, type CollectEvent, total, type VerifyEvent } from '../../healing/index.js'
 import {
   type DiskResult,
   type FanOutCall,
@@ -34,6 +34,8 @@ import type {
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { map } from './progress.js'
+
+const UNCHECKED = 'A disk is not responding, so some files may have no redundancy'
 
 export interface WholeMachineComponents {
   node: Pick<NodeControl, 'status' | 'swarmContribution' | 'diagnose' | 'workers'>
@@ -72,6 +74,10 @@ export class WholeMachine {
     const all = [own, ...members.map(({ value }) => value)]
     const contents = all.flatMap(({ content }) => content ?? [])
     const spaces = all.flatMap(({ space }): SpaceUse[] => (space ? [space] : []))
+    const skipped = await this.#withUnreadable(skippedDisks, members, options)
+    const health = own.online ? own.health : withProblemsOf(members, own.health)
+    // The cluster needs some seconds to notice what this call has just seen.
+    const isOutdated = skipped.length > 0 && assumesAllWork(health.summary ?? '')
     return {
       ...own,
       ...(own.content && { content: sumOf(contents, ['files', 'chunks', 'bytes']) }),
@@ -84,8 +90,8 @@ export class WholeMachine {
         spaceAgeMs: Math.max(...all.map(({ spaceAgeMs = 0 }) => spaceAgeMs)),
       }),
       disks: withUsage(own.disks, members),
-      health: own.online ? own.health : withProblemsOf(members, own.health),
-      skippedDisks: await this.#withUnreadable(skippedDisks, members, options),
+      health: isOutdated ? { ...health, failuresTolerated: undefined, summary: UNCHECKED } : health,
+      skippedDisks: skipped,
     }
   }
 

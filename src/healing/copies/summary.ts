@@ -88,6 +88,13 @@ const ADVICE = {
   spare: 'There is not enough free space to restore redundancy if a machine fails: add a disk',
 }
 
+const TOLERATES = 'The drive can tolerate the loss of'
+
+/** Checks whether a summary was made while all relevant nodes seemed to be working. */
+export function assumesAllWork(summary: string): boolean {
+  return summary.startsWith(TOLERATES)
+}
+
 /**
  * Returns the health summary, without a final period. The worst fact comes first, so a summary
  * starts with "The drive can tolerate" only if all relevant nodes are working.
@@ -212,10 +219,10 @@ function toleranceText(
     return 'If another machine fails, the drive will become read-only'
   if (spareVoters === 0 && absent.troubled > 0)
     return 'If another machine fails, the drive may become read-only'
-  const any = `The drive can tolerate the loss of ${nodes(failuresTolerated)}`
+  const any = `${TOLERATES} ${nodes(failuresTolerated)}`
   if (spareVoters >= failuresTolerated) return `${any}${soon}`
   if (spareVoters === 0) return `${any}, but it would become read-only${soon}`
-  return `The drive can tolerate the loss of ${nodes(spareVoters)}. If ${failuresTolerated} fail, it will become read-only`
+  return `${TOLERATES} ${nodes(spareVoters)}. If ${failuresTolerated} fail, it will become read-only`
 }
 
 function nodes(count: number): string {
