@@ -19,7 +19,7 @@ export type Log = (line: string) => void
 /** The parts of `status --json` that the owner reads. */
 export interface Status {
   peerId: string
-  cluster: { id: string; leader: string | null }
+  cluster: { id: string; leader: string | null; role: string }
   disks: { id: string; path: string; state: string }[]
   health: { failuresTolerated: number | null; summary: string; problems: Problem[] }
   spares?: { name: string; completeAt: string | null }[]

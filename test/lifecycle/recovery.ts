@@ -60,8 +60,12 @@ export async function reinstall(home: Household): Promise<void> {
 
 /** Invites a machine that is no longer part of the drive. */
 export async function rejoin(home: Household, machine: Machine): Promise<void> {
-  if (await isWritable(machine))
+  if (await isWritable(machine)) {
+    // A spare may have rejoined by itself since its status was read.
+    const [own, server] = await Promise.all([machine.status(), home.server.status()])
+    if (own.cluster.id === server.cluster.id && own.cluster.role !== 'removed') return
     throw new Error(`invariant 3: ${machine.name} has left the drive, but is still writable`)
+  }
   const invitation = await home.server.run(['cluster', 'invite'])
   if (invitation.code === 0) await machine.run(['cluster', 'join', invitation.stdout.trim()])
 }
