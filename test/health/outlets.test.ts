@@ -26,6 +26,7 @@ const ARGS = {
   ...{ example: 'chunk', reason: 'copies', detail: 'why', finding: 'A finding', unit: 'disk' },
   ...{ clusterId: 'c', rejoinHint: 'rejoin', purpose: 'work', repair: 'done', deviceId: 'd' },
   ...{ target: 'host', channel: 'mail', folder: '/f', newest: '9.0.0' },
+  ...{ cid: 'zaX', wanted: 3, confirmed: 1 },
   ...{
     folders: ['/f'],
     excluded: [],

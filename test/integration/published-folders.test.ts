@@ -21,7 +21,8 @@ test('publish -r: secrets in a project folder do not leak to strangers', async (
   const a = await spawnNode()
   const b = await spawnNode({ bootstrap: a.addrs })
   await b.connectedTo(a)
-  const publish = async () => (await a.ok(['publish', '-r', '-Q', 'site'], { cwd })).stdout.trim()
+  const publish = async () =>
+    (await a.ok(['publish', '--store', '-r', '-Q', 'site'], { cwd })).stdout.trim()
   const cid = await publish()
   await b.ok(['get', cid, '-o', 'copy'], { cwd })
   expect(await readdir(join(cwd, 'copy'))).toEqual(['index.html'])

@@ -91,8 +91,8 @@ test('tickets: nodes and temporary peers produce the same CID, and fetch from ea
   expect(isIn(join(cwd, 'photo.jpg'), file)).toBe(true)
 
   // The node has never met this publisher, and stores what it fetches.
-  const publisher = await publishTemporarily([other.path, file.path, '--name', 'other.jpg'])
-  expect(publisher.stdout).toContain(`added ${cid} photo.jpg`)
+  const publisher = await publishTemporarily(['-q', other.path, file.path, '--name', 'other.jpg'])
+  expect(publisher.stdout.split('\n')[1]).toBe(cid)
   await node.ok(['get', publisher.ticket], { cwd })
   await publisher.interrupt()
   expect(isIn(join(cwd, 'other.jpg'), other)).toBe(true)
@@ -144,12 +144,15 @@ test('tickets: a fetched folder that lists a private file does not make that fil
   const [secret, harmless] = [fileOf(300_000, folder, 'guess'), fileOf(300_000)]
   const node = await spawnNode()
   await node.ok(['put', secret.path, '/secret'])
-  const publisher = await publishTemporarily(['-r', folder, harmless.path])
-  for (const [, ticket] of publisher.stdout.matchAll(/^ticket (\S+)$/gm))
-    await node.ok(['get', ticket!], { cwd })
-  await publisher.interrupt()
+  let printed = ''
+  for (const path of [folder, harmless.path]) {
+    const publisher = await publishTemporarily(['-r', path])
+    await node.ok(['get', publisher.ticket], { cwd })
+    await publisher.interrupt()
+    printed += publisher.stdout
+  }
   const catAsStranger = (name: string) => {
-    const cid = new RegExp(`^added (\\S+) ${name}$`, 'm').exec(publisher.stdout)![1]!
+    const cid = new RegExp(`^added (\\S+) ${name}$`, 'm').exec(printed)![1]!
     return runTemporary(['cat', cid, '--bootstrap', node.addrs[0]!, '--timeout', '8s'])
   }
   expect((await catAsStranger('photo.jpg')).bytes.equals(harmless.bytes)).toBe(true)
