@@ -87,6 +87,22 @@ test('swarm repair: a file outlives its publisher and all original holders', asy
   expect(bytes.equals(file.bytes)).toBe(true)
 })
 
+test('swarm repair: all publications of a lost holder are replaced in a row', async () => {
+  const publisher = await startPublisher()
+  const [lost] = (await startFriends(publisher, 1)) as [TestNode]
+  const paths = Array.from({ length: 20 }, () => fileOf(1_000).path)
+  await publish(publisher, ['--replicate', '1', ...paths])
+  await lost.kill()
+  // With one repair for each round of checks, these would take 100 seconds.
+  await publisher.stop()
+  const slow = { DPS_EXCHANGE_REPAIR_AFTER: '10s' }
+  const again = await spawnNode({ dataDir: publisher.dataDir, env: slow })
+  const [other] = (await startFriends(again, 1)) as [TestNode]
+  await eventually('all are copied', async () => {
+    return jsonLines((await other.ok(['pin', 'ls', '--json'])).stdout).length === paths.length
+  })
+})
+
 /** Starts a peer that stores nothing. It passes checks by fetching the chunks, until `isCaught`. */
 async function startImpostor(publisher: TestNode) {
   const { host } = await startHost()

@@ -101,6 +101,8 @@ export class CopyKeeper implements Part {
   readonly #running = new RunningOperations()
   /** The orders for which this node is sending copies. */
   readonly #copying = new Set<OrderRecord>()
+  /** The orders whose repair is due, and waits for the running one. */
+  readonly #waiting = new Set<OrderRecord>()
   /** How often each peer was asked for a copy in vain. Such a peer can't stay ahead of the others. */
   readonly #failures = new LRUCache<string, number>({ max: FAILED_PEERS_MAX })
 
@@ -253,6 +255,12 @@ export class CopyKeeper implements Part {
         this.#log.warn({ err, cid: formatCid(record.order.cid) }, 'could not check the copies')
       })
     }
+    const [next] = this.#waiting
+    if (next !== undefined && this.#copying.size === 0) {
+      this.#waiting.delete(next)
+      this.#progressOf(next).dueMs = 0
+      return 0
+    }
     const soonest = (ms: number, record: OrderRecord) =>
       Math.min(ms, this.#progressOf(record).dueMs)
     const dueMs = this.#book.list().reduce(soonest, Infinity)
@@ -286,13 +294,14 @@ export class CopyKeeper implements Part {
     if (record.shortSinceMs === undefined || !this.#holder.isActive(order)) return
     const facts = this.#factsOf(record, survey, clock.now() - record.shortSinceMs)
     const { missing, targets } = planCopies(facts)
-    const mayCopy = this.#copying.size === 0 && performance.now() >= progress.retryMs
-    if (targets.length > 0 && mayCopy) {
+    if (targets.length === 0 || performance.now() < progress.retryMs) {
+      if (missing > 0 && facts.shortForMs >= this.#graceMs) progress.shortAt = provenCopies(facts)
+    } else if (this.#copying.size > 0) this.#waiting.add(record)
+    else {
       const repair = (signal: AbortSignal) =>
         this.#copy(record, survey, { missing, targets, signal })
       this.#running.run(signal, repair).catch(() => {})
-    } else if (missing > 0 && facts.shortForMs >= this.#graceMs)
-      progress.shortAt = provenCopies(facts)
+    }
   }
 
   /** Shows a withdrawal to each holder until it has seen it. */
@@ -375,6 +384,7 @@ export class CopyKeeper implements Part {
       await this.#note(record, survey)
     } finally {
       this.#copying.delete(record)
+      this.#worker.wake()
     }
     if (record.shortSinceMs !== undefined) {
       const progress = this.#progressOf(record)
