@@ -68,7 +68,8 @@ export async function publish(
   args: readonly string[],
   options?: RunOptions,
 ): Promise<Published> {
-  return publishedOf((await node.ok(['publish', '--json', ...args], options)).stdout)
+  const store = node.running ? [] : ['--store']
+  return publishedOf((await node.ok(['publish', '--json', ...store, ...args], options)).stdout)
 }
 
 /** The last line of a `--json` stream. */
