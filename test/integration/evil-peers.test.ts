@@ -169,7 +169,8 @@ test('evil peers: a peer that never reads its responses uses only one window of 
   const memory = watchMemory(victim)
   for (let s = 0; s < 16; s++) {
     const stream = await evil.open(victim.addrs[0]!).catch(() => undefined)
-    if (stream === undefined) continue
+    // The node's refusal of a surplus stream can arrive together with its protocol negotiation.
+    if (stream?.status !== 'open') continue
     stream.pause()
     for (let i = 0; i < 256; i++) {
       const chunk = bytes.subarray((i % 32) * 256 * KIB, ((i % 32) + 1) * 256 * KIB)
