@@ -77,6 +77,7 @@ test('kill -9: everything reported as added is complete', async () => {
     if (byNode && !node.running) await node.start()
     const command = spawnCli([
       'publish',
+      '--store',
       '--json',
       '--data-dir',
       node.dataDir,
