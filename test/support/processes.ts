@@ -175,7 +175,8 @@ export async function runCli(
   }, timeoutMs)
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null]
   clearTimeout(timer)
-  if (late) throw lateError(args, timeoutMs, stderr)
+  // The end of stdout tells a hang in the work from one while exiting.
+  if (late) throw lateError(args, timeoutMs, [...stderr, Buffer.concat(stdout).subarray(-500)])
   return resultOf(code ?? -1, signal, stdout, stderr)
 }
 

@@ -7,7 +7,7 @@ import { isMemoryTight } from '../../base/index.js'
  * exiting. Shorter commands are far from their heap limit, and a collection would delay them
  * noticeably.
  */
-const SHORT_COMMAND_SECONDS = 5
+const SHORT_COMMAND_SECONDS = 1
 
 /**
  * Exits with the given code, even if sockets are still open.
