@@ -99,10 +99,80 @@ export function writablePaths({ paths, readOnlyPaths = [] }: Folders): string[] 
   return paths.filter((path) => !readOnlyPaths.includes(path))
 }
 
+/** What somebody may do at a path. */
+export type PathAccess = 'none' | 'read' | 'write'
+
+/** Returns the access that folders give to a path, regardless of any role. */
+export function accessAt(folders: Folders, path: string): PathAccess {
+  const prefix = pathPrefix(path)
+  if (!folders.paths.some((own) => prefix.startsWith(pathPrefix(own)))) return 'none'
+  return new WriteScope(folders).isReadOnly(path) ? 'read' : 'write'
+}
+
+/** Returns a number that is higher for more access. */
+export function rankOf(access: PathAccess): number {
+  return ['none', 'read', 'write'].indexOf(access)
+}
+
+/** Sets the access to one folder. With `inherit`, the folder is removed from the list. */
+export interface FolderEdit {
+  readonly path: string
+  readonly access: 'inherit' | 'read' | 'write'
+}
+
+/** Returns the folders after applying edits to them. Folders that no edit names are unchanged. */
+export function editedFolders(
+  { paths, readOnlyPaths = [] }: Folders,
+  edits: readonly FolderEdit[],
+): { paths: string[]; readOnlyPaths: string[] } {
+  const all = new Map<string, FolderEdit['access']>(
+    paths.map((path) => [path, readOnlyPaths.includes(path) ? 'read' : 'write']),
+  )
+  for (const { path, access } of edits) all.set(path, access)
+  const kept = [...all.keys()].filter((path) => all.get(path) !== 'inherit')
+  return { paths: kept, readOnlyPaths: kept.filter((path) => all.get(path) === 'read') }
+}
+
+/** A change in what somebody may do in a folder and in the subfolders that inherit from it. */
+export interface AccessChange {
+  path: string
+  before: PathAccess
+  after: PathAccess
+}
+
 /**
- * Returns the users who have been granted a folder at or below `path`. Their access doesn't follow
- * the folder if that path is moved.
+ * Compares two sets of permissions, and returns the folders in which they differ, sorted by path. A
+ * folder is omitted if it changes in the same way as its parent.
  */
+export function accessChanges(
+  before: Folders & { role: string },
+  after: Folders & { role: string },
+): AccessChange[] {
+  const effective = (rights: typeof before, path: string): PathAccess => {
+    const access = accessAt(rights, path)
+    return access === 'write' && rights.role === 'reader' ? 'read' : access
+  }
+  const changeAt = (path: string) => ({
+    path,
+    before: effective(before, path),
+    after: effective(after, path),
+  })
+  return [...new Set([...before.paths, ...after.paths])]
+    .sort()
+    .map(changeAt)
+    .filter(({ path, before, after }) => {
+      const parent = changeAt(pathNames(path).slice(0, -1).join('/'))
+      const isInherited = path !== '/' && parent.before === before && parent.after === after
+      return before !== after && !isInherited
+    })
+}
+
+/** Checks whether a change gives more access than before. */
+export function isWidening({ before, after }: AccessChange): boolean {
+  return rankOf(after) > rankOf(before)
+}
+
+/** Returns the users who have been granted a folder at or below `path`. */
 export function peopleWithFolderIn<T extends Folders>(people: readonly T[], path: string): T[] {
   const above = pathPrefix(path)
   return people.filter(({ paths }) => paths.some((own) => pathPrefix(own).startsWith(above)))

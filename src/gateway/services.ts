@@ -135,7 +135,7 @@ export type NamespaceFiles = Pick<
   >
   sync: Pick<
     Namespace['sync'],
-    'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'chunks' | 'hash'
+    'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'wasReadable' | 'chunks' | 'hash'
   >
 }
 
@@ -186,6 +186,8 @@ export type UserControl = Pick<
   | 'change'
   | 'onChange'
   | 'isRevoked'
+  | 'isMissing'
+  | 'suspendedGrants'
 >
 
 export interface DeviceControl {

@@ -29,6 +29,7 @@ export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.
 export {
   AccessDirectory,
   AuthorityStore,
+  MoveGuard,
   S3Keys,
   type S3KeyWithSecret,
   SyncQuestions,
@@ -410,6 +411,8 @@ export {
   type PairStatus,
   type Passkey,
   type PasswordHash,
+  pastAccess,
+  pastScope,
   personOf,
   type Rights,
   readStars,
@@ -425,6 +428,7 @@ export {
   tokenFrom,
   type User,
   type UserRole,
+  withinParents,
 } from './users/index.js'
 export * from './vaults/index.js'
 export type { LeaderWorkerComponents } from './workers/index.js'

@@ -26,9 +26,11 @@ import {
   DeviceContacts,
   DeviceNotes,
   Drills,
+  grantBinder,
   History,
   MemberKeys,
   MetadataClient,
+  MoveGuard,
   memberTitles,
   NodeReports,
   NoTransport,
@@ -97,7 +99,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       isSuperseded: cluster.isSuperseded,
     }
   }
-  const direct = new MetadataClient({
+  const direct: MetadataClient = new MetadataClient({
     quorumLoss,
     clock,
     timers,
@@ -105,7 +107,9 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     log,
     peers: client ?? NO_PEERS,
     level: () => usableFeatureLevel(current.replica),
+    precheck: (command, options) => moveGuard.check(command, options),
   })
+  const moveGuard = new MoveGuard(direct)
   const feed = new ChangeFeed()
   const transportOf = (member: { clusterId: string; id: string }): Transport =>
     host === undefined
@@ -232,6 +236,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     setBacks,
     sessionSweeper({ clock, timers, log, metadata }),
     tokenSweeper({ clock, timers, log, metadata }),
+    grantBinder({ clock, timers, log, metadata }),
   ]
   const drills = new Drills({
     cluster,

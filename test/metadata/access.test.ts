@@ -13,10 +13,10 @@ import {
   readToken,
   readTotals,
   readUser,
+  rightsOfUser,
   USERS,
   withoutSecrets,
 } from '../../src/metadata/users/records.js'
-import { rightsOfUser } from '../../src/metadata/users/rights.js'
 import { unneededTokens } from '../../src/metadata/workers/token-sweeper.js'
 import { TIME_MS } from './machine-support.js'
 

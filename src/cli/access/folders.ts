@@ -6,6 +6,8 @@ import { shown } from '../output/format.js'
 
 /** The feature level that introduced read-only folders and per-user S3 keys. */
 const FOLDER_RIGHTS_LEVEL = 2
+/** The feature level that introduced display names. */
+export const DISPLAY_NAME_LEVEL = 3
 
 /**
  * Removes trailing slashes from a path, so that `/photos/` becomes `/photos`. The root stays `/`.
@@ -15,7 +17,18 @@ export function withoutTrailingSlash(path: string): string {
 }
 
 /** Formats folders for a table, for example `/kid, /photos (read-only)`. */
-export function foldersText({ paths, readOnlyPaths = [] }: Folders): string {
+export function foldersText({
+  paths,
+  readOnlyPaths = [],
+  suspendedPaths = [],
+}: Folders & { suspendedPaths?: readonly string[] }): string {
+  if (suspendedPaths.length > 0) {
+    const lost = suspendedPaths.map((path) => `${shown(path)} (replaced, no access)`)
+    return [...(paths.length > 0 ? [foldersText({ paths, readOnlyPaths })] : []), ...lost].join(
+      ', ',
+    )
+  }
+  if (paths.length === 0) return 'no folders'
   if (paths.includes('/') && readOnlyPaths.length === 0) return 'everything'
   return [...new Set([...paths, ...readOnlyPaths])]
     .map((path) => {
@@ -26,18 +39,18 @@ export function foldersText({ paths, readOnlyPaths = [] }: Folders): string {
 }
 
 /**
- * Checks that the node supports an option that restricts access. An older node would ignore the
- * option and grant too much access.
+ * Checks that the node supports an option. An older node would ignore it, and might grant too much
+ * access.
  *
  * @throws FAILED_PRECONDITION if the node is too old
  */
 export async function checkNodeSupports(
   option: string,
   client: Pick<ApiClient, 'node'>,
-  options: { signal: AbortSignal },
+  { level = FOLDER_RIGHTS_LEVEL, ...options }: { signal: AbortSignal; level?: number },
 ): Promise<void> {
   const { programLevel } = await client.node.id({}, options)
-  if (programLevel >= FOLDER_RIGHTS_LEVEL) return
+  if (programLevel >= level) return
   const message = `the node runs an older dps-node, which doesn't support ${option}`
   throw new DpsError('FAILED_PRECONDITION', message, {
     hint: 'nothing was changed; update the node and restart it',

@@ -164,7 +164,7 @@ function rowOf(token: Token): string[] {
     shown(paths[0] ?? ''),
     `guests ${share === 'drop' ? 'add' : 'read'} files${hasPassword ? ', with a password' : ''}`,
     user === '' ? 'owner' : user,
-    isBroken ? 'broken: its folder or creator no longer exists' : end,
+    isBroken ? 'broken: what it shared is gone, or its creator has lost access' : end,
     share === 'drop' ? useOf(token) : '',
   ]
 }

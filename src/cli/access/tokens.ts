@@ -54,7 +54,17 @@ export const tokenRemove: CliCommand = async (context, [id]) => {
   else context.line(`removed the token ${shown(String(id))}`)
 }
 
-function jsonOf({ id, label, user, role, paths, readOnlyPaths, createdAtMs, expiresAtMs }: Token) {
+function jsonOf({
+  id,
+  label,
+  user,
+  role,
+  paths,
+  readOnlyPaths,
+  suspendedPaths,
+  createdAtMs,
+  expiresAtMs,
+}: Token) {
   const created = new Date(createdAtMs).toISOString()
   const expires = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
   return {
@@ -64,6 +74,7 @@ function jsonOf({ id, label, user, role, paths, readOnlyPaths, createdAtMs, expi
     role,
     paths,
     readOnlyPaths,
+    ...(suspendedPaths.length > 0 && { suspendedPaths }),
     created,
     expires,
   }

@@ -1,19 +1,41 @@
 /** The `user` commands, which manage user accounts and their folders, passwords and quotas. */
 
-import { type Folders, ownFolderOf, writablePaths } from '../../base/index.js'
+import {
+  type AccessChange,
+  accessChanges,
+  DpsError,
+  editedFolders,
+  type FolderEdit,
+  type Folders,
+  isWidening,
+  ownFolderOf,
+  type PathAccess,
+  shellWord,
+  writablePaths,
+} from '../../base/index.js'
 import type { Quota, Role, User } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
-import { firstLine, isConfirmed } from '../questions.js'
-import { checkNodeSupports, foldersText, withoutTrailingSlash } from './folders.js'
+import { firstLine, isConfirmed, isInteractive } from '../questions.js'
+import {
+  checkNodeSupports,
+  DISPLAY_NAME_LEVEL,
+  foldersText,
+  withoutTrailingSlash,
+} from './folders.js'
 
 interface UserOptions {
   role?: Role
   path?: string[]
   /** The read-only folders, or `false` if `--no-read-path` was given. */
   readPath?: string[] | false
+  addPath?: string[]
+  addReadPath?: string[]
+  removePath?: string[]
+  displayName?: string
+  force?: boolean
   quota?: number
   newPassword?: boolean
   passwordStdin?: boolean
@@ -41,12 +63,23 @@ export const userList: CliCommand = async (context) => {
     users.map((user) => rowOf(user, quotas)),
     2,
   )
-  for (const { name, missingPaths } of users) {
-    for (const path of missingPaths) {
-      const advice = `recreate it, or set its new location: dps-node user set ${name} --path FOLDER`
-      context.noteAsIs(`warning: ${name}'s folder ${shown(path)} was moved or removed`)
-      context.note(advice)
-    }
+  for (const user of users) warnOfLostFolders(context, user)
+}
+
+function warnOfLostFolders(context: CommandContext, user: User): void {
+  const { name, missingPaths, readOnlyPaths, suspended } = user
+  const command = `dps-node user set ${name}`
+  const addOption = (isReadOnly: boolean) => (isReadOnly ? '--add-read-path' : '--add-path')
+  for (const path of missingPaths) {
+    const options = `--remove-path ${shellWord(path)} ${addOption(readOnlyPaths.includes(path))}`
+    context.noteAsIs(`warning: ${name}'s folder ${shown(path)} was moved or removed`)
+    context.note(`restore it from the trash, or replace it: ${command} ${options} FOLDER`)
+  }
+  for (const { path, access } of user.role === 'admin' ? [] : suspended) {
+    context.noteAsIs(
+      `warning: ${name}'s folder ${shown(path)} was removed, and the permission doesn't apply to what has taken its place`,
+    )
+    context.note(`to grant that too: ${command} ${addOption(access === 'read')} ${shellWord(path)}`)
   }
 }
 
@@ -61,7 +94,7 @@ export const userAdd: CliCommand = async (context, [name], options) => {
 /** Runs `user set`: changes a user's role, folders, quota or password, or revokes their tokens. */
 export const userSet: CliCommand = async (context, [name], options) => {
   const { newPassword, passwordStdin } = options as UserOptions
-  if (Object.keys(options).length === 0) {
+  if (Object.keys(options).every((key) => key === 'force')) {
     throw usageError('nothing to change', 'see: dps-node user set --help')
   }
   if (newPassword && passwordStdin) {
@@ -79,14 +112,21 @@ async function change(
   const password = passwordStdin ? await passwordFrom(context) : ''
   const { client } = await context.running()
   const { signal } = context
-  if (options.readPath) await checkNodeSupports('--read-path', client, { signal })
+  const { displayName } = options
+  if (options.readPath || options.addReadPath)
+    await checkNodeSupports('--read-path', client, { signal })
+  if (displayName !== undefined)
+    await checkNodeSupports('--display-name', client, { signal, level: DISPLAY_NAME_LEVEL })
   const { users } = await client.access.listUsers({}, { signal })
   const before = users.find((each) => each.name === name)
-  const folders = wantedFolders(name, options, isNew ? undefined : before)
+  const { changes, ...folders } = wantedFolders(name, options, isNew ? undefined : before)
   // Validate the quota first, so that nothing is changed if it can't be set. An unknown or
   // duplicate name is left for the node to report.
-  if (quota !== undefined && isNew === (before === undefined))
-    checkHasQuotaFolder(name, folders ?? before!)
+  if (quota !== undefined && isNew === (before === undefined)) checkHasQuotaFolder(name, folders)
+  if (before !== undefined && !isNew)
+    await confirmWidening(context, before, { ...folders, role: role || before.role }, options)
+  // A node that runs 0.3.0 ignores `changes`, and uses the lists instead.
+  const hasLists = isNew || role === 'admin' || changes.length > 0
   const answer = await client.access.setUser(
     {
       name,
@@ -95,12 +135,19 @@ async function change(
       password,
       newPassword,
       endTokens,
-      ...(folders && { paths: folders.paths, readOnly: { paths: folders.readOnlyPaths } }),
+      displayName,
+      ...(!isNew && { changes }),
+      ...(hasLists && { paths: folders.paths, readOnly: { paths: folders.readOnlyPaths } }),
     },
     { signal },
   )
   const user = answer.user!
   noteCreated(context, answer)
+  if (before?.role === 'admin' && user.role !== 'admin' && foldersText(user) === 'everything') {
+    context.note(
+      `warning: ${name} still has access to the whole drive; to limit it: dps-node user set ${name} --path FOLDER`,
+    )
+  }
   const own = ownFolderOf(name)
   const isByDefault = isNew && options.path === undefined && writablePaths(user).includes(own)
   if (isByDefault && !answer.createdFolders.includes(own))
@@ -134,38 +181,94 @@ async function change(
 }
 
 /**
- * Returns the user's folders after applying the options, or undefined if they are unchanged.
+ * Returns the changes that the options make to a user's folders, and the resulting folders.
  * `--path` and `--read-path` each replace their own list and keep the other one. By default, a new
  * user gets a personal folder.
  *
- * @param before the user's current folders, or undefined for a new user
+ * @param before the user's current state, or undefined for a new user
  */
 function wantedFolders(
   name: string,
-  { role, path, readPath, isNew }: UserOptions & { isNew: boolean },
-  before: Folders | undefined,
-): { paths: string[]; readOnlyPaths: string[] } | undefined {
-  if (!isNew && path === undefined && readPath === undefined && role !== 'admin') return undefined
-  const givenWritable = path?.map(withoutTrailingSlash)
-  const givenReadOnly =
-    readPath === undefined ? undefined : (readPath || []).map(withoutTrailingSlash)
-  const twice = givenWritable?.find((each) => givenReadOnly?.includes(each))
+  options: UserOptions,
+  before: User | undefined,
+): { changes: FolderEdit[]; paths: string[]; readOnlyPaths: string[] } {
+  const { role = before?.role, path, readPath } = options
+  const plain = (...lists: (string[] | false | undefined)[]) =>
+    lists.flatMap((list) => list || []).map(withoutTrailingSlash)
+  const writable = plain(path, options.addPath)
+  const readOnly = plain(readPath, options.addReadPath)
+  const twice = writable.find((each) => readOnly.includes(each))
   if (twice !== undefined)
     throw usageError(`${shown(twice)} was passed to both --path and --read-path`, 'choose one')
 
-  const defaults = role === 'admin' ? { paths: ['/'] } : (before ?? defaultFolders())
-  const writable =
-    givenWritable ?? writablePaths(defaults).filter((each) => !givenReadOnly?.includes(each))
-  const readOnlyPaths =
-    givenReadOnly ?? (defaults.readOnlyPaths ?? []).filter((each) => !writable.includes(each))
-  const paths = [...new Set([...writable, ...readOnlyPaths])]
-  if (paths.length > 0) return { paths, readOnlyPaths }
-  throw usageError(`${name} would have no folders left`, 'add one with: --path FOLDER')
-
-  function defaultFolders(): Folders {
-    // A personal folder is useless to a reader, who could never write to it.
-    return { paths: role === 'reader' && givenReadOnly ? [] : [ownFolderOf(name)] }
+  const current = currentFolders()
+  const suspended = (access: string) =>
+    (before?.suspended ?? []).filter((each) => each.access === access).map((each) => each.path)
+  const removed = [
+    ...plain(options.removePath),
+    ...(path === undefined ? [] : [...writablePaths(current), ...suspended('write')]),
+    ...(readPath === undefined ? [] : [...(current.readOnlyPaths ?? []), ...suspended('read')]),
+  ].filter((each) => !writable.includes(each) && !readOnly.includes(each))
+  const held = [...current.paths, ...suspended('write'), ...suspended('read')]
+  const unknown = before && removed.find((each) => !held.includes(each))
+  if (unknown !== undefined) {
+    throw new DpsError('NOT_FOUND', `${shown(unknown)} is not one of ${name}'s folders`, {
+      hint: 'list the folders with: dps-node user ls',
+    })
   }
+  const edits = (paths: string[], access: FolderEdit['access']) =>
+    paths.map((path) => ({ path, access }))
+  const changes = [
+    ...edits(removed, 'inherit'),
+    ...edits(writable, 'write'),
+    ...edits(readOnly, 'read'),
+  ]
+  const folders = editedFolders(current, changes)
+  if (folders.paths.length === 0 && (before === undefined || current.paths.length > 0))
+    throw usageError(`${name} would have no folders left`, 'add one with: --path FOLDER')
+  if (role !== 'admin' || before === undefined) return { changes, ...folders }
+  if (changes.length === 0 || foldersText(folders) === 'everything')
+    return { changes: [], ...folders }
+  throw usageError(
+    "an admin has access to the whole drive, and can't have limited or read-only folders",
+    'add: --role writer',
+  )
+
+  function currentFolders(): Folders {
+    if (role === 'admin') return { paths: ['/'] }
+    if (before?.keptFolders.length)
+      return editedFolders({ paths: [] }, before.keptFolders as FolderEdit[])
+    // A personal folder is useless to a reader, who could never write to it.
+    return before ?? { paths: role === 'reader' && readPath ? [] : [ownFolderOf(name)] }
+  }
+}
+
+const ACCESS_TEXTS: Readonly<Record<PathAccess, string>> = {
+  none: 'no access',
+  read: 'read only',
+  write: 'read and write',
+}
+
+/**
+ * Shows how a change affects a user's access if it widens it anywhere, and asks on a terminal.
+ * @throws CANCELLED if the answer is no
+ */
+async function confirmWidening(
+  context: CommandContext,
+  before: User,
+  after: Folders & { role: Role },
+  { force }: UserOptions,
+): Promise<void> {
+  const changes = accessChanges(before, after)
+  const isPromoted = after.role === 'admin' && before.role !== 'admin'
+  if (context.json || !(isPromoted || changes.some(isWidening))) return
+  const lineOf = ({ path, before, after }: AccessChange) =>
+    `  ${path === '/' ? 'the whole drive' : shown(path)}: ${ACCESS_TEXTS[before]} -> ${ACCESS_TEXTS[after]}`
+  context.noteAsIs(`this gives ${before.name} more access:`)
+  for (const change of changes) context.noteAsIs(lineOf(change))
+  if (isPromoted) context.noteAsIs('  users, machines and settings: no access -> manage')
+  if (force || !isInteractive(context) || (await isConfirmed(context, 'continue?'))) return
+  throw new DpsError('CANCELLED', 'nothing was changed')
 }
 
 /**
@@ -233,15 +336,20 @@ export const userRemove: CliCommand = async (context, [name]) => {
 }
 
 function jsonOf(user: User, quotas: readonly Quota[]) {
-  const { name, role, paths, readOnlyPaths, hasPassword, createdAtMs } = user
+  const { name, displayName, role, paths, readOnlyPaths, hasPassword, createdAtMs } = user
+  const optional = {
+    ...(displayName !== '' && { displayName }),
+    ...(user.suspended.length > 0 && { suspendedPaths: user.suspended.map(({ path }) => path) }),
+  }
   const found = quotaOf(user, quotas)
   const quota = found === undefined ? null : quotaJson(found)
   const created = new Date(createdAtMs).toISOString()
-  return { name, role, paths, readOnlyPaths, hasPassword, created, quota }
+  return { name, role, paths, readOnlyPaths, hasPassword, created, quota, ...optional }
 }
 
 function rowOf(user: User, quotas: readonly Quota[]): string[] {
-  const { name, role } = user
+  const { role, displayName } = user
+  const name = displayName === '' ? user.name : `${user.name} (${shown(displayName)})`
   const quota = quotaOf(user, quotas)
   return [name, role, foldersText(user), ...(quota ? quotaCells(quota) : ['', ''])]
 }

@@ -92,8 +92,8 @@ function rightsOf(device: Device): string {
   return `${device.readOnly ? 'read' : 'read and change'} ${foldersOf(device)}`
 }
 
-function foldersOf({ readOnly, paths, readOnlyPaths }: Device): string {
-  return foldersText(readOnly ? { paths } : { paths, readOnlyPaths })
+function foldersOf(device: Device): string {
+  return foldersText(device.readOnly ? { ...device, readOnlyPaths: [] } : device)
 }
 
 function jsonOf(device: Device) {

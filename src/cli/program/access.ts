@@ -18,11 +18,12 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       '--role <role>',
       'reader: can read files; writer: can also change them; admin: can also manage users and machines',
     ).choices(ROLES)
-  const readPath = () =>
-    new Option(
-      '--read-path <path>',
-      'a folder that the user can read but not change; may be repeated',
-    ).argParser((value, previous: string[] | false) => repeated(value, previous || []))
+  const readPath = (text = 'a folder that the user can read but not change; may be repeated') =>
+    new Option('--read-path <path>', text).argParser((value, previous: string[] | false) =>
+      repeated(value, previous || []),
+    )
+  const displayName = () =>
+    new Option('--display-name <name>', 'the name that other people see, for example Zoë')
   const userQuota = () =>
     new Option(
       '--quota <size>',
@@ -46,6 +47,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
         repeated,
       )
       .addOption(readPath())
+      .addOption(displayName())
       .addOption(userQuota())
       .option('--password-stdin', 'read the password from stdin'),
     async () => (await users()).userAdd,
@@ -54,20 +56,24 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       user,
       'set <name>',
-      "change a user's role, folders, quota or password",
-      'user set mira --role reader',
+      "change a user's role, folders, name, quota or password",
+      'user set mira --add-read-path /photos',
     )
       .addOption(role())
       .option(
         '--path <path>',
-        'a folder that the user can access; may be repeated; / is the whole drive',
+        'replace the writable folders; may be repeated; / is the whole drive',
         repeated,
       )
-      .addOption(readPath())
+      .addOption(readPath('replace the read-only folders; may be repeated'))
+      .option('--add-path <path>', 'add a writable folder, and keep the others', repeated)
+      .option('--add-read-path <path>', 'add a read-only folder, and keep the others', repeated)
+      .option('--remove-path <path>', 'remove a folder, and keep the others', repeated)
       .option(
         '--no-read-path',
         'clear the read-only folders; if they are inside a writable folder, they become writable',
       )
+      .addOption(displayName())
       .addOption(userQuota())
       .option(
         '--new-password',
@@ -77,7 +83,8 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       .option(
         '--end-tokens',
         "revoke all of the user's tokens and links; changing the password alone doesn't revoke them",
-      ),
+      )
+      .option('--force', "don't ask before giving the user more access"),
     async () => (await users()).userSet,
   )
   act(

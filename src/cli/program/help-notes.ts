@@ -60,7 +60,8 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   ],
   user: [
     'A user with --path sees only those folders and the names of their parents, and no cluster totals, metrics or nodes. A folder that does not exist is created.',
-    'Permissions are tied to the path. If the folder is renamed, "user ls" shows a warning; update them with "user set". They are checked at the moment a change is saved.',
+    'Permissions move with their folder. If it is deleted, they apply again when it is restored or when the user recreates it, but not to another folder with its name; "user ls" then shows a warning. They are checked at the moment a change is saved.',
+    'An admin has access to everything, and gets their earlier folders back with another role. If a change gives a user more access, "user set" shows the difference, and asks on a terminal.',
     "When a folder is moved into a user's folders, the user can't see its earlier versions or trash from before the move, but these count towards their quota.",
     'To use --quota, the user must have exactly one writable folder.',
     'Users manage their own password, passkeys, logins, tokens and links under Account in the web app. A passkey works only at the host name where it was added, and not at an IP address. Setting a new password removes all passkeys.',
@@ -73,7 +74,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'Each user can have up to 1,000 tokens and links. Expired ones are removed from the lists after 30 days.',
   ],
   share: [
-    'A link works only while the shared folder stays at its path. A different folder that later takes the same name is not shared. A link to a file refers to that file name in that folder.',
+    'A link moves with its folder. A different folder that later takes the same name is not shared. A link to a file shows whatever is saved under that name, and ends when the name has been vacant for 10 seconds.',
     'With --upload, existing files are never replaced. Uploaded files count towards the limits of the link even after they are removed.',
   ],
   quota: [

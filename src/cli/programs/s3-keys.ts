@@ -1,6 +1,6 @@
 /** The `s3 key` commands, which create, list and revoke S3 access keys. */
 
-import { checkNodeSupports } from '../access/folders.js'
+import { checkNodeSupports, foldersText } from '../access/folders.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { localDay, shown } from '../output/format.js'
@@ -56,13 +56,14 @@ export const keyList: CliCommand = async (context) => {
   const { client } = await context.node()
   const { keys } = await client.s3.listKeys({}, { signal: context.signal })
   if (context.json) {
-    for (const { id, path, readOnly, user, created } of keys) {
+    for (const { id, path, readOnly, user, created, isSuspended } of keys) {
       context.value({
         accessKeyId: id,
         path,
         readOnly,
         user: user || null,
         created: created || null,
+        ...(isSuspended && { suspended: true }),
       })
     }
     return
@@ -71,9 +72,9 @@ export const keyList: CliCommand = async (context) => {
     context.note('there are no access keys; create one with: dps-node s3 key create')
     return
   }
-  const rows = keys.map(({ id, path, readOnly, user, created }) => [
+  const rows = keys.map(({ id, path, readOnly, user, created, isSuspended }) => [
     id,
-    shown(path),
+    isSuspended ? foldersText({ paths: [], suspendedPaths: [path] }) : shown(path),
     `${readOnly ? 'read only' : 'read and write'}${user && `, limited to ${user}'s access`}`,
     created === '' ? 'in the settings' : localDay(Date.parse(created)),
   ])

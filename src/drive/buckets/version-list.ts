@@ -3,13 +3,12 @@ import {
   type CallerOptions,
   type EntryInfo,
   entryIn,
-  isInScope,
   isKeptVersion,
   isOnlyMarker,
   isVersioned,
   type NumberedVersion,
+  pastAccess,
   pastNames,
-  scopeOfCaller,
   type View,
   versioningOf,
   versionsAt,
@@ -142,8 +141,8 @@ async function versionsWith(
     add({ key, id, modifiedMs, object, ...past })
   }
   if (info !== undefined) addObject(info)
-  const scope = scopeOfCaller(view, caller)
-  for (const each of past.filter(({ path }) => isInScope(scope, path))) {
+  const couldRead = pastAccess(view, caller && { ...caller, needs: 'read' })
+  for (const each of past.filter(({ path, untilIndex }) => couldRead(path, untilIndex))) {
     const { entry, number, isReplaced, untilIndex } = each
     if (untilIndex <= versioning![0]! || (entry.kind !== 'file' && !isOnlyMarker(each))) continue
     const isKept = isKeptVersion(versioning, each)

@@ -152,7 +152,7 @@ export class ObjectVersions {
       return { items, isTruncated: page.isTruncated }
     }
     const items: VersionPage['items'] = []
-    const from = after.key > prefix ? after.key : prefix
+    const from = compareKeys(after.key, prefix) > 0 ? after.key : prefix
     let last = after.key
     for await (const key of allKeys(view, directoryId!, from, options)) {
       if (!key.startsWith(prefix)) {

@@ -52,11 +52,13 @@ import {
   isInScope,
   isShown,
   joinPath,
+  leadsToScope,
   listEntries,
   type MetadataClient,
   type NumberedVersion,
   newestFiles,
   type PublicPaths,
+  pastScope,
   pastVersions,
   pathOfNames,
   placeOf,
@@ -65,6 +67,7 @@ import {
   publicPaths,
   purgeOf,
   ROOT_DIRECTORY,
+  type Scope,
   type ScopeOptions,
   searchEntries,
   statEntry,
@@ -537,11 +540,8 @@ export class Namespace {
    * holders are omitted: identical files share their holders, so the holders would reveal what
    * other users have stored.
    */
-  async stat(
-    path: string,
-    { scope, ...options }: ReadPathOptions & ScopeOptions = {},
-  ): Promise<PathStat> {
-    const then = await this.#read(options)
+  async stat(path: string, options: ReadPathOptions & ScopeOptions = {}): Promise<PathStat> {
+    const { view: then, scope } = await this.#readPath(path, options)
     const entry = statInScope(then, path, scope)
     const info = pathInfo(then, plainPath(path), entry, scope)
     if (!isInScope(scope, path)) return { ...info, policy: '', holders: [], pendingHolders: [] }
@@ -565,9 +565,9 @@ export class Namespace {
    * just that entry. If a scope is given, the holders are omitted, as in {@link stat}.
    */
   async *list(path: string, options: ListPathOptions = {}): AsyncGenerator<PathInfo[]> {
-    const { after, limit, changedSince = 0, folderSizes = false, signal, scope } = options
+    const { after, limit, changedSince = 0, folderSizes = false, signal } = options
+    const { view, scope } = await this.#readPath(path, options)
     const copies = options.copies === true && scope === undefined
-    const view = await this.#read(options)
     const now = options.at ? await this.#read({ ...options, at: 0, stale: true }) : undefined
     const above = plainPath(path)
     const place = placeOf(path)
@@ -634,7 +634,10 @@ export class Namespace {
           for (const each of infos) {
             const currentPath = currentPathOf(now, each, info.id)
             // An entry that has moved out of the scope is reported as removed.
-            if (currentPath === undefined || !isShown(scope, { ...each, path: currentPath }))
+            if (
+              currentPath === undefined ||
+              !isShown(options.scope, { ...each, path: currentPath })
+            )
               continue
             each.currentPath = currentPath
           }
@@ -663,12 +666,11 @@ export class Namespace {
       newest = false,
       cid,
       filter,
-      scope,
       ...options
     }: ReadPathOptions &
       ScopeOptions & { limit: number; newest?: boolean; cid?: CID; filter?: EntryFilter },
   ): AsyncGenerator<PathInfo[]> {
-    const view = await this.#read(options)
+    const { view, scope } = await this.#readPath(path, options)
     const { directoryId: below } = statInScope(view, path, scope)
     if (below === undefined) throw this.#notDirectory(path)
     const search = { below, limit, scope, ...abortOf(options.signal) }
@@ -718,7 +720,8 @@ export class Namespace {
   }
 
   async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {
-    const view = await this.#read(options)
+    const { view, scope } = await this.#readPath(path, options)
+    if (options.at && !isInScope(scope, path)) throw notThen(path)
     const found = withBucketHint(view, path, undefined, () => fileAt(view, placeOf(path)))
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
@@ -726,6 +729,22 @@ export class Namespace {
   /** Returns the paths whose storage policy makes them publicly readable. */
   async publicPaths(options: ReadPathOptions & ScopeOptions = {}): Promise<PublicPaths> {
     return publicPaths(await this.#read(options), options)
+  }
+
+  /**
+   * Returns the state in which to look up a path, and the caller's scope in that state.
+   * @throws NOT_FOUND if the path was not the caller's at the time of the block `at`
+   */
+  async #readPath(
+    path: string,
+    options: ReadPathOptions & ScopeOptions,
+  ): Promise<{ view: View; scope: Scope | undefined }> {
+    const view = await this.#read(options)
+    if (!options.at || options.caller === undefined) return { view, scope: options.scope }
+    const now = await this.#read({ ...options, at: 0, stale: true })
+    const scope = pastScope(now, options.caller, view.appliedIndex)
+    if (!leadsToScope(scope, path)) throw notThen(path)
+    return { view, scope }
   }
 
   #read({ stale = false, at = 0, signal, onStale }: ReadPathOptions): Promise<View> {
@@ -759,6 +778,10 @@ function whyNotKept(now: View, path: string, cid: CID): string | undefined {
   return purge === undefined
     ? `this version of ${path} is no longer stored`
     : `this version of ${path} was purged on ${new Date(purge.timeMs).toISOString().slice(0, 10)}`
+}
+
+function notThen(path: string): DpsError {
+  return new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
 }
 
 function abortOf(signal: AbortSignal | undefined): AbortOptions {

@@ -20,22 +20,32 @@
  * Callers with restricted access pass `mayUse`, which hides the versions of paths that they cannot
  * access (see `placed-versions.ts`).
  */
-import { type AbortOptions, batches, DpsError, shellWord, toDpsError } from '../../base/index.js'
+import {
+  type AbortOptions,
+  batches,
+  DpsError,
+  plural,
+  shellWord,
+  toDpsError,
+} from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   authorName,
   authorOf,
   type DirectoryId,
   historyUntilMs,
+  infoOf,
   isKeptVersion,
   listEntries,
   mayDropEarly,
+  mayWrite,
   type NumberedVersion,
   namesInPath,
   nearestFolder,
   onlyChange,
   PAST_VERSIONS_MAX,
   type PastSpace,
+  pastAccess,
   pastSpace,
   pastVersionOf,
   pastVersions,
@@ -47,6 +57,7 @@ import {
   type RestoreItem,
   ROOT_DIRECTORY,
   refusal,
+  restoreEntry,
   type SealedFiles,
   type StateClient,
   sealedAmong,
@@ -68,6 +79,7 @@ import {
   versionsOfPath,
 } from './placed-versions.js'
 import { folderOfPlace } from './quotas.js'
+import { entryAt } from './sync-plan.js'
 import type { ExpectedVersion, OpenPath, PastEntry, UndoneEntry } from './types.js'
 import {
   batchesOf,
@@ -132,9 +144,9 @@ export class PastVersions {
     }: ContentOpenOptions & PathRights & { stale?: boolean } = {},
   ): Promise<OpenPath> {
     const { metadata, files } = this.#components
-    const { signal } = fetching
+    const { signal, caller } = fetching
     const view = await metadata.read({ stale, onStale, signal })
-    const versions = await versionsOfPath(view, path, { signal, mayUse })
+    const versions = await versionsOfPath(view, path, { signal, mayUse, caller })
     const found = versions.find(({ version }) => version.number === number)
     if (found === undefined) throw noVersion(plainPath(path), number)
     const { entry, name } = found.version
@@ -173,7 +185,7 @@ export class PastVersions {
   }
 
   /**
-   * Restores a past version of a path.
+   * Restores a past version of a path. If the caller may only read the version, restores a copy.
    *
    * @param options.number the version number, as listed by {@link versions}; defaults to the latest
    *   version
@@ -191,11 +203,19 @@ export class PastVersions {
   ): Promise<{ path: string; version: number; replaced: boolean }> {
     const { metadata, peerId: by } = this.#components
     const view = await metadata.read(call)
-    const versions = await versionsOfPath(view, path, { ...call, mayUse })
-    const isWanted = (each: NumberedVersion) => number === undefined || each.number === number
+    const reader = call.caller && { ...call.caller, needs: 'read' as const }
+    const versions = await versionsOfPath(view, path, { ...call, mayUse, caller: reader })
+    const couldRead = pastAccess(view, reader)
+    const isWanted = (each: NumberedVersion) =>
+      (number === undefined || each.number === number) &&
+      couldRead(each.path || '/', each.untilIndex)
     const found = versions.find(({ version }) => isWanted(version))
     const version = found?.version ?? (await fromEndedFolder(view, path, isWanted, call))
     if (version === undefined) throw noVersion(plainPath(path), number)
+    const isWritable =
+      mayWrite(view, call.caller, found?.ownPath ?? path, 0) &&
+      pastAccess(view, call.caller)(version.path || '/', version.untilIndex)
+    if (!isWritable) return await this.#restoreCopy(view, version, to ?? path, expected, call)
     const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
     const target = to ?? (hasFollowed ? path : undefined)
     const items = [
@@ -204,6 +224,32 @@ export class PastVersions {
     const change = onlyChange(await metadata.execute({ type: 'restore', items, by }, call))
     const { names = [], replaced } = change
     return { path: pathOfNames(names), version: change.version, replaced }
+  }
+
+  /** Restores a copy of a version that the caller may only read. The version itself is kept. */
+  async #restoreCopy(
+    now: View,
+    { entry, name }: NumberedVersion,
+    to: string,
+    expected: number | undefined,
+    call: CallOptions,
+  ): Promise<{ path: string; version: number; replaced: boolean }> {
+    const { metadata, peerId } = this.#components
+    const place = placeOf(to)
+    const replaced = entryAt(now, place.names) !== undefined
+    const version = entry.kind === 'directory' ? 0 : expected
+    const source = { metadata, peerId, past: now, now }
+    const { failed, failures } = await restoreEntry(
+      source,
+      { entry: infoOf(now, name, entry), to: place, version },
+      call,
+    )
+    if (failed > 0) {
+      const others = failed > 1 ? ` (and ${plural(failed - 1, 'other error')})` : ''
+      throw new DpsError('FAILED_PRECONDITION', `${failures[0]}${others}`)
+    }
+    const restored = statEntry(await metadata.read(call), place)
+    return { path: plainPath(to), version: restored.version, replaced }
   }
 
   /**
@@ -572,14 +618,14 @@ export interface TrashSelection {
 /** Returns the selected past versions that are eligible for deletion, oldest first. */
 async function droppable(
   view: View,
-  { all = false, path = '/', untilIndex, mayUse, signal }: TrashSelection & CallOptions,
+  { all = false, path = '/', untilIndex, mayUse, caller, signal }: TrashSelection & CallOptions,
   // Lock expiry is ignored here, because the command checks it against the cluster's time.
   isWanted = (view: View, version: NumberedVersion) =>
     mayDropEarly(view, version, Number.POSITIVE_INFINITY),
 ): Promise<NumberedVersion[]> {
   const { names } = placeOf(path)
   const found: NumberedVersion[] = []
-  for await (const page of placedVersions(view, { mayUse, ...(signal && { signal }) })) {
+  for await (const page of placedVersions(view, { mayUse, caller, signal })) {
     for (const { version, path } of page) {
       if (version.isReplaced && !all) continue
       if (untilIndex && version.untilIndex > untilIndex) continue

@@ -4,8 +4,10 @@
  */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import {
+  type CallerOptions,
   FileTrail,
   type NumberedVersion,
+  pastAccess,
   pastVersions,
   pathAt,
   placeOf,
@@ -17,12 +19,13 @@ import {
 /** Maximum number of versions listed for one path. */
 const LISTED_MAX = 1000
 
-export interface PathRights {
+export interface PathRights extends CallerOptions {
   /**
    * Checks whether the caller may access a path. A file or folder that is moved into the caller's
    * folders does not reveal the versions from its previous location. If a file is moved out, the
    * caller keeps access to its earlier versions. If a folder is moved out, the caller loses that
-   * access.
+   * access. The path that a version had when it ended is checked against the `caller`'s folders of
+   * that time.
    *
    * @default true
    */
@@ -43,7 +46,8 @@ export interface PlacedVersion {
  * Returns a function that resolves the paths of past versions, which must be passed to it newest
  * first. The function returns an empty array for a version that the caller must not see.
  */
-function placing(view: View, mayUse: PathRights['mayUse'] = () => true) {
+function placing(view: View, { mayUse = () => true, caller }: PathRights) {
+  const couldUse = caller === undefined ? mayUse : pastAccess(view, caller)
   const trail = new FileTrail(view)
   const pathOf = ({
     directoryId,
@@ -54,7 +58,7 @@ function placing(view: View, mayUse: PathRights['mayUse'] = () => true) {
   return (version: NumberedVersion): PlacedVersion[] => {
     const owner = trail.ownerOf(version)
     const ownPath = pathOf(version)
-    if (!mayUse(ownPath || '/') || !mayUse(version.path || '/')) return []
+    if (!mayUse(ownPath || '/') || !couldUse(version.path || '/', version.untilIndex)) return []
     const hasMoved = owner.directoryId !== version.directoryId || owner.name !== version.name
     const path = hasMoved ? pathOf(owner) : ownPath
     return [
@@ -74,10 +78,10 @@ function placing(view: View, mayUse: PathRights['mayUse'] = () => true) {
  */
 export async function* placedVersions(
   view: View,
-  { mayUse, ...abort }: AbortOptions & PathRights,
+  { signal, ...rights }: AbortOptions & PathRights,
 ): AsyncGenerator<PlacedVersion[]> {
-  const place = placing(view, mayUse)
-  for await (const page of pastVersions(view, { ...abort, newestFirst: true }))
+  const place = placing(view, rights)
+  for await (const page of pastVersions(view, { signal, newestFirst: true }))
     yield page.flatMap(place)
 }
 
@@ -88,19 +92,19 @@ export async function* placedVersions(
 export async function versionsOfPath(
   view: View,
   path: string,
-  { mayUse, ...abort }: AbortOptions & PathRights,
+  { signal, ...rights }: AbortOptions & PathRights,
 ): Promise<PlacedVersion[]> {
   const wanted = plainPath(path)
   const isWanted = ({ version, path, ownPath, exists }: PlacedVersion) =>
     !version.isHistoryOnly && (path === wanted || (!exists && ownPath === wanted))
   try {
-    const around = await versionsAround(view, placeOf(path), { ...abort, limit: LISTED_MAX })
-    return around.flatMap(placing(view, mayUse)).filter(isWanted).slice(0, LISTED_MAX)
+    const around = await versionsAround(view, placeOf(path), { signal, limit: LISTED_MAX })
+    return around.flatMap(placing(view, rights)).filter(isWanted).slice(0, LISTED_MAX)
   } catch (error) {
     if (!(error instanceof DpsError && error.code === 'NOT_FOUND')) throw error
   }
   const found: PlacedVersion[] = []
-  for await (const page of placedVersions(view, { ...abort, mayUse })) {
+  for await (const page of placedVersions(view, { signal, ...rights })) {
     for (const placed of page) {
       const { version } = placed
       if (version.isHistoryOnly) continue

@@ -50,10 +50,12 @@ import {
   epochPosition,
   isBeforeOldestEpoch,
   isInHistory,
+  isInScope,
   type MetadataClient,
   namesOfPath,
   ownPolicy,
   type PutItem,
+  pastAccess,
   plainPath,
   policyOfNew,
   SAME_POLICY,
@@ -175,7 +177,7 @@ export class Sync {
     folder: PathInfo | undefined
   }> {
     const view = await this.#read(signal)
-    const entry = entryAt(view, namesOfPath(path))
+    const entry = isInScope(scope, path) ? entryAt(view, namesOfPath(path)) : undefined
     const folder = entry && pathInfo(view, plainPath(path), entry, scope)
     const position = this.#position(view)
     return {
@@ -184,6 +186,15 @@ export class Sync {
       isForgotten: seen?.clusterId === position.clusterId && isBeforeOldestEpoch(view, seen),
       folder,
     }
+  }
+
+  /** Checks whether a path was in the caller's folders at a log index, as they were named then. */
+  async wasReadable(
+    path: string,
+    index: number,
+    { caller, signal }: CallOptions,
+  ): Promise<boolean> {
+    return caller !== undefined && pastAccess(await this.#read(signal), caller)(path, index)
   }
 
   /**

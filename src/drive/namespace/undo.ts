@@ -21,6 +21,7 @@
  */
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import {
+  type CallerOptions,
   type ChangeNote,
   changeNotes,
   type DirectoryId,
@@ -35,6 +36,7 @@ import {
   type NumberedVersion,
   PAST_VERSIONS_MAX,
   type Place,
+  pastAccess,
   pastVersions,
   pathAt,
   placeOf,
@@ -81,7 +83,7 @@ export type UndoStep =
    */
   | { kind: 'keep'; path: string; timeMs: number; reason: 'shared' | 'noTrash' }
 
-interface Options extends AbortOptions {
+interface Options extends AbortOptions, CallerOptions {
   /** Limits the undo to this path and everything under it. */
   below: string
   /**
@@ -116,7 +118,7 @@ export async function planUndo(
   view: View,
   { by, change: wanted, below, mayChange, ...abort }: Options & { by?: string; change?: number },
 ): Promise<PlannedChange> {
-  const plan = new Plan(view, below, mayChange)
+  const plan = new Plan(view, below, { mayChange, caller: abort.caller })
   const changes = wanted === undefined ? new Set<number>() : await commandsOf(view, wanted, abort)
   let oldest = wanted ?? 0
   let newest = 0
@@ -163,7 +165,7 @@ export async function planRewind(
   view: View,
   { timeMs, below, mayChange, ...abort }: Options & { timeMs: number },
 ): Promise<UndoStep[]> {
-  const plan = new Plan(view, below, mayChange)
+  const plan = new Plan(view, below, { mayChange, caller: abort.caller })
   for await (const { note, past } of newestEvents(view, abort)) {
     if ((note?.timeMs ?? past!.endedAtMs) < timeMs) break
     plan.pass(note)
@@ -256,6 +258,8 @@ class Plan {
    */
   readonly #below: string[]
   readonly #mayChange: MayChange
+  /** Checks a path against the folders that the caller had at a log index. */
+  readonly #couldChange: (path: string, index: number) => boolean
   readonly #steps = new Map<number, { step: UndoStep; slot: Slot }>()
   #next = 0
   /**
@@ -284,10 +288,15 @@ class Plan {
    */
   readonly #movedIn = new Set<DirectoryId>()
 
-  constructor(view: View, below: string, mayChange: MayChange = () => true) {
+  constructor(
+    view: View,
+    below: string,
+    { mayChange = () => true, caller }: Pick<Options, 'mayChange' | 'caller'>,
+  ) {
     this.#view = view
     this.#below = [below]
     this.#mayChange = mayChange
+    this.#couldChange = caller === undefined ? mayChange : pastAccess(view, caller)
   }
 
   /**
@@ -296,6 +305,9 @@ class Plan {
    */
   pass(note: ChangeNote | undefined): void {
     if (note?.movedFrom === undefined || this.#wasOwn(note.movedFrom)) return
+    // The caller's permissions may have moved with the folder.
+    const from = this.#pathOf(note.movedFrom) ?? '/'
+    if (!this.#mayChange(from) && this.#couldChange(from, note.index)) return
     for (const { isDirectory, identity } of note.added) if (isDirectory) this.#movedIn.add(identity)
   }
 
@@ -579,7 +591,7 @@ class Plan {
    */
   #isWantedEnd(past: NumberedVersion): boolean {
     const path = this.#endedAt(past)
-    const isOwn = this.#mayChange(path) && this.#mayChange(past.path || '/')
+    const isOwn = this.#mayChange(path) && this.#couldChange(past.path || '/', past.untilIndex)
     return isOwn && (this.#isChosen(path) || this.#isChosen(past.path))
   }
 

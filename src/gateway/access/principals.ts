@@ -14,6 +14,7 @@ import {
   tokenFrom,
   type User,
   type UserRole,
+  withinParents,
 } from '../../metadata/index.js'
 import type { ActiveSession } from './browser-sessions.js'
 import {
@@ -135,6 +136,7 @@ export class Principals {
     const principal = this.#holderOf(token)
     if (principal === undefined || share === undefined) return principal
     if (this.#components.records.isRevoked(principal.credential!)) return undefined
+    if (principal.paths.length === 0) return undefined
     // The link's creator may since have lost write access to this folder.
     if (share === 'drop' && !writeScopeOf(principal).has(token.paths[0]!)) return undefined
     const verbs = new Set<Verb>(['probe', 'guest', share])
@@ -144,9 +146,10 @@ export class Principals {
     return { ...principal, name, verbs, party }
   }
 
-  #holderOf(token: AccessToken): Principal | undefined {
-    const { user: name, userId, id, expiresAtMs } = token
+  #holderOf(stored: AccessToken): Principal | undefined {
     const { clock, records } = this.#components
+    const token = withinParents(stored, (id) => records.token(id))
+    const { user: name, userId, id, expiresAtMs } = token
     if (expiresAtMs !== 0 && expiresAtMs <= clock.now()) return undefined
     const firstToken = this.#firstOf(token)
     if (firstToken === undefined) return undefined

@@ -1,15 +1,31 @@
 /** API methods for browser logins and for managing users and tokens. */
 
-import { type AbortOptions, type Clock, DpsError, systemClock } from '../../base/index.js'
-import type { AccessService, DriveAddress, Init, Role, Token } from '../../contract/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DpsError,
+  editedFolders,
+  systemClock,
+  WriteScope,
+} from '../../base/index.js'
+import type {
+  AccessService,
+  DriveAddress,
+  Init,
+  Role,
+  SetUserRequest,
+  Token,
+} from '../../contract/index.js'
 import {
   type AccessToken,
+  limitedBy,
   linkQuota,
   rightsOfUser,
   type ShareKind,
   TOKENS_REMOVED_MAX,
   type User,
   type UserRole,
+  withinParents,
 } from '../../metadata/index.js'
 import { type BrowserSessions, loginUrl } from '../access/browser-sessions.js'
 import { hashPassword, newPassword } from '../access/passwords.js'
@@ -21,7 +37,13 @@ import { type AccountMethodsComponents, accountMethods } from './account-methods
 import type { ServiceOptions } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { ownTokens, readOnlyPathsOf, revokeTokensOf, withDescendants } from './own-tokens.js'
+import {
+  ownTokens,
+  readOnlyPathsOf,
+  revokeTokensOf,
+  suspendedPathsOf,
+  withDescendants,
+} from './own-tokens.js'
 import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 
 export interface AccessServiceComponents extends AccountMethodsComponents {
@@ -83,6 +105,7 @@ export function accessService(
       paths: noPaths,
       run: (_, { principal }) => ({
         user: principal.user ?? '',
+        displayName: people.user(principal.user ?? '')?.displayName ?? '',
         role: roleOf(principal),
         paths: principal.paths,
         readOnlyPaths: principal.readOnlyPaths ?? [],
@@ -95,11 +118,12 @@ export function accessService(
         // Listing the users brings this node up to date, so the folder lookups can be stale reads.
         const known = { ...options, stale: true }
         for (const user of await people.users(options)) {
-          const { missing, blocked } = await surveyFolders(namespace, user.paths, known).catch(
+          const listed = userToWire(user, people)
+          const { missing, blocked } = await surveyFolders(namespace, listed.paths, known).catch(
             // One invalid path must not make the whole listing fail.
             () => ({ missing: [], blocked: [] }),
           )
-          users.push({ ...userToWire(user), missingPaths: [...missing, ...blocked] })
+          users.push({ ...listed, missingPaths: [...missing, ...blocked] })
         }
         return { users }
       },
@@ -108,15 +132,17 @@ export function accessService(
       verb: 'manage',
       async run(request, call) {
         const { options } = call
-        const { name, isNew, paths } = request
+        const { name, isNew, displayName } = request
         call.subject = name
-        const createdFolders = await checkFolders(namespace, paths, options)
+        await people.catchUp(options)
+        const { granted, ...folders } = folderFields(request, isNew ? undefined : people.user(name))
+        const createdFolders = await checkFolders(namespace, granted, options)
         const password = request.newPassword ? newPassword() : request.password
         const change = {
           ...({ type: 'setUser', name, isNew } as const),
           ...(request.role !== '' && { role: request.role }),
-          ...(paths.length > 0 && { paths }),
-          ...(request.readOnly && { readOnlyPaths: request.readOnly.paths }),
+          ...(displayName !== undefined && { displayName: displayName.trim().normalize() }),
+          ...folders,
           ...(password !== '' && {
             password: await hashPassword(password),
             keptLogin: call.principal.login,
@@ -134,7 +160,7 @@ export function accessService(
         const endedTokens = request.endTokens ? await revokeTokensOf(name, people, call) : 0
         const user = (await people.users(options)).find((user) => user.name === name)
         return {
-          ...(user && { user: userToWire(user) }),
+          ...(user && { user: userToWire(user, people) }),
           ...(request.newPassword && { password }),
           endedTokens,
           createdFolders,
@@ -357,29 +383,76 @@ function roleFor(
   return role || roleOf(principal)
 }
 
-function userToWire(user: User) {
-  const { name, password, createdAtMs } = user
-  return { name, ...rightsOfUser(user), hasPassword: password !== undefined, createdAtMs }
+/**
+ * Converts the folders of a request to the fields of a `setUser` command. The command always has
+ * the complete lists too, because members that run 0.3.0 ignore its `changes`.
+ *
+ * @returns those fields, and as `granted`, the paths that the request gives access to
+ * @throws INVALID_ARGUMENT if the changes are incomplete or remove the user's last folder
+ */
+function folderFields({ role, paths, readOnly, changes: given }: SetUserRequest, user?: User) {
+  const isPromoted = role === 'admin' && user !== undefined && paths.length === 0 && !readOnly
+  const whole = isPromoted && { paths: ['/'], readOnlyPaths: [] }
+  if (given.length === 0 || user === undefined) {
+    const lists = { ...(paths.length > 0 && { paths }), readOnlyPaths: readOnly?.paths }
+    return { ...lists, ...whole, granted: paths }
+  }
+  const changes = given.map(({ path, access }) => {
+    if (access !== '') return { path, access }
+    throw new DpsError('INVALID_ARGUMENT', `specify the access to ${path.slice(0, 200)}`)
+  })
+  const lists = editedFolders(user, changes)
+  if (lists.paths.length === 0 && user.paths.length > 0) {
+    throw new DpsError('INVALID_ARGUMENT', `${user.name} would have no folders left`, {
+      hint: 'add another folder first, or remove the user',
+    })
+  }
+  const granted = lists.paths.filter((path) => changes.some((each) => each.path === path))
+  return { ...(lists.paths.length > 0 && lists), ...whole, changes, granted }
+}
+
+function userToWire(user: User, people: Pick<UserControl, 'suspendedGrants'>) {
+  const { name, displayName = '', password, createdAtMs } = user
+  const grantOf = ({ path, isReadOnly }: { path: string; isReadOnly?: boolean | undefined }) =>
+    ({ path, access: isReadOnly ? 'read' : 'write' }) as const
+  const kept = user.isAdmin ? user.paths : []
+  return {
+    name,
+    displayName,
+    ...rightsOfUser(user),
+    suspended: people.suspendedGrants({ kind: 'user', id: name }).map(grantOf),
+    keptFolders: kept.map((path) =>
+      grantOf({ path, isReadOnly: user.readOnlyPaths?.includes(path) }),
+    ),
+    hasPassword: password !== undefined,
+    createdAtMs,
+  }
 }
 
 /**
- * Returns whether a link has stopped working, because its folder is gone or guests can no longer
- * upload to it.
+ * Returns whether a link doesn't work, because its file or folder is gone, or its creator no longer
+ * has the access that it gives.
  */
-function isBrokenLink(token: AccessToken, people: Pick<UserControl, 'user' | 'isRevoked'>) {
-  const { id, share, paths } = token
+function isBrokenLink(token: AccessToken, people: UserControl): boolean {
+  const { id, share, paths, user } = token
   if (share === undefined) return false
   if (people.isRevoked({ kind: 'token', id, version: 0 })) return true
-  return share === 'drop' && readOnlyPathsOf(token, people).includes(paths[0]!)
+  const own = withinParents(token, (id) => people.token(id))
+  const rights = limitedBy(own, people.user(user))
+  if (rights.paths.length === 0 || people.isMissing(paths[0]!)) return true
+  return share === 'drop' && (rights.role === 'reader' || !new WriteScope(rights).has(paths[0]!))
 }
 
 function tokenToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
-  people: Pick<UserControl, 'user'>,
+  people: Pick<UserControl, 'user' | 'suspendedGrants'>,
 ): Init<Token> {
   const { share = '', password, ...rest } = token
+  const suspendedPaths = suspendedPathsOf(token, people)
   return {
     ...rest,
+    suspendedPaths,
+    ...(share !== '' && token.paths.length === 0 && { paths: suspendedPaths }),
     ...(share !== '' && linkQuota(token)),
     share,
     readOnlyPaths: readOnlyPathsOf(token, people),

@@ -160,8 +160,8 @@ export class ApiCall {
   /** Id of the client's parent span, if the client sent one. */
   readonly callersSpan: string | undefined
   /**
-   * Whether the call keeps running after its caller's rights are revoked. A call that may itself
-   * revoke them sets this, so that it can still respond.
+   * Whether the call keeps running after its caller's rights have changed. A call that may itself
+   * change them, such as a move of one of the caller's folders, sets this so that it can respond.
    */
   outlivesRights = false
   /** Whether the call has finished, after which it can't be cancelled. Set by the runner. */

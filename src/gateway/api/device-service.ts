@@ -29,7 +29,7 @@ import { checkTokenLimit, lifetimeFor, type NodeAddresses } from './access-servi
 import type { ApiCall } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { ownTokens, readOnlyPathsOf } from './own-tokens.js'
+import { ownTokens, readOnlyPathsOf, suspendedPathsOf } from './own-tokens.js'
 import { computerOf, questionMethods } from './question-methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
@@ -235,7 +235,7 @@ function pairFromWire(pair: PairReport): PairStatus {
 
 function deviceToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
-  people: Pick<UserControl, 'user'>,
+  people: Pick<UserControl, 'user' | 'suspendedGrants'>,
   contact?: LastContact,
 ): Init<Device> {
   const { id, label: name, user, role, paths, createdAtMs, expiresAtMs } = token
@@ -256,6 +256,7 @@ function deviceToWire(
     readOnly: role === 'reader',
     paths,
     readOnlyPaths: readOnlyPathsOf(token, people),
+    suspendedPaths: suspendedPathsOf(token, people),
     state: token.device === 'invited' ? 'invited' : joinedState,
   }
 }

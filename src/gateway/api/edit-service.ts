@@ -316,8 +316,10 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       verb: 'write',
       paths: ({ from, to }) => [from, to],
       waitsForRoom: true,
-      run: ({ from, to, noReplace, versionFrom, versionTo }, call) =>
-        editing.rename(from, to, { noReplace, versionFrom, versionTo }, call.options),
+      run({ from, to, noReplace, versionFrom, versionTo }, call) {
+        call.outlivesRights = true
+        return editing.rename(from, to, { noReplace, versionFrom, versionTo }, call.options)
+      },
     },
     unlinkPath: {
       verb: 'write',

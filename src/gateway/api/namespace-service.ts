@@ -72,8 +72,10 @@ export function namespaceService({
     move: {
       verb: 'write',
       paths: ({ from, to }) => [from, to],
-      run: ({ from, to, exactly, versionFrom, versionTo }, call) =>
-        namespace.move(from, to, { exactly, versionFrom, versionTo }, call.options),
+      run({ from, to, exactly, versionFrom, versionTo }, call) {
+        call.outlivesRights = true
+        return namespace.move(from, to, { exactly, versionFrom, versionTo }, call.options)
+      },
     },
     settleConflict: {
       verb: 'write',
@@ -85,6 +87,7 @@ export function namespaceService({
       run({ path, kept, others }, call) {
         if (kept === undefined)
           throw new DpsError('INVALID_ARGUMENT', 'specify which entry to keep')
+        call.outlivesRights = true
         return namespace.settleConflict(path, { kept, others }, call.options)
       },
     },

@@ -34,6 +34,14 @@ export function readOnlyPathsOf(
   return limitedBy(token, user).readOnlyPaths ?? []
 }
 
+/** Returns the paths that a token has lost to another folder or file. */
+export function suspendedPathsOf(
+  { id }: Pick<AccessToken, 'id'>,
+  people: Pick<UserControl, 'suspendedGrants'>,
+): string[] {
+  return people.suspendedGrants({ kind: 'token', id }).map(({ path }) => path)
+}
+
 /**
  * Returns `id` followed by the ids of all tokens that were created with that token, directly or
  * indirectly.

@@ -3,7 +3,7 @@
 import { DpsError } from '../../base/index.js'
 import type { S3Service } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
-import { isInScope, leadsToScope, type User } from '../../metadata/index.js'
+import { isInScope, leadsToScope, rightsOfUser, type User } from '../../metadata/index.js'
 import type { S3KeyControl, UserControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 
@@ -43,8 +43,9 @@ export function s3Service(
       async run(_, { options }) {
         const all = await keys.list(options)
         return {
-          keys: all.map(({ id, path, readOnly, user = '', createdAtMs }) => ({
+          keys: all.map(({ id, path, readOnly, user = '', isSuspended = false, createdAtMs }) => ({
             id,
+            isSuspended,
             user,
             path,
             readOnly,
@@ -88,7 +89,7 @@ export function s3Service(
  * @throws INVALID_ARGUMENT if the key could not access anything
  */
 function checkSharesFolder(user: User | undefined, path: string): void {
-  if (user === undefined || leadsToScope(user.paths, path)) return
+  if (user === undefined || leadsToScope(rightsOfUser(user).paths, path)) return
   throw new DpsError(
     'INVALID_ARGUMENT',
     `${user.name} does not have access to ${path.slice(0, 200)}`,

@@ -11,7 +11,7 @@ import {
   type SyncChange as WireChange,
 } from '../../contract/index.js'
 import type { AppliedChanges, SyncChange } from '../../drive/index.js'
-import { writeScopeOf } from '../access/principal.js'
+import { mayUse, writeScopeOf } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { CopiesControl, NamespaceFiles, RollbackControl } from '../services.js'
@@ -43,8 +43,15 @@ export function syncService({
   return {
     checkFolder: {
       verb: 'read',
-      paths: requestPath,
-      async run({ path, seen, withHealth }, { options, scope, principal }) {
+      paths: noPaths,
+      async run({ path, seen, withHealth }, call) {
+        const { options, scope, principal } = call
+        // If the permission has moved with the folder, report the folder as missing, not as denied.
+        const hasMoved =
+          seen !== undefined &&
+          !mayUse(principal, path) &&
+          (await namespace.sync.wasReadable(path, seen.index, options))
+        if (!hasMoved) call.usePaths([path])
         const checking = { ...options, scope, seen }
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
         // Recording a rollback makes every user's sync client merge, so only a caller who can write
@@ -73,6 +80,7 @@ export function syncService({
       size: { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
       async run({ pass, seen, changes }, call) {
         const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
+        call.outlivesRights = allowed.some(({ kind }) => kind === 'move')
         const options = { ...call.options, pass, seen }
         const applied = await namespace.sync.apply(allowed, options)
         return appliedToWire({ ...applied, outcomes: merge(applied.outcomes) }, call)

@@ -38,18 +38,22 @@ export function versionsService(
     },
     restore: {
       verb: 'write',
-      paths: ({ path, to }) => (to === '' ? [path] : [path, to]),
+      sources: ({ path, to }) => (to === '' ? [] : [path]),
+      paths: ({ path, to }) => [to || path],
       run({ path, number, to, version }, call) {
+        call.outlivesRights = true
         const options = { ...(number > 0 && { number }), ...(to !== '' && { to }) }
         return past.restore(path, { ...options, ...versionFromWire(version), ...optionsOf(call) })
       },
     },
     undo: {
       verb: 'write',
-      paths: ({ path }) => [path === '' ? '/' : path],
+      // Without a path, the plan covers everything that the caller may change.
+      paths: ({ path }) => (path === '' ? [] : [path]),
       size: LISTING_SIZE,
       audit: 'stepwise',
       async *run({ path, sinceMs, agoMs, change }, call) {
+        call.outlivesRights = true
         const since = agoMs === undefined ? sinceMs : Math.max(1, clock.now() - agoMs)
         const writable = writeScopeOf(call.principal)
         const options = {

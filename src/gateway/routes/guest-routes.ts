@@ -35,7 +35,7 @@ const SAME_NAMES_MAX = 1000
 
 export interface GuestRoutesComponents {
   principals: Pick<Principals, 'ofLink'>
-  people: Pick<UserControl, 'token' | 'change'>
+  people: Pick<UserControl, 'token' | 'user' | 'change' | 'isMissing'>
   passwords: LinkPasswords
   staleReads: Pick<StaleReads, 'confirmForStranger'> | undefined
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putFile'>
@@ -57,7 +57,10 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
     paths: () => [],
     authenticate: async ({ path, request }: HttpCall) => {
       const secret = segments(path, prefix)[0] ?? ''
-      const find = () => principals.ofLink(secret, (link) => passwords.isUnlocked(request, link))
+      const find = () => {
+        const guest = principals.ofLink(secret, (link) => passwords.isUnlocked(request, link))
+        return guest && !people.isMissing(people.token(guest.token!)!.paths[0]!) ? guest : undefined
+      }
       const known = find()
       if (known !== undefined) return known
       // Another node may have created or extended the link. Only a quorum read can confirm that it
@@ -161,7 +164,7 @@ async function describe({ namespace, people }: GuestRoutesComponents, path: stri
   const info = await namespace.stat(shared, options)
   const about = {
     name: info.name || 'Drive',
-    by: principal.user ?? '',
+    by: people.user(principal.user ?? '')?.displayName ?? principal.user ?? '',
     expiresAtMs: principal.expiresAtMs ?? 0,
     canAdd: principal.verbs.has('drop'),
     isFile: info.kind !== 'directory',

@@ -213,6 +213,7 @@ export async function move(request: DavRequest): Promise<void> {
     await endLocks(request, path, await locks.on(path, { ...call.options, isWithBelow: true }))
     const version = replaced ? await takeOver(request, info, replaced) : info.version
     const expected = { ...versions, ...('versionFrom' in versions && { versionFrom: version }) }
+    call.outlivesRights = true
     await namespace.move(path, to, { exactly: true, ...expected }, call.options)
   })
 }

@@ -46,13 +46,17 @@ export async function lock(request: DavRequest): Promise<void> {
   const info = await statOf(request, path)
   expectedVersion(request, info)
   const isNew = info === undefined
-  if (isNew) await createEmpty(request)
   const wanted = { path, ttlMs, ...scopeIn(document), isDeep: depth === 'infinity' }
   const owner = childOf(document, 'owner')
   const note = owner === undefined ? '' : contentOf(owner)
   if (note.length > NOTE_CHARACTERS_MAX) throw new DavError(413, 'the lock owner is too long')
+  if (isNew) {
+    await checkParent(request, path)
+    await checkLocks(request, [path], { isMember: true })
+  }
   const made = await locks.lock({ ...wanted, note, user: call.memory.party.name }, call.options)
   if (made === undefined) throw locked(path)
+  if (isNew) await createEmpty(request, made)
   http.response.setHeader('lock-token', `<${TOKEN}${made.id}>`)
   await sendLock(request, isNew ? 201 : 200)
 }
@@ -70,14 +74,15 @@ function authoriseLock(call: DavRequest['call'], path: string): void {
 
 /**
  * Creates an empty file at the request's path, because clients lock a new file's name before they
- * upload it.
+ * upload it. If that fails, releases the lock.
  */
-async function createEmpty(request: DavRequest): Promise<void> {
-  const { namespace, call, path } = request
-  await checkParent(request, path)
-  await checkLocks(request, [path], { isMember: true })
-  const put = { exactly: true, version: 0 }
-  await namespace.putFile(nothing(), path, put, call.options)
+async function createEmpty({ namespace, locks, call, path }: DavRequest, made: PathLock) {
+  try {
+    await namespace.putFile(nothing(), path, { exactly: true, version: 0 }, call.options)
+  } catch (error) {
+    await locks.unlock(path, made.id).catch(() => {})
+    throw error
+  }
 }
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -3,6 +3,7 @@
 import { type AbortOptions, batches, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
+  type CallerOptions,
   clusterPins,
   coldStateOf,
   coldVaultOf,
@@ -20,6 +21,7 @@ import {
   memberTitles,
   namesOfPath,
   type PolicyLookup,
+  pastAccess,
   pathOfNames,
   policiesOf,
   ROOT_DIRECTORY,
@@ -161,8 +163,9 @@ export interface LostVersion {
 export async function* lostVersions(
   input: EndangeredInput,
   path: string,
-  { scope, ...options }: AbortOptions & ScopeOptions,
+  { scope, caller, ...options }: AbortOptions & ScopeOptions & CallerOptions,
 ): AsyncGenerator<LostVersion[]> {
+  const couldRead = pastAccess(input.view, caller)
   const judge = judgeOf(input, policiesOf(input.view))
   const top = namesOfPath(path)
   const kept = await KeptFiles.read(input.view, options)
@@ -173,7 +176,8 @@ export async function* lostVersions(
         const isBelow = top.every((name, at) => name === names[at])
         if (!isBelow || judge(fileId, entry.policy!)?.state !== 'lost') continue
         // Moving a folder into the scope must not reveal its earlier history.
-        if (!isInScope(scope, kept.endedPathOf(file) ?? file.path)) continue
+        const ownPath = kept.endedPathOf(file) ?? file.path
+        if (!(caller ? couldRead(ownPath, file.untilIndex) : isInScope(scope, ownPath))) continue
         const { id, version, sizeBytes, sha256 } = entry
         yield { id, version: kind === 'file' ? version : 0, sizeBytes, ...(sha256 && { sha256 }) }
       }

@@ -11,6 +11,9 @@ import type { CurrentReplica } from '../replica/index.js'
 import {
   type ACCESS_COMMANDS,
   type AccessToken,
+  credentialKey,
+  type Grant,
+  isMissing,
   isRevoked,
   type LOGIN_COMMANDS,
   type LoginRecord,
@@ -19,6 +22,7 @@ import {
   readLogins,
   readToken,
   readUser,
+  suspendedGrants,
   type User,
 } from '../users/index.js'
 
@@ -62,6 +66,21 @@ export class AccessDirectory {
   isRevoked(credential: Credential): boolean {
     const { replica } = this.#components.current
     return replica === undefined || isRevoked(replica.machine, credential)
+  }
+
+  /**
+   * Returns the grants of a user or token that have no effect, because another folder or file has
+   * taken their path.
+   */
+  suspendedGrants(holder: Pick<Credential, 'kind' | 'id'>): Grant[] {
+    const { replica } = this.#components.current
+    return replica === undefined ? [] : suspendedGrants(replica.machine, credentialKey(holder))
+  }
+
+  /** Checks whether no folder, file or bucket exists at a granted path in the local replica. */
+  isMissing(path: string): boolean {
+    const { replica } = this.#components.current
+    return replica === undefined || isMissing(replica.machine, path)
   }
 
   /**

@@ -167,8 +167,13 @@ export class S3Keys extends WorkerPart {
       return undefined
     }
     const known = this.#known.get(id)
-    if (known !== undefined && Buffer.compare(known.sealed, record.sealed) === 0) return known.key
     const { sealed, ...rest } = record
+    if (known !== undefined && Buffer.compare(known.sealed, sealed) === 0) {
+      const { key } = known
+      const hasMoved = key.path !== rest.path || key.isSuspended !== rest.isSuspended
+      if (hasMoved) known.key = { ...rest, id, secret: key.secret }
+      return known.key
+    }
     const key = await this.#components.memberKeys.find(keyIdOf(sealed) ?? '', options)
     const [sealedId, secret] = Buffer.from(key.decrypt(sealed)).toString().split(':')
     if (sealedId !== id || secret === undefined) return undefined

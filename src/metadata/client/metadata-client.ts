@@ -103,6 +103,8 @@ export interface MetadataClientComponents {
    * @default the level that this version of dps-node supports
    */
   level?(): number
+  /** Checks a command before it is proposed. If it rejects, the command fails with that error. */
+  precheck?(command: Command, options: AbortOptions): Promise<void> | undefined
   /** Returns the details that error messages include while the cluster has no leader. */
   quorumLoss?(): QuorumLoss
 }
@@ -375,6 +377,8 @@ export class MetadataClient implements Part, ProposalReceiver {
     const clusterId = options.clusterId ?? this.#replica?.clusterId
     let encoded = encodeCommand(command)
     if (requiredLevel(encoded) > FIRST_LEVEL) encoded = await this.#encodeForAll(command, options)
+    const checked = this.#components.precheck?.(command, options)
+    if (checked !== undefined) await checked
     const deadline = this.#deadline(options)
     try {
       // This loop is deliberately not split into several functions, because every additional

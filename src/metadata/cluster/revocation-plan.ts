@@ -5,7 +5,14 @@ import type { InvitationRecord, Revocation } from '../../wire/state/types.js'
 import type { View } from '../machine/index.js'
 import { type ListedCredential, listInvitations } from '../members/index.js'
 import { listPublicAccess, type PublicAccess, pathOfNames } from '../namespace/index.js'
-import { type AccessToken, listS3Keys, listTokens, listUsers, type User } from '../users/index.js'
+import {
+  type AccessToken,
+  listS3Keys,
+  listTokens,
+  listUsers,
+  rightsOfUser,
+  type User,
+} from '../users/index.js'
 
 export interface RevocationPlan {
   revoked: ListedCredential[]
@@ -101,8 +108,9 @@ function hasLogin({ password, passkeys }: User): boolean {
   return password !== undefined || passkeys.length > 0
 }
 
-function ofUser({ name, role, paths }: User): ListedCredential {
-  return { kind: 'user', id: name, description: [role, ...paths].join(', ') }
+function ofUser(user: User): ListedCredential {
+  const { role, paths } = rightsOfUser(user)
+  return { kind: 'user', id: user.name, description: [role, ...paths].join(', ') }
 }
 
 function ofToken({ id, share, user, role, paths, label, device }: AccessToken): ListedCredential {

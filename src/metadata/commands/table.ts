@@ -2,7 +2,7 @@
 import { DpsError } from '../../base/index.js'
 import { recordAuditEvent } from '../audit/index.js'
 import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
-import { checkedRights } from '../users/index.js'
+import { checkedRights, followChanges } from '../users/index.js'
 import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
 
 export { COMMANDS, type Command, type CommandOf, type ResultOf } from './handlers.js'
@@ -11,7 +11,7 @@ const byType = new Map<string, AnyHandler>()
 const byTag = new Map<number, AnyHandler>()
 for (const handler of COMMANDS as readonly AnyHandler[]) {
   byType.set(handler.type, handler)
-  byTag.set(handler.tag, withRightsCheck(withAudit(handler)))
+  byTag.set(handler.tag, withRightsCheck(withAudit(withGrants(handler))))
 }
 
 /**
@@ -28,6 +28,19 @@ function withRightsCheck(handler: AnyHandler): AnyHandler {
         { ...context, rights: checkedRights(view, caller, confirmedMs) },
         command,
       )
+    },
+  }
+}
+
+/** Wraps a handler so that permissions and links follow the folders that its command moves. */
+function withGrants(handler: AnyHandler): AnyHandler {
+  const isRestore = handler.type === 'restore' || handler.type === 'bringBack'
+  return {
+    ...handler,
+    apply: (context, command) => {
+      const result = handler.apply(context, command)
+      if (context.view.changes.length > 0) followChanges(context, isRestore)
+      return result
     },
   }
 }

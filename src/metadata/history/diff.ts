@@ -26,17 +26,17 @@ import { SealedView } from './past-view.js'
  * then as changed. The generator also yields undefined as it processes rows, so that the caller can
  * let other work run.
  *
- * @param scope paths outside of the scope are treated as nonexistent, so a folder that was moved
- *   into it is reported as added, without its contents
+ * @param scopeAt returns the caller's scope at a log index. Paths outside of it are treated as
+ *   nonexistent, so a folder that was moved into it is reported as added, without its contents
  */
 export function* diffStates(
   pages: PageSource,
   before: SealedVersion,
   after: SealedVersion,
-  scope?: Scope,
+  scopeAt: (index: number) => Scope | undefined = () => undefined,
 ): Generator<Change | undefined, void, undefined> {
-  const old = new Folders(new SealedView(pages, before), scope)
-  const now = new Folders(new SealedView(pages, after), scope)
+  const old = new Folders(new SealedView(pages, before), scopeAt(before.index))
+  const now = new Folders(new SealedView(pages, after), scopeAt(after.index))
   const rows = function* () {
     for (const row of diffTrees(pages, before.root, after.root)) yield entryRowOf(row, old, now)
   }

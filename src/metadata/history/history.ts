@@ -35,8 +35,15 @@ import {
 import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
 import type { Metadata, ReadOptions } from '../client/index.js'
 import { isSameFile, purges } from '../contents/index.js'
-import type { Change, View } from '../machine/index.js'
-import { namesOfPath, ROOT_DIRECTORY, type ScopeOptions, statEntry } from '../namespace/index.js'
+import type { CallerOptions, Change, View } from '../machine/index.js'
+import {
+  isInScope,
+  namesOfPath,
+  plainPath,
+  ROOT_DIRECTORY,
+  type ScopeOptions,
+  statEntry,
+} from '../namespace/index.js'
 import type { CurrentReplica, PageStore, SealedVersion } from '../replica/index.js'
 import {
   agreedRoot,
@@ -55,6 +62,7 @@ import {
   SEAL_KEY,
   type SignedBlock,
 } from '../seals/index.js'
+import { pastScope } from '../users/index.js'
 import { blocksToCheck } from './checked-blocks.js'
 import { diffStates } from './diff.js'
 import { exportLines } from './export.js'
@@ -187,7 +195,7 @@ export class History {
   async *diff(
     from: number,
     to: number,
-    { scope, ...options }: AbortOptions & ScopeOptions = {},
+    { scope, caller, ...options }: AbortOptions & ScopeOptions & CallerOptions = {},
   ): AsyncGenerator<Change[], void, undefined> {
     const opened = await this.openStates(options)
     try {
@@ -196,7 +204,8 @@ export class History {
       const after = await this.#versionAt(to === 0 ? newest : to, opened, options)
       const turn = yieldEvery(TURN_ROWS)
       const page: Change[] = []
-      for (const change of diffStates(opened.store, before, after, scope)) {
+      const scopeAt = (index: number) => (caller ? pastScope(opened.view, caller, index) : scope)
+      for (const change of diffStates(opened.store, before, after, scopeAt)) {
         if (change !== undefined) page.push(change)
         if (page.length === TURN_ROWS) yield page.splice(0)
         options.signal?.throwIfAborted()
@@ -304,7 +313,11 @@ export class History {
   async restore(
     height: number,
     path: string,
-    { to = path, version, ...options }: AbortOptions & { to?: string; version?: number } = {},
+    {
+      to = path,
+      version,
+      ...options
+    }: AbortOptions & CallerOptions & { to?: string; version?: number } = {},
   ): Promise<Restored> {
     const { metadata, peerId } = this.#components
     const placeOf = (text: string) => ({ directoryId: ROOT_DIRECTORY, names: namesOfPath(text) })
@@ -312,6 +325,8 @@ export class History {
     const opened = await this.openStates(options)
     try {
       const past = new SealedView(opened.store, await this.#versionAt(height, opened, options))
+      if (!isInScope(pastScope(opened.view, options.caller, past.appliedIndex), path))
+        throw new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
       statEntry(past, places.from)
       await this.seal(options)
       const now = await metadata.read(options)

@@ -15,6 +15,7 @@ export {
 } from './newer-entries.js'
 export { PageCalls } from './page-calls.js'
 export { SealedView } from './past-view.js'
+export { restoreEntry } from './restore.js'
 export { applyRetentionSettings, retentionSettingsOf } from './retention-settings.js'
 export { sealSchedule } from './seal-schedule.js'
 export { type SealedFiles, sealedAmong, sealedBelow } from './sealed-files.js'

@@ -54,7 +54,16 @@ const FAILURES_MAX = 100
  */
 export async function restorePath(
   source: RestoreSource,
-  { from, to, version }: { from: Place; to: Place; version?: number | undefined },
+  { from, ...target }: { from: Place; to: Place; version?: number | undefined },
+  options: AbortOptions = {},
+): Promise<Restored> {
+  return await restoreEntry(source, { entry: statEntry(source.past, from), ...target }, options)
+}
+
+/** Restores an entry of `source.past` like {@link restorePath}. It may be in the trash. */
+export async function restoreEntry(
+  source: RestoreSource,
+  { entry, to, version }: { entry: EntryInfo; to: Place; version?: number | undefined },
   options: AbortOptions = {},
 ): Promise<Restored> {
   const restored: Restored = { files: 0, folders: 0, links: 0, failures: [], failed: 0 }
@@ -71,7 +80,6 @@ export async function restorePath(
       restored[kind === 'file' ? 'files' : kind === 'directory' ? 'folders' : 'links']++
     }
   })
-  const entry = statEntry(source.past, from)
   if (version !== undefined) checkVersion(source.now, to, version)
   const add = (info: EntryInfo, names: readonly string[], folder: DirectoryId | undefined) => {
     const item = itemOf(info, names)

@@ -31,6 +31,8 @@ export interface CallerRights extends Folders {
   readonly author?: string | undefined
   /** The caller's name as shown in the version history, for example `mira (device laptop)`. */
   readonly actor?: string
+  /** Returns the caller's folders under the paths that they had at a log index. */
+  foldersAt?(index: number): Folders
 }
 
 /**

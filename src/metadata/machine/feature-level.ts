@@ -49,7 +49,7 @@ export const RELEASES: Release[] = [
     commands: [37, 38],
     versions: { 91: 2, 140: 2, 160: 2, 220: 2, 223: 2, 224: 2 },
   },
-  { name: '0.4.0', commands: [], versions: { 50: 2 } },
+  { name: '0.4.0', commands: [147], versions: { 50: 2, 140: 3, 142: 2, 160: 3 } },
 ]
 
 /** The feature level of a new cluster, which every program supports. */
@@ -70,7 +70,7 @@ export function requiredLevel({ tag, version }: { tag: number; version: number }
   return release === -1 ? programLevel() : FIRST_LEVEL + release
 }
 
-const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
+export const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
 const LEVEL = recordCodec('the feature level', wire.Counter)
 
 /** Returns the feature level recorded in the state, which all members of the cluster support. */

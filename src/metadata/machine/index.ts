@@ -48,6 +48,7 @@ export {
 export {
   checkKnownLevel,
   FIRST_LEVEL,
+  LEVEL_KEY,
   programLevel,
   raiseLevel,
   readFeatureLevel,

@@ -89,6 +89,8 @@ export const PREFIX = {
   stars: 'S/',
   /** Access tokens of users and programs, keyed by id. */
   tokens: 'T/',
+  /** The grants of each user, token and S3 key, and the indexes of their paths and folders. */
+  grants: 'h/',
   /** Last contact and sync problems of each device, keyed by the id of its token. */
   devices: 'H/',
   /**

@@ -28,20 +28,21 @@ export interface RowWrite {
  * and their values are not copied.
  */
 export class StateTransaction implements Getter {
-  readonly #base: Getter
+  /** The state without the buffered writes. */
+  readonly base: Getter
   /** The buffered writes, in the order in which their keys were first written. */
   readonly writes = new Map<KeyText, RowWrite>()
   /** The namespace changes to publish on the change feed. They are not part of the state. */
   readonly changes: Change[] = []
 
   constructor(base: Getter) {
-    this.#base = base
+    this.base = base
   }
 
   /** Returns the value of a key, taking the buffered writes into account. */
   get(key: KeyText): StateValue | undefined {
     const write = this.writes.get(key)
-    return write === undefined ? this.#base.get(key) : write.value
+    return write === undefined ? this.base.get(key) : write.value
   }
 
   /**

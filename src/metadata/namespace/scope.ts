@@ -6,13 +6,14 @@
 
 import { DpsError, type Folders, pathNames, pathPrefix, WriteScope } from '../../base/index.js'
 import type { EntryName, NamespaceEntry, PastVersion, Place } from '../../wire/state/types.js'
-import { bytesOfKey, type Change, keyAfter, rangeOf } from '../machine/index.js'
+import { bytesOfKey, type CallerRights, type Change, keyAfter, rangeOf } from '../machine/index.js'
 import { isBucketName, s3BucketName } from './bucket-names.js'
 import { entryKey, entryRange } from './keys.js'
 import type { NamespaceTree } from './records.js'
 import type { DirectoryId } from './types.js'
 import { checkAttached, isAttached, pathOf } from './walk.js'
 
+type ScopeFolders = Folders & Pick<CallerRights, 'foldersAt'>
 type Range = ReturnType<typeof rangeOf>
 
 /**
@@ -113,6 +114,9 @@ export class FolderScope {
    */
   readonly #prefixes: readonly string[]
   readonly #writable: WriteScope
+  readonly #foldersAt: ScopeFolders['foldersAt']
+  /** The scopes for earlier periods, in which the caller's folders had other paths. */
+  readonly #earlier = new Map<Folders, FolderScope>()
   /**
    * Whether the caller has any read-only folders. If not, commands must skip the read-only checks,
    * because their lookups count towards the work limit and could make the result differ from that
@@ -121,12 +125,13 @@ export class FolderScope {
   readonly hasReadOnlyFolders: boolean
 
   /** Creates the scope for a caller, or returns undefined if the caller may change everything. */
-  static of(tree: NamespaceTree, folders: Folders): FolderScope | undefined {
+  static of(tree: NamespaceTree, folders: ScopeFolders): FolderScope | undefined {
     const isUnlimited = folders.paths.includes('/') && !folders.readOnlyPaths?.length
     return isUnlimited ? undefined : new FolderScope(tree, folders)
   }
 
-  private constructor(tree: NamespaceTree, folders: Folders) {
+  private constructor(tree: NamespaceTree, folders: ScopeFolders) {
+    this.#foldersAt = folders.foldersAt
     this.#tree = tree
     this.#prefixes = folders.paths.map(pathPrefix)
     this.#writable = new WriteScope(folders)
@@ -185,9 +190,18 @@ export class FolderScope {
    * since.
    */
   checkPast(past: PastVersion): void {
-    this.#checkWritable(past.path)
-    if (past.entry.kind === 'directory') this.#checkNothingReadOnlyIn(past.path)
+    const then = this.#at(past.untilIndex)
+    then.#checkWritable(past.path)
+    if (past.entry.kind === 'directory') then.#checkNothingReadOnlyIn(past.path)
     if (isAttached(this.#tree, past.directoryId)) this.checkEntry(past)
+  }
+
+  #at(index: number): FolderScope {
+    const folders = this.#foldersAt?.(index)
+    if (folders === undefined) return this
+    const scope = this.#earlier.get(folders) ?? new FolderScope(this.#tree, folders)
+    this.#earlier.set(folders, scope)
+    return scope
   }
 
   #checkReadable(path: string): void {

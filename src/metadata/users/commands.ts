@@ -17,12 +17,13 @@
  * memory.
  */
 
-import { DpsError, plural, WriteScope } from '../../base/index.js'
+import { DpsError, editedFolders, type Folders, plural, WriteScope } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type {
   AccessToken,
   AccessTotals,
   AuthorityRecord,
+  Grant,
   Passkey,
   SetAuthority,
   SetUser,
@@ -39,9 +40,11 @@ import {
 } from '../machine/index.js'
 import { isInScope } from '../namespace/index.js'
 import { deviceKey, readDevice } from './devices.js'
+import { bindHolders, GrantTable, readGrants, readHolder, unbindHolders } from './grants.js'
 import {
   AUTHORITY_BYTES_MAX,
   checkDeviceName,
+  checkDisplayName,
   checkLabel,
   checkLifetime,
   checkName,
@@ -66,17 +69,20 @@ import {
   isRetired,
   nameOfAuthority,
   noUser,
+  type Rights,
   readAuthority,
   readToken,
   readTotals,
   readUser,
+  rightsOfUser,
+  storedRights,
   TOKENS,
   tokenKey,
   USERS,
   userKey,
 } from './records.js'
-import { type Rights, rightsOfUser, storedRights } from './rights.js'
 import { starsKey } from './stars.js'
+import { bindGrants } from './unbound-grants.js'
 
 /**
  * Audit log actions for creating a device token. An app that logs in with a QR code joins without
@@ -88,10 +94,12 @@ const setUser = defineCommand({
   type: 'setUser',
   tag: 140,
   request: wire.SetUser,
-  version: 2,
-  leastVersion: ({ readOnlyPaths }) => (readOnlyPaths?.length ? 2 : 1),
-  check: ({ name, paths, password, passkey }) => {
+  version: 3,
+  leastVersion: ({ readOnlyPaths, displayName }) =>
+    displayName !== undefined ? 3 : readOnlyPaths?.length ? 2 : 1,
+  check: ({ name, paths, password, passkey, displayName }) => {
     checkName(name)
+    if (displayName !== undefined) checkDisplayName(displayName)
     if (paths !== undefined) checkPaths(paths)
     if (password !== undefined) checkPassword(password)
     if (passkey !== undefined) checkPasskey(passkey)
@@ -102,19 +110,21 @@ const setUser = defineCommand({
     const changes = [
       role,
       ...folders,
+      command.displayName !== undefined && `display name '${command.displayName}'`,
       password && 'new password',
       passkey && `new passkey '${passkey.name}'`,
       removedPasskey && 'passkey removed',
     ]
     if (!isNew && !changes.some(Boolean)) return undefined
+    const user = readUser(before, name)
     const isOwnSecret = !isNew && role === undefined && folders.length === 0
     return {
       action: isNew ? 'addUser' : 'setUser',
       subject: withValues(name, changes),
-      isRoutine: isOwnSecret && readUser(before, name)?.role !== 'admin',
+      isRoutine: isOwnSecret && (user && rightsOfUser(user).role) !== 'admin',
     }
   },
-  apply: ({ view, index, timeMs, caller, proposer }, command) => {
+  apply: ({ view, index, timeMs, caller, proposer, commandVersion }, command) => {
     const { name, isNew, password, passkey, keptLogin } = command
     const before = readUser(view, name)
     if (isNew && before !== undefined) {
@@ -126,12 +136,14 @@ const setUser = defineCommand({
     if (before === undefined) count(view, 'users', 1, USERS_MAX)
     const issuers =
       isNew || password || passkey ? [...issuersBehind(view, caller), proposer?.peerId] : []
-    const rights = changedRights(before, command)
-    checkRights(rights)
+    const { role, named, ...folders } =
+      commandVersion >= 3 ? editedRights(view, before, command) : replacedRights(before, command)
+    const displayName = command.displayName ?? before?.displayName
     const user: User = {
       name,
       id: before?.id ?? index,
-      ...storedRights(rights),
+      ...storedRights(role, folders),
+      ...(displayName && { displayName }),
       password: password ?? before?.password,
       passwordIndex: password === undefined ? (before?.passwordIndex ?? 0) : index,
       passkeys: passkeysOf(before, command, timeMs),
@@ -141,6 +153,7 @@ const setUser = defineCommand({
       createdAtMs: before?.createdAtMs ?? timeMs,
     }
     view.put(userKey(name), USERS.encode(user))
+    if (commandVersion >= 3 || readGrants(view, userKey(name))) regrant(view, name, named)
     if (password !== undefined) keepLogins(view, name, ({ id }) => id === keptLogin)
     return {}
   },
@@ -154,6 +167,7 @@ const removeUser = defineCommand({
   apply: ({ view }, { name }) => {
     if (readUser(view, name) === undefined) throw noUser(name)
     count(view, 'users', -1, USERS_MAX)
+    unbindHolders(view, [userKey(name)])
     view.delete(userKey(name))
     view.delete(starsKey(name))
     keepLogins(view, name, () => false)
@@ -185,6 +199,8 @@ const createToken = defineCommand({
   tag: 142,
   request: wire.CreateToken,
   result: wire.TokenTimes,
+  version: 2,
+  leastVersion: () => 1,
   check: ({ id, parent, password, label, paths, user, ttlMs }) => {
     checkTokenId(id)
     if (parent !== '') checkTokenId(parent)
@@ -230,6 +246,7 @@ const createToken = defineCommand({
     }
     const folderId = token.share && bindLink(context, token.paths[0] ?? '/')
     view.put(tokenKey(token.id), TOKENS.encode({ ...record, folderId }))
+    if (context.commandVersion >= 2) bindHolders(context, [tokenKey(token.id)])
     return { createdAtMs: timeMs, expiresAtMs }
   },
 })
@@ -349,6 +366,7 @@ const removeTokens = defineCommand({
     return { action: `remove${kind}s`, subject: `${tokens.length}: ${names}`, isRoutine: true }
   },
   apply: ({ view }, { ids }) => {
+    unbindHolders(view, ids.map(tokenKey))
     for (const id of new Set(ids)) {
       if (readToken(view, id) === undefined) continue
       count(view, 'tokens', -1, TOKENS_MAX)
@@ -402,6 +420,7 @@ export const ACCESS_COMMANDS = [
   setAuthority,
   replaceAuthority,
   resetUser,
+  bindGrants,
 ] as const
 
 function putAuthority(view: StateTransaction, authority: AuthorityRecord): void {
@@ -437,7 +456,87 @@ function issuersBehind(view: StateTransaction, caller: Caller | undefined): read
   return issuers
 }
 
-/** Returns a user's permissions after a `setUser` command has been applied. */
+/** A user's role and stored folders after a `setUser` command. */
+interface NewRights extends Rights {
+  /** The paths that the command grants or revokes. If undefined, it replaces all of them. */
+  named: readonly string[] | undefined
+}
+
+/** Applies the lists of a `setUser` command, which replace the user's folders. */
+function replacedRights(before: User | undefined, command: SetUser): NewRights {
+  const rights = changedRights(before, command)
+  checkRights(rights)
+  const isUnchanged = command.paths === undefined && !before?.isAdmin
+  return { ...rights, named: isUnchanged ? [] : undefined }
+}
+
+/**
+ * Applies version 3 of `setUser`. An admin keeps the folders that they had before, so that they
+ * don't have access to the whole drive after a demotion.
+ *
+ * @throws ABORTED if the command revokes a folder that the user doesn't have
+ */
+function editedRights(
+  view: StateTransaction,
+  before: User | undefined,
+  command: SetUser,
+): NewRights {
+  const { changes } = command
+  if (before === undefined) return replacedRights(before, command)
+  const role = command.role ?? rightsOfUser(before).role
+  const stored: Folders = { paths: before.paths, readOnlyPaths: before.readOnlyPaths }
+  if (changes === undefined) {
+    const hasLists = command.paths !== undefined || command.readOnlyPaths !== undefined
+    const replaced = hasLists ? replacedRights(before, command) : undefined
+    return replaced && role !== 'admin' ? replaced : { role, ...stored, named: [] }
+  }
+  const held = readGrants(view, userKey(before.name))?.map(({ path }) => path) ?? stored.paths
+  const gone = changes.find(({ path, access }) => access === 'inherit' && !held.includes(path))
+  if (gone !== undefined) {
+    const message = `${gone.path.slice(0, 200)} is not one of ${before.name}'s folders`
+    throw new DpsError('ABORTED', message, {
+      hint: 'it may have been moved; list the folders with: dps-node user ls',
+    })
+  }
+  const folders = editedFolders(stored, changes)
+  if (folders.paths.length > 0) checkPaths(folders.paths, folders.readOnlyPaths)
+  return { role, ...folders, named: changes.map(({ path }) => path) }
+}
+
+/**
+ * Updates a user's grants to match the folders in their record. A named path is granted for
+ * whatever is there now, and so is the same path of the user's devices, tokens and S3 keys.
+ */
+function regrant(view: StateTransaction, name: string, named: NewRights['named']): void {
+  const table = new GrantTable(view)
+  const user = readHolder(view, userKey(name))!
+  const { paths, readOnlyPaths = [] } = user.folders
+  const before = readGrants(view, user.key) ?? []
+  const isNamed = ({ path }: Pick<Grant, 'path'>) => named?.includes(path) ?? true
+  const active = paths.map((path): Grant => {
+    const old = before.find((grant) => grant.path === path && !grant.isSuspended)
+    return {
+      path,
+      formerPaths: old?.formerPaths ?? [],
+      ...(readOnlyPaths.includes(path) && { isReadOnly: true }),
+      ...(old?.vacancy && !isNamed(old) && { vacancy: old.vacancy }),
+    }
+  })
+  table.set(user, [...active, ...before.filter((grant) => grant.isSuspended && !isNamed(grant))])
+  const isLost = ({ vacancy, isSuspended }: Grant) => Boolean(vacancy || isSuspended)
+  for (const { path } of before.filter((grant) => isLost(grant) && isNamed(grant))) {
+    for (const key of paths.includes(path) ? table.holdersIn(path) : []) {
+      const holder = readHolder(view, key)!
+      if (holder.user !== user.key || holder.isLink) continue
+      const renew = (grant: Grant) =>
+        grant.path === path && isLost(grant) ? { path, formerPaths: [] } : grant
+      table.set(holder, readGrants(view, key)!.map(renew))
+    }
+  }
+  table.save()
+}
+
+/** Returns a user's permissions according to the role and the lists of a `setUser` command. */
 function changedRights(before: User | undefined, command: SetUser): Rights {
   const kept: Rights = before ? rightsOfUser(before) : { role: 'writer', paths: ['/'] }
   const { role = kept.role, paths = kept.paths } = command

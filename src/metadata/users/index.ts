@@ -3,6 +3,7 @@ export type {
   AccessToken,
   AuthorityName,
   DeviceRecord,
+  Grant,
   ListedPlace,
   LoginRecord,
   PairStatus,
@@ -17,6 +18,8 @@ export type {
 } from '../../wire/state/types.js'
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
 export * from './devices.js'
+export { followChanges } from './follow-changes.js'
+export { type GrantHolder, isMissing, suspendedGrants } from './grants.js'
 export { checkDeviceName, checkPaths, TOKENS_REMOVED_MAX } from './limits.js'
 export { checkLinkQuota, linkQuota } from './link-quota.js'
 export {
@@ -30,20 +33,25 @@ export {
   ACCESS_TOTALS,
   ACCESS_TOTALS_KEY,
   AUTHORITY_KEY,
+  credentialKey,
   isRetired,
   listS3Keys,
   listTokens,
   listUsers,
   nameOfAuthority,
+  type Rights,
   readAuthority,
   readToken,
   readUser,
+  rightsOfUser,
   S3_KEYS,
+  s3KeyKey,
   TOKENS,
   withoutSecrets,
 } from './records.js'
 export * from './rights.js'
-export { S3_COMMANDS, s3KeyKey } from './s3-commands.js'
+export { S3_COMMANDS } from './s3-commands.js'
 export { secretHashOf, tokenFrom } from './secrets.js'
 export { checkStarsFit, personOf, readStars, setStars, starsFit } from './stars.js'
 export * from './types.js'
+export * from './unbound-grants.js'

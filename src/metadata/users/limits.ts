@@ -1,6 +1,6 @@
 /** Limits and field validation for user and token records. This module is pure. */
 
-import { DpsError } from '../../base/index.js'
+import { DpsError, type Folders } from '../../base/index.js'
 import type { NewPasskey, PasswordHash } from '../../wire/state/types.js'
 import { TARGET_BYTES_MAX } from '../namespace/index.js'
 
@@ -53,7 +53,7 @@ const TOKEN_ID = /^[a-z0-9]{8,32}$/
 export function checkName(name: string): void {
   if (!NAME.test(name)) {
     throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' is not a valid user name`, {
-      hint: 'use up to 64 lowercase letters, digits and . _ @ + -, for example: mira',
+      hint: 'use up to 64 lowercase letters, digits and . _ @ + -, for example: zoe; any other spelling can be the display name',
     })
   }
   if (!RESERVED.includes(name)) return
@@ -81,11 +81,31 @@ export function checkPaths(paths: readonly string[], readOnlyPaths: readonly str
       hint: "start it with '/', for example: /photos",
     })
   }
-  if (Buffer.byteLength([...paths, ...readOnlyPaths].join('')) <= PATHS_BYTES_MAX) return
+  if (fitsInRecord({ paths, readOnlyPaths })) return
   const message = `the combined length of the folder paths can't exceed ${PATHS_BYTES_MAX} bytes`
   throw new DpsError('INVALID_ARGUMENT', message, {
     hint: 'specify a common parent folder instead',
   })
+}
+
+/** Checks whether a user's folders are within the size limits of {@link checkPaths}. */
+export function fitsInRecord({ paths, readOnlyPaths = [] }: Folders): boolean {
+  return (
+    paths.every((path) => Buffer.byteLength(path) <= TARGET_BYTES_MAX) &&
+    Buffer.byteLength([...paths, ...readOnlyPaths].join('')) <= PATHS_BYTES_MAX
+  )
+}
+
+/**
+ * Validates a user's display name. An empty one is allowed.
+ * @throws INVALID_ARGUMENT if it is too long, or could disguise the text around it
+ */
+export function checkDisplayName(name: string): void {
+  checkLabel(name)
+  // The ranges are explicit because Unicode categories differ between versions of Node.js.
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: it rejects them
+  if (!/[\0-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/.test(name)) return
+  throw new DpsError('INVALID_ARGUMENT', "a display name can't contain control characters")
 }
 
 /**

@@ -23,11 +23,12 @@ export function bindLink(context: ApplyContext, path: string): DirectoryId | und
 }
 
 /**
- * Checks whether a link's folder has been moved, removed or replaced. The result becomes false
- * again if the folder returns to its path.
+ * Checks whether a link's folder is not at the link's path, because it was removed or replaced, or
+ * because it was moved while the link was unbound (see `grants.ts`).
  */
 export function isDisplaced(state: Getter, { folderId, paths }: AccessToken): boolean {
-  return folderId !== undefined && folderAt(state, paths[0]!) !== folderId
+  if (folderId === undefined) return false
+  return paths.length === 0 || folderAt(state, paths[0]!) !== folderId
 }
 
 /**

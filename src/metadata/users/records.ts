@@ -1,7 +1,7 @@
 /** State keys, codecs and read functions for user and token records. */
 
 import { createHash } from 'node:crypto'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, type Folders } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type {
   AccessToken,
@@ -10,8 +10,10 @@ import type {
   AuthorityRecord,
   S3KeyRecord,
   User,
+  UserRole,
 } from '../../wire/state/types.js'
 import {
+  type Credential,
   type Getter,
   type KeyText,
   keyOf,
@@ -67,6 +69,45 @@ export function userKey(name: string): KeyText {
 /** Returns the state key of a token's record. */
 export function tokenKey(id: string): KeyText {
   return keyOf(PREFIX.tokens, id)
+}
+
+/** Returns the state key of an S3 access key's record. */
+export function s3KeyKey(id: string): KeyText {
+  return keyOf(PREFIX.s3Keys, id)
+}
+
+/** Returns the state key of the user, token or S3 key that a credential refers to. */
+export function credentialKey({ kind, id }: Pick<Credential, 'kind' | 'id'>): KeyText {
+  return { user: userKey, token: tokenKey, s3Key: s3KeyKey }[kind](id)
+}
+
+/** The permissions of a user, token or S3 key: a role, and the folders that it applies to. */
+export interface Rights extends Folders {
+  readonly role: UserRole
+}
+
+/**
+ * Returns the permissions stored in a user's record. Always use this instead of the record's `role`
+ * and `paths` to find out what a user may do.
+ */
+export function rightsOfUser({ role, isWriter, isAdmin, paths, readOnlyPaths = [] }: User): Rights {
+  if (isAdmin) return { role: 'admin', paths: ['/'], readOnlyPaths: [] }
+  return { role: isWriter ? 'writer' : role, paths, readOnlyPaths }
+}
+
+/**
+ * Converts a role and folders to the fields of a user's record. This is the inverse of
+ * {@link rightsOfUser}, except that an admin's folders are stored although they have no effect.
+ */
+export function storedRights(
+  role: UserRole,
+  { paths, readOnlyPaths = [] }: Folders,
+): Pick<User, 'role' | 'isWriter' | 'isAdmin' | 'paths' | 'readOnlyPaths'> {
+  const folders = { paths, ...(readOnlyPaths.length > 0 && { readOnlyPaths }) }
+  if (readOnlyPaths.length === 0 && (role !== 'admin' || paths.includes('/')))
+    return { role, ...folders }
+  const flag = { reader: {}, writer: { isWriter: true }, admin: { isAdmin: true } }[role]
+  return { role: 'reader', ...folders, ...flag }
 }
 
 /** Returns the user with this name, or undefined if there is none. */

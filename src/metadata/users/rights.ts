@@ -4,19 +4,22 @@
  */
 
 import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/index.js'
-import type { S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
+import type { AccessToken, S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { isInScope, leadsToScope, type Scope } from '../namespace/index.js'
+import { chainOf, foldersAt, readGrants, readHolder } from './grants.js'
 import { isDisplaced } from './links.js'
-import { readToken, readUser, S3_KEYS } from './records.js'
-import { s3KeyKey } from './s3-commands.js'
+import {
+  credentialKey,
+  type Rights,
+  readToken,
+  readUser,
+  rightsOfUser,
+  S3_KEYS,
+  s3KeyKey,
+} from './records.js'
 import { ROLES } from './types.js'
-
-/** The permissions of a user, token or S3 key: a role, and the folders that it applies to. */
-export interface Rights extends Folders {
-  readonly role: UserRole
-}
 
 /** The upper bound on the permissions of a token or S3 key that has no user. */
 const UNRESTRICTED: Rights = { role: 'admin', paths: ['/'] }
@@ -57,7 +60,9 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
   const author = authorOf(state, caller)
   const actor = actorOf(state, caller)
   return {
-    ...(caller.skipsPathCheck ? { paths: ['/'] } : folders),
+    ...(caller.skipsPathCheck
+      ? { paths: ['/'] }
+      : { ...folders, foldersAt: pastFolders(state, caller) }),
     isAdmin: role === 'admin',
     isDevice: caller.kind === 'token' && isOfDevice(state, caller.id),
     author,
@@ -144,6 +149,60 @@ export function scopeOfCaller(state: Getter, caller: Caller | undefined): Scope 
   return rightsOf(state, caller, 0)?.paths ?? []
 }
 
+/**
+ * Returns a function that gives a caller's current folders under the paths that they had at a log
+ * index. Earlier versions and sealed states must be checked against those, so that a folder keeps
+ * its own past when it is moved, and doesn't gain that of its new path.
+ */
+function pastFolders(state: Getter, credential: Credential): (index: number) => Folders {
+  let moves: number[] | undefined
+  const periods = new Map<number | undefined, Folders>()
+  return (index) => {
+    moves ??= chainOf(state, credentialKey(credential))
+      .flatMap((key) => readGrants(state, key) ?? [])
+      .flatMap(({ formerPaths }) => formerPaths.map(({ untilIndex }) => untilIndex))
+      .sort((a, b) => a - b)
+    const end = moves.find((untilIndex) => index <= untilIndex)
+    const get: Getter['get'] = (key) => {
+      const grants = end !== undefined && readGrants(state, key)
+      return grants ? readHolder(state, key)?.withFolders(foldersAt(grants, end)) : state.get(key)
+    }
+    const folders = periods.get(end) ?? rightsOf({ get }, credential, 0) ?? { paths: [] }
+    periods.set(end, folders)
+    return folders
+  }
+}
+
+/**
+ * Returns a function that checks whether a caller's permissions cover what was at a path at a log
+ * index. If the caller needs to write, everything below the path must have been writable.
+ */
+export function pastAccess(
+  state: Getter,
+  caller: Caller | undefined,
+): (path: string, index: number) => boolean {
+  if (caller === undefined || caller.skipsPathCheck) return () => true
+  const at = pastFolders(state, caller)
+  return (path, index) =>
+    caller.needs === 'read'
+      ? isInScope(at(index).paths, path)
+      : new WriteScope(at(index)).hasTree(path)
+}
+
+/**
+ * Returns the part of a caller's scope that it may read in the state that was sealed at a log
+ * index, or undefined if the caller is unrestricted.
+ */
+export function pastScope(
+  state: Getter,
+  caller: Caller | undefined,
+  index: number,
+): Scope | undefined {
+  const scope = scopeOfCaller(state, caller)
+  if (scope === undefined || scope.includes('/')) return undefined
+  return commonPaths(scope, pastFolders(state, caller!)(index).paths)
+}
+
 /** Checks whether a credential has become invalid for any reason other than expiry. */
 export function isRevoked(state: Getter, credential: Credential): boolean {
   return rightsOf(state, credential, 0) === undefined
@@ -165,33 +224,12 @@ function rightsOf(
   return rights && { ...rights, paths: [...rights.paths, `/${UPLOADS_FOLDER}`] }
 }
 
-/**
- * Returns the permissions stored in a user's record. Always use this instead of the record's `role`
- * to find out whether a user may write.
- */
-export function rightsOfUser({ role, isWriter, paths, readOnlyPaths = [] }: User): Rights {
-  return { role: isWriter ? 'writer' : role, paths, readOnlyPaths }
-}
-
-/**
- * Converts permissions to the fields of a user's record. This is the inverse of
- * {@link rightsOfUser}.
- */
-export function storedRights({
-  role,
-  paths,
-  readOnlyPaths = [],
-}: Rights): Pick<User, 'role' | 'isWriter' | 'paths' | 'readOnlyPaths'> {
-  if (readOnlyPaths.length === 0) return { role, paths }
-  return { role: 'reader', paths, readOnlyPaths, ...(role === 'writer' && { isWriter: true }) }
-}
-
 /** Returns the current permissions of an S3 key, or undefined if its user was removed. */
 export function rightsOfS3Key(
-  { path, readOnly, user: name, userId }: Omit<S3KeyRecord, 'sealed'>,
+  { path, readOnly, isSuspended, user: name, userId }: Omit<S3KeyRecord, 'sealed'>,
   findUser: (name: string) => User | undefined,
 ): Rights | undefined {
-  const own: Rights = { role: readOnly ? 'reader' : 'writer', paths: [path] }
+  const own: Rights = { role: readOnly ? 'reader' : 'writer', paths: isSuspended ? [] : [path] }
   if (name === undefined) return own
   const user = findUser(name)
   return user !== undefined && user.id === userId ? limitedBy(own, user) : undefined
@@ -227,7 +265,27 @@ function rightsOfToken(state: Getter, id: string, nowMs: number): Rights | undef
   }
   const user = token.user === '' ? undefined : readUser(state, token.user)
   if (token.user !== '' && user?.id !== token.userId) return undefined
-  return limitedBy(token, user)
+  return limitedBy(
+    withinParents(token, (id) => readToken(state, id)),
+    user,
+  )
+}
+
+/**
+ * Removes the paths from a token that have been moved out of the folders of a token that created
+ * it. Otherwise the creator could keep its access through the token.
+ */
+export function withinParents<T extends Pick<AccessToken, 'parent' | 'paths'>>(
+  token: T,
+  findToken: (id: string) => AccessToken | undefined,
+): T {
+  let { paths } = token
+  for (let at = token.parent; at !== ''; ) {
+    const parent = findToken(at)
+    paths = paths.filter((path) => isInScope(parent?.paths ?? [], path))
+    at = parent?.parent ?? ''
+  }
+  return { ...token, paths }
 }
 
 function lower(a: UserRole, b: UserRole): UserRole {

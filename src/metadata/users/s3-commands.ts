@@ -2,25 +2,22 @@
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import { defineCommand, type KeyText, keyOf, PREFIX, withValues } from '../machine/index.js'
-import { noUser, readUser, S3_KEYS } from './records.js'
-
-/** Returns the state key of an S3 access key's record. */
-export function s3KeyKey(id: string): KeyText {
-  return keyOf(PREFIX.s3Keys, id)
-}
+import { defineCommand, withValues } from '../machine/index.js'
+import { bindHolders, unbindHolders } from './grants.js'
+import { noUser, readUser, S3_KEYS, s3KeyKey } from './records.js'
 
 const createS3Key = defineCommand({
   type: 'createS3Key',
   tag: 160,
   request: wire.CreateS3Key,
-  version: 2,
+  version: 3,
   leastVersion: ({ user }) => (user ? 2 : 1),
   audit: ({ id, path, readOnly, user }) => ({
     subject: withValues(user ? `${id} of ${user}` : id, [readOnly ? 'reader' : 'writer']),
     path,
   }),
-  apply: ({ view, timeMs, proposer }, { id, ...record }) => {
+  apply: (context, { id, ...record }) => {
+    const { view, timeMs, proposer, commandVersion } = context
     const key = s3KeyKey(id)
     if (view.get(key) !== undefined)
       throw new DpsError('ALREADY_EXISTS', `the key ${id} already exists`)
@@ -28,6 +25,7 @@ const createS3Key = defineCommand({
     if (record.user && !user) throw noUser(record.user)
     const origin = { createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }
     view.put(key, S3_KEYS.encode({ ...record, ...origin, ...(user && { userId: user.id }) }))
+    if (commandVersion >= 3) bindHolders(context, [key])
     return {}
   },
 })
@@ -44,6 +42,7 @@ const removeS3Key = defineCommand({
         hint: 'list the keys with: dps-node s3 key ls',
       })
     }
+    unbindHolders(view, [key])
     view.delete(key)
     return {}
   },

@@ -81,6 +81,7 @@ export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string
   'm/ca': ['members'],
   'm/alerts': ['alerts'],
 
+  grants: ['derived'],
   sessions: ['derived'],
   outcomes: ['derived'],
   epochs: ['derived'],

@@ -1,0 +1,346 @@
+/**
+ * Stores grants, and indexes them so that a namespace command can find the ones that it affects.
+ * This module is pure.
+ *
+ * A grant gives its *holder* (a user, token, link, device or S3 key) access to one folder or file.
+ * The holder's own record lists the paths that are in effect, and every permission check uses only
+ * that list. The grant records hold what is needed to keep the list attached to the same folders
+ * when the namespace changes (see `follow-changes.ts`).
+ *
+ * A holder without a grant record is *unbound*: it was created before feature level 3, or restored
+ * from the history. Its paths refer to names until the leader binds them (see `unbound-grants.ts`).
+ */
+
+import { DpsError, type Folders, pathNames } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { FormerPath, Grant, NamespaceEntry } from '../../wire/state/types.js'
+import {
+  type ApplyContext,
+  type Getter,
+  type KeyText,
+  keyOf,
+  PREFIX,
+  recordCodec,
+  type StateTransaction,
+  StateValue,
+} from '../machine/index.js'
+import {
+  type DirectoryId,
+  isInScope,
+  ROOT_DIRECTORY,
+  readEntry,
+  s3BucketName,
+} from '../namespace/index.js'
+import { fitsInRecord } from './limits.js'
+import { isDisplaced } from './links.js'
+import { rightsOfUser, S3_KEYS, storedRights, TOKENS, tokenKey, USERS, userKey } from './records.js'
+
+const GRANTS = recordCodec('the grants of a holder', wire.Grants)
+const HOLDERS = recordCodec('an index of grants', wire.GrantHolders)
+
+/**
+ * Number of leading path components that the index distinguishes. It bounds the number of index
+ * records per grant. A lookup of a deeper path may return holders that it doesn't affect.
+ */
+const INDEXED_DEPTH = 8
+/** Maximum number of grants per holder. Beyond it, the oldest suspended grants are dropped. */
+const GRANTS_MAX = 128
+
+/** A user, token or S3 key, reduced to what matters for its grants. */
+export interface GrantHolder {
+  /** The state key of the holder's record. */
+  readonly key: KeyText
+  /** The folders in the holder's record. */
+  readonly folders: Folders
+  /** The state keys of the user and the parent token that limit this holder. */
+  readonly user?: KeyText | undefined
+  readonly parent?: KeyText | undefined
+  readonly isLink?: boolean
+  /** Returns the holder's record with other folders. */
+  withFolders(folders: Folders): StateValue
+}
+
+/** Returns the holder whose record has this state key, or undefined if there is none. */
+export function readHolder(state: Getter, key: KeyText): GrantHolder | undefined {
+  const value = state.get(key)
+  if (value === undefined) return undefined
+  if (key.startsWith(PREFIX.users)) {
+    const user = value.record(USERS)
+    const { role, isWriter, isAdmin, paths, readOnlyPaths, ...rest } = user
+    const withFolders = (folders: Folders) =>
+      StateValue.ofRecord({ ...rest, ...storedRights(rightsOfUser(user).role, folders) }, USERS)
+    return { key, folders: { paths, readOnlyPaths }, withFolders }
+  }
+  if (key.startsWith(PREFIX.tokens)) {
+    const token = value.record(TOKENS)
+    return {
+      key,
+      folders: { paths: token.paths },
+      user: token.user ? userKey(token.user) : undefined,
+      parent: token.parent ? tokenKey(token.parent) : undefined,
+      isLink: token.share !== undefined,
+      withFolders: ({ paths }) => StateValue.ofRecord({ ...token, paths }, TOKENS),
+    }
+  }
+  if (!key.startsWith(PREFIX.s3Keys)) return undefined
+  const { isSuspended, ...s3Key } = value.record(S3_KEYS)
+  return {
+    key,
+    folders: { paths: isSuspended ? [] : [s3Key.path] },
+    user: s3Key.user ? userKey(s3Key.user) : undefined,
+    withFolders: ({ paths: [path] }) =>
+      StateValue.ofRecord({ ...s3Key, ...(path ? { path } : { isSuspended: true }) }, S3_KEYS),
+  }
+}
+
+/** Returns the state keys of a holder, its parent tokens and its user, who all limit its access. */
+export function chainOf(state: Getter, key: KeyText): KeyText[] {
+  const own = readHolder(state, key)
+  const keys: KeyText[] = []
+  for (let at = own; at !== undefined; at = at.parent ? readHolder(state, at.parent) : undefined) {
+    keys.push(at.key)
+  }
+  return own?.user ? [...keys, own.user] : keys
+}
+
+/** Returns a holder's grants, or undefined if it is unbound. */
+export function readGrants(state: Getter, holder: KeyText): readonly Grant[] | undefined {
+  return state.get(grantsKey(holder))?.record(GRANTS)
+}
+
+/** Returns a holder's suspended grants, except those whose path it has been granted again. */
+export function suspendedGrants(state: Getter, holder: KeyText): Grant[] {
+  const grants = readGrants(state, holder) ?? []
+  const seen = new Set(foldersOf(grants).paths)
+  return grants.filter(({ path }) => !seen.has(path) && seen.add(path))
+}
+
+/** Returns the folders that grants give access to now. */
+export function foldersOf(grants: readonly Grant[]): Folders {
+  const active = grants.filter(({ isSuspended }) => !isSuspended)
+  return {
+    paths: active.map(({ path }) => path),
+    readOnlyPaths: active.filter(({ isReadOnly }) => isReadOnly).map(({ path }) => path),
+  }
+}
+
+/** Returns the folders that grants give access to, under the paths that they had at a log index. */
+export function foldersAt(grants: readonly Grant[], index: number): Folders {
+  const then = grants.map((grant) => {
+    const { path } = grant.formerPaths.find(({ untilIndex }) => index <= untilIndex) ?? grant
+    return { ...grant, path }
+  })
+  return foldersOf(then.filter(({ path }) => path !== ''))
+}
+
+/**
+ * Returns the entries along a granted path, starting at the top level. The list is shorter than the
+ * path if part of it doesn't exist. A bucket stands for all paths inside it.
+ */
+export function entriesAlong(state: Getter, path: string): NamespaceEntry[] {
+  const names = pathNames(path)
+  const entries: NamespaceEntry[] = []
+  let id = ROOT_DIRECTORY
+  for (const name of names) {
+    const entry = readEntry(state, id, name)
+    if (entry === undefined) {
+      const bucket = id === ROOT_DIRECTORY && readEntry(state, id, s3BucketName(name))
+      return bucket ? names.map(() => bucket) : entries
+    }
+    entries.push(entry)
+    if (entry.kind !== 'directory') break
+    id = entry.directoryId
+  }
+  return entries
+}
+
+/** Returns the entry at a granted path other than the root, or undefined if there is none. */
+export function grantedEntry(state: Getter, path: string): NamespaceEntry | undefined {
+  return entriesAlong(state, path)[pathNames(path).length - 1]
+}
+
+/** Returns the path that results from moving `from`, which contains `path`, to `to`. */
+export function movedPath(path: string, from: string, to: string): string {
+  return `/${[...pathNames(to), ...pathNames(path).slice(pathNames(from).length)].join('/')}`
+}
+
+/** Reads and changes grants within one command. Call {@link save} to write the index. */
+export class GrantTable {
+  readonly #view: StateTransaction
+  readonly #index = new Map<KeyText, Set<KeyText>>()
+  readonly #changed = new Set<KeyText>()
+
+  constructor(view: StateTransaction) {
+    this.#view = view
+  }
+
+  /** Returns the holders that may have a grant at or below a path other than the root. */
+  holdersIn(path: string): KeyText[] {
+    const keys = pathKeys(path)
+    // The keys of the ancestors are usually cached, and one of them usually has no holders.
+    return keys.every((key) => this.#holders(key).size > 0) ? [...this.#holders(keys.at(-1)!)] : []
+  }
+
+  /** Returns the holders that have a grant for a deleted folder or for something inside it. */
+  holdersOfDeleted(folderId: DirectoryId): KeyText[] {
+    return [...this.#holders(folderKey(folderId))]
+  }
+
+  /**
+   * Replaces a holder's grants, and updates the folders in its record.
+   *
+   * @param wanted if several active grants have the same path, only the first one is kept
+   * @throws FAILED_PRECONDITION if a user's paths would no longer fit into their record
+   */
+  set(holder: GrantHolder, wanted: readonly Grant[]): void {
+    const seen = new Set<string>()
+    const active = wanted.filter(({ path, isSuspended }) => {
+      return !isSuspended && !seen.has(path) && seen.add(path)
+    })
+    const suspended = wanted.filter(({ isSuspended }) => isSuspended)
+    const excess = Math.max(0, active.length + suspended.length - GRANTS_MAX)
+    const grants = [...active, ...suspended.slice(excess)]
+    const folders = foldersOf(grants)
+    if (holder.key.startsWith(PREFIX.users) && !fitsInRecord(folders)) throw pathsTooLong()
+    this.#reindex(holder.key, grants)
+    this.#view.putRecord(grantsKey(holder.key), grants, GRANTS)
+    if (textOf(folders) !== textOf(holder.folders))
+      this.#view.put(holder.key, holder.withFolders(folders).bytes)
+  }
+
+  /** Deletes the grants of a holder that is being removed. Does nothing if it is unbound. */
+  delete(holder: KeyText): void {
+    if (readGrants(this.#view, holder) === undefined) return
+    this.#reindex(holder, [])
+    this.#view.delete(grantsKey(holder))
+  }
+
+  /** Writes the changed parts of the index. */
+  save(): void {
+    for (const key of this.#changed) {
+      const holders = [...this.#holders(key)]
+      if (holders.length === 0) this.#view.delete(key)
+      else this.#view.putRecord(key, holders, HOLDERS)
+    }
+  }
+
+  #reindex(holder: KeyText, grants: readonly Grant[]): void {
+    const before = indexKeys(readGrants(this.#view, holder) ?? [])
+    const after = indexKeys(grants)
+    for (const key of new Set([...before, ...after])) {
+      if (before.has(key) && after.has(key)) continue
+      if (after.has(key)) this.#holders(key).add(holder)
+      else this.#holders(key).delete(holder)
+      this.#changed.add(key)
+    }
+  }
+
+  #holders(key: KeyText): Set<KeyText> {
+    const holders = this.#index.get(key) ?? new Set(this.#view.get(key)?.record(HOLDERS))
+    this.#index.set(key, holders)
+    return holders
+  }
+}
+
+/** Binds the paths of unbound holders to the entries that they refer to now. Skips other keys. */
+export function bindHolders({ view, timeMs }: ApplyContext, keys: readonly KeyText[]): void {
+  const table = new GrantTable(view)
+  for (const key of keys) {
+    const holder = readHolder(view, key)
+    if (holder === undefined || readGrants(view, key) !== undefined) continue
+    const { paths, readOnlyPaths = [] } = holder.folders
+    const isBroken = holder.isLink && isDisplaced(view, view.get(key)!.record(TOKENS))
+    const grantOf = (path: string): Grant => ({
+      path,
+      formerPaths: inheritedPaths(view, holder, path),
+      ...(readOnlyPaths.includes(path) && { isReadOnly: true }),
+      ...(isBroken && { isSuspended: true }),
+      // Unlike other holders, a link doesn't wait indefinitely for its file to appear.
+      ...(holder.isLink && isMissing(view, path) && { vacancy: { sinceMs: timeMs } }),
+    })
+    table.set(holder, paths.map(grantOf))
+  }
+  table.save()
+}
+
+/** Deletes the grants of holders that are being removed. */
+export function unbindHolders(view: StateTransaction, keys: readonly KeyText[]): void {
+  const table = new GrantTable(view)
+  for (const key of keys) table.delete(key)
+  table.save()
+}
+
+/** Checks whether nothing exists at a granted path. */
+export function isMissing(state: Getter, path: string): boolean {
+  return pathNames(path).length > 0 && grantedEntry(state, path) === undefined
+}
+
+/**
+ * Returns the former paths of a new grant, which it inherits from its user or parent token. A
+ * device that is paired after a rename can therefore see the same earlier versions as its user.
+ */
+function inheritedPaths(state: Getter, { user, parent }: GrantHolder, path: string): FormerPath[] {
+  const [source] = [user, parent]
+    .flatMap((key) => (key && readGrants(state, key)) || [])
+    .filter((grant) => !grant.isSuspended && isInScope([grant.path], path))
+    .sort((a, b) => b.path.length - a.path.length)
+  const former = source?.formerPaths.map((each) => ({
+    ...each,
+    path: each.path && movedPath(path, source.path, each.path),
+  }))
+  return bounded(former ?? [])
+}
+
+/** Maximum size of a grant's former paths, in bytes, counting `FORMER_PATH_BYTES` extra for each. */
+const FORMER_PATHS_BYTES_MAX = 2048
+const FORMER_PATH_BYTES = 16
+
+/**
+ * Limits the size of a list of former paths. The oldest ones are replaced with an empty path, so
+ * the holder loses access to that part of the history.
+ */
+export function bounded(formerPaths: readonly FormerPath[]): FormerPath[] {
+  let bytes = 0
+  for (let at = formerPaths.length - 1; at >= 0; at--) {
+    const { path, untilIndex } = formerPaths[at]!
+    bytes += Buffer.byteLength(path) + FORMER_PATH_BYTES
+    if (bytes > FORMER_PATHS_BYTES_MAX)
+      return [{ path: '', untilIndex }, ...formerPaths.slice(at + 1)]
+  }
+  return [...formerPaths]
+}
+
+function grantsKey(holder: KeyText): KeyText {
+  return keyOf(PREFIX.grants, 'h') + holder
+}
+
+function folderKey(folderId: DirectoryId): KeyText {
+  return keyOf(PREFIX.grants, 'f', folderId)
+}
+
+/** Returns the index keys of a path and its ancestors, starting at the top level. */
+function pathKeys(path: string): KeyText[] {
+  const names = pathNames(path).slice(0, INDEXED_DEPTH)
+  return names.map((_, at) => keyOf(PREFIX.grants, 'p', names.slice(0, at + 1).join('/')))
+}
+
+function indexKeys(grants: readonly Grant[]): Set<KeyText> {
+  return new Set(
+    grants.flatMap(({ path, vacancy }) => [
+      ...pathKeys(path),
+      ...(vacancy?.folderId === undefined ? [] : [folderKey(vacancy.folderId)]),
+    ]),
+  )
+}
+
+function textOf({ paths, readOnlyPaths = [] }: Folders): string {
+  return JSON.stringify([paths, readOnlyPaths])
+}
+
+function pathsTooLong(): DpsError {
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    "nothing was changed: somebody's permissions can't follow this folder to such a long path",
+    { hint: 'choose a shorter name or a less deeply nested location' },
+  )
+}
