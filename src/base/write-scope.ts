@@ -129,8 +129,8 @@ export function editedFolders(
     paths.map((path) => [path, readOnlyPaths.includes(path) ? 'read' : 'write']),
   )
   for (const { path, access } of edits) all.set(path, access)
-  const kept = [...all.keys()].filter((path) => all.get(path) !== 'inherit')
-  return { paths: kept, readOnlyPaths: kept.filter((path) => all.get(path) === 'read') }
+  const having = (access: string) => [...all.keys()].filter((path) => all.get(path) === access)
+  return { paths: [...having('write'), ...having('read')], readOnlyPaths: having('read') }
 }
 
 /** A change in what somebody may do in a folder and in the subfolders that inherit from it. */

@@ -374,7 +374,7 @@ export class ApiServer implements Part {
       staleReads,
     )
     const endAllOf = (ended: Pick<ReadonlySet<Principal>, 'has'>) => {
-      this.#runner.cancelCallsOf(ended)
+      this.#runner.cancelCallsOf(ended, (principal) => principals.hasOtherFolders(principal))
       connections.closeForPrincipals(ended, (principal) => this.#runner.isOutlived(principal))
     }
     components.logins?.onEnded(() => principals.endLogins())

@@ -408,6 +408,7 @@ export {
   mayWrite,
   nodeAsDevice,
   noQuestion,
+  outsidePastScope,
   type PairStatus,
   type Passkey,
   type PasswordHash,

@@ -107,7 +107,7 @@ class Recorder {
 export async function runEveryCommand(): Promise<LogLine[]> {
   const log = new Recorder(await LoggedMachine.open())
   const parts = [members, files, folders, objects, extents, people, devices, locks, vaults]
-  for (const part of [...parts, readOnlyFolders, history, accidents]) await part(log)
+  for (const part of [...parts, readOnlyFolders, grants, history, accidents]) await part(log)
   return log.lines
 }
 
@@ -273,6 +273,40 @@ async function extents(log: Recorder): Promise<void> {
   const whole = { fileId: fileId('segmented'), policies: ['default'], written: copiesAt([A]) }
   await run({ type: 'rewriteContent', transactionId, ...whole })
   await run({ type: 'closeTransactions', transactionIds: [transactionId], expiredOnly: false })
+}
+
+async function grants(log: Recorder): Promise<void> {
+  const { run } = log
+  const move = (from: string, to: string) =>
+    run({ type: 'rename', from: place(from), to: place(to), into: false, by })
+  const remove = (path: string) => run({ type: 'remove', place: place(path), recursive: true, by })
+  await log.put('/family/photos/1.jpg', 'photo')
+  await log.put('/trip/plan', 'plan')
+  const folders = { paths: ['/family', '/family/photos'], readOnlyPaths: ['/family/photos'] }
+  await run({ type: 'setUser', name: 'zoe', isNew: true, ...folders }, { version: 2 })
+  await run({ type: 'bindGrants', holders: ['U/zoe', 'U/unknown'] })
+  const changes = [{ path: '/trip', access: 'read' as const }]
+  await run({ type: 'setUser', name: 'zoe', isNew: false, displayName: 'Zoë', changes })
+  await run({ type: 'setUser', name: 'zoe', isNew: false, role: 'admin' })
+  const link = { secretHash: bytes(32), user: '', label: '', parent: '', ttlMs: 0 }
+  const view = { type: 'createToken', ...link, role: 'reader', share: 'view' } as const
+  await run({ ...view, id: 'planlink', paths: ['/trip/plan'] })
+  const key = { id: 'C'.repeat(20), path: '/trip', sealed: bytes(60), readOnly: true }
+  await run({ type: 'createS3Key', ...key })
+  await move('/family/photos', '/family/pictures')
+  await run({ type: 'setUser', name: 'zoe', isNew: false, role: 'writer' })
+  await remove('/trip')
+  const { past } = log
+  await log.put('/trip/other', 'other')
+  await run({ type: 'restore', items: [{ past, place: place('/old trip') }], by })
+  await move('/old trip/plan', '/old trip/plan~')
+  await log.put('/old trip/plan', 'new plan')
+  await remove('/old trip/plan')
+  log.timeMs += MINUTE_MS
+  await log.put('/old trip/plan', 'another plan')
+  await run({ type: 'removeTokens', ids: ['planlink'] })
+  await run({ type: 'removeS3Key', id: key.id })
+  await run({ type: 'removeUser', name: 'zoe' })
 }
 
 async function readOnlyFolders(log: Recorder): Promise<void> {

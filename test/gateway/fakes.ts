@@ -177,7 +177,11 @@ export async function startApi(
         noteIfStale: async () => {},
         ...fakes.copies,
       }),
-      people: scripted(fakes.people ?? NO_PEOPLE, { isRevoked: () => false }),
+      people: scripted(fakes.people ?? NO_PEOPLE, {
+        isRevoked: () => false,
+        isMissing: () => false,
+        suspendedGrants: () => [],
+      }),
       sessions: fakes.sessions ?? browserSessions(undefined, undefined, fakes.people),
       ...(fakes.audit && { audit: fakes.audit }),
       ipfs: scripted(fakes.ipfs),

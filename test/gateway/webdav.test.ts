@@ -88,6 +88,25 @@ test('a lock taken on one node applies on all nodes, and to everything in the fo
   expect((await send('PUT', '/locked/a', { body: 'three' })).status).toBe(204)
 })
 
+test('a rejected LOCK of a new name leaves no file behind', async () => {
+  await send('MKCOL', '/names/')
+  const bodyOf = (scope: string, owner = '') =>
+    `<lockinfo xmlns="DAV:"><lockscope><${scope}/></lockscope><locktype><write/></locktype><owner>${owner}</owner></lockinfo>`
+  const lock = async (path: string, body: string, headers = {}) =>
+    (await send('LOCK', path, { body, headers })).status
+  expect(await lock('/names/a', bodyOf('unknown'))).toBe(400)
+  expect(await lock('/names/b', bodyOf('exclusive', 'x'.repeat(3000)))).toBe(413)
+  expect(await lock('/names/missing/c', bodyOf('exclusive'))).toBe(409)
+  const folder = await send('LOCK', '/names/', { body: bodyOf('exclusive') })
+  const held = {
+    if: `<${peers[0]!.node.api.url}/dav/names/> (${folder.headers.get('lock-token')})`,
+  }
+  expect(await lock('/names/d', bodyOf('exclusive'))).toBe(423)
+  expect(await lock('/names/e', bodyOf('exclusive'), held)).toBe(423)
+  await send('UNLOCK', '/names/', { headers: { 'lock-token': folder.headers.get('lock-token')! } })
+  expect(await list('/names/')).toEqual(['/dav/names/'])
+})
+
 test("locks are released when their holder loses write access, and other users' locks remain", {
   tags: 'slow',
 }, async () => {

@@ -230,7 +230,7 @@ function wantedFolders(
   if (changes.length === 0 || foldersText(folders) === 'everything')
     return { changes: [], ...folders }
   throw usageError(
-    "an admin has access to the whole drive, and can't have limited or read-only folders",
+    "an admin has access to the whole drive, so they can't have read-only or limited folders",
     'add: --role writer',
   )
 

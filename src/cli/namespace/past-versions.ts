@@ -53,7 +53,9 @@ export const undo: CliCommand = async (context, [given], options) => {
         : {}
   const { client } = await context.node()
   const { signal, json } = context
-  const request = { path: path || (await defaultFolder(context, client)), ...when }
+  const own = path === '' ? await limitedFolders(context, client) : []
+  // A node that runs 0.3.0 needs a limited caller's folder.
+  const request = { path: own.length === 1 ? own[0]! : path, ...when }
   let undone = 0
   let hasRemoved = false
   const failures: string[] = []
@@ -90,13 +92,17 @@ export const undo: CliCommand = async (context, [given], options) => {
  * folders.
  */
 async function defaultFolder(context: CommandContext, client: ApiClient): Promise<string> {
-  if (!context.isRemote) return ''
-  const own = await client.access.whoAmI({}, { signal: context.signal })
-  const folders = writablePaths(own)
+  const folders = await limitedFolders(context, client)
   // If there is no writable folder, let the node reject the request and explain why.
-  if (folders.length === 0 || folders.includes('/')) return ''
-  if (folders.length === 1) return folders[0]!
+  if (folders.length <= 1) return folders[0] ?? ''
   throw usageError('a path is required', `specify one of your folders: ${folders.join(', ')}`)
+}
+
+/** Returns the caller's writable folders, or an empty list if they include the whole drive. */
+async function limitedFolders(context: CommandContext, client: ApiClient): Promise<string[]> {
+  if (!context.isRemote) return []
+  const folders = writablePaths(await client.access.whoAmI({}, { signal: context.signal }))
+  return folders.includes('/') ? [] : folders
 }
 
 /**

@@ -57,6 +57,7 @@ import {
   type MetadataClient,
   type NumberedVersion,
   newestFiles,
+  outsidePastScope,
   type PublicPaths,
   pastScope,
   pastVersions,
@@ -721,7 +722,7 @@ export class Namespace {
 
   async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {
     const { view, scope } = await this.#readPath(path, options)
-    if (options.at && !isInScope(scope, path)) throw notThen(path)
+    if (options.at && !isInScope(scope, path)) throw outsidePastScope(path)
     const found = withBucketHint(view, path, undefined, () => fileAt(view, placeOf(path)))
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
@@ -743,7 +744,7 @@ export class Namespace {
     if (!options.at || options.caller === undefined) return { view, scope: options.scope }
     const now = await this.#read({ ...options, at: 0, stale: true })
     const scope = pastScope(now, options.caller, view.appliedIndex)
-    if (!leadsToScope(scope, path)) throw notThen(path)
+    if (!leadsToScope(scope, path)) throw outsidePastScope(path)
     return { view, scope }
   }
 
@@ -778,10 +779,6 @@ function whyNotKept(now: View, path: string, cid: CID): string | undefined {
   return purge === undefined
     ? `this version of ${path} is no longer stored`
     : `this version of ${path} was purged on ${new Date(purge.timeMs).toISOString().slice(0, 10)}`
-}
-
-function notThen(path: string): DpsError {
-  return new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
 }
 
 function abortOf(signal: AbortSignal | undefined): AbortOptions {

@@ -234,7 +234,10 @@ function checkInFolders(principal: Principal, { verb, paths, sources = [], isSco
   const who = verb === 'write' ? 'an admin or a writer' : 'someone'
   const ask = path === '/' ? `; ask ${who} who has access to all folders` : ''
   throw new DpsError('PERMISSION_DENIED', `${principal.name} does not have access to ${what}`, {
-    hint: `${principal.name} can access: ${principal.paths.join(', ')}${ask}`,
+    hint:
+      principal.paths.length === 0
+        ? `the folders of ${principal.name} were removed or moved; an admin can grant access again`
+        : `${principal.name} can access: ${principal.paths.join(', ')}${ask}`,
   })
 }
 

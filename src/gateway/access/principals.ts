@@ -38,6 +38,7 @@ export interface PrincipalsComponents {
 
 const TOKEN = /^dps_([a-z0-9]{8,32})_([\w-]{43})$/
 const ID_BYTES = 5
+const NO_FOLDERS = { paths: [], readOnlyPaths: [], readOnlyAbove: [] }
 
 interface Known {
   principal: Principal
@@ -54,6 +55,7 @@ export class Principals {
   readonly #components: PrincipalsComponents
   /** Cached principals, keyed by `user <name>`, `login <id>`, `token <id>` or `locked <id>`. */
   readonly #known = new Map<string, Known>()
+  readonly #withOtherFolders = new WeakSet<Principal>()
   readonly #endedListeners = new Set<(principals: ReadonlySet<Principal>) => void>()
 
   constructor(components: PrincipalsComponents) {
@@ -121,6 +123,14 @@ export class Principals {
   /** Registers a listener that receives the principals whose rights were revoked or changed. */
   onEnded(listener: (principals: ReadonlySet<Principal>) => void): void {
     this.#endedListeners.add(listener)
+  }
+
+  /**
+   * Checks whether a principal was replaced only because its folders have changed. Its credential
+   * is then still valid, so the client can retry its aborted calls.
+   */
+  hasOtherFolders(principal: Principal): boolean {
+    return this.#withOtherFolders.has(principal)
   }
 
   /**
@@ -204,6 +214,11 @@ export class Principals {
     for (const [key, { principal, text, session }] of this.#known) {
       const now = this.#now(key, session)
       if (now !== undefined && textOf(now) === text) continue
+      if (
+        now !== undefined &&
+        textOf({ ...now, ...NO_FOLDERS }) === textOf({ ...principal, ...NO_FOLDERS })
+      )
+        this.#withOtherFolders.add(principal)
       this.#known.delete(key)
       ended.add(principal)
     }

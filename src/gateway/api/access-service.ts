@@ -391,7 +391,8 @@ function roleFor(
  * @throws INVALID_ARGUMENT if the changes are incomplete or remove the user's last folder
  */
 function folderFields({ role, paths, readOnly, changes: given }: SetUserRequest, user?: User) {
-  const isPromoted = role === 'admin' && user !== undefined && paths.length === 0 && !readOnly
+  const isWhole = paths.length === 0 || paths.includes('/')
+  const isPromoted = role === 'admin' && user !== undefined && isWhole && !readOnly
   const whole = isPromoted && { paths: ['/'], readOnlyPaths: [] }
   if (given.length === 0 || user === undefined) {
     const lists = { ...(paths.length > 0 && { paths }), readOnlyPaths: readOnly?.paths }

@@ -135,12 +135,22 @@ export class CallRunner {
     for (const call of [...this.#running]) call.cancel(reason)
   }
 
-  /** Aborts the running calls of principals whose rights were revoked or changed. */
-  cancelCallsOf(principals: Pick<ReadonlySet<Principal>, 'has'>): void {
+  /**
+   * Aborts the running calls of principals whose rights were revoked or changed.
+   * @param mayRetry checks whether the client can retry without logging in again
+   */
+  cancelCallsOf(
+    principals: Pick<ReadonlySet<Principal>, 'has'>,
+    mayRetry: (principal: Principal) => boolean = () => false,
+  ): void {
     for (const call of [...this.#running]) {
       if (!principals.has(call.principal) || call.outlivesRights) continue
       const what = `the permissions of ${call.principal.name} have changed`
-      call.cancel(new DpsError('UNAUTHENTICATED', what, { hint: 'log in again' }))
+      call.cancel(
+        mayRetry(call.principal)
+          ? new DpsError('UNAVAILABLE', what, { hint: 'a folder may have been moved; try again' })
+          : new DpsError('UNAUTHENTICATED', what, { hint: 'log in again' }),
+      )
     }
   }
 

@@ -39,7 +39,6 @@ import type { CallerOptions, Change, View } from '../machine/index.js'
 import {
   isInScope,
   namesOfPath,
-  plainPath,
   ROOT_DIRECTORY,
   type ScopeOptions,
   statEntry,
@@ -62,7 +61,7 @@ import {
   SEAL_KEY,
   type SignedBlock,
 } from '../seals/index.js'
-import { pastScope } from '../users/index.js'
+import { outsidePastScope, pastScope } from '../users/index.js'
 import { blocksToCheck } from './checked-blocks.js'
 import { diffStates } from './diff.js'
 import { exportLines } from './export.js'
@@ -326,7 +325,7 @@ export class History {
     try {
       const past = new SealedView(opened.store, await this.#versionAt(height, opened, options))
       if (!isInScope(pastScope(opened.view, options.caller, past.appliedIndex), path))
-        throw new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
+        throw outsidePastScope(path)
       statEntry(past, places.from)
       await this.seal(options)
       const now = await metadata.read(options)

@@ -93,7 +93,8 @@ export async function restoreEntry(
     await add(entry, to.names, folderAt(source.now, to.names.slice(0, -1)))
   }
   if (entry.directoryId !== undefined) {
-    for await (const page of walkEntries(source.past, entry.directoryId, options)) {
+    const walk = { signal: options.signal, isRemoved: true }
+    for await (const page of walkEntries(source.past, entry.directoryId, walk)) {
       const names = [...to.names, ...page.folder]
       const current = folderAt(source.now, names)
       for (const info of page.entries) {

@@ -325,7 +325,7 @@ export interface FolderPage {
 export async function* walkEntries(
   view: View,
   directoryId: DirectoryId,
-  options: AbortOptions = {},
+  options: AbortOptions & { isRemoved?: boolean } = {},
 ): AsyncGenerator<FolderPage> {
   const todo: { id: DirectoryId; folder: readonly string[] }[] = [{ id: directoryId, folder: [] }]
   for (let next = todo.pop(); next !== undefined; next = todo.pop()) {

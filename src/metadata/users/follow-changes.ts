@@ -65,7 +65,8 @@ export function followChanges(context: ApplyContext, isRestore: boolean): void {
   const table = new GrantTable(view)
   const affected = new Set<KeyText>()
   let move: Move | undefined
-  for (const { path, from } of view.changes) {
+  for (const change of view.changes) {
+    const [path, from] = [withBucket(change.path), change.from && withBucket(change.from)]
     // Inside a bucket, grants are key prefixes, which have no identity.
     const paths = [path, ...(from ? [from] : [])].filter((each) => each !== '/' && !isObject(each))
     const holders = paths.flatMap((each) => table.holdersIn(each))
@@ -242,6 +243,11 @@ function checkUnambiguous(state: Getter, path: string): void {
   if (!both || below.length > 0) return
   const message = `nothing was changed: the bucket would share its permissions with /${name}`
   throw new DpsError('FAILED_PRECONDITION', message, { hint: 'choose another name' })
+}
+
+/** Converts `/s3://name`, which is how the change feed reports a bucket itself, to `s3://name`. */
+function withBucket(path: string): string {
+  return isBucketName(path.slice(1)) ? path.slice(1) : path
 }
 
 function isObject(path: string): boolean {

@@ -203,6 +203,13 @@ export function pastScope(
   return commonPaths(scope, pastFolders(state, caller!)(index).paths)
 }
 
+/** Returns the NOT_FOUND error for a path that is not in a caller's {@link pastScope}. */
+export function outsidePastScope(path: string): DpsError {
+  return new DpsError('NOT_FOUND', `at that time, your folders were not at ${path.slice(0, 200)}`, {
+    hint: 'they were moved there later; an admin can open the history from before the move',
+  })
+}
+
 /** Checks whether a credential has become invalid for any reason other than expiry. */
 export function isRevoked(state: Getter, credential: Credential): boolean {
   return rightsOf(state, credential, 0) === undefined

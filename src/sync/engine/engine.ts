@@ -697,6 +697,7 @@ export class SyncEngine {
       label: () => ({ device, day: localDay(clock.now()) }),
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#ignoreRules.filter.isExcluded(path, isFolder),
+      leadsToSelection: (path) => this.#ignoreRules.filter.leadsToSelection(path),
       isJunkFile,
       isSidecar,
       mayLackDisk: pass.state.facts.layout?.isSuspect === true,

@@ -121,6 +121,11 @@ export class PathFilter {
     return !isInterimName(name) && this.#lists.some((list) => list.match(path, isFolder))
   }
 
+  /** Checks whether a folder is in the `only` list, or contains one that is. */
+  leadsToSelection(path: string): boolean {
+    return this.#selection.only.some((each) => isAtOrBelow(each, path))
+  }
+
   /** Checks whether a folder is synced according to the `only` and `except` lists. */
   isSelected(path: string): boolean {
     if (isInterimName(path.slice(path.lastIndexOf('/') + 1))) return true

@@ -94,6 +94,11 @@ export interface PlanRules {
    */
   isExcluded(path: string, isFolder: boolean): boolean
   /**
+   * Checks whether the user has selected this folder, or one below it, by its path.
+   * @default false
+   */
+  leadsToSelection?(path: string): boolean
+  /**
    * Checks whether a file with this name is disposable, so that it may be deleted with its folder.
    */
   isJunkFile(name: string): boolean
@@ -633,8 +638,12 @@ class Planner {
     const isClean = folder
       ? folder.local.size === 0 && !folder.skipped
       : isSameContent(local, remote!) || (base !== undefined && isSameContent(local, base))
-    if (isClean) {
-      if (this.#rules.writable.local) this.#dropLocalCopy(item)
+    const renamed = this.#rules.writable.local ? this.#renamedSelection(item) : undefined
+    if (renamed === item) {
+      const reason = `it is now ${this.#tree.pathOf(item, 'remote')} in the drive, which is not selected for sync: change the folders that are selected with --only`
+      this.#plan.obstacles.push({ item, reason })
+    } else if (isClean) {
+      if (this.#rules.writable.local && renamed === undefined) this.#dropLocalCopy(item)
     } else if (folder) {
       const reason =
         'it was moved to a location that is not synced, but is kept here because it contains unsynced files'
@@ -646,6 +655,19 @@ class Planner {
         'it is not selected for sync, but is kept here because it differs from the file in the drive'
       this.#plan.obstacles.push({ item, reason })
     }
+  }
+
+  /**
+   * Returns the selected folder that contains a local item, if it has left the selection because it
+   * was moved in the drive. The user still wants its files, so they are kept.
+   */
+  #renamedSelection(item: SyncItem): SyncItem | undefined {
+    for (let at = item; at !== this.#tree.root; at = at.local!.parent) {
+      if (!at.folder || !at.remote || isSamePlace(at.local!, at.remote)) continue
+      if (!this.#isExcluded(at, 'remote')) return undefined
+      if (this.#rules.leadsToSelection?.(this.#tree.pathOf(at, 'local'))) return at
+    }
+    return undefined
   }
 
   /**

@@ -80,10 +80,64 @@ test('user: a new user gets their own folder, and each option replaces its own l
   expect((await run('user add photos')).stderr).toContain('/photos already exists')
   expect((await run('user set gran --no-read-path')).stderr).toContain('no folders left')
   expect((await run('user set mum --read-path /photos')).stderr).toContain("can't have read-only")
-  expect((await run('mv /photos /pictures')).stderr).toContain(
-    'the permissions of gran still refer to the old path',
-  )
+  expect((await run('mv /photos /pictures')).stderr).toBe('')
+  expect((await run('user ls')).stdout).toContain('gran | reader | /pictures (read-only)')
   expect((await run('audit')).stdout).toContain('kid: /kid, /photos (read-only)')
+})
+
+test('user set changes only what it names, and asks before it widens access', async () => {
+  const { run, client } = await node()
+  const rowAfter = async (argv: string) => (await run(argv)).stdout.split('\n')[0]
+  const row = 'kid | writer | /kid, /photos (read-only)'
+  await run('user add kid --read-path /photos')
+  const answer = (text: string) => ({ stdinTty: true, stdin: [Buffer.from(`${text}\n`)] })
+  const declined = await run('user set kid --role admin', answer(''))
+  expect(declined.stderr).toContain('the whole drive: no access -> read and write')
+  expect(declined.stderr).toContain('/photos: read only -> read and write')
+  expect([declined.code === 0, await rowAfter('user ls')]).toEqual([false, row])
+  await run('user set kid --role admin', answer('y'))
+  expect(await rowAfter('user ls')).toBe('kid | admin | everything')
+  // The folders that an admin keeps follow renames too.
+  await run('mv /photos /pictures')
+  const demoted = await run('user set kid --role writer', answer(''))
+  expect(demoted).toMatchObject({ stdout: row.replace('photos', 'pictures'), stderr: '' })
+  await client.access.setUser({ name: 'kid', role: 'admin', paths: ['/'] })
+  await client.access.setUser({ name: 'kid', role: 'writer' })
+  await run('mv /pictures /photos')
+  expect(await rowAfter('user ls')).toBe(row)
+
+  expect(await rowAfter('user set kid --add-path /a --add-read-path /a/b --display-name Zoë')).toBe(
+    'kid (Zoë) | writer | /kid, /a, /photos (read-only), /a/b (read-only)',
+  )
+  const unprotected = await run('user set kid --remove-path /a/b --display-name=')
+  expect(unprotected.stderr).toContain('/a/b: read only -> read and write')
+  expect(await rowAfter('user set kid --remove-path /a')).toBe(row)
+  expect((await run('user set kid --remove-path /a')).stderr).toContain("not one of kid's folders")
+  const stale = { name: 'kid', changes: [{ path: '/a', access: 'inherit' as const }] }
+  await expect(client.access.setUser(stale)).rejects.toMatchObject({ code: 'ABORTED' })
+  expect((await run('user set kid --display-name a\u202eb')).stderr).toContain('control characters')
+
+  await run('user add mum --role admin')
+  expect((await run('user set mum --role writer')).stderr).toContain(
+    'still has access to the whole',
+  )
+})
+
+test('the hints of user ls keep the other folders and the kind of access', async () => {
+  const { run } = await node()
+  const followHint = async () => {
+    const [hint] = /user set kid .*/.exec((await run('user ls')).stderr)!
+    await run(hint.replace(/ --data-dir.*/, '').replace('FOLDER', '/pictures'))
+    return await run('user ls')
+  }
+  const healed = { stdout: 'kid | writer | /kid, /pictures (read-only)', stderr: '' }
+  await run('user add kid --read-path /photos')
+  await run('rm -r /photos')
+  expect(await followHint()).toMatchObject(healed)
+  await run('rm -r /pictures')
+  await run('mkdir /pictures')
+  expect((await run('user ls')).stdout).toBe('kid | writer | /kid')
+  expect(await followHint()).toMatchObject(healed)
 })
 
 test("a folder's usage does not reveal other users' files under the same quota", async () => {
@@ -131,7 +185,7 @@ test('the folder of a user, device or token is created, and its loss is explaine
   })
 
   const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /user/set')).stdout }
-  await run('mv /user /moved')
+  await run('rm -r /user')
   expect((await run('user ls')).stderr).toContain(
     "mira's folder /user/set/mira was moved or removed",
   )

@@ -276,11 +276,15 @@ describe('a link', () => {
     await moveOut()
     await mkdir(`${own}/in`)
     await put(owner, `${own}/in/file`, 'private')
+    expect(await statuses()).toEqual([200, 204, 200])
+    expect(await names(`${own}/in`)).toEqual(['file'])
+
+    await owner.namespace.removePath({ path: `${theirs}/in`, recursive: true })
+    await move(`${own}/in`, `${theirs}/in`)
     expect(await statuses()).toEqual([401, 401, 401])
     expect(await broken()).toHaveLength(3)
 
-    await move(`${own}/in`, `${own}/other`)
-    await move(`${theirs}/in`, `${own}/in`)
+    await owner.versions.restore({ path: `${theirs}/in`, to: `${own}/back` })
     expect(await statuses()).toEqual([200, 204, 200])
     expect(await broken()).toEqual([])
   })
@@ -297,14 +301,21 @@ describe('a link', () => {
 
     await move(`${own}/a/b`, `${own}/a/moved`)
     await mkdir(`${own}/a/b`)
-    expect(await guest(secret, 'PUT', 'dropped', 'x')).toBe(401)
+    expect(await guest(secret, 'PUT', 'later', 'x')).toBe(204)
+    expect(await names(`${own}/a/b`)).toEqual([])
   })
 
   test('adds no file if its folder is replaced during the upload', async () => {
     const { own, theirs, moveOut } = await writer()
     const { secret } = await owner.access.createToken({ share: 'drop', paths: [`${own}/in`] })
-    beforeCommand(isCommit, () => moveOut().then(() => mkdir(`${own}/in`)))
-    expect(await guest(secret, 'PUT', 'late', 'x')).toBe(401)
+    let replaced: Promise<unknown> | undefined
+    beforeCommand(isCommit, () => {
+      replaced = moveOut().then(() => mkdir(`${own}/in`))
+      return replaced
+    })
+    // The link is still valid, so the guest is told to try again.
+    expect(await guest(secret, 'PUT', 'late', 'x')).toBe(503)
+    await replaced
     expect([await names(`${own}/in`), await names(`${theirs}/in`)]).toEqual([[], ['file']])
   })
 })

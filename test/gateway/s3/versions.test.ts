@@ -29,6 +29,18 @@ async function bucketWith(name: string, keys: readonly string[]): Promise<void> 
   }
 }
 
+test('the marker of a version listing is compared with the prefix in byte order', async () => {
+  // In UTF-16, the emoji sorts before the fullwidth letter. In UTF-8, it sorts after it.
+  const [letter, emoji] = ['\uff21', '\u{1f600}']
+  await bucketWith('ordered', [`${letter}1`, `${emoji}1`])
+  const keys = async (prefix: string, marker: string) => {
+    const query = new URLSearchParams({ prefix, 'key-marker': marker })
+    return valuesOf(await s3.send('GET', `/ordered?versions&${query}`), 'Key')
+  }
+  expect(await keys(letter, emoji)).toEqual([])
+  expect(await keys(emoji, letter)).toEqual([`${emoji}1`])
+})
+
 test('a versioned bucket never loses a version', async () => {
   await bucketWith('versions', ['a'])
   const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'

@@ -1,0 +1,416 @@
+/** Permissions and links belong to folders, not to their names. A whole node in this process. */
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { ApiClient } from '../../../src/client/index.js'
+import type { Init, SetUserRequest } from '../../../src/contract/index.js'
+import { collect } from '../../support/files.js'
+import { type LocalPeer, startPeer } from '../../support/nodes.js'
+import { S3Client } from '../../support/s3-client.js'
+import { cleanUp } from '../../support/temp.js'
+import { Drive } from '../../sync/computer.js'
+
+const PASSWORD = 'the password of everybody'
+const DENIED = { code: 'PERMISSION_DENIED' }
+const MISSING = { code: 'NOT_FOUND' }
+
+let peer: LocalPeer
+let owner: ApiClient
+let count = 0
+beforeAll(async () => {
+  peer = await startPeer('moves')
+  owner = peer.client
+})
+
+/** Returns a new top-level path. */
+const unique = () => `/top${++count}`
+const mkdir = (path: string, client = owner) => client.namespace.mkdir({ path, parents: true })
+const move = (from: string, to: string, client = owner) =>
+  client.namespace.move({ from, to, exactly: true })
+const remove = (path: string, client = owner) =>
+  client.namespace.removePath({ path, recursive: true })
+const seal = async () => (await owner.history.seal({})).block!.height
+
+async function put(path: string, text = path): Promise<void> {
+  await mkdir(path.replace(/\/[^/]*$/, '') || '/')
+  await owner.put({ text }, path)
+}
+
+function clientWith(token: string): ApiClient {
+  const client = new ApiClient({ ...peer.node.api, token })
+  cleanUp(() => client.close())
+  return client
+}
+
+/** Creates a user, and a device with the same folders. */
+async function person(paths: string[], readOnly: string[] = [], more: Init<SetUserRequest> = {}) {
+  const name = `user${++count}`
+  const folders = { paths: [...paths, ...readOnly], readOnly: { paths: readOnly } }
+  await owner.access.setUser({ name, isNew: true, ...folders, ...more })
+  const pair = async () => (await owner.devices.addAppDevice({ user: name })).secret
+  const token = await pair()
+  const listed = async () => (await owner.access.listUsers({})).users.find((u) => u.name === name)!
+  return { name, token, client: clientWith(token), pair, listed }
+}
+
+function send(token: string, method: string, path: string, headers = {}) {
+  const authorization = `Basic ${btoa(token.includes(':') ? token : `any:${token}`)}`
+  return fetch(`${peer.node.api.url}/dav${path}`, {
+    method,
+    headers: { authorization, ...headers },
+    ...(method === 'PUT' && { body: 'x' }),
+  })
+}
+
+/** Tries to read and to overwrite a file. */
+async function accessTo(token: string, path: string): Promise<string> {
+  if (!(await send(token, 'HEAD', path)).ok) return 'none'
+  return (await send(token, 'PUT', path)).ok ? 'write' : 'read'
+}
+
+async function link(path: string, client = owner) {
+  const { secret, token } = await client.access.createToken({ share: 'view', paths: [path] })
+  return {
+    /** Returns the text of a shared file, or the HTTP status. */
+    async read(name = '') {
+      const response = await fetch(`${peer.node.api.url}/v1/shared/${secret}/${name}`)
+      return response.ok ? await response.text() : response.status
+    },
+    listed: async () =>
+      (await owner.access.listTokens({})).tokens.find(({ id }) => id === token!.id),
+  }
+}
+
+const trashOf = async (client: ApiClient) =>
+  (await collect(client.versions.listTrash({ all: true }))).flatMap(({ versions }) => versions)
+
+describe('a rename', () => {
+  const renames: Record<string, (from: string, to: string) => Promise<unknown>> = {
+    'the API': move,
+    WebDAV: (from, to) =>
+      send(peer.node.api.token, 'MOVE', from, { destination: `${peer.node.api.url}/dav${to}` }),
+    'a mount': (from, to) => owner.edit.renamePath({ from, to }),
+    async 'a resolved conflict'(from, to) {
+      const { version } = (await owner.namespace.statPath({ path: from })).entry!
+      await owner.namespace.settleConflict({ path: to, kept: { path: from, version } })
+    },
+    async 'the trash'(path, to) {
+      await remove(path)
+      await owner.versions.restore({ path, to })
+    },
+  }
+
+  test.each(Object.keys(renames))('through %s takes permissions and links along', async (how) => {
+    const family = unique()
+    const [photos, pictures] = [`${family}/photos`, `${family}/pictures`]
+    await put(`${photos}/2020/a`, 'old')
+    const kid = await person([family], [photos], { password: PASSWORD })
+    const gran = await person([], [`${photos}/2020`])
+    const { secret: program } = await owner.access.createToken({ paths: [photos] })
+    const s3 = new S3Client(await owner.s3.createKey({ path: photos, readOnly: true }))
+    expect((await s3.send('GET', `${photos}/2020/a`)).status).toBe(200)
+    const [folder, file] = [await link(photos), await link(`${photos}/2020/a`)]
+
+    await renames[how]!(photos, pictures)
+    await put(`${photos}/2020/a`, 'later')
+    expect([await folder.read('2020/a'), await file.read()]).toEqual(['old', 'old'])
+    expect(await folder.listed()).toMatchObject({ paths: [pictures], isBroken: false })
+    const holders = [`${kid.name}:${PASSWORD}`, kid.token, gran.token, program]
+    const accessIn = async (folder: string) => [
+      ...(await Promise.all(holders.map((token) => accessTo(token, `${folder}/2020/a`)))),
+      (await s3.send('GET', `${folder}/2020/a`)).status,
+    ]
+    expect(await accessIn(pictures)).toEqual(['read', 'read', 'read', 'write', 200])
+    expect(await accessIn(photos)).toEqual(['write', 'write', 'none', 'none', 403])
+  })
+
+  test('is undone together with the permissions', async () => {
+    const [from, to] = [unique(), unique()]
+    const { listed } = await person([from])
+    const { version } = await move(from, to)
+    await collect(owner.versions.undo({ change: version }))
+    expect((await listed()).paths).toEqual([from])
+  })
+
+  test('of a bucket takes its keys along', async () => {
+    const admin = new S3Client(await owner.s3.createKey({}))
+    const s3 = new S3Client(await owner.s3.createKey({ path: '/logs/app' }))
+    for (const path of ['/logs', '/logs/app/a']) await admin.send('PUT', path)
+    await move('s3://logs', 's3://archive')
+    for (const path of ['/logs', '/logs/app/a']) await admin.send('PUT', path)
+    expect((await s3.send('GET', '/archive/app/a')).status).toBe(200)
+    expect((await s3.send('GET', '/logs/app/a')).status).toBe(403)
+  })
+
+  test("of the caller's own folder gets its response", async () => {
+    const [a, b] = [unique(), unique()]
+    const { client, listed } = await person([a, `${b}/in`, b])
+    await move(`${b}/in`, `${a}/in`, client)
+    expect((await listed()).paths).toEqual([a, `${a}/in`, b])
+  })
+
+  test('is refused if the permissions would no longer fit into their record', async () => {
+    const top = unique()
+    const paths = Array.from({ length: 60 }, (_, at) => `${top}/${`${at}`.padEnd(250, 'x')}`)
+    const { listed } = await person(paths)
+    await expect(move(top, `/${'y'.repeat(200)}`)).rejects.toThrow("can't follow this folder")
+    expect((await listed()).paths).toEqual(paths)
+  })
+
+  test("ends a link or a token that has left its creator's folders", async () => {
+    const [own, other] = [unique(), unique()]
+    await put(`${own}/in/a`)
+    const program = clientWith((await owner.access.createToken({ paths: [own] })).secret)
+    const creators = [program, (await person([own])).client]
+    const links = await Promise.all(creators.map((client) => link(`${own}/in`, client)))
+    const { secret } = await program.access.createToken({ paths: [`${own}/in`] })
+    await move(`${own}/in`, other)
+    expect(await accessTo(secret, `${other}/a`)).toBe('none')
+    for (const each of links) {
+      expect([await each.read('a'), (await each.listed())!.isBroken]).toEqual([401, true])
+    }
+  })
+})
+
+describe('a deleted folder', () => {
+  test.each(['created', 'moved', 'copied'])('passes nothing to a folder %s there', async (how) => {
+    const [own, secret] = [unique(), unique()]
+    await put(`${own}/in/a`)
+    await put(`${secret}/in/a`)
+    const { token, listed } = await person([`${own}/in`])
+    await remove(own)
+    if (how === 'created') await put(`${own}/in/a`)
+    else if (how === 'moved') await move(secret, own)
+    else await owner.namespace.copy({ from: secret, to: own })
+    expect(await accessTo(token, `${own}/in/a`)).toBe('none')
+    expect(await listed()).toMatchObject({ paths: [], suspended: [{ path: `${own}/in` }] })
+
+    const back = unique()
+    await owner.versions.restore({ path: own, to: back })
+    expect(await accessTo(token, `${back}/in/a`)).toBe('write')
+    expect(await accessTo(token, `${own}/in/a`)).toBe('none')
+  })
+
+  test('includes an empty one that a rename replaces', async () => {
+    const [own, secret] = [unique(), unique()]
+    await put(`${secret}/a`)
+    const { token } = await person([own])
+    await move(secret, own)
+    expect(await accessTo(token, `${own}/a`)).toBe('none')
+  })
+
+  test('can be restored or recreated by its user, or restored from the history', async () => {
+    const own = unique()
+    await put(`${own}/a`)
+    const { token, client } = await person([own])
+    const height = await seal()
+    await remove(own, client)
+    await client.versions.restore({ path: own })
+    await remove(own, client)
+    await mkdir(own, client)
+    await remove(own)
+    await owner.history.restoreHistory({ height, path: own })
+    expect(await accessTo(token, `${own}/a`)).toBe('write')
+  })
+
+  test('that was read-only never becomes writable', async () => {
+    const family = unique()
+    await put(`${family}/photos/a`)
+    const { token } = await person([family], [`${family}/photos`])
+    await remove(`${family}/photos`)
+    await put(`${family}/photos/a`)
+    await owner.versions.restore({ path: `${family}/photos`, to: `${family}/old` })
+    for (const name of ['photos', 'old'])
+      expect(await accessTo(token, `${family}/${name}/a`)).toBe('read')
+  })
+
+  test("is granted again to the user's devices, and stays revoked once it is removed", async () => {
+    const [own, lost] = [unique(), unique()]
+    await put(`${lost}/a`)
+    const { name, token } = await person([own, lost])
+    for (const path of [own, lost]) {
+      await remove(path)
+      await put(`${path}/a`)
+    }
+    const changes = [
+      { path: own, access: 'write' as const },
+      { path: lost, access: 'inherit' as const },
+    ]
+    await owner.access.setUser({ name, changes })
+    await owner.versions.restore({ path: lost, to: `${lost}-back` })
+    expect(await accessTo(token, `${own}/a`)).toBe('write')
+    expect(await accessTo(token, `${lost}-back/a`)).toBe('none')
+  })
+
+  test('does not include a prefix that comes and goes with its S3 keys', async () => {
+    const top = unique()
+    await mkdir(top)
+    const writer = new S3Client(await owner.s3.createKey({ path: top }))
+    const reader = new S3Client(await owner.s3.createKey({ path: `${top}/in`, readOnly: true }))
+    for (const method of ['PUT', 'DELETE', 'PUT']) await writer.send(method, `${top}/in/a`)
+    expect((await reader.send('GET', `${top}/in/a`)).status).toBe(200)
+  })
+})
+
+describe('the past', () => {
+  test('of a folder stays with it, and that of its new name stays hidden', async () => {
+    const [from, to] = [unique(), unique()]
+    for (const folder of [from, to]) {
+      for (const text of ['first', 'second']) await put(`${folder}/a`, `${folder} ${text}`)
+      await put(`${folder}/gone-${folder.slice(1)}`)
+      await remove(`${folder}/gone-${folder.slice(1)}`)
+    }
+    const user = await person([from])
+    const before = await seal()
+    const hidden = await remove(to)
+    await move(from, to)
+    const after = await seal()
+    const secrets = (await trashOf(owner)).filter(({ path }) => path.startsWith(to))
+
+    // The second device was paired after the rename.
+    for (const client of [user.client, clientWith(await user.pair())]) {
+      const own = await trashOf(client)
+      expect(own.map(({ path }) => path)).toEqual([`${to}/gone-${from.slice(1)}`, `${to}/a`])
+      expect((await client.versions.listVersions({ path: `${to}/a` })).versions).toHaveLength(1)
+      for (const { number, path } of secrets) {
+        if (own.some((each) => each.number === number)) continue
+        const restoring = client.versions.restore({ path, number, to: `${to}/taken` })
+        await expect(restoring).rejects.toMatchObject(MISSING)
+      }
+      const then = { path: `${to}/a`, at: before }
+      for (const reading of [
+        () => client.namespace.statPath(then),
+        () => client.downloadPath(then.path, { at: before }),
+        () => collect(client.namespace.listPath({ path: to, at: before })),
+        () => collect(client.namespace.listPath({ path: '/', at: before })),
+        () => client.history.restoreHistory({ height: before, path: to, target: `${to}/taken` }),
+        () => collect(client.versions.undo({ change: hidden.change })),
+      ])
+        await expect(reading()).rejects.toMatchObject(MISSING)
+      const diff = await collect(client.history.diffBlocks({ before, after }))
+      expect(diff.flatMap(({ changes }) => changes)).toMatchObject([{ kind: 'added', path: to }])
+      await client.namespace.statPath({ ...then, at: after })
+    }
+    await user.client.versions.restore({ path: `${to}/a` })
+    expect(await (await send(user.token, 'GET', `${to}/a`)).text()).toBe(`${from} first`)
+  })
+
+  test("includes a user's own changes from before a rename, which they can undo", async () => {
+    const [from, other, to] = [unique(), unique(), unique()]
+    const { client, token } = await person([from, other])
+    await client.put({ text: 'mistake' }, `${from}/a`)
+    await move(from, to)
+    await collect(client.versions.undo({}))
+    expect(await accessTo(token, `${to}/a`)).toBe('none')
+  })
+
+  test('of a read-only folder can be copied, but not changed', async () => {
+    const family = unique()
+    const [photos, pictures] = [`${family}/photos`, `${family}/pictures`]
+    for (const text of ['first', 'second']) await put(`${photos}/a`, text)
+    for (const name of ['b', 'c']) await put(`${photos}/2020/${name}`, name)
+    for (const path of [`${photos}/2020/b`, `${photos}/2020`]) await remove(path)
+    const { client, token } = await person([family], [photos])
+    await move(photos, pictures)
+    const trash = await trashOf(owner)
+
+    await expect(client.versions.restore({ path: `${pictures}/a` })).rejects.toMatchObject(DENIED)
+    await client.versions.restore({ path: `${pictures}/a`, to: `${family}/a` })
+    await client.versions.restore({ path: `${pictures}/2020`, to: `${family}/2020` })
+    await client.versions.restore({ path: `${photos}/2020/b`, to: `${family}/b` })
+    const read = async (name: string) => (await send(token, 'GET', `${family}/${name}`)).text()
+    expect([await read('a'), await read('b'), await read('2020/c')]).toEqual(['first', 'b', 'c'])
+    expect(await trashOf(owner)).toEqual(trash)
+  })
+})
+
+describe('a link to a file', () => {
+  /** Moves the wall clock, by less than the node would take for a clock that is wrong. */
+  function wait(ms: number): void {
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + ms, shouldAdvanceTime: true })
+    onTestFinished(() => void vi.useRealTimers())
+  }
+
+  test('survives each way in which editors save', async () => {
+    const path = `${unique()}/scan`
+    await put(path)
+    const shared = await link(path)
+    await put(`${path}.new`, 'renamed over it')
+    await move(`${path}.new`, path)
+    expect(await shared.read()).toBe('renamed over it')
+    await move(path, `${path}~`)
+    expect(await shared.read()).toBe(401)
+    await put(path, 'after a backup')
+    expect(await shared.read()).toBe('after a backup')
+    await remove(path)
+    await put(path, 'after a deletion')
+    expect(await shared.read()).toBe('after a deletion')
+  })
+
+  // The cluster's time doesn't go back after the first test, so the second one skips more.
+  test.each([
+    ['deleted', 15_000],
+    ['renamed', 30_000],
+  ])('ends when the file is %s for longer', async (how, skippedMs) => {
+    const path = `${unique()}/scan`
+    await put(path)
+    const shared = await link(path)
+    const { secret } = await owner.access.createToken({ paths: [path] })
+    await (how === 'deleted' ? remove(path) : move(path, `${path}-2`))
+    expect(await shared.listed()).toMatchObject({ paths: [path], isBroken: true })
+    wait(skippedMs)
+    await put(path, 'bank statement')
+    expect([await shared.read(), await accessTo(secret, path)]).toEqual([401, 'none'])
+    expect(await shared.listed()).toMatchObject({ paths: [path], isBroken: true })
+  })
+
+  test('never serves a folder that takes its name', async () => {
+    const path = `${unique()}/scan`
+    await put(path)
+    const shared = await link(path)
+    await remove(path)
+    await put(`${path}/a`)
+    expect(await shared.read('a')).toBe(401)
+  })
+})
+
+describe('a paired device keeps its files', () => {
+  async function laptop(settings = {}) {
+    const drive = new Drive(peer)
+    await drive.put({ 'photos/a': 'a', 'notes/b': 'b' })
+    const { token } = await person([drive.path], [`${drive.path}/photos`])
+    const computer = await drive.computer('laptop', settings)
+    await computer.connect(peer, token)
+    await computer.sync()
+    return { drive, computer, before: computer.tree() }
+  }
+
+  test('when its folder is renamed, and continues at the new path', async () => {
+    const { drive, computer, before } = await laptop()
+    const remote = unique()
+    await move(drive.path, remote)
+    await put(`${drive.path}/other`)
+    expect((await computer.sync()).halt).toEqual({ cause: 'folder-missing' })
+    await computer.set({ remote })
+    expect(await computer.sync()).toMatchObject({ halt: undefined, changes: 0 })
+    expect(computer.tree()).toEqual(before)
+  })
+
+  test('when a folder inside it is renamed', async () => {
+    const { drive, computer } = await laptop()
+    await move(`${drive.path}/photos`, `${drive.path}/pictures`)
+    expect(await computer.sync()).toMatchObject({ halt: undefined, problems: [] })
+    expect(computer.tree()).toMatchObject({ 'pictures/a': 'a' })
+  })
+
+  test('when the only folder that it has selected is renamed', async () => {
+    const { drive, computer, before } = await laptop({ only: ['photos'] })
+    await move(`${drive.path}/photos`, `${drive.path}/pictures`)
+    const problems = [{ path: 'photos', reason: expect.stringContaining('it is now pictures') }]
+    expect(await computer.sync()).toMatchObject({ halt: undefined, problems })
+    expect(computer.tree()).toEqual(before)
+    await computer.set({ only: ['pictures'] })
+    expect(await computer.sync()).toMatchObject({ problems: [] })
+    expect(Object.keys(computer.tree()).filter((path) => path.endsWith('/a'))).toEqual([
+      'pictures/a',
+    ])
+  })
+})

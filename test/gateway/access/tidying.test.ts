@@ -1,0 +1,316 @@
+// @module-tag slow
+/**
+ * A property test: random housekeeping never widens anybody's access. It runs on a whole node, and
+ * measures access by trying each credential on each file. `SEEDS=100` tries more sequences.
+ *
+ * Access to a file may grow only if a step grants it, saves over a linked file, or moves the file
+ * into another folder in which the holder already had that access.
+ */
+import { beforeAll, expect, test } from 'vitest'
+import { accessAt, rankOf, toDpsError } from '../../../src/base/index.js'
+import { ApiClient } from '../../../src/client/index.js'
+import type { PathEntry } from '../../../src/contract/index.js'
+import { generator } from '../../metadata/random.js'
+import { collect } from '../../support/files.js'
+import { type LocalPeer, startPeer } from '../../support/nodes.js'
+import { cleanUp } from '../../support/temp.js'
+import { type Computer, Drive } from '../../sync/computer.js'
+
+const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 5) }, (_, at) => at + 1)
+const STEPS = 50
+/** Few names, so that they are often reused. */
+const FOLDER_NAMES = ['a', 'b', 'c']
+const FILE_NAMES = ['x', 'y']
+const REFUSALS =
+  /^(ALREADY_EXISTS|NOT_FOUND|PERMISSION_DENIED|FAILED_PRECONDITION|INVALID_ARGUMENT|ABORTED)$/
+
+interface Holder {
+  name: string
+  secret: string
+  /** The user who limits this holder. */
+  user?: string
+  /** Undefined for a link. */
+  client?: ApiClient
+  link?: { id: string; entryId: number; isFile: boolean }
+}
+
+interface Entry extends Pick<PathEntry, 'id' | 'path' | 'kind'> {
+  /** The ids of the folders above it, from the top down. */
+  above: number[]
+}
+
+/** What one holder can do: 0 is nothing, 1 is reading, and 2 is writing. */
+interface Access {
+  files: Map<number, number>
+  at(path: string): number
+}
+
+let peer: LocalPeer
+beforeAll(async () => {
+  peer = await startPeer('tidying')
+})
+
+const parentOf = (path: string) => path.replace(/\/[^/]*$/, '')
+
+class Household {
+  readonly log: string[] = []
+  readonly #drive = new Drive(peer)
+  readonly #top = this.#drive.path
+  readonly #owner = peer.client
+  readonly #random: () => number
+  readonly #holders: Holder[] = []
+  readonly #users: string[]
+  readonly #laptops: Computer[] = []
+  #entries: Entry[] = []
+  #access = new Map<Holder, Access>()
+  /** Each file's location and each holder's access to it, as of the last time that it existed. */
+  readonly #lastSeen = new Map<number, Entry>()
+  readonly #lastAccess = new Map<string, number>()
+  #files = 0
+
+  constructor(seed: number) {
+    const below = generator(seed)
+    this.#random = () => below(1000) / 1000
+    this.#users = [`ann${seed}`, `bob${seed}`]
+  }
+
+  #pick<T>(items: readonly T[]): T | undefined {
+    return items[Math.floor(this.#random() * items.length)]
+  }
+
+  #folder(): string {
+    return this.#pick(this.#entries.filter(({ kind }) => kind === 'directory'))?.path ?? this.#top
+  }
+
+  #clientWith(token: string): ApiClient {
+    const client = new ApiClient({ ...peer.node.api, token })
+    cleanUp(() => client.close())
+    return client
+  }
+
+  async start(): Promise<void> {
+    const paths = ['a/x', 'a/a/x', 'a/b/x', 'a/b/c/y', 'b/x', 'b/a/y', 'c/x']
+    await this.#drive.put(Object.fromEntries(paths.map((path) => [path, path])))
+    const at = (...names: string[]) => names.map((name) => `${this.#top}/${name}`)
+    const folders = [
+      { paths: at('a', 'a/b', 'a/b/c'), readOnly: { paths: at('a/b') } },
+      { paths: at('b', 'b/a', 'a/a'), readOnly: { paths: at('b') } },
+    ]
+    for (const [n, name] of this.#users.entries()) {
+      await this.#owner.access.setUser({ name, isNew: true, ...folders[n] })
+      const device = await this.#addDevice(name)
+      const laptop = await this.#drive.computer(name, { remote: folders[n]!.paths[0]! })
+      await laptop.connect(peer, device.secret)
+      this.#laptops.push(laptop)
+    }
+    await this.#observe()
+    for (let n = 0; n < 3; n++) await this.#addToken()
+    await this.#observe()
+  }
+
+  async #addDevice(user: string): Promise<Holder> {
+    const { secret } = await this.#owner.devices.addAppDevice({ user })
+    const holder = { name: `device ${this.#holders.length}`, user, secret }
+    this.#holders.push({ ...holder, client: this.#clientWith(secret) })
+    return holder
+  }
+
+  async #addToken(): Promise<void> {
+    const { id: entryId, path, kind } = this.#pick(this.#entries)!
+    const isLink = this.#random() < 0.6
+    const creator = this.#pick([undefined, ...this.#holders.filter((each) => each.client)])
+    const allowed = (this.#access.get(creator!)?.at(path) ?? 0) === 2 ? creator : undefined
+    const request = { paths: [path], share: isLink ? ('view' as const) : ('' as const) }
+    const { secret, token } = await (allowed?.client ?? this.#owner).access.createToken(request)
+    const name = `${isLink ? 'link' : 'token'} ${this.#holders.length}`
+    this.log.push(`${allowed?.name ?? 'owner'}: create ${name} for ${path}`)
+    const link = { id: token!.id, entryId, isFile: kind !== 'directory' }
+    const own = isLink ? { link } : { client: this.#clientWith(secret) }
+    this.#holders.push({ name, secret, ...(allowed?.user && { user: allowed.user }), ...own })
+  }
+
+  /** Takes one random step, and checks the property. */
+  async step(): Promise<void> {
+    const actor = this.#random() < 0.3 ? this.#pick(this.#holders) : undefined
+    const client = actor?.client ?? this.#owner
+    const source = this.#pick(this.#entries)
+    const nameFor = (kind = 'directory') =>
+      this.#pick(kind === 'directory' ? FOLDER_NAMES : FILE_NAMES)!
+    const anywhere = (kind?: string) =>
+      `${this.#random() < 0.3 ? this.#top : this.#folder()}/${nameFor(kind)}`
+    const run = async (text: string, work: () => Promise<unknown>) => {
+      const outcome = await work().then(
+        () => 'done',
+        (error) => toDpsError(error).code,
+      )
+      this.log.push(`${actor?.client ? actor.name : 'owner'}: ${text}: ${outcome}`)
+      if (outcome !== 'done') expect(outcome).toMatch(REFUSALS)
+    }
+    const move = (to: string) =>
+      run(`move ${source!.path} ${to}`, () =>
+        client.namespace.move({ from: source!.path, to, exactly: true }),
+      )
+    let edited: string | undefined
+    let isRename = false
+    const choice = this.#random()
+    if (source === undefined || choice < 0.15) {
+      const path = `${anywhere()}/${nameFor('file')}`
+      await run(`put ${path}`, async () => {
+        await client.namespace.mkdir({ path: parentOf(path), parents: true })
+        await client.put({ text: `file ${++this.#files}` }, path)
+      })
+    } else if (choice < 0.35) {
+      isRename = source.kind === 'directory'
+      const kept = isRename ? await this.#syncedFiles() : []
+      await move(`${parentOf(source.path)}/${nameFor(source.kind)}`)
+      if (isRename) expect(await this.#syncedFiles()).toEqual(kept)
+    } else if (choice < 0.5) await move(anywhere(source.kind))
+    else if (choice < 0.62) {
+      const { path } = source
+      await run(`remove ${path}`, () => client.namespace.removePath({ path, recursive: true }))
+    } else if (choice < 0.76) {
+      const pages = await collect(this.#owner.versions.listTrash({}))
+      const trash = pages.flatMap(({ versions }) => versions)
+      const past = this.#pick(trash.filter(({ path }) => path.startsWith(`${this.#top}/`)))
+      const to = this.#random() < 0.5 ? '' : anywhere(past?.kind)
+      const request = { path: past?.path ?? source.path, number: past?.number ?? 0, to }
+      await run(`restore ${request.path} ${to}`, () => client.versions.restore(request))
+    } else if (choice < 0.84) {
+      await run('undo', () =>
+        collect(client.versions.undo({ path: actor?.client ? '' : this.#top })),
+      )
+    } else if (choice < 0.9 && this.#holders.length < 9) await this.#addToken()
+    else edited = await this.#editPerson(run)
+    await this.#check({ edited, isRename })
+  }
+
+  /** Returns the user if the edit may have granted something. */
+  async #editPerson(run: (text: string, work: () => Promise<unknown>) => Promise<void>) {
+    const name = this.#pick(this.#users)!
+    const { access } = this.#owner
+    if (this.#random() < 0.4) {
+      await run(`promote and demote ${name}`, async () => {
+        await access.setUser({ name, role: 'admin' })
+        await access.setUser({ name, role: 'writer' })
+      })
+      return undefined
+    }
+    const change = { path: this.#folder(), access: this.#pick(['read', 'write'] as const)! }
+    if (change.path === this.#top) return undefined
+    await run(`grant ${name} ${change.access} ${change.path}`, () =>
+      access.setUser({ name, changes: [change] }),
+    )
+    return name
+  }
+
+  /** Syncs the laptops, and returns the contents of their files. */
+  async #syncedFiles(): Promise<unknown[][]> {
+    const contents = []
+    for (const laptop of this.#laptops) {
+      await laptop.sync().catch((error) => expect(toDpsError(error).code).toMatch(REFUSALS))
+      contents.push(Object.values(laptop.tree()).filter(Boolean).sort())
+    }
+    return contents
+  }
+
+  async #check({ edited, isRename }: { edited: string | undefined; isRename: boolean }) {
+    const [before, oldEntries] = [this.#access, this.#entries]
+    const [lastSeen, lastAccess] = [new Map(this.#lastSeen), new Map(this.#lastAccess)]
+    await this.#observe()
+    for (const [holder, access] of before) {
+      if (edited !== undefined && holder.user === edited) {
+        // A grant also covers the files in the trash.
+        for (const id of lastSeen.keys()) this.#lastAccess.delete(`${holder.name} ${id}`)
+        continue
+      }
+      for (const file of this.#entries.filter(({ kind }) => kind === 'file')) {
+        const now = this.#access.get(holder)!.files.get(file.id)!
+        const then = access.files.get(file.id) ?? lastAccess.get(`${holder.name} ${file.id}`) ?? 2
+        const isNew = !oldEntries.some(({ id }) => id === file.id)
+        if (holder.link && !holder.link.isFile && now > 0)
+          expect(file.above, `${holder.name} serves ${file.path}`).toContain(holder.link.entryId)
+        if (now <= then) continue
+        const last = lastSeen.get(file.id)!
+        // The folders that the file has entered, or to which it has returned from the trash.
+        const entered = file.above.flatMap((id, depth) =>
+          isNew || !last.above.includes(id) ? file.path.split('/', depth + 2).join('/') : [],
+        )
+        const hasLeft = last.above.some((id) => !file.above.includes(id))
+        const folders = hasLeft ? [...entered, ...this.#commonFolder(file, last)] : entered
+        const owners = [
+          holder,
+          ...this.#holders.filter((each) => each.user && each.user === holder.user),
+        ]
+        const hadRight = owners.some((each) =>
+          folders.some((path) => (before.get(each)?.at(path) ?? 0) >= now),
+        )
+        const isSavedOver = file.path !== last.path || isNew ? access.at(file.path) >= now : false
+        const isAllowed =
+          !isRename && (hadRight || (isSavedOver && this.#isFileGrant(access, file)))
+        expect(isAllowed, `${holder.name} has gained access to ${file.path}`).toBe(true)
+      }
+    }
+  }
+
+  /** Returns the path of the deepest folder that contained a file before and after it moved up. */
+  #commonFolder(file: Entry, last: Entry): string[] {
+    const depth = file.above.findLastIndex((id, at) => last.above[at] === id)
+    return [file.path.split('/', depth + 2).join('/')]
+  }
+
+  #isFileGrant(access: Access, { path }: Entry): boolean {
+    return access.at(parentOf(path)) === 0
+  }
+
+  async #observe(): Promise<void> {
+    const entries: Entry[] = []
+    const walk = async (path: string, above: number[]) => {
+      for (const page of await collect(this.#owner.namespace.listPath({ path }))) {
+        for (const { id, path, kind } of page.entries) {
+          entries.push({ id, path, kind, above })
+          if (kind === 'directory') await walk(path, [...above, id])
+        }
+      }
+    }
+    await walk(this.#top, [0])
+    this.#entries = entries
+    const files = entries.filter(({ kind }) => kind === 'file')
+    const { tokens } = await this.#owner.access.listTokens({})
+    const accessOf = async (holder: Holder): Promise<[Holder, Access]> => {
+      const shared = tokens.find(({ id }) => id === holder.link?.id)?.paths[0]
+      const folders = (await holder.client?.access.whoAmI({})) ?? { paths: [shared!] }
+      const ranks = await Promise.all(files.map((file) => this.#try(holder, file.path, shared)))
+      for (const [n, { id }] of files.entries())
+        this.#lastAccess.set(`${holder.name} ${id}`, ranks[n]!)
+      const at = (path: string) => rankOf(accessAt(folders, path))
+      return [holder, { at, files: new Map(files.map(({ id }, n) => [id, ranks[n]!])) }]
+    }
+    this.#access = new Map(await Promise.all(this.#holders.map(accessOf)))
+    for (const file of files) this.#lastSeen.set(file.id, file)
+  }
+
+  async #try({ client, secret }: Holder, path: string, shared = ''): Promise<number> {
+    if (client === undefined) {
+      if (!`${path}/`.startsWith(`${shared}/`)) return 0
+      const url = `${peer.node.api.url}/v1/shared/${secret}${path.slice(shared.length) || '/'}`
+      return (await fetch(url, { method: 'HEAD' })).ok ? 1 : 0
+    }
+    const codeOf = (call: Promise<unknown>) => call.catch((error) => toDpsError(error).code)
+    if ((await codeOf(client.namespace.statPath({ path }))) === 'PERMISSION_DENIED') return 0
+    // The version can't match, so this changes nothing even if it is allowed.
+    const outcome = await codeOf(client.namespace.removePath({ path, version: 1 }))
+    return outcome === 'PERMISSION_DENIED' ? 1 : 2
+  }
+}
+
+test.each(SEEDS)('tidying up never widens access, with seed %i', async (seed) => {
+  const household = new Household(seed)
+  await household.start()
+  for (let step = 0; step < STEPS; step++) {
+    await household.step().catch((error) => {
+      error.message += `\n${household.log.join('\n').replace(/\/[\da-f-]{36}/g, '')}`
+      throw error
+    })
+  }
+  expect(household.log.filter((line) => line.endsWith('done')).length).toBeGreaterThan(STEPS / 4)
+})
