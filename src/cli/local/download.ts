@@ -1,6 +1,6 @@
 /** Downloads file data from a node and writes it to new local files. */
 
-import { writeFileSync } from 'node:fs'
+import { chmodSync, writeFileSync } from 'node:fs'
 import { chmod, type FileHandle, lstat, open } from 'node:fs/promises'
 import { DpsError, renamePath, toDpsError, WriteWatch, writeSparse } from '../../base/index.js'
 import { compareDigests, localPath, sha256 } from '../../content/index.js'
@@ -105,8 +105,14 @@ export interface DownloadInit {
 export function writeBytes(bytes: Uint8Array, init: DownloadInit): void {
   const { cid, sizeBytes, path, hasAttributes, onBytes } = init
   if (bytes.length !== sizeBytes) throw wrongSize(cid, bytes.length, sizeBytes)
-  const mode = hasAttributes ? NEW_FILE_MODE : (modeToKeep(init) ?? ANY_FILE_MODE)
+  const keptMode = modeToKeep(init)
+  const mode = hasAttributes || keptMode !== undefined ? NEW_FILE_MODE : ANY_FILE_MODE
   writeFileSync(localPath(path), bytes, { flag: 'wx', mode })
+  try {
+    if (keptMode !== undefined) chmodSync(localPath(path), keptMode)
+  } catch {
+    // Some file systems don't support permissions.
+  }
   onBytes(sizeBytes)
 }
 
