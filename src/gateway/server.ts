@@ -374,8 +374,9 @@ export class ApiServer implements Part {
       staleReads,
     )
     const endAllOf = (ended: Pick<ReadonlySet<Principal>, 'has'>) => {
-      this.#runner.cancelCallsOf(ended, (principal) => principals.hasOtherFolders(principal))
-      connections.closeForPrincipals(ended, (principal) => this.#runner.isOutlived(principal))
+      this.#runner.cancelCallsOf(ended, (principal) => principals.successorOf(principal))
+      const revoked = { has: (one: Principal) => ended.has(one) && !principals.successorOf(one) }
+      connections.closeForPrincipals(revoked, (principal) => this.#runner.isOutlived(principal))
     }
     components.logins?.onEnded(() => principals.endLogins())
     sessions.onChange(() => principals.check())

@@ -38,9 +38,10 @@ test.skipIf(!hasRelease('0.3.0'))(
     await old.start()
     await eventually('the rename is accepted', async () => (await run(rename)).code === 0)
     await ok('mv /links /moved')
+    await ok('mkdir /trip')
     for (const node of cluster.nodes) {
       expect(await listed('user', node)).toMatchObject([
-        { name: 'gran', paths: ['/gran', '/trip'] },
+        { name: 'gran', paths: ['/gran'], suspendedPaths: ['/trip'] },
         { name: 'kid', readOnlyPaths: ['/family/pictures'] },
       ])
       expect(node.log).not.toContain('the state machine stopped')

@@ -56,6 +56,7 @@ import {
   quotasAbove,
   type RestoreItem,
   ROOT_DIRECTORY,
+  readDirectory,
   refusal,
   restoreEntry,
   type SealedFiles,
@@ -217,7 +218,7 @@ export class PastVersions {
       pastAccess(view, call.caller)(version.path || '/', version.untilIndex)
     if (!isWritable) return await this.#restoreCopy(view, version, to ?? path, expected, call)
     const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
-    const target = to ?? (hasFollowed ? path : undefined)
+    const target = to ?? (hasFollowed ? path : await movedHome(view, version, call))
     const items = [
       { past: version.number, expected, ...(target !== undefined && { place: placeOf(target) }) },
     ]
@@ -747,6 +748,32 @@ async function fromEndedFolder(
       if (pathAt(view, { directoryId: version.directoryId, names: [] }) === undefined)
         return version
     }
+  }
+  return undefined
+}
+
+/**
+ * Returns where to restore a version whose folder is in the trash, if the folder above that one has
+ * been moved since. Its recorded path may belong to other people by now.
+ */
+async function movedHome(
+  view: View,
+  version: NumberedVersion,
+  options: AbortOptions,
+): Promise<string | undefined> {
+  const names = [version.name]
+  let id = version.directoryId
+  if (pathAt(view, { directoryId: id, names }) !== undefined) return undefined
+  const removed = new Map<DirectoryId, NumberedVersion>()
+  for await (const page of pastVersions(view, { ...options, from: version.number })) {
+    for (const each of page)
+      if (each.entry.kind === 'directory') removed.set(each.entry.directoryId, each)
+  }
+  for (let record = readDirectory(view, id); record; record = readDirectory(view, id)) {
+    const path = pathAt(view, { directoryId: id, names })
+    if (path !== undefined) return path === version.path ? undefined : path
+    names.unshift(record.name)
+    id = removed.get(id)?.directoryId ?? record.parentId
   }
   return undefined
 }

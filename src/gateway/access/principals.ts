@@ -38,7 +38,6 @@ export interface PrincipalsComponents {
 
 const TOKEN = /^dps_([a-z0-9]{8,32})_([\w-]{43})$/
 const ID_BYTES = 5
-const NO_FOLDERS = { paths: [], readOnlyPaths: [], readOnlyAbove: [] }
 
 interface Known {
   principal: Principal
@@ -55,7 +54,7 @@ export class Principals {
   readonly #components: PrincipalsComponents
   /** Cached principals, keyed by `user <name>`, `login <id>`, `token <id>` or `locked <id>`. */
   readonly #known = new Map<string, Known>()
-  readonly #withOtherFolders = new WeakSet<Principal>()
+  readonly #successors = new WeakMap<Principal, Principal>()
   readonly #endedListeners = new Set<(principals: ReadonlySet<Principal>) => void>()
 
   constructor(components: PrincipalsComponents) {
@@ -126,11 +125,11 @@ export class Principals {
   }
 
   /**
-   * Checks whether a principal was replaced only because its folders have changed. Its credential
-   * is then still valid, so the client can retry its aborted calls.
+   * Returns the principal that has replaced this one, if only its folders have changed. Its
+   * credential is then still valid.
    */
-  hasOtherFolders(principal: Principal): boolean {
-    return this.#withOtherFolders.has(principal)
+  successorOf(principal: Principal): Principal | undefined {
+    return this.#successors.get(principal)
   }
 
   /**
@@ -214,12 +213,10 @@ export class Principals {
     for (const [key, { principal, text, session }] of this.#known) {
       const now = this.#now(key, session)
       if (now !== undefined && textOf(now) === text) continue
-      if (
-        now !== undefined &&
-        textOf({ ...now, ...NO_FOLDERS }) === textOf({ ...principal, ...NO_FOLDERS })
-      )
-        this.#withOtherFolders.add(principal)
-      this.#known.delete(key)
+      if (now !== undefined && differsOnlyInFolders(principal, now)) {
+        this.#successors.set(principal, now)
+        this.#known.set(key, { principal: now, text: textOf(now), session })
+      } else this.#known.delete(key)
       ended.add(principal)
     }
     if (ended.size > 0) this.#end(ended)
@@ -276,6 +273,11 @@ function principalOf(user: User): Principal {
     ...folders,
     credential,
   }
+}
+
+function differsOnlyInFolders(a: Principal, b: Principal): boolean {
+  const noFolders = { paths: [], readOnlyPaths: [], readOnlyAbove: [] }
+  return textOf({ ...a, ...noFolders }) === textOf({ ...b, ...noFolders })
 }
 
 function textOf({ verbs, credential, ...principal }: Principal): string {

@@ -271,6 +271,21 @@ export class ApiCall {
     if (caller !== undefined) this.options.caller = caller
   }
 
+  /**
+   * Switches the call to a principal with other folders, and returns true. Returns false if that
+   * principal may not make the call, or if the call depends on all of the caller's folders.
+   */
+  continueAs(principal: Principal): boolean {
+    if (this.#use.isScoped || this.#paths.length === 0) return false
+    try {
+      authorise(principal, { ...this.#use, verb: this.verb, paths: this.#paths })
+    } catch {
+      return false
+    }
+    this.principal = principal
+    return true
+  }
+
   /** Cancels the call with `reason`, which aborts the signal passed to its handler. */
   cancel(reason: DpsError): void {
     if (this.isOver || this.#controller.signal.aborted) return

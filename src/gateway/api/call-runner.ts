@@ -137,17 +137,20 @@ export class CallRunner {
 
   /**
    * Aborts the running calls of principals whose rights were revoked or changed.
-   * @param mayRetry checks whether the client can retry without logging in again
+   * @param successorOf returns the new principal if only the folders have changed. A call that it
+   *   may make too keeps running
    */
   cancelCallsOf(
     principals: Pick<ReadonlySet<Principal>, 'has'>,
-    mayRetry: (principal: Principal) => boolean = () => false,
+    successorOf: (principal: Principal) => Principal | undefined = () => undefined,
   ): void {
     for (const call of [...this.#running]) {
       if (!principals.has(call.principal) || call.outlivesRights) continue
+      const successor = successorOf(call.principal)
+      if (successor !== undefined && call.continueAs(successor)) continue
       const what = `the permissions of ${call.principal.name} have changed`
       call.cancel(
-        mayRetry(call.principal)
+        successor
           ? new DpsError('UNAVAILABLE', what, { hint: 'a folder may have been moved; try again' })
           : new DpsError('UNAUTHENTICATED', what, { hint: 'log in again' }),
       )

@@ -198,8 +198,9 @@ async function endLocks(
 /** Handles COPY of a file or folder. With `Depth: 0`, a folder is created without its contents. */
 export async function copy(request: DavRequest): Promise<void> {
   const { namespace, call, path } = request
+  const depth = depthOf(request, 'infinity')
   await transferTo(request, async ({ to, info, versions }) => {
-    if (info.kind === 'directory' && depthOf(request, 'infinity') === '0') {
+    if (info.kind === 'directory' && depth === '0') {
       await namespace.mkdir(to, {}, call.options)
     } else await namespace.copy(path, to, { exactly: true, ...versions }, call.options)
   })
@@ -276,12 +277,20 @@ async function transferTo(
   const isFile = info.kind === 'file' && there?.kind === 'file'
   if (isReplaced && !isFile && request.dialect.replacesOnlyFiles)
     throw new DavError(412, `${to} already exists`)
-  if (isReplaced && !isFile)
-    await request.namespace.remove(to, { recursive: true }, request.call.options)
+  const { namespace, call } = request
+  const removed =
+    isReplaced && !isFile && (await namespace.remove(to, { recursive: true }, call.options))
   const versions = {
     ...(version !== undefined && { versionFrom: version }),
     ...(!mayReplace && { versionTo: 0 }),
   }
-  await work({ to, info, versions, replaced: isFile ? there : undefined })
+  try {
+    await work({ to, info, versions, replaced: isFile ? there : undefined })
+  } catch (error) {
+    // If part of a copy has taken the name, the destination stays in the trash.
+    const undo = { version: 0, caller: call.options.caller }
+    if (removed && removed.keptUntilMs > 0) await namespace.past.restore(to, undo).catch(() => {})
+    throw error
+  }
   await sendWritten(request, to, isReplaced ? 204 : 201)
 }

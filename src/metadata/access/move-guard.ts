@@ -3,15 +3,9 @@
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
 import type { Command } from '../commands/index.js'
-import { PREFIX, type View } from '../machine/index.js'
+import type { View } from '../machine/index.js'
 import { type Place, pastVersionOf, pathAt, statEntry } from '../namespace/index.js'
-import {
-  canBindGrants,
-  checkMove,
-  type GrantHolder,
-  HOLDER_PREFIXES,
-  listUnbound,
-} from '../users/index.js'
+import { canBindGrants, checkMove, HOLDER_PREFIXES, listUnbound } from '../users/index.js'
 
 /**
  * Checks commands that move folders before this node proposes them. The state machine can't do
@@ -20,15 +14,14 @@ import {
  */
 export class MoveGuard {
   readonly #metadata: Pick<Metadata, 'read'>
-  /** The unbound holders, cached until a holder changes. */
-  #unbound: Promise<GrantHolder[]> | undefined
+  /** Counts the changes of users, tokens and S3 keys. */
+  #changes = 0
+  /** The value of `#changes` at which all holders were known to be bound. */
+  #boundAt = -1
 
   constructor(metadata: Pick<Metadata, 'read' | 'onApplied'>) {
     this.#metadata = metadata
-    const forget = () => {
-      this.#unbound = undefined
-    }
-    metadata.onApplied(forget, [...HOLDER_PREFIXES, PREFIX.grants])
+    metadata.onApplied(() => void this.#changes++, HOLDER_PREFIXES)
   }
 
   /**
@@ -42,19 +35,15 @@ export class MoveGuard {
 
   async #check(command: Command, { signal }: AbortOptions): Promise<void> {
     const local = await this.#metadata.read({ stale: true, signal })
-    if (canBindGrants(local) && (await this.#unboundIn(local)).length === 0) return
-    const view = await this.#metadata.read({ signal })
-    for (const [from, to] of foldersMovedBy(view, command)) {
-      checkMove(await this.#unboundIn(view), from, to)
-    }
-  }
-
-  #unboundIn(view: View): Promise<GrantHolder[]> {
-    this.#unbound ??= listUnbound(view).catch((error) => {
-      this.#unbound = undefined
-      throw error
-    })
-    return this.#unbound
+    const changes = this.#changes
+    if (this.#boundAt === changes) return
+    if (command.type === 'rename' && kindAt(local, command.from) === 'file') return
+    const view = canBindGrants(local) ? local : await this.#metadata.read({ signal })
+    const moves = foldersMovedBy(view, command)
+    if (moves.length === 0) return
+    const unbound = await listUnbound(view, { signal })
+    if (unbound.length === 0 && canBindGrants(view)) this.#boundAt = changes
+    for (const [from, to] of moves) checkMove(unbound, from, to)
   }
 }
 
@@ -63,11 +52,11 @@ function foldersMovedBy(view: View, command: Command): [from: string, to: string
   const pair = (from: string | undefined, to: string | undefined): [string, string][] =>
     from && to && from !== to ? [[from, to]] : []
   const moved = (from: Place, to: Place) =>
-    isFolder(view, from) ? pair(pathAt(view, from), pathAt(view, to)) : []
+    kindAt(view, from) === 'directory' ? pair(pathAt(view, from), pathAt(view, to)) : []
   switch (command.type) {
     case 'rename': {
       const { from, to, into } = command
-      const isInside = into && isFolder(view, to)
+      const isInside = into && kindAt(view, to) === 'directory'
       return moved(from, isInside ? { ...to, names: [...to.names, ...from.names.slice(-1)] } : to)
     }
     case 'settleConflict':
@@ -84,12 +73,12 @@ function foldersMovedBy(view: View, command: Command): [from: string, to: string
   }
 }
 
-function isFolder(view: View, place: Place): boolean {
+function kindAt(view: View, place: Place): string | undefined {
   try {
-    return statEntry(view, place).kind === 'directory'
+    return statEntry(view, place).kind
   } catch (error) {
     // The command itself reports a path that is invalid or doesn't exist.
-    if (error instanceof DpsError && error.code !== 'DATA_LOSS') return false
+    if (error instanceof DpsError && error.code !== 'DATA_LOSS') return undefined
     throw error
   }
 }

@@ -1,5 +1,6 @@
 /** Looks up command handlers by type or by tag. */
 import { DpsError } from '../../base/index.js'
+import type { BringBack } from '../../wire/state/types.js'
 import { recordAuditEvent } from '../audit/index.js'
 import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
 import { checkedRights, followChanges } from '../users/index.js'
@@ -34,12 +35,14 @@ function withRightsCheck(handler: AnyHandler): AnyHandler {
 
 /** Wraps a handler so that permissions and links follow the folders that its command moves. */
 function withGrants(handler: AnyHandler): AnyHandler {
-  const isRestore = handler.type === 'restore' || handler.type === 'bringBack'
   return {
     ...handler,
     apply: (context, command) => {
       const result = handler.apply(context, command)
-      if (context.view.changes.length > 0) followChanges(context, isRestore)
+      if (context.view.changes.length > 0) {
+        const fromHistory = handler.type === 'bringBack' ? (command as BringBack) : undefined
+        followChanges(context, { isFromTrash: handler.type === 'restore', fromHistory })
+      }
       return result
     },
   }

@@ -10,11 +10,13 @@ import {
   DEFAULT_POLICY,
   type DirectoryId,
   type EntryInfo,
+  idOf,
   ownPolicy,
   type Place,
   PutBatch,
   type PutContent,
   type PutItem,
+  pathOfNames,
   ROOT_DIRECTORY,
   readEntry,
   statEntry,
@@ -57,19 +59,30 @@ export async function restorePath(
   { from, ...target }: { from: Place; to: Place; version?: number | undefined },
   options: AbortOptions = {},
 ): Promise<Restored> {
-  return await restoreEntry(source, { entry: statEntry(source.past, from), ...target }, options)
+  const entry = statEntry(source.past, from)
+  const isInPlace = pathOfNames(from.names) === pathOfNames(target.to.names)
+  const parentIds = isInPlace ? foldersAbove(source.past, from.names) : []
+  return await restoreEntry(source, { entry, parentIds, ...target }, options)
 }
 
 /** Restores an entry of `source.past` like {@link restorePath}. It may be in the trash. */
 export async function restoreEntry(
   source: RestoreSource,
-  { entry, to, version }: { entry: EntryInfo; to: Place; version?: number | undefined },
+  {
+    entry,
+    to,
+    version,
+    parentIds = [],
+  }: { entry: EntryInfo; to: Place; version?: number | undefined; parentIds?: DirectoryId[] },
   options: AbortOptions = {},
 ): Promise<Restored> {
   const restored: Restored = { files: 0, folders: 0, links: 0, failures: [], failed: 0 }
+  const ids = new WeakMap<Place, number>()
   const batch = new PutBatch(async (items) => {
     const { metadata, peerId: by } = source
-    const result = await metadata.execute({ type: 'bringBack', items, by }, options)
+    const sourceIds = items.map(({ place }) => ids.get(place)!)
+    const command = { type: 'bringBack' as const, items, by, sourceIds, parentIds }
+    const result = await metadata.execute(command, options)
     for (const [n, change] of result.items.entries()) {
       if ('code' in change) {
         restored.failed++
@@ -83,6 +96,7 @@ export async function restoreEntry(
   if (version !== undefined) checkVersion(source.now, to, version)
   const add = (info: EntryInfo, names: readonly string[], folder: DirectoryId | undefined) => {
     const item = itemOf(info, names)
+    ids.set(item.place, info.id)
     if (version === undefined || info.kind === 'directory') return batch.add(item)
     const now = folder === undefined ? undefined : readEntry(source.now, folder, names.at(-1)!)
     // An entry that has changed since the check has a higher version than the folder had.
@@ -105,6 +119,14 @@ export async function restoreEntry(
   }
   await batch.flush()
   return restored
+}
+
+/** Returns the ids of the folders above a path that exists, starting at the top level. */
+function foldersAbove(state: View, names: readonly string[]): DirectoryId[] {
+  const ids: DirectoryId[] = []
+  for (const name of names.slice(0, -1))
+    ids.push(idOf(readEntry(state, ids.at(-1) ?? ROOT_DIRECTORY, name)!))
+  return ids
 }
 
 function folderAt(now: View, names: readonly string[]): DirectoryId | undefined {

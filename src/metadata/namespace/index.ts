@@ -44,6 +44,7 @@ export {
   NOTES,
 } from './change-notes.js'
 export { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
+export { sourceIdAt } from './commands/bring-back.js'
 export { keepDirectory } from './commands/implicit-directories.js'
 export { onlyChange, putItemBytesMax } from './commands/items.js'
 export { isListed } from './commands/markers.js'

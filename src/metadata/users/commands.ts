@@ -30,6 +30,7 @@ import type {
   User,
 } from '../../wire/state/types.js'
 import {
+  type ApplyContext,
   type Caller,
   defineCommand,
   encodeState,
@@ -40,7 +41,15 @@ import {
 } from '../machine/index.js'
 import { isInScope } from '../namespace/index.js'
 import { deviceKey, readDevice } from './devices.js'
-import { bindHolders, GrantTable, readGrants, readHolder, unbindHolders } from './grants.js'
+import {
+  bindHolders,
+  GrantTable,
+  inheritedPaths,
+  keepFolders,
+  readGrants,
+  readHolder,
+  unbindHolders,
+} from './grants.js'
 import {
   AUTHORITY_BYTES_MAX,
   checkDeviceName,
@@ -124,8 +133,10 @@ const setUser = defineCommand({
       isRoutine: isOwnSecret && (user && rightsOfUser(user).role) !== 'admin',
     }
   },
-  apply: ({ view, index, timeMs, caller, proposer, commandVersion }, command) => {
+  apply: (context, command) => {
+    const { view, index, timeMs, caller, proposer, commandVersion } = context
     const { name, isNew, password, passkey, keptLogin } = command
+    if (commandVersion >= 3) bindHolders(context, [userKey(name)], false)
     const before = readUser(view, name)
     if (isNew && before !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `the user '${name}' already exists`, {
@@ -153,7 +164,7 @@ const setUser = defineCommand({
       createdAtMs: before?.createdAtMs ?? timeMs,
     }
     view.put(userKey(name), USERS.encode(user))
-    if (commandVersion >= 3 || readGrants(view, userKey(name))) regrant(view, name, named)
+    if (commandVersion >= 3 || readGrants(view, userKey(name))) regrant(context, name, named)
     if (password !== undefined) keepLogins(view, name, ({ id }) => id === keptLogin)
     return {}
   },
@@ -246,7 +257,7 @@ const createToken = defineCommand({
     }
     const folderId = token.share && bindLink(context, token.paths[0] ?? '/')
     view.put(tokenKey(token.id), TOKENS.encode({ ...record, folderId }))
-    if (context.commandVersion >= 2) bindHolders(context, [tokenKey(token.id)])
+    if (context.commandVersion >= 2) bindHolders(context, [tokenKey(token.id)], true)
     return { createdAtMs: timeMs, expiresAtMs }
   },
 })
@@ -507,7 +518,8 @@ function editedRights(
  * Updates a user's grants to match the folders in their record. A named path is granted for
  * whatever is there now, and so is the same path of the user's devices, tokens and S3 keys.
  */
-function regrant(view: StateTransaction, name: string, named: NewRights['named']): void {
+function regrant(context: ApplyContext, name: string, named: NewRights['named']): void {
+  const { view } = context
   const table = new GrantTable(view)
   const user = readHolder(view, userKey(name))!
   const { paths, readOnlyPaths = [] } = user.folders
@@ -517,13 +529,20 @@ function regrant(view: StateTransaction, name: string, named: NewRights['named']
     const old = before.find((grant) => grant.path === path && !grant.isSuspended)
     return {
       path,
-      formerPaths: old?.formerPaths ?? [],
+      formerPaths: inheritedPaths(before, path),
       ...(readOnlyPaths.includes(path) && { isReadOnly: true }),
-      ...(old?.vacancy && !isNamed(old) && { vacancy: old.vacancy }),
+      ...(old && !isNamed(old) && old),
     }
   })
-  table.set(user, [...active, ...before.filter((grant) => grant.isSuspended && !isNamed(grant))])
   const isLost = ({ vacancy, isSuspended }: Grant) => Boolean(vacancy || isSuspended)
+  // If a name stays read-only, so does the deleted folder that had it.
+  const suspended = before.filter((grant) =>
+    isNamed(grant)
+      ? grant.isReadOnly && grant.vacancy?.folderId && readOnlyPaths.includes(grant.path)
+      : grant.isSuspended,
+  )
+  table.set(user, [...active, ...suspended.map((grant) => ({ ...grant, isSuspended: true }))])
+  keepFolders(context, paths)
   for (const { path } of before.filter((grant) => isLost(grant) && isNamed(grant))) {
     for (const key of paths.includes(path) ? table.holdersIn(path) : []) {
       const holder = readHolder(view, key)!

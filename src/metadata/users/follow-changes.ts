@@ -17,8 +17,8 @@
  * bound holders. Those exist only from feature level 3 on, so older logs replay unchanged.
  */
 
-import { DpsError, pathNames, WriteScope } from '../../base/index.js'
-import type { Grant, GrantVacancy, NamespaceEntry } from '../../wire/state/types.js'
+import { accessAt, DpsError, type Folders, pathNames } from '../../base/index.js'
+import type { BringBack, Grant, GrantVacancy, NamespaceEntry } from '../../wire/state/types.js'
 import { type ApplyContext, type Getter, type KeyText, PREFIX } from '../machine/index.js'
 import {
   DETACHED,
@@ -32,12 +32,12 @@ import {
   readEntry,
   readTotals,
   s3BucketName,
-  TARGET_BYTES_MAX,
+  sourceIdAt,
 } from '../namespace/index.js'
 import {
-  bounded,
   chainOf,
   entriesAlong,
+  foldersOf,
   type GrantHolder,
   GrantTable,
   grantedEntry,
@@ -46,6 +46,7 @@ import {
   readGrants,
   readHolder,
 } from './grants.js'
+import { fitsInRecord } from './limits.js'
 import { credentialKey } from './records.js'
 
 /**
@@ -54,13 +55,21 @@ import { credentialKey } from './records.js'
  */
 const VACANCY_MS = 10_000
 
+/** Says where the entries that a command adds come from, if it restores them. */
+export interface RestoreOrigin {
+  isFromTrash: boolean
+  fromHistory: BringBack | undefined
+}
+
 /**
  * Updates the grants that are affected by the namespace changes of the current command.
  *
- * @param isRestore whether the command restores entries from the trash or the history
  * @throws FAILED_PRECONDITION if a grant can't follow its folder
  */
-export function followChanges(context: ApplyContext, isRestore: boolean): void {
+export function followChanges(
+  context: ApplyContext,
+  { isFromTrash, fromHistory }: RestoreOrigin,
+): void {
   const { view } = context
   const table = new GrantTable(view)
   const affected = new Set<KeyText>()
@@ -70,28 +79,23 @@ export function followChanges(context: ApplyContext, isRestore: boolean): void {
     // Inside a bucket, grants are key prefixes, which have no identity.
     const paths = [path, ...(from ? [from] : [])].filter((each) => each !== '/' && !isObject(each))
     const holders = paths.flatMap((each) => table.holdersIn(each))
-    if (holders.length === 0 && !isRestore) continue
+    if (holders.length === 0 && !isFromTrash) continue
     const entry = grantedEntry(view, path)
     if (from === undefined && isSame(grantedEntry(view.base, path), entry)) continue
     if (from !== undefined && entry?.kind === 'directory' && !isObject(path)) {
       checkUnambiguous(view, path)
       move = { from, to: path }
     }
-    const restored = isRestore && entry ? table.holdersOfDeleted(idOf(entry)) : []
+    const restored = isFromTrash && entry ? table.holdersOfDeleted(idOf(entry)) : []
     for (const key of [...holders, ...restored]) affected.add(key)
   }
   if (affected.size === 0) return
-  const follower = new GrantFollower(context, move, isRestore)
+  const follower = new GrantFollower(context, move, fromHistory)
   for (const key of affected) {
     const holder = readHolder(view, key)!
     const before = readGrants(view, key)!
-    const after = before.flatMap((grant) => follower.follow(holder, grant))
-    if (after.every((grant, at) => grant === before[at])) continue
-    // A grant that has moved takes precedence over one that was waiting at its new path.
-    const taken = new Set(after.filter((grant) => follower.hasMoved(grant)).map(({ path }) => path))
-    const isKept = (grant: Grant) =>
-      grant.isSuspended || follower.hasMoved(grant) || !taken.has(grant.path)
-    table.set(holder, after.filter(isKept))
+    const after = follower.followAll(holder, before)
+    if (after.some((grant, at) => grant !== before[at])) table.set(holder, after)
   }
   table.save()
 }
@@ -107,64 +111,87 @@ class GrantFollower {
   readonly #before: Getter
   readonly #after: Getter
   readonly #move: Move | undefined
-  readonly #isRestore: boolean
+  readonly #fromHistory: BringBack | undefined
   /** The holders on whose behalf the command runs. */
   readonly #callers: readonly KeyText[]
   readonly #moved = new Set<Grant>()
 
-  constructor(context: ApplyContext, move: Move | undefined, isRestore: boolean) {
+  constructor(context: ApplyContext, move: Move | undefined, fromHistory: BringBack | undefined) {
     const { view, caller } = context
     this.#context = context
     this.#before = view.base
     this.#after = view
     this.#move = move
-    this.#isRestore = isRestore
+    this.#fromHistory = fromHistory
     this.#callers = caller ? chainOf(view, credentialKey(caller)) : []
   }
 
-  /** Returns the grants that replace this one, or the same object if it is not affected. */
-  follow(holder: GrantHolder, grant: Grant): Grant[] {
+  /** Returns a holder's grants after the command. Those that it doesn't affect stay identical. */
+  followAll(holder: GrantHolder, before: readonly Grant[]): Grant[] {
+    const results = new Map<Grant, Grant[]>()
+    // What becomes of a grant can depend on what has become of those above it.
+    for (const grant of [...before].sort((a, b) => a.path.length - b.path.length)) {
+      results.set(
+        grant,
+        this.#follow(holder, grant, () => foldersOf([...results.values()].flat())),
+      )
+    }
+    const after = before.flatMap((grant) => results.get(grant)!)
+    // A grant that has moved takes precedence over one that was waiting at its new path.
+    const taken = new Set(after.filter((grant) => this.#moved.has(grant)).map(({ path }) => path))
+    const kept = after.filter(
+      (grant) => grant.isSuspended || this.#moved.has(grant) || !taken.has(grant.path),
+    )
+    const isUser = holder.key.startsWith(PREFIX.users)
+    if (isUser || fitsInRecord({ paths: kept.map(({ path }) => path) })) return kept
+    // A token loses its grants instead of failing the command, because anyone can create tokens.
+    return before.map(({ path }) => ({ path, formerPaths: [], isSuspended: true }))
+  }
+
+  #follow(holder: GrantHolder, grant: Grant, outer: () => Folders): Grant[] {
     const move = this.#move
     if (move && isInScope([move.from], grant.path)) {
-      return [this.#moveTo(holder, grant, movedPath(grant.path, move.from, move.to))]
+      return [this.#moveTo(grant, movedPath(grant.path, move.from, move.to))]
     }
     const restoredPath = this.#restoredPath(grant)
-    if (restoredPath !== undefined) return [this.#restore(holder, grant, restoredPath)]
+    if (restoredPath !== undefined) return [this.#restore(grant, restoredPath)]
     if (grant.isSuspended) return [grant]
     const old = grantedEntry(this.#before, grant.path)
     const now = grantedEntry(this.#after, grant.path)
     if (isSame(old, now)) return [grant]
     const vacant = old === undefined ? grant : this.#vacate(grant, old)
-    return now === undefined ? [vacant] : this.#yieldName(holder, vacant, now)
+    if (now === undefined) return [vacant]
+    const { vacancy, ...active } = vacant
+    if (!holder.isLink && this.#isBroughtBack(vacant)) return [active]
+    if (grant.isReadOnly && accessAt(outer(), grant.path) === 'write') {
+      // Suspending this grant would make the name writable. The deleted folder stays read-only too.
+      const forDeleted = vacancy?.folderId === undefined ? [] : [this.#suspend(vacant)]
+      return [{ ...active, onlyRestricts: true }, ...forDeleted]
+    }
+    return this.#keepsName(holder, vacant, now) ? [active] : [this.#suspend(vacant)]
   }
 
-  /** Checks whether a result of {@link follow} is an active grant that has arrived at its path. */
-  hasMoved(grant: Grant): boolean {
-    return this.#moved.has(grant)
-  }
-
-  #moveTo(holder: GrantHolder, grant: Grant, path: string): Grant {
-    // A token is suspended instead of failing the command, because anyone can create tokens.
-    const mustFollow = holder.key.startsWith(PREFIX.users) && !grant.isSuspended
-    if (Buffer.byteLength(path) > TARGET_BYTES_MAX && !mustFollow) return this.#suspend(grant)
+  #moveTo(grant: Grant, path: string): Grant {
     if (grant.isSuspended) return { ...grant, path }
     const moved = path === grant.path ? { ...grant } : { ...this.#leave(grant, grant.path), path }
     this.#moved.add(moved)
     return moved
   }
 
-  #restoredPath({ vacancy }: Grant): string | undefined {
+  #restoredPath({ path, vacancy }: Grant): string | undefined {
     if (vacancy?.folderId === undefined) return undefined
     const folder = pathAt(this.#after, { directoryId: vacancy.folderId, names: [] })
-    return folder && movedPath(vacancy.below ?? '', '', folder)
+    const names = pathNames(path)
+    const deleted = names.slice(0, names.length - (vacancy.depth ?? 0)).join('/')
+    return folder && movedPath(path, deleted, folder)
   }
 
-  #restore(holder: GrantHolder, { isSuspended, vacancy, ...grant }: Grant, path: string): Grant {
+  #restore({ isSuspended, vacancy, ...grant }: Grant, path: string): Grant {
     // The history from the time of the suspension belongs to another folder.
     const resumed = isSuspended ? { ...this.#leave(grant, ''), path } : grant
     const isVacant = isMissing(this.#after, path)
     const { sinceMs } = vacancy!
-    return this.#moveTo(holder, { ...resumed, ...(isVacant && { vacancy: { sinceMs } }) }, path)
+    return this.#moveTo({ ...resumed, ...(isVacant && { vacancy: { sinceMs } }) }, path)
   }
 
   /** Records which folder has to be restored to bring back a grant's deleted entry. */
@@ -179,20 +206,17 @@ class GrantFollower {
     const folderId = folders.findLast(
       (id) => isDropped(id) || readDirectory(this.#after, id)!.parentId === DETACHED,
     )
-    const vacancy: GrantVacancy = { sinceMs: this.#context.timeMs }
+    const vacancy: GrantVacancy = { sinceMs: this.#context.timeMs, entryId: idOf(old) }
     if (folderId === undefined) return { ...grant, vacancy }
-    const below = pathNames(grant.path).slice(ids.indexOf(folderId) + 1)
-    return { ...grant, vacancy: { ...vacancy, folderId, below: below.join('/') } }
+    const depth = ids.length - 1 - ids.indexOf(folderId)
+    return { ...grant, vacancy: { ...vacancy, folderId, depth } }
   }
 
-  /** Handles another entry taking a grant's name. */
-  #yieldName(holder: GrantHolder, grant: Grant, entry: NamespaceEntry): Grant[] {
-    const { vacancy, ...active } = grant
-    if (isRestriction(holder, grant)) {
-      // Suspending this grant would make the name writable. The deleted folder stays read-only too.
-      return vacancy?.folderId === undefined ? [active] : [active, this.#suspend(grant)]
-    }
-    return this.#keepsName(holder, grant, entry) ? [active] : [this.#suspend(grant)]
+  /** Checks whether the command restores a grant's own folder from the history, with a new id. */
+  #isBroughtBack({ path, vacancy }: Grant): boolean {
+    const command = this.#fromHistory
+    if (command === undefined || vacancy?.folderId === undefined) return false
+    return sourceIdAt(command, pathNames(path)) === vacancy.entryId
   }
 
   /** Checks whether a grant also applies to the entry that has taken its name. */
@@ -207,8 +231,8 @@ class GrantFollower {
     if (this.#callers.includes(holder.key)) return true
     // An entry that was moved here has content that the holder was never given.
     if (idOf(entry) < readTotals(this.#before).nextId) return false
-    // A grant may precede its folder, and a restore recreates the folders that it needs.
-    if (vacancy === undefined || this.#isRestore) return true
+    // A grant may precede its folder.
+    if (vacancy === undefined) return true
     // A user who recreates their folder keeps it on their devices.
     const { user } = holder
     const isByUser = user !== undefined && this.#callers.includes(user)
@@ -221,16 +245,9 @@ class GrantFollower {
 
   /** Records the path that a grant has had until this command. */
   #leave(grant: Grant, path: string): Grant {
-    const formerPaths = bounded([...grant.formerPaths, { path, untilIndex: this.#context.index }])
+    const formerPaths = [...grant.formerPaths, { path, untilIndex: this.#context.index }]
     return { ...grant, formerPaths }
   }
-}
-
-/** Checks whether a grant makes part of one of its holder's writable folders read-only. */
-function isRestriction({ folders }: GrantHolder, { path, isReadOnly }: Grant): boolean {
-  if (!isReadOnly) return false
-  const others = { ...folders, paths: folders.paths.filter((each) => each !== path) }
-  return new WriteScope(others).has(path)
 }
 
 /**

@@ -11,7 +11,7 @@
  * from the history. Its paths refer to names until the leader binds them (see `unbound-grants.ts`).
  */
 
-import { DpsError, type Folders, pathNames } from '../../base/index.js'
+import { accessAt, DpsError, type Folders, pathNames, rankOf } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { FormerPath, Grant, NamespaceEntry } from '../../wire/state/types.js'
 import {
@@ -27,6 +27,7 @@ import {
 import {
   type DirectoryId,
   isInScope,
+  keepDirectory,
   ROOT_DIRECTORY,
   readEntry,
   s3BucketName,
@@ -43,8 +44,11 @@ const HOLDERS = recordCodec('an index of grants', wire.GrantHolders)
  * records per grant. A lookup of a deeper path may return holders that it doesn't affect.
  */
 const INDEXED_DEPTH = 8
-/** Maximum number of grants per holder. Beyond it, the oldest suspended grants are dropped. */
-const GRANTS_MAX = 128
+/** Maximum number of suspended grants per holder. Beyond it, the oldest ones are dropped. */
+const SUSPENDED_MAX = 64
+/** Maximum size of a holder's former paths, in bytes, counting `FORMER_PATH_BYTES` extra for each. */
+const FORMER_PATHS_BYTES_MAX = 16 * 1024
+const FORMER_PATH_BYTES = 16
 
 /** A user, token or S3 key, reduced to what matters for its grants. */
 export interface GrantHolder {
@@ -108,11 +112,14 @@ export function readGrants(state: Getter, holder: KeyText): readonly Grant[] | u
   return state.get(grantsKey(holder))?.record(GRANTS)
 }
 
-/** Returns a holder's suspended grants, except those whose path it has been granted again. */
+/** Returns a holder's suspended grants, except those that its other grants make up for. */
 export function suspendedGrants(state: Getter, holder: KeyText): Grant[] {
   const grants = readGrants(state, holder) ?? []
-  const seen = new Set(foldersOf(grants).paths)
-  return grants.filter(({ path }) => !seen.has(path) && seen.add(path))
+  const active = foldersOf(grants)
+  const lost = grants.filter(({ path, isReadOnly, isSuspended }) => {
+    return isSuspended && rankOf(accessAt(active, path)) < rankOf(isReadOnly ? 'read' : 'write')
+  })
+  return [...new Map(lost.map((grant) => [grant.path, grant])).values()]
 }
 
 /** Returns the folders that grants give access to now. */
@@ -189,17 +196,10 @@ export class GrantTable {
   /**
    * Replaces a holder's grants, and updates the folders in its record.
    *
-   * @param wanted if several active grants have the same path, only the first one is kept
    * @throws FAILED_PRECONDITION if a user's paths would no longer fit into their record
    */
   set(holder: GrantHolder, wanted: readonly Grant[]): void {
-    const seen = new Set<string>()
-    const active = wanted.filter(({ path, isSuspended }) => {
-      return !isSuspended && !seen.has(path) && seen.add(path)
-    })
-    const suspended = wanted.filter(({ isSuspended }) => isSuspended)
-    const excess = Math.max(0, active.length + suspended.length - GRANTS_MAX)
-    const grants = [...active, ...suspended.slice(excess)]
+    const grants = withinLimits(wanted)
     const folders = foldersOf(grants)
     if (holder.key.startsWith(PREFIX.users) && !fitsInRecord(folders)) throw pathsTooLong()
     this.#reindex(holder.key, grants)
@@ -242,25 +242,45 @@ export class GrantTable {
   }
 }
 
-/** Binds the paths of unbound holders to the entries that they refer to now. Skips other keys. */
-export function bindHolders({ view, timeMs }: ApplyContext, keys: readonly KeyText[]): void {
+/**
+ * Binds the paths of unbound holders to the entries that they refer to now. Skips other keys.
+ *
+ * @param isNew whether the current command has created the holders. If so, a path that doesn't
+ *   exist is for a folder that is about to be created, and not for one that is gone
+ */
+export function bindHolders(context: ApplyContext, keys: readonly KeyText[], isNew: boolean): void {
+  const { view, timeMs } = context
   const table = new GrantTable(view)
   for (const key of keys) {
     const holder = readHolder(view, key)
     if (holder === undefined || readGrants(view, key) !== undefined) continue
     const { paths, readOnlyPaths = [] } = holder.folders
     const isBroken = holder.isLink && isDisplaced(view, view.get(key)!.record(TOKENS))
+    // The bucket or prefix of an S3 key may be created at any time.
+    const isS3Key = key.startsWith(PREFIX.s3Keys)
+    const mayPrecede = isS3Key || (isNew && !holder.isLink)
+    const sources = [holder.user, holder.parent].flatMap(
+      (each) => (each && readGrants(view, each)) || [],
+    )
     const grantOf = (path: string): Grant => ({
       path,
-      formerPaths: inheritedPaths(view, holder, path),
+      formerPaths: inheritedPaths(sources, path),
       ...(readOnlyPaths.includes(path) && { isReadOnly: true }),
       ...(isBroken && { isSuspended: true }),
-      // Unlike other holders, a link doesn't wait indefinitely for its file to appear.
-      ...(holder.isLink && isMissing(view, path) && { vacancy: { sinceMs: timeMs } }),
+      ...(!mayPrecede && isMissing(view, path) && { vacancy: { sinceMs: timeMs } }),
     })
     table.set(holder, paths.map(grantOf))
+    if (!isS3Key) keepFolders(context, paths)
   }
   table.save()
+}
+
+/** Makes granted folders explicit, so that they are not removed along with their last S3 key. */
+export function keepFolders(context: ApplyContext, paths: readonly string[]): void {
+  for (const path of paths) {
+    const entry = grantedEntry(context.view, path)
+    if (entry?.kind === 'directory') keepDirectory(context, entry.directoryId)
+  }
 }
 
 /** Deletes the grants of holders that are being removed. */
@@ -276,38 +296,48 @@ export function isMissing(state: Getter, path: string): boolean {
 }
 
 /**
- * Returns the former paths of a new grant, which it inherits from its user or parent token. A
- * device that is paired after a rename can therefore see the same earlier versions as its user.
+ * Returns the former paths of a new grant, which it inherits from the innermost of `sources` that
+ * contains it. A grant that is derived from another one therefore covers the same past.
  */
-function inheritedPaths(state: Getter, { user, parent }: GrantHolder, path: string): FormerPath[] {
-  const [source] = [user, parent]
-    .flatMap((key) => (key && readGrants(state, key)) || [])
+export function inheritedPaths(sources: readonly Grant[], path: string): FormerPath[] {
+  const [source] = sources
     .filter((grant) => !grant.isSuspended && isInScope([grant.path], path))
     .sort((a, b) => b.path.length - a.path.length)
-  const former = source?.formerPaths.map((each) => ({
+  return (source?.formerPaths ?? []).map((each) => ({
     ...each,
-    path: each.path && movedPath(path, source.path, each.path),
+    path: each.path && movedPath(path, source!.path, each.path),
   }))
-  return bounded(former ?? [])
 }
 
-/** Maximum size of a grant's former paths, in bytes, counting `FORMER_PATH_BYTES` extra for each. */
-const FORMER_PATHS_BYTES_MAX = 2048
-const FORMER_PATH_BYTES = 16
-
 /**
- * Limits the size of a list of former paths. The oldest ones are replaced with an empty path, so
- * the holder loses access to that part of the history.
+ * Removes the grants that are no longer needed, and limits the size of the rest. Whatever it drops
+ * narrows the holder's access.
  */
-export function bounded(formerPaths: readonly FormerPath[]): FormerPath[] {
+function withinLimits(wanted: readonly Grant[]): Grant[] {
+  const seen = new Set<string>()
+  const distinct = wanted.filter(({ path, isSuspended }) => {
+    return !isSuspended && !seen.has(path) && seen.add(path)
+  })
+  const others = foldersOf(distinct.filter(({ onlyRestricts }) => !onlyRestricts))
+  const active = distinct.filter(({ path, onlyRestricts, vacancy }) => {
+    return !onlyRestricts || vacancy !== undefined || accessAt(others, path) === 'write'
+  })
+  const suspended = wanted.filter(({ isSuspended }) => isSuspended).slice(-SUSPENDED_MAX)
+  while (!fitsInRecord({ paths: suspended.map(({ path }) => path) })) suspended.shift()
+  const grants = [...active, ...suspended]
+  const bytesMax = FORMER_PATHS_BYTES_MAX / grants.length
+  return grants.map((grant) => ({ ...grant, formerPaths: newest(grant.formerPaths, bytesMax) }))
+}
+
+/** Replaces the oldest former paths with an empty one, so that the rest fit into `bytesMax`. */
+function newest(formerPaths: readonly FormerPath[], bytesMax: number): readonly FormerPath[] {
   let bytes = 0
   for (let at = formerPaths.length - 1; at >= 0; at--) {
     const { path, untilIndex } = formerPaths[at]!
     bytes += Buffer.byteLength(path) + FORMER_PATH_BYTES
-    if (bytes > FORMER_PATHS_BYTES_MAX)
-      return [{ path: '', untilIndex }, ...formerPaths.slice(at + 1)]
+    if (bytes > bytesMax) return [{ path: '', untilIndex }, ...formerPaths.slice(at + 1)]
   }
-  return [...formerPaths]
+  return formerPaths
 }
 
 function grantsKey(holder: KeyText): KeyText {

@@ -25,7 +25,7 @@ const createS3Key = defineCommand({
     if (record.user && !user) throw noUser(record.user)
     const origin = { createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }
     view.put(key, S3_KEYS.encode({ ...record, ...origin, ...(user && { userId: user.id }) }))
-    if (commandVersion >= 3) bindHolders(context, [key])
+    if (commandVersion >= 3) bindHolders(context, [key], true)
     return {}
   },
 })

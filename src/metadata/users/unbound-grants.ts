@@ -39,7 +39,7 @@ export const bindGrants = defineCommand({
   request: wire.BindGrants,
   audit: null,
   apply: (context, { holders }) => {
-    bindHolders(context, holders)
+    bindHolders(context, holders, false)
     return {}
   },
 })
@@ -72,7 +72,7 @@ export function checkMove(unbound: readonly GrantHolder[], from: string, to: str
     'FAILED_PRECONDITION',
     `nothing was changed: at ${to.slice(0, 200)}, somebody would get more access to this folder, because permissions can't move with it until all machines run dps-node 0.4.0 or later`,
     {
-      hint: 'copy the folder instead, or see which machines need an update: dps-node cluster status',
+      hint: 'change their folders with user set first, or see which machines need an update: dps-node cluster status',
     },
   )
 }

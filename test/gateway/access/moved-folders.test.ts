@@ -155,6 +155,42 @@ describe('a rename', () => {
     expect((await listed()).paths).toEqual(paths)
   })
 
+  test("isn't blocked by tokens whose paths become too long", async () => {
+    const top = unique()
+    const paths = Array.from({ length: 60 }, (_, at) => `${top}/${`${at}`.padEnd(250, 'x')}`)
+    const { token } = await owner.access.createToken({ paths })
+    await move(top, `/${'z'.repeat(200)}`)
+    await remove(`/${'z'.repeat(200)}`)
+    const { tokens } = await owner.access.listTokens({})
+    expect(tokens.find(({ id }) => id === token!.id)).toMatchObject({ paths: [] })
+  })
+
+  test("doesn't interrupt an upload to another of the user's folders", async () => {
+    const [a, b] = [unique(), unique()]
+    const { client } = await person([a, b])
+    async function* pieces() {
+      yield Buffer.alloc(8_000_000)
+      await move(b, unique())
+      yield Buffer.alloc(8_000_000)
+    }
+    await client.put(pieces(), `${a}/video`)
+  })
+
+  test('that is refused keeps the folder that WebDAV would have replaced', async () => {
+    const [from, to] = [unique(), unique()]
+    for (const folder of [from, to]) await put(`${folder}/a`)
+    await owner.namespace.setQuota({ path: from, limitBytes: 1_000_000 })
+    const { token } = await person([to])
+    const destination = `${peer.node.api.url}/dav${to}`
+    for (const [method, depth] of [
+      ['COPY', 'any'],
+      ['MOVE', 'infinity'],
+    ] as const) {
+      expect((await send(peer.node.api.token, method, from, { destination, depth })).ok).toBe(false)
+      expect(await (await send(token, 'GET', `${to}/a`)).text()).toBe(`${to}/a`)
+    }
+  })
+
   test("ends a link or a token that has left its creator's folders", async () => {
     const [own, other] = [unique(), unique()]
     await put(`${own}/in/a`)
@@ -204,11 +240,13 @@ describe('a deleted folder', () => {
     const height = await seal()
     await remove(own, client)
     await client.versions.restore({ path: own })
-    await remove(own, client)
-    await mkdir(own, client)
     await remove(own)
-    await owner.history.restoreHistory({ height, path: own })
+    await owner.history.restoreHistory({ height, path: `${own}/a` })
     expect(await accessTo(token, `${own}/a`)).toBe('write')
+    await remove(own)
+    await mkdir(own, client)
+    await put(`${own}/b`)
+    expect(await accessTo(token, `${own}/b`)).toBe('write')
   })
 
   test('that was read-only never becomes writable', async () => {
@@ -220,6 +258,36 @@ describe('a deleted folder', () => {
     await owner.versions.restore({ path: `${family}/photos`, to: `${family}/old` })
     for (const name of ['photos', 'old'])
       expect(await accessTo(token, `${family}/${name}/a`)).toBe('read')
+  })
+
+  test('leaves no read-only grant behind that could give access elsewhere', async () => {
+    const [family, other, secret] = [unique(), unique(), unique()]
+    for (const path of [`${family}/photos/a`, `${other}/photos/a`, `${secret}/a`]) await put(path)
+    const { name, token, listed } = await person([family], [`${family}/photos`])
+    await remove(`${family}/photos`)
+    await move(secret, `${family}/photos`)
+    await move(`${family}/photos`, secret)
+    expect((await listed()).paths).toEqual([family])
+
+    await owner.access.setUser({ name, changes: [{ path: `${family}/photos`, access: 'read' }] })
+    await owner.versions.restore({ path: `${family}/photos`, to: `${family}/old` })
+    expect(await accessTo(token, `${family}/old/a`)).toBe('read')
+
+    await remove(family)
+    await move(other, family)
+    expect((await listed()).paths).toEqual([`${family}/old`])
+    expect(await accessTo(token, `${family}/photos/a`)).toBe('none')
+  })
+
+  test.each(['history', 'trash'])('passes nothing to another folder from the %s', async (from) => {
+    const [own, secret] = [unique(), unique()]
+    await put(`${secret}/a`)
+    const { token } = await person([own])
+    const height = await seal()
+    for (const path of [own, secret]) await remove(path)
+    if (from === 'trash') await owner.versions.restore({ path: secret, to: `${own}/in` })
+    else await owner.history.restoreHistory({ height, path: secret, target: own })
+    expect(await accessTo(token, `${own}${from === 'trash' ? '/in' : ''}/a`)).toBe('none')
   })
 
   test("is granted again to the user's devices, and stays revoked once it is removed", async () => {
@@ -238,6 +306,16 @@ describe('a deleted folder', () => {
     await owner.versions.restore({ path: lost, to: `${lost}-back` })
     expect(await accessTo(token, `${own}/a`)).toBe('write')
     expect(await accessTo(token, `${lost}-back/a`)).toBe('none')
+  })
+
+  test("does not include a user's folder whose last S3 key is deleted", async () => {
+    const top = unique()
+    await mkdir(top)
+    const s3 = new S3Client(await owner.s3.createKey({ path: top }))
+    await s3.send('PUT', `${top}/in/a`)
+    const { listed } = await person([`${top}/in`])
+    await s3.send('DELETE', `${top}/in/a`)
+    expect((await listed()).missingPaths).toEqual([])
   })
 
   test('does not include a prefix that comes and goes with its S3 keys', async () => {
@@ -263,6 +341,9 @@ describe('the past', () => {
     const hidden = await remove(to)
     await move(from, to)
     const after = await seal()
+    // A narrower permission covers no more of the past than the one around it.
+    const changes = [{ path: `${to}/gone-${to.slice(1)}`, access: 'read' as const }]
+    await owner.access.setUser({ name: user.name, changes })
     const secrets = (await trashOf(owner)).filter(({ path }) => path.startsWith(to))
 
     // The second device was paired after the rename.
@@ -319,6 +400,9 @@ describe('the past', () => {
     const read = async (name: string) => (await send(token, 'GET', `${family}/${name}`)).text()
     expect([await read('a'), await read('b'), await read('2020/c')]).toEqual(['first', 'b', 'c'])
     expect(await trashOf(owner)).toEqual(trash)
+
+    const restored = await owner.versions.restore({ path: `${photos}/2020/b` })
+    expect(restored.path).toBe(`${pictures}/2020/b`)
   })
 })
 

@@ -5,7 +5,7 @@
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
-import type { EntryChange, PutItem } from '../../../wire/state/types.js'
+import type { BringBack, EntryChange, PutItem } from '../../../wire/state/types.js'
 import {
   checkExpected,
   checkNames,
@@ -33,6 +33,19 @@ export const bringBack = namespaceCommand({
     return applyItems(draft, items, (item) => bringBackItem(draft, item, by))
   },
 })
+
+/** Returns the id that the entry which a command restores to a path had in the history. */
+export function sourceIdAt(
+  { items, sourceIds = [], parentIds = [] }: BringBack,
+  names: readonly string[],
+): number | undefined {
+  const isAbove = (item?: PutItem) => names.every((name, at) => item?.place.names[at] === name)
+  if (names.length <= parentIds.length)
+    return isAbove(items[0]) ? parentIds[names.length - 1] : undefined
+  return sourceIds[
+    items.findIndex((item) => item.place.names.length === names.length && isAbove(item))
+  ]
+}
 
 function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryChange {
   const { place, content, attributes, expected } = item
