@@ -43,6 +43,7 @@ export { likeMatcher, SEARCH_CHARACTERS_MAX, searchMatcher } from './name-matche
 export type { PacedWorkerComponents } from './paced-worker.js'
 export * from './paced-worker.js'
 export { WorkerPart } from './paced-worker.js'
+export { captureTimeOf, datedCompanions, isMediaName, itemsOf, mayBeInItem } from './photo-items.js'
 export { grouped, plural } from './plural.js'
 export * from './processes.js'
 export * from './random.js'

@@ -1,0 +1,88 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { captureTimeOf, itemsOf, renameItem } from '../../src/base/photo-items.js'
+
+const fileOf = (name: string) => ({ name, sizeBytes: name.includes('999') ? 500e6 : 2e6 })
+const grouped = (names: string[]) =>
+  itemsOf(names.map(fileOf))
+    .map(({ main, companions }) => [main, ...companions].map(({ name }) => name))
+    .sort()
+
+const LONG = 'Screenshot_20210704-101500_Some Long Application'
+const ITEMS = [
+  ['a.jpg', 'a.jpg.json'],
+  ['b.jpg', 'b.jpg.supplemental-metadata.json'],
+  ['PXL_20210704_101500123.NIGHT.jpg', 'PXL_20210704_101500123.NIGHT.jpg.supplemental-.json'],
+  [`${'c'.repeat(40)}.jpg`, `${'c'.repeat(40)}.jpg.s.json`],
+  [`${'d'.repeat(41)}.jpg`, `${'d'.repeat(41)}.jpg..json`],
+  [`${'e'.repeat(44)}.jpg`, `${'e'.repeat(44)}.j.json`],
+  [`${LONG}.png`, `${LONG.slice(0, 46)}.json`],
+  ['IMG_1.jpg', 'IMG_1-edited.jpg', 'IMG_1.jpg.json'],
+  ['IMG_1(1).jpg', 'IMG_1-edited(1).jpg', 'IMG_1.jpg(1).json'],
+  ['IMG_1(2).jpg', 'IMG_1.jpg.supplemental-metadata(2).json'],
+  ['f(1).jpg', 'f(1).jpg.json'],
+  ['g-bearbeitet.jpg', 'g.jpg.json'],
+  ['IMG_2.jpg', 'IMG_2.json'],
+  ['IMG_0003.HEIC', 'IMG_0003.MOV', 'IMG_E0003.HEIC', 'IMG_0003.AAE', 'IMG_0003.MOV.json'],
+  ['IMG_4.JPG', 'IMG_4.MP4'],
+  ['DSC_5.JPG', 'DSC_5.NEF', 'DSC_5.NEF.xmp', 'DSC_5.xmp'],
+  ['DSC_6.dng', 'DSC_6.xmp'],
+  ['MVI_7.AVI', 'MVI_7.THM'],
+  ['PXL_8.MP.jpg', 'PXL_8.MP'],
+  ['PXL_9.RAW-01.COVER.jpg', 'PXL_9.RAW-02.ORIGINAL.dng'],
+]
+const UNRELATED = [
+  ...['logo.png', 'logo.jpg', 'logo.json', 'logo.txt', 'logo.pdf', 'logo.mp4', 'metadata.json'],
+  ...['IMG_999.jpg', 'IMG_999.mov', 'chart.png', 'chart.mov', 'gone.jpg.json', 'alone.xmp'],
+  // The truncated name could belong to either photo.
+  ...[`${'h'.repeat(46)}1.jpg`, `${'h'.repeat(46)}2.jpg`, `${'h'.repeat(46)}.json`],
+]
+
+test('companions join their photo, and unrelated files with the same stem do not', () => {
+  const names = [...ITEMS.flat(), ...UNRELATED]
+  const expected = [...ITEMS, ...UNRELATED.map((name) => [name])].sort()
+  expect(grouped(names)).toEqual(expected)
+  expect(grouped(names.toReversed())).toEqual(expected)
+})
+
+test('every file is in exactly one item', () => {
+  fc.assert(
+    fc.property(fc.shuffledSubarray([...ITEMS.flat(), ...UNRELATED]), (names) => {
+      expect(grouped(names).flat().sort()).toEqual(names.toSorted())
+    }),
+  )
+})
+
+test.each(ITEMS)('the files of %s stay together when it is renamed', (...names) => {
+  const to = names[0]!.replace(/.*\./, 'IMG_0 at the lake.')
+  const renamed = renameItem(names, to)
+  expect(new Set(renamed).size).toBe(names.length)
+  expect(grouped(renamed).map(([main]) => main)).toEqual([to])
+})
+
+const NOW_MS = Date.UTC(2025, 0)
+
+test.each([
+  ['IMG_20210704_101500.jpg', '2021-07-04T10:15:00'],
+  ['PXL_20210704_101500123.MP.jpg', '2021-07-04T10:15:00'],
+  ['IMG20210704101500.jpg', '2021-07-04T10:15:00'],
+  ['IMG-20210704-WA0001.jpg', '2021-07-04T00:00:00'],
+  ['Screenshot 2021-07-04 at 10.15.00.png', '2021-07-04T10:15:00'],
+  ['Screenshot 2021-07-04 at 10.15.00 PM.png', '2021-07-04T00:00:00'],
+  ['2021-02-30.jpg', ''],
+  ['20990704.jpg', ''],
+  ['1202107041.jpg', ''],
+  ['20210704ab3f.jpg', ''],
+  ['IMG_2021.jpg', ''],
+])('the date in the name %s is %j', (name, time) => {
+  expect(captureTimeOf({ main: fileOf(name), companions: [] }, () => '', NOW_MS)).toBe(time)
+})
+
+test('a photo is dated by itself, then by its sidecar, then by its name', () => {
+  const [item] = itemsOf(['20030303.jpg', '20030303.jpg.json'].map(fileOf))
+  const timeWith = (own: string, json: string) =>
+    captureTimeOf(item!, ({ name }) => (name.endsWith('json') ? json : own), NOW_MS).slice(0, 4)
+  expect(timeWith('2001-01-01T10:00:00', '2002-02-02T10:00:00Z')).toBe('2001')
+  expect(timeWith('2199-01-01T10:00:00', '2002-02-02T10:00:00Z')).toBe('2002')
+  expect(timeWith('', '')).toBe('2003')
+})
