@@ -1,7 +1,8 @@
 /**
  * The libraries that read pictures and videos. They are copied unchanged into `dist/decoders/`, not
- * bundled, because the LGPL requires that users can replace them. `DPS_BUILD_HEIC=off` leaves out
- * libheif and its decoder for HEVC. See docs/internals/gateway.md#photos-and-videos.
+ * bundled, because the LGPL requires that users can replace them, and the MPL applies per file.
+ * `DPS_BUILD_HEIC=off` leaves out libheif and its decoder for HEVC.
+ * See docs/internals/gateway.md#photos-and-videos.
  */
 import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -30,6 +31,14 @@ const LIBRARIES = [
     contains:
       'They contain libheif (https://github.com/strukturag/libheif) and the HEVC decoder libde265\n' +
       '(https://github.com/strukturag/libde265), both copyright Dirk Farin and struktur AG, and under the LGPL 3.0.\n',
+  },
+  {
+    folder: 'exifreader',
+    name: 'exifreader',
+    licence: 'MPL-2.0',
+    source: 'https://github.com/mattiasw/ExifReader',
+    files: ['dist/exif-reader.js'],
+    notices: ['LICENSE'],
   },
   {
     folder: 'mediainfo',

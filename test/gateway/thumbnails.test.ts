@@ -13,7 +13,7 @@ import { memoryTable, pictureOf } from '../support/thumbnails.js'
 const MIB = 2 ** 20
 const hex = (text: string) => Buffer.from(text, 'hex')
 const jpeg = (sizeBytes = 10) => pictureOf(Buffer.concat([hex('ffd8')], sizeBytes))
-const JOB = { type: 'exif', bytes: new Uint8Array() } as const
+const JOB = { type: 'takeout', bytes: new Uint8Array() } as const
 
 /**
  * A folder like `dist/`, whose decoder runs this code for each `job`. It responds with

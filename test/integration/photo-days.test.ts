@@ -81,6 +81,21 @@ test('times are cached without a request, and a restart scans only what has chan
   expect(await withCache(node, cachedYears)).toEqual(['2003'])
 })
 
+test('after an update from 0.3.0, files without a date are indexed again', async () => {
+  const node = await spawnNode()
+  await putFolder(node, '/Old', { 'a.jpg': photo('dates/xmp.jpg') })
+  await indexed(node)
+  await withCache(node, async (cache) => {
+    const [key] = await cache.keys({ lt: '~' }).all()
+    await cache.put(key!, '-')
+    const { generation: _, ...position } = JSON.parse((await cache.get('~indexed'))!)
+    await cache.put('~indexed', JSON.stringify(position))
+  })
+  await node.start()
+  await indexed(node)
+  expect(await withCache(node, cachedYears)).toEqual(['2021'])
+})
+
 test('the first EXIF block is used, not that of an embedded picture', async () => {
   const node = await spawnNode()
   const own = takenIn(2024)

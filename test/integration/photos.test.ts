@@ -14,7 +14,7 @@ import { decoderFilesIn, findFfmpeg } from '../../src/gateway/thumbnails/decoder
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
 import { videoFrame } from '../../src/gateway/thumbnails/video-frame.js'
 import { VideoSource } from '../../src/gateway/thumbnails/video-source.js'
-import { hasFfmpeg, jpegTakenAt, motionPhoto, photo } from '../support/photos.js'
+import { hasFfmpeg, jpegTakenAt, motionPhoto, photo, takeoutJson } from '../support/photos.js'
 import { ensureBuilt, spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 import { memoryTable, pictureOf } from '../support/thumbnails.js'
@@ -265,11 +265,34 @@ test('a video uses its local time if recorded, and UTC otherwise', async () => {
   expect(await times.cached(['turned.mp4', 'other'])).toEqual(['', undefined])
 })
 
-test('a file in which version 0.2.0 found no time is read again', async () => {
+test.each(['', '-'])('a file that an earlier version cached as %j is read again', async (none) => {
   const { times, kept } = decoders()
-  kept.set('a/taken', new Uint8Array())
+  kept.set('a/taken', Buffer.from(none))
   expect(await times.cached(['a'])).toEqual([undefined])
   expect(await times.read('a', pictureOf(motionPhoto()).file)).toBe('2021-07-04T10:00:00')
+})
+
+test('dates are found in unusual EXIF, XMP, TIFF, RAW, AVI and Takeout files', async () => {
+  const { times } = decoders()
+  const timeOf = (bytes: Uint8Array) => times.read('a', pictureOf(bytes).file)
+  for (const name of ['padded.jpg', 'zone.jpg', 'xmp.jpg', 'scan.tif', 'sidecar.xmp'])
+    expect(await timeOf(photo(`dates/${name}`)), name).toBe('2021-07-04T10:00:00')
+  expect(await timeOf(photo('dates/clip.avi'))).toBe('2021-07-04T00:00:00')
+  expect(await timeOf(takeoutJson('2021-07-04T10:00:00Z'))).toBe('2021-07-04T10:00:00Z')
+  for (const other of [takeoutJson('1970-01-01T00:00:00Z'), Buffer.from('{"date": "2021-07-04"}')])
+    expect(await timeOf(other)).toBe('')
+
+  const olympusRaw = photo('dates/scan.tif')
+  olympusRaw.write('IIRO')
+  expect(await timeOf(olympusRaw)).toBe('2021-07-04T10:00:00')
+  // A copy of the file supplies a directory of tags far behind the pixels.
+  const scan = photo('dates/scan.tif')
+  const tagsLast = Buffer.concat([scan, Buffer.alloc(5 * MIB), scan])
+  tagsLast.writeUInt32LE(scan.length + 5 * MIB + scan.readUInt32LE(4), 4)
+  const large = pictureOf(tagsLast)
+  expect(await times.read('b', large.file)).toBe('2021-07-04T10:00:00')
+  expect(large.readBytes).toBeLessThan(MIB)
+  expect(await times.camera(pictureOf(photo('dates/padded.jpg')).file)).toBe('Acme Snap 3')
 })
 
 test('libvips cannot open files, and parses only the formats needed for thumbnails', async () => {

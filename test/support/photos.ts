@@ -28,3 +28,9 @@ export function jpegTakenAt(time: string): Buffer {
   bytes.write(time, bytes.indexOf('2019:03:02'))
   return bytes
 }
+
+/** The JSON that Google Takeout puts next to a photo. */
+export function takeoutJson(time: string): Buffer {
+  const timestamp = `${Date.parse(time) / 1000}`
+  return Buffer.from(JSON.stringify({ title: 'photo', photoTakenTime: { timestamp } }))
+}

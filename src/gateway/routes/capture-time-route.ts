@@ -4,16 +4,16 @@
  *
  * `?path=&path=` selects individual files. `?folder=` selects the files in a folder and is
  * paginated: if the response has `next`, pass its value as `?after=`. The time is empty if a file
- * has no capture time. See {@link timesOf} for which files are omitted.
+ * has no capture time. See {@link timesOf} for which files are omitted. With `?camera`
+ * and one path, the response also has the name of the `camera`, unless the file is cold.
  */
-import { DpsError } from '../../base/index.js'
+import { DpsError, isMediaName } from '../../base/index.js'
 import type { PathInfo } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { type HttpCall, sendJson } from '../http/http.js'
 import type { NamespaceFiles } from '../services.js'
 import type { CaptureTimes } from '../thumbnails/capture-times.js'
-import { timesOf } from '../thumbnails/drive-times.js'
-import { isMediaName } from '../thumbnails/media-file.js'
+import { driveFiles, timesOf } from '../thumbnails/drive-times.js'
 import { allowOnly } from './byte-transfer.js'
 import type { Route } from './routes.js'
 
@@ -72,12 +72,38 @@ export function captureTimeRoute({ namespace, captureTimes }: CaptureTimeCompone
         filesAtOnce: FILES_AT_ONCE,
         party: call.memory.party.name,
       }
-      const times = captureTimes ? await timesOf({ namespace, captureTimes }, files, reading) : []
+      const times = captureTimes
+        ? await timesOf({ namespace, captureTimes }, driveFiles(files), reading)
+        : []
+      const [first] = http.query.has('camera') ? files : []
+      const camera = first?.cid && (await cameraOf({ namespace, captureTimes }, first.path, call))
       // Sort the result, so that the order doesn't reveal which files were already cached by
       // another user's request.
       const sorted = [...times].sort(([a], [b]) => (a < b ? -1 : 1))
-      sendJson(http.response, 200, { times: Object.fromEntries(sorted), next })
+      sendJson(http.response, 200, { times: Object.fromEntries(sorted), next, camera })
     },
+  }
+}
+
+/** Returns the camera that took a file, or undefined if the file is cold or can't be read. */
+async function cameraOf(
+  { namespace, captureTimes }: CaptureTimeComponents,
+  path: string,
+  { options, memory }: ApiCall,
+): Promise<string | undefined> {
+  try {
+    if ((await namespace.stat(path, options)).vault !== undefined) return undefined
+    const content = await namespace.open(path, { ...options, isBackground: true })
+    const reading = { signal: options.signal, party: memory.party.name }
+    try {
+      return await captureTimes?.camera(content, reading)
+    } finally {
+      content.close()
+    }
+  } catch (error) {
+    options.signal.throwIfAborted()
+    if (!(error instanceof DpsError)) throw error
+    return undefined
   }
 }
 
@@ -86,7 +112,7 @@ async function filesAtPaths(
   http: HttpCall,
   { options }: ApiCall,
 ): Promise<Selection> {
-  allowOnly(http.query, ['path'])
+  allowOnly(http.query, ['path', 'camera'])
   const files: Selection['files'] = []
   for (const path of pathsOf(http)) {
     try {

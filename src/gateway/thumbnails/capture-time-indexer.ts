@@ -7,13 +7,19 @@
  * or is about to store, and never files in cold storage. Any file that it skips or fails to read is
  * read on demand when the web app asks for it.
  */
-import { DpsError, PacedWorker, systemClock, systemTimers, WorkerPart } from '../../base/index.js'
+import {
+  DpsError,
+  isMediaName,
+  PacedWorker,
+  systemClock,
+  systemTimers,
+  WorkerPart,
+} from '../../base/index.js'
 import type { PathInfo } from '../../drive/index.js'
 import type { FeedPage, FeedPosition } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NamespaceFiles } from '../services.js'
-import { type DriveTimesComponents, timesOf } from './drive-times.js'
-import { isMediaName } from './media-file.js'
+import { type DriveTimesComponents, driveFiles, timesOf } from './drive-times.js'
 import type { ThumbnailTable } from './picture-cache.js'
 
 /**
@@ -21,6 +27,11 @@ import type { ThumbnailTable } from './picture-cache.js'
  * indexed.
  */
 const POSITION_KEY = '~indexed'
+/**
+ * Saved with the position. Increase it when more capture times become readable, so that the indexer
+ * starts over. Files whose time is cached are not read again.
+ */
+const GENERATION = 2
 /** Delay before changes are indexed, so that one worker step handles many of them in a batch. */
 const DELAY_MS = 1_000
 const FOLLOW_RETRY_MS = 10_000
@@ -100,10 +111,14 @@ export class CaptureTimeIndexer extends WorkerPart {
     try {
       const { done, value } = await files.next()
       if (!done) {
-        await timesOf(this.#components, value, { ...READING, call: { signal, stale: true } })
+        await timesOf(this.#components, driveFiles(value), {
+          ...READING,
+          call: { signal, stale: true },
+        })
         return 0
       }
-      await this.#components.table.put(POSITION_KEY, Buffer.from(JSON.stringify(position)))
+      const record = JSON.stringify({ ...position, generation: GENERATION })
+      await this.#components.table.put(POSITION_KEY, Buffer.from(record))
       this.#indexed = position
     } catch (error) {
       this.#rescan(this.#seen!)
@@ -246,9 +261,10 @@ function ignoreIfGone(error: unknown): undefined {
 
 function parsePosition(record: Uint8Array | undefined): FeedPosition | undefined {
   try {
-    return record && JSON.parse(Buffer.from(record).toString())
+    const { generation, ...position } = JSON.parse(Buffer.from(record ?? []).toString())
+    return generation === GENERATION ? position : undefined
   } catch {
-    // If the record is corrupt, everything is indexed again.
+    // If the record is missing or corrupt, everything is indexed again.
     return undefined
   }
 }

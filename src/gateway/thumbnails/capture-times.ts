@@ -4,36 +4,24 @@
 import { type AbortOptions, DpsError, RoundRobinQueue, raceSignal } from '../../base/index.js'
 import { type DecoderFiles, findLibrary } from './decoder-files.js'
 import { DecoderProcess } from './decoder-process.js'
-import type { DecoderJob } from './decoder-protocol.js'
+import type { Capture, DecoderJob } from './decoder-protocol.js'
 import { formatOf, isVideo, type MediaFile, readRange } from './media-file.js'
 import { PictureCache, type PictureCacheInit } from './picture-cache.js'
 
-/** Number of bytes at each end of an image that are searched for EXIF data. */
+/** Number of bytes at each end of an image that are searched for tags. */
 const SEARCHED_BYTES = 256 * 1024
-/** Maximum size, in bytes, of an EXIF block. It equals the size limit of a JPEG segment. */
-const BLOCK_BYTES_MAX = 64 * 1024
 const TIMEOUT_MS = 5_000
 const MEMORY_BYTES = 160 * 2 ** 20
+/** Cache record for a file without a capture time. */
+const NO_TIME = '--'
 /**
- * Cache record for a file without a capture time. Version 0.2.0 wrote an empty record instead, even
- * for videos, so files with an empty record are read again.
+ * The records that 0.2.0 and 0.3.0 wrote for a file without a capture time. Those versions knew
+ * fewer formats, so such files are read again.
  */
-const NO_TIME = '-'
-/**
- * Byte patterns that mark an EXIF block. It starts with a TIFF header in JPEG, HEIC, AVIF, PNG and
- * WebP alike, and searching for that is much faster than parsing these formats.
- */
-const SIGNATURES = ['Exif\0\0II*\0', 'Exif\0\0MM\0*', 'II*\0\x08\0\0\0', 'MM\0*\0\0\0\x08']
-
-/** Returns the first EXIF block in the data. Later blocks belong to embedded images. */
-function exifBlockIn(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> | undefined {
-  const starts = SIGNATURES.flatMap((signature) => {
-    const found = Buffer.from(bytes.buffer).indexOf(signature, 0, 'latin1')
-    return found === -1 ? [] : found + signature.search(/II|MM/)
-  })
-  const start = Math.min(...starts)
-  return starts.length === 0 ? undefined : bytes.slice(start, start + BLOCK_BYTES_MAX)
-}
+const OUTDATED = ['', '-']
+/** The magic bytes of videos that get no thumbnail: AVCHD, MPEG program streams and WMV. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the signatures contain them
+const OLDER_VIDEO = /^(.{4}G.{191}G|\0\0\x01\xba|0&\xb2u)/s
 
 interface CaptureTimeOptions extends AbortOptions {
   /**
@@ -80,30 +68,44 @@ export class CaptureTimes {
     const records = await this.#cache.getMany('taken', cids)
     return records.map((record) => {
       const text = Buffer.from(record ?? []).toString()
-      return text === NO_TIME ? '' : text || undefined
+      if (OUTDATED.includes(text)) return undefined
+      return text === NO_TIME ? '' : text
     })
   }
 
   /**
-   * Reads the capture time of a file and caches it.
+   * Reads the capture time of a photo, video or sidecar, and caches it.
    *
-   * @returns the camera's local time, such as `2024-07-14T23:30:00`, with a `Z` suffix if the file
-   *   only records UTC, or '' if it has no time
+   * @returns the time as in {@link Capture}
    * @throws UNAVAILABLE if the file can't be read right now
    */
   async read(cid: string, file: MediaFile, options: CaptureTimeOptions = {}): Promise<string> {
-    let time = ''
-    let hasFailed = false
-    for await (const job of this.#jobsFor(file, options)) {
-      const result = await this.#run(job, file, options)
-      hasFailed ||= result === undefined
-      time = Buffer.from(result ?? []).toString()
-      if (time !== '') break
-    }
+    const { time, hasFailed } = await this.#capture(file, options)
     const record = Buffer.from(time || NO_TIME)
     if (hasFailed && time === '') this.#cache.recordFailure('taken', cid, record)
     else await this.#cache.put('taken', cid, record)
     return time
+  }
+
+  /**
+   * Reads the name of the camera that took a photo or video, or '' if the file doesn't record it.
+   * The name is not cached, because it is only needed for one file at a time.
+   */
+  async camera(file: MediaFile, options: CaptureTimeOptions = {}): Promise<string> {
+    return (await this.#capture(file, options)).camera
+  }
+
+  async #capture(file: MediaFile, options: CaptureTimeOptions) {
+    const found = { time: '', camera: '', hasFailed: false }
+    for await (const job of this.#jobsFor(file, options)) {
+      const result = await this.#run(job, file, options)
+      found.hasFailed ||= result === undefined
+      if (!result?.length) continue
+      const { time, camera }: Capture = JSON.parse(Buffer.from(result).toString())
+      found.camera ||= camera
+      if (time !== '') return { ...found, time }
+    }
+    return found
   }
 
   /** Yields the decoder jobs that may find the capture time of a file, cheapest first. */
@@ -112,20 +114,28 @@ export class CaptureTimes {
     const readAt = (offset: number) =>
       readRange(file, { ...options, offset, length: SEARCHED_BYTES })
     const head = await readAt(0)
+    const start = Buffer.from(head.subarray(0, 200)).toString('latin1')
+    if (/^\s*\{/.test(start)) {
+      if (sizeBytes <= SEARCHED_BYTES) yield { type: 'takeout', bytes: head }
+      return
+    }
     const format = formatOf(head)
-    if (format === undefined) return
-    if (!isVideo(format)) {
-      for (const offset of new Set([0, Math.max(0, sizeBytes - SEARCHED_BYTES)])) {
-        const bytes = exifBlockIn(offset === 0 ? head : await readAt(offset))
-        if (bytes !== undefined) yield { type: 'exif', bytes }
-      }
+    const isMoving = format === undefined ? OLDER_VIDEO.test(start) : isVideo(format)
+    if (!isMoving) {
+      const job = { type: 'tags', head, sizeBytes, exifreader: this.#find('exifreader') } as const
+      yield job
+      if (sizeBytes > SEARCHED_BYTES)
+        yield { ...job, tail: await readAt(sizeBytes - SEARCHED_BYTES) }
     }
     // In a motion photo, the EXIF block may be located between the image and its video.
-    if (format === 'bitmap') return
-    const mediainfo = findLibrary(this.#decoders, 'mediainfo')
-    if (mediainfo === undefined)
-      throw new DpsError('UNAVAILABLE', 'the mediainfo decoder is missing')
-    yield { type: 'container', sizeBytes, isVideo: isVideo(format), mediainfo }
+    if (isMoving || format === 'heic' || format === 'avif')
+      yield { type: 'container', sizeBytes, isVideo: isMoving, mediainfo: this.#find('mediainfo') }
+  }
+
+  #find(library: 'exifreader' | 'mediainfo'): string {
+    const path = findLibrary(this.#decoders, library)
+    if (path !== undefined) return path
+    throw new DpsError('UNAVAILABLE', `the ${library} decoder is missing`)
   }
 
   /**

@@ -10,6 +10,7 @@ import { delimiter, isAbsolute, join, resolve } from 'node:path'
 const LIBRARIES = {
   libvips: 'libvips/vips-node.js',
   libheif: 'libheif/libheif.js',
+  exifreader: 'exifreader/exif-reader.js',
   mediainfo: 'mediainfo/MediaInfoModule.wasm',
 }
 

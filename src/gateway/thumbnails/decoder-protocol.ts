@@ -12,11 +12,33 @@ export interface ThumbnailJob {
   libheif?: string
 }
 
-/** A job for the decoder process. All jobs other than `thumbnail` return a capture time as text. */
+/** A job that reads the tags of an image or sidecar. */
+export interface TagsJob {
+  type: 'tags'
+  head: Uint8Array
+  /** The end of the file. It is only sent after `head` alone has yielded no time. */
+  tail?: Uint8Array
+  sizeBytes: number
+  /** The path of `exif-reader.js`. */
+  exifreader: string
+}
+
+/** What a file records about how it was taken. An unknown value is ''. */
+export interface Capture {
+  /**
+   * The camera's local time, such as `2024-07-14T23:30:00`, with a `Z` suffix if the file only
+   * records UTC.
+   */
+  time: string
+  camera: string
+}
+
+/** A job for the decoder process. All jobs other than `thumbnail` return a {@link Capture} as JSON. */
 export type DecoderJob =
   | ThumbnailJob
-  /** Parses an EXIF block. `bytes` starts with a TIFF header. */
-  | { type: 'exif'; bytes: Uint8Array }
+  | TagsJob
+  /** Parses a JSON file from Google Takeout. */
+  | { type: 'takeout'; bytes: Uint8Array }
   /**
    * Parses a media container, for which the decoder requests the byte ranges that it needs.
    * `mediainfo` is the path of the WebAssembly module.

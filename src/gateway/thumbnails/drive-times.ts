@@ -26,6 +26,17 @@ export interface DriveTimesOptions {
   party?: string
 }
 
+/** A file on the drive, with its CID in text form. */
+export interface DriveFile {
+  path: string
+  cid: string
+}
+
+/** Returns the entries that are files, in the form that {@link timesOf} takes. */
+export function driveFiles(entries: readonly Pick<PathInfo, 'path' | 'cid'>[]): DriveFile[] {
+  return entries.flatMap(({ path, cid }) => (cid ? [{ path, cid: formatCid(cid) }] : []))
+}
+
 /**
  * Returns the capture times of files, keyed by CID. Files that no longer exist or can't be read in
  * time are omitted. Uncached files in cold storage are omitted too, because sorting a folder
@@ -33,10 +44,9 @@ export interface DriveTimesOptions {
  */
 export async function timesOf(
   { namespace, captureTimes }: DriveTimesComponents,
-  entries: readonly Pick<PathInfo, 'path' | 'cid'>[],
+  files: readonly DriveFile[],
   { call, readingMs, filesAtOnce, party }: DriveTimesOptions,
 ): Promise<Map<string, string>> {
-  const files = entries.flatMap(({ path, cid }) => (cid ? [{ path, cid: formatCid(cid) }] : []))
   const cached = await captureTimes.cached(files.map(({ cid }) => cid))
   const times = new Map<string, string>()
   const unknown = new Map<string, string>()
@@ -45,6 +55,7 @@ export async function timesOf(
     if (time === undefined) unknown.set(cid, path)
     else times.set(cid, time)
   }
+  if (unknown.size === 0 || readingMs <= 0) return times
 
   const reading = childController(call.signal)
   const { signal } = reading

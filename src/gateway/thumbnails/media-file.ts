@@ -61,11 +61,3 @@ export function formatOf(head: Uint8Array): MediaFormat | undefined {
 export function isVideo(format: MediaFormat): format is Demuxer {
   return format === 'mov' || format === 'matroska' || format === 'avi'
 }
-
-/**
- * Checks whether a file name has the extension of an image or video format that may include a
- * capture time.
- */
-export function isMediaName(name: string): boolean {
-  return /\.(jpe?g|hei[cf]|hif|avif|png|webp|mp4|m4v|mov|3gp|mkv|webm|avi)$/i.test(name)
-}

@@ -1,16 +1,17 @@
 /**
  * Entry point of the decoder process, which is built to `dist/decoder.js`. The libraries that parse
- * untrusted files are compiled to WebAssembly, so any memory corruption is confined to their own
- * memory.
+ * untrusted files are written in JavaScript or compiled to WebAssembly, so any memory corruption is
+ * confined to their own memory.
  */
 import { once } from 'node:events'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { DpsError } from '../../../base/index.js'
 import type { ByteRange } from '../../http/ranges.js'
-import type { DecoderJob, DecoderRequest, DecoderResponse } from '../decoder-protocol.js'
-import { exifTimeOf, loadContainerReader } from './capture-time.js'
+import type { Capture, DecoderJob, DecoderRequest, DecoderResponse } from '../decoder-protocol.js'
+import { loadContainerReader } from './container.js'
 import { loadRenderer } from './render.js'
+import { loadTagReader, takeoutCaptureOf } from './tags.js'
 
 /** The maximum memory of each WebAssembly module: 512 MiB, in pages of 64 KiB. */
 const WASM_PAGES_MAX = 8192
@@ -18,6 +19,7 @@ const WASM_PAGES_MAX = 8192
 declare const WebAssembly: { RuntimeError: ErrorConstructor }
 
 const send = (response: DecoderResponse) => process.send?.(response)
+const encode = (capture: Capture) => Buffer.from(JSON.stringify(capture))
 
 async function read(range: ByteRange): Promise<Uint8Array> {
   send({ type: 'read', range })
@@ -28,13 +30,17 @@ async function read(range: ByteRange): Promise<Uint8Array> {
 /** Loads the libraries that a job needs, and returns a function that runs the job. */
 async function prepare(job: DecoderJob, timeout: number): Promise<() => Promise<Uint8Array>> {
   switch (job.type) {
-    case 'exif':
-      return withTimeout(() => Buffer.from(exifTimeOf(job.bytes)), timeout)
+    case 'tags': {
+      const readTags = loadTagReader(job)
+      return withTimeout(() => encode(readTags()), timeout)
+    }
+    case 'takeout':
+      return withTimeout(() => encode(takeoutCaptureOf(job.bytes)), timeout)
     case 'container': {
-      const timeOf = await loadContainerReader(job.mediainfo)
+      const captureOf = await loadContainerReader(job.mediainfo)
       // MediaInfo returns an empty result for a corrupt file, so an error means that the library
       // itself has failed.
-      return () => timeOf({ ...job, read }).then((time) => Buffer.from(time), exit)
+      return () => captureOf({ ...job, read }).then(encode, exit)
     }
     case 'thumbnail':
       return withTimeout(await loadRenderer(job), timeout)
