@@ -67,6 +67,7 @@ import { Routes } from './routes/routes.js'
 import { sessionRoutes } from './routes/session-routes.js'
 import { syncRoute } from './routes/sync-routes.js'
 import { thumbnailRoutes } from './routes/thumbnail-routes.js'
+import { timelineRoute } from './routes/timeline-route.js'
 import { uploadRoutes } from './routes/upload-routes.js'
 import { commandFormRoute, webAppRoute } from './routes/web-app.js'
 import type { BodyHashes } from './s3/body-hash.js'
@@ -77,6 +78,7 @@ import { CaptureTimes } from './thumbnails/capture-times.js'
 import { decoderFilesIn } from './thumbnails/decoder-files.js'
 import type { ThumbnailTable } from './thumbnails/picture-cache.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
+import { Timelines } from './thumbnails/timeline.js'
 import { Certificates } from './tls/certificates.js'
 import type { CertificateTable } from './tls/node-certificate.js'
 import { BasicLogins } from './webdav/login.js'
@@ -453,6 +455,9 @@ export class ApiServer implements Part {
       thumbnails: this.#thumbnails,
       captureTimes: this.#captureTimes,
     })
+    const timelines =
+      this.#captureTimes &&
+      new Timelines({ namespace, clock: systemClock, captureTimes: this.#captureTimes })
     const machine = hostname()
     const publicName = new URL(publicUrl ?? 'http://localhost').hostname
     const { isPublicBucket = () => false } = components
@@ -501,8 +506,10 @@ export class ApiServer implements Part {
               staleReads,
               sendPath: paths[0]!.handler,
               sendThumbnail: thumbnails[0]!.handler,
+              timelines,
             }),
             ...thumbnails,
+            timelineRoute(timelines),
             captureTimeRoute({ namespace, captureTimes: this.#captureTimes }),
             ...uploadRoutes({ uploads: components.uploads, transfer }),
             ...davRoutes(dav),

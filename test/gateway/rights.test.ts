@@ -55,6 +55,7 @@ const outside = {
 const ROUTES = [
   ...['GET /v1/files/a', 'PUT /v1/files/a', 'DELETE /v1/files/a', 'GET /v1/thumbnails/a'],
   'GET /v1/capture-times?path=/a',
+  'GET /v1/timeline?folder=/a',
   'PUT /v1/sync/a',
   ...[`GET /v1/content/${SOME_CID_TEXT}`, 'POST /v1/content', 'DELETE /v1/session'],
 ]

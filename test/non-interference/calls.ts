@@ -59,7 +59,7 @@ const DAY_MS = 86_400_000
 const LISTINGS =
   /(listPath|searchPaths|statPath|diffBlocks|followChanges|propfind|ListObjectsV2|ListBuckets|Http\/put|applyChanges|syncUpload)$/
 
-const OF_PHOTOS = /(thumbnail|preview|captureTimes)$/
+const OF_PHOTOS = /(thumbnail|preview|captureTimes|timeline)$/
 
 /** These return what other calls need. */
 export const OPENING = /(openWrite|createToken|addPasskey|showAccount|uploadCreate|WebDav\/lock)$/
@@ -364,6 +364,9 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
         ? `/v1/capture-times?${new URLSearchParams({ path: draw.photo() })}&path=/home/a.txt`
         : `/v1/capture-times?${new URLSearchParams({ folder: draw.photo().replace(/\/[^/]*$/, '') || '/' })}`,
     }),
+    'Http/timeline': (draw) => ({
+      target: `/v1/timeline?${new URLSearchParams({ folder: draw.one(['/', draw.photo().replace(/\/[^/]*$/, '') || '/']) })}`,
+    }),
     'Http/thumbnail': (draw) => ({
       target: `/v1/thumbnails${draw.urlPath(draw.photo())}${query(draw, { at: draw.height(), past: draw.id('number') })}`,
     }),
@@ -392,7 +395,7 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
     }),
     'Http/guestLogin': (draw) => ({ target: `/v1/share/${link(draw)}`, body: '{}' }),
     'Http/guestDownload': (draw) => ({
-      target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', `${draw.name()}?thumbnail`, `${draw.name()}?preview`])}`,
+      target: `/v1/shared/${link(draw)}/${draw.one([draw.name(), 'sub/a.txt', '..%2Faway%2Fa.txt', '?zip', '?timeline', '..%2F?timeline', `${draw.name()}?thumbnail`, `${draw.name()}?preview`])}`,
     }),
     'Http/guestUpload': (draw) => ({
       target: `/v1/shared/${link(draw)}/${draw.one(['guest.txt', '..%2Fzoo'])}`,

@@ -116,6 +116,17 @@ test('browsing cold files fetches nothing, and does not count as using them', as
       expect(Object.values(times)).toEqual(['2020-01-02T03:04:05'])
     },
     'capture times of a folder': http(200, '/v1/capture-times?folder=/files'),
+    camera: http(200, '/v1/capture-times?camera&path=/files/unseen.jpg'),
+    async 'timeline for a limited token'() {
+      const { url, token } = peer.node.api
+      const created = await fetch(`${url}/dps.api.v1.AccessService/CreateToken`, {
+        method: 'POST',
+        headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+        body: JSON.stringify({ role: 'ROLE_READER', paths: ['/files'] }),
+      })
+      const { secret } = (await created.json()) as { secret: string }
+      await http(200, '/v1/timeline?folder=/', 'GET', { authorization: `Bearer ${secret}` })()
+    },
     async hashing() {
       const { now } = Date
       const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 11 * MINUTE_MS)

@@ -4,9 +4,9 @@
  *
  * `GET /v1/share/<secret>?path=` lists the shared folder or one of its subfolders.
  * `GET /v1/shared/<secret>/<path>` downloads a file; with `?zip` it downloads a folder, and with
- * `?thumbnail` or `?preview` a scaled-down image. `PUT /v1/shared/<secret>/<name>` uploads a file
- * if the link allows uploads. An upload never replaces an existing file, and counts against the
- * link's limits.
+ * `?thumbnail` or `?preview` a scaled-down image. With `?timeline` it lists a folder's photos.
+ * `PUT /v1/shared/<secret>/<name>` uploads a file if the link allows uploads. An upload never
+ * replaces an existing file, and counts against the link's limits.
  *
  * If the link has a password, the first response is `{"needsPassword":true}`.
  * `POST /v1/share/<secret>` with `{"password":"…"}` exchanges the password for a cookie.
@@ -23,9 +23,11 @@ import { smallJson } from '../http/body.js'
 import { type HttpCall, sendJson, sendNothing } from '../http/http.js'
 import { LISTING_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles, PathInfo, UserControl } from '../services.js'
+import type { Timelines } from '../thumbnails/timeline.js'
 import { allowOnly, type ByteTransfer, segments } from './byte-transfer.js'
 import { GuestFiles } from './guest-files.js'
 import type { Route } from './routes.js'
+import { PAGE_PARAMETERS, sendTimeline } from './timeline-route.js'
 
 const INFO = '/v1/share'
 const FILES = '/v1/shared'
@@ -46,6 +48,7 @@ export interface GuestRoutesComponents {
    */
   sendPath: Route['handler']
   sendThumbnail: Route['handler']
+  timelines: Timelines | undefined
 }
 
 /** Returns the guest routes of a share link: listing, unlocking, downloading and uploading. */
@@ -111,13 +114,20 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
       verb: 'view',
       handler: async (http, call) => {
         // `at` is not allowed, because a link doesn't give access to earlier versions.
-        allowOnly(http.query, ['zip', 'download', 'thumbnail', 'preview'])
+        const isTimeline = http.query.has('timeline')
+        allowOnly(
+          http.query,
+          isTimeline
+            ? ['timeline', ...PAGE_PARAMETERS]
+            : ['zip', 'only', 'download', 'thumbnail', 'preview'],
+        )
         const [, ...names] = segments(http.path, FILES)
         const all = [...sharedPath(call).split('/').slice(1), ...names].filter(
           (name) => name !== '',
         )
         const path = all.map(encodeURIComponent).join('/')
-        if (http.query.has('thumbnail') || http.query.has('preview')) {
+        if (isTimeline) await sendTimeline(components.timelines, `/${all.join('/')}`, http, call)
+        else if (http.query.has('thumbnail') || http.query.has('preview')) {
           const query = new URLSearchParams(http.query.has('preview') ? 'preview' : '')
           await components.sendThumbnail({ ...http, path: `/v1/thumbnails/${path}`, query }, call)
         } else await components.sendPath({ ...http, path: `/v1/files/${path}` }, call)

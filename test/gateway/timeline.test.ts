@@ -1,0 +1,62 @@
+/** How much work a timeline takes, on a namespace in memory. */
+import { expect, test } from 'vitest'
+import { Timelines, type TimelinesComponents } from '../../src/gateway/thumbnails/timeline.js'
+import { SOME_CID } from './fakes.js'
+
+const FOLDERS = 20
+const PHOTOS = 10
+
+/** A library with one folder per year, whose photos are dated by their names. */
+function library({ listingMs = 0 } = {}) {
+  const versions = Array.from({ length: FOLDERS }, () => 1)
+  const listed: string[] = []
+  let nowMs = 1
+  const common = { ctimeNs: 0n, sizeBytes: 1, attributes: { mtimeNs: 0n } }
+  const namespace = {
+    stat: async () => {
+      return { ...common, path: '/', kind: 'directory', id: 0, version: Math.max(...versions) }
+    },
+    async *list(path: string) {
+      listed.push(path)
+      nowMs += listingMs
+      yield path === '/'
+        ? versions.map((version, at) => {
+            return { ...common, kind: 'directory', name: `${2000 + at}`, id: at + 1, version }
+          })
+        : Array.from({ length: PHOTOS }, (_, at) => {
+            return {
+              ...common,
+              kind: 'file',
+              name: `${path.slice(1)}-07-1${at}.jpg`,
+              cid: SOME_CID,
+            }
+          })
+    },
+  }
+  const timelines = new Timelines({
+    namespace,
+    captureTimes: { cached: async (cids: string[]) => cids.map(() => '') },
+    clock: { monotonicMs: () => nowMs },
+  } as unknown as TimelinesComponents)
+  const page = () => timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 5 })
+  return { page, versions, listed }
+}
+
+test('only the folders that have changed are listed again', async () => {
+  const { page, versions, listed } = library()
+  expect((await page()).count).toBe(FOLDERS * PHOTOS)
+  expect(listed.splice(0)).toHaveLength(FOLDERS + 1)
+  await page()
+  expect(listed).toEqual([])
+  versions[3] = 2
+  expect((await page()).items[0]?.path).toBe('2019/2019-07-19.jpg')
+  expect(listed).toEqual(['/', '/2003'])
+})
+
+test('a walk that takes too long is reported as partial, and the next one continues it', async () => {
+  const { page, listed } = library({ listingMs: 1000 })
+  const partial = []
+  for (let next = await page(); next.isPartial; next = await page()) partial.push(next.count)
+  expect(partial).toEqual([60, 120, 180])
+  expect(listed.filter((path) => path !== '/')).toHaveLength(FOLDERS)
+})
