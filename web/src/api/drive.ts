@@ -18,6 +18,8 @@ export interface Entry {
    * grouped by day.
    */
   takenAt?: number
+  /** The files that belong to this photo, such as its RAW file. Not set in the list view. */
+  companions?: readonly Entry[]
   /** URL of the file for guests, who don't know its path in the drive. */
   guestUrl?: string
   /** Version number, which changes whenever the entry, or anything below a folder, changes. */

@@ -54,6 +54,15 @@ export async function* captureTimes(
   yield* timesAtPaths(left, signal)
 }
 
+/** Fetches the capture times of a few files, and the camera that took the first one. */
+export async function readCapture(
+  entries: readonly Entry[],
+  signal: AbortSignal,
+): Promise<{ times: Times; camera?: string }> {
+  const query = new URLSearchParams(entries.map(({ path }) => ['path', path]))
+  return await (await request(`/v1/capture-times?camera&${query}`, { signal })).json()
+}
+
 /** Yields the capture times in a folder that the node has cached or can read immediately. */
 async function* timesInFolder(folder: string, signal: AbortSignal): AsyncGenerator<Times> {
   for (let after: string | undefined = ''; after !== undefined; ) {

@@ -65,6 +65,14 @@ export function guestEntries(link: string, folder: string, { entries, isFile }: 
   })
 }
 
+/** Returns the URL that downloads files from one folder of a link, as a zip if there are several. */
+export function guestDownloadUrl(link: string, files: readonly Entry[]): string {
+  const { path, name, guestUrl } = files[0]!
+  if (files.length === 1) return `${guestUrl}?download`
+  const only = new URLSearchParams(files.map((file) => ['only', file.name]))
+  return sharedUrl(link, path.slice(0, -name.length), `?zip&${only}`)
+}
+
 /** Uploads a file through an upload-only guest link. */
 export async function addSharedFile(
   link: string,

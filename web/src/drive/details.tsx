@@ -6,6 +6,7 @@ import { type Entry, type Details as Known, statPath } from '../api/drive'
 import { Content } from '../preview/content'
 import { thumbnailOf } from '../preview/kinds'
 import { arriving } from '../state/actions'
+import { filesOf } from '../state/items'
 import { useStore } from '../state/store'
 import { system } from '../state/system'
 import { showToast } from '../state/toasts'
@@ -15,6 +16,7 @@ import { Icon, kindOfFile } from '../ui/icons'
 import { memberName } from '../ui/member-name'
 import { useByline } from '../ui/use-byline'
 import { FolderLimit } from './folder-limit'
+import { PhotoDetails } from './photo-details'
 import { PublicAccess } from './public-access'
 import { Glyph, sizeOf } from './row'
 import { totalOf } from './selection-bar'
@@ -63,7 +65,7 @@ const PICTURES_MAX = 4
 /** Summarizes a multiple selection, or the whole folder when nothing is selected. */
 function Several({ title, entries, isKnown, chosen }: DetailsProps) {
   const isFolder = chosen.length === 0
-  const shown = isFolder ? entries : chosen
+  const shown = filesOf(isFolder ? entries : chosen)
   const folders = shown.filter(({ kind }) => kind === 'directory').length
   const counts = [
     folders > 0 && plural(folders, 'folder'),
@@ -142,6 +144,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
           </button>
         </div>
       </section>
+      {isThere && <PhotoDetails entry={entry} />}
       {isThere && <PublicAccess entry={entry} />}
       {known && (known.holders.length > 0 || known.vault) && <CopyPlaces {...known} />}
       {entry.kind === 'file' && isThere && (

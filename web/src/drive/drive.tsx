@@ -18,12 +18,14 @@ import { Links } from '../pages/links'
 import { OwnerAccountNote } from '../pages/owner-account'
 import { QuestionNotes } from '../pages/questions'
 import { Trash } from '../pages/trash'
+import { isMedia } from '../preview/kinds'
 import { Viewer } from '../preview/viewer'
 import { duplicate, leaving, nameOf, newFolder, remove, rename } from '../state/actions'
 import { paste, take } from '../state/clipboard'
 import { useCollection } from '../state/collections'
 import { download } from '../state/download'
 import { folderStore, readFolder } from '../state/folders'
+import { filesOf, withCompanions } from '../state/items'
 import { shareLink } from '../state/links'
 import { mayChange, person } from '../state/person'
 import { historyOf, openFolder, type Page, page, pathWithAncestors, place } from '../state/place'
@@ -31,6 +33,7 @@ import { useFollowPublic } from '../state/public'
 import { useFollowStars } from '../state/stars'
 import { PersistentStore, useStore } from '../state/store'
 import { system } from '../state/system'
+import { useTimeline } from '../state/use-timeline'
 import { useBackCloses } from '../ui/back'
 import { Icon } from '../ui/icons'
 import { useMedia } from '../ui/use-media'
@@ -39,7 +42,7 @@ import { commandsOf } from './commands'
 import { ConnectionNote } from './connection-note'
 import { ContextMenu, type MenuPlace } from './context-menu'
 import { Crumbs } from './crumbs'
-import { arePhotos } from './days'
+import { arePhotos, sortByDay } from './days'
 import { Details } from './details'
 import { Dock } from './dock'
 import { Empty } from './empty'
@@ -58,13 +61,12 @@ import { ToastRegion } from './toast-region'
 import { useCaptureTimes } from './use-capture-times'
 import { useKeys } from './use-keys'
 import { useSearch } from './use-search'
-import { ViewSwitch } from './view-switch'
+import { type View, ViewSwitch } from './view-switch'
 
 const Conflicts = lazy(() => import('../pages/conflicts'))
 const History = lazy(() => import('../pages/history'))
 
 const NOTHING: ReadonlySet<string> = new Set()
-const NEWEST_FIRST: Sorting = { by: 'takenAt', isDescending: true }
 const WITHOUT_FILES: readonly Page[] = [
   'trash',
   'history',
@@ -80,7 +82,7 @@ const TITLES: Partial<Record<Page, string>> = {
 
 /** Whether the details pane is open beside the list in wide windows. Persists across reloads. */
 const wideDetails = new PersistentStore('details', true)
-const view = new PersistentStore<'list' | 'grid'>('view', 'list')
+const view = new PersistentStore<View>('view', 'list')
 
 /**
  * Renders the drive's main view, and owns the selection, sort order, search text and open dialogs.
@@ -99,7 +101,8 @@ export function Drive() {
   const [viewed, setViewed] = useState<Entry>()
   const [wanted, setWanted] = useState('')
   const [hasHelp, setHelp] = useState(false)
-  const isGrid = useStore(view) === 'grid'
+  const wantedView = useStore(view)
+  const isGrid = wantedView !== 'list'
   const last = useRef<string>(undefined)
   const [hasFocus, setFocus] = useState(false)
   const isWide = useMedia('(min-width: 1181px)')
@@ -142,20 +145,27 @@ export function Drive() {
   }, [shown])
 
   const { found, error: searchError } = useSearch(isFolder ? folder : '/', listing.entries, wanted)
-  const error = listing.error ?? searchError
-  const isByDay = useMemo(() => isGrid && arePhotos(found), [isGrid, found])
+  const hasTimeline = isFolder && wanted === ''
+  const isTimeline = hasTimeline && wantedView === 'timeline'
+  const timeline = useTimeline(isTimeline && hasFiles ? { folder } : undefined, inFolder.entries)
+  const error = listing.error ?? searchError ?? timeline.error
+  const items = useMemo(() => (isGrid ? withCompanions(found) : found), [isGrid, found])
+  const isByDay = useMemo(
+    () => isTimeline || (isGrid && arePhotos(items)),
+    [isTimeline, isGrid, items],
+  )
   const isInOrder = shown === 'recent' && wanted === ''
-  const dated = useCaptureTimes(found, {
-    folder: isFolder && wanted === '' ? folder : undefined,
+  const dated = useCaptureTimes(items, {
+    folder: hasTimeline ? folder : undefined,
     isComplete: listing.isComplete,
-    isWanted: isByDay && !isInOrder,
+    isWanted: isByDay && !isInOrder && !isTimeline,
   })
-  const isListed = listing.isComplete && dated.length === found.length
+  const isListed = listing.isComplete && dated.length === items.length
+  const unsorted = isTimeline ? timeline.entries : dated
   const entries = useMemo(() => {
-    const order = isByDay ? NEWEST_FIRST : sorting
-    const sorted = isInOrder ? dated : sortEntries(dated, order)
-    return sorted.filter(({ path }) => !hidden.has(path))
-  }, [dated, sorting, hidden, isByDay, isInOrder])
+    const sort = () => (isByDay ? sortByDay(unsorted) : sortEntries(unsorted, sorting))
+    return (isInOrder ? unsorted : sort()).filter(({ path }) => !hidden.has(path))
+  }, [unsorted, sorting, hidden, isByDay, isInOrder])
   const chosen = useMemo(
     () => entries.filter(({ path }) => selected.has(path)),
     [entries, selected],
@@ -168,6 +178,7 @@ export function Drive() {
   const addFolder = async () => {
     const path = await newFolder(folder)
     if (path === undefined) return
+    if (isTimeline) view.set('grid')
     setSelected(new Set([path]))
     setRenamed(path)
   }
@@ -183,15 +194,15 @@ export function Drive() {
     download,
     share: ({ path }) => void shareLink(path),
     rename: ({ path }) => setRenamed(path),
-    cut: (taken) => take(taken, { isCut: true }),
-    copy: (taken) => take(taken, { isCut: false }),
+    cut: (taken) => take(filesOf(taken), { isCut: true }),
+    copy: (taken) => take(filesOf(taken), { isCut: false }),
     paste: () => paste(folder),
     newFolder: () => void addFolder(),
-    duplicate: (copied) => void duplicate(copied),
+    duplicate: (copied) => void duplicate(filesOf(copied)),
     details: toggleDetails,
     remove: (removed) => {
       setSelected(NOTHING)
-      remove(removed.map(({ path }) => path))
+      remove(filesOf(removed).map(({ path }) => path))
     },
   })
   useKeys({
@@ -201,6 +212,10 @@ export function Drive() {
     onPreview: setViewed,
     onHelp: () => setHelp(true),
   })
+
+  // In the view by day, the viewer steps from photo to photo and skips other files.
+  const isNextTo = (current: Entry) => (entry: Entry) =>
+    entry.kind === 'file' && (!isByDay || isMedia(entry) === isMedia(current))
 
   const endRename = useCallback((entry: Entry, name: string | undefined) => {
     setRenamed(undefined)
@@ -251,8 +266,9 @@ export function Drive() {
               </a>
             )}
             <ViewSwitch
-              isGrid={isGrid}
-              onChange={(wantsGrid) => view.set(wantsGrid ? 'grid' : 'list')}
+              current={isGrid && !isTimeline ? 'grid' : wantedView}
+              hasTimeline={hasTimeline}
+              onChange={(next) => view.set(next)}
             />
             <button
               type="button"
@@ -273,6 +289,7 @@ export function Drive() {
           <SelectionBar
             folder={folder}
             entries={entries}
+            timeline={isTimeline ? timeline : undefined}
             chosen={chosen}
             commands={commands}
             onMore={({ clientX, clientY }) => setMenu({ x: clientX, y: clientY })}
@@ -284,7 +301,7 @@ export function Drive() {
           <FileArea folder={folder} selected={selected} onSelect={setSelected} onMenu={openMenu}>
             <RenamingContext value={renaming}>
               <FileList
-                key={`${isGrid} ${shown} ${folder}`}
+                key={`${wantedView} ${shown} ${folder} ${timeline.year}`}
                 isByDay={isByDay}
                 isGrid={isGrid}
                 renamed={renamed}
@@ -295,11 +312,14 @@ export function Drive() {
                 onSelect={setSelected}
                 onOpen={(path) => open(entries.find((entry) => entry.path === path))}
                 onMenu={openMenu}
+                onNearEnd={timeline.more}
               />
             </RenamingContext>
-            {(isListed || error !== undefined) && entries.length === 0 && (
-              <Empty page={shown} folder={folder} wanted={wanted} error={error} />
-            )}
+            {(isListed || error !== undefined) &&
+              entries.length === 0 &&
+              (!isTimeline || error !== undefined || found.length === 0) && (
+                <Empty page={shown} folder={folder} wanted={wanted} error={error} />
+              )}
           </FileArea>
           <ToastRegion />
           <Dock />
@@ -308,7 +328,7 @@ export function Drive() {
       {hasDetails && (
         <Details
           title={title}
-          entries={entries}
+          entries={isTimeline ? found : entries}
           isKnown={isListed && error === undefined}
           chosen={chosen}
           onOpen={open}
@@ -326,9 +346,8 @@ export function Drive() {
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}
-        files={
-          viewed && viewed.past === undefined ? entries.filter(({ kind }) => kind === 'file') : []
-        }
+        files={viewed && viewed.past === undefined ? entries.filter(isNextTo(viewed)) : []}
+        onNearEnd={timeline.more}
         onShow={setViewed}
       />
     </div>

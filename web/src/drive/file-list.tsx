@@ -37,6 +37,8 @@ export interface FileListProps {
   onSelect(paths: ReadonlySet<string>): void
   onOpen(path: string): void
   onMenu(event: MouseEvent, path: string): void
+  /** Loads more entries when the last ones come into view. Undefined if there are no more. */
+  onNearEnd?: (() => void) | undefined
 }
 
 const FINGERS = '(pointer: coarse), (max-width: 700px)'
@@ -88,18 +90,19 @@ function useArea(list: RefObject<HTMLElement | null>): Area {
  */
 export function FileList(props: FileListProps) {
   const { label, isGrid, isByDay, entries, selected, renamed, hasFocus } = props
-  const { onSelect, onOpen, onMenu } = props
+  const { onSelect, onOpen, onMenu, onNearEnd } = props
   const ref = useRef<HTMLDivElement>(null)
   const area = useArea(ref)
   const { width } = area
   const rowHeight = useMedia(FINGERS) ? 60 : 42
   const collection = useMemo(() => new EntryCollection(entries), [entries])
+  const hasMore = onNearEnd !== undefined
   const geometry = useMemo(() => {
     const visible = () => areaOf(ref.current)
-    const groups = isByDay ? groupsByDay(entries) : [{ first: 0 }]
+    const groups = isByDay ? groupsByDay(entries, hasMore) : [{ first: 0 }]
     const shape = { width, rowHeight: isGrid ? undefined : rowHeight }
     return new Geometry({ collection, groups, ...shape, visible })
-  }, [collection, entries, width, rowHeight, isGrid, isByDay])
+  }, [collection, entries, width, rowHeight, isGrid, isByDay, hasMore])
   const keyboardDelegate = useMemo(
     () =>
       new ListKeyboardDelegate({
@@ -160,6 +163,10 @@ export function FileList(props: FileListProps) {
 
   const near = [area.top - MARGIN_PX, area.top + area.height + MARGIN_PX] as const
   const [first, end] = geometry.between(...near)
+  const isNearEnd = geometry.contentHeight < near[1] + area.height
+  useEffect(() => {
+    if (isNearEnd && width > 0) onNearEnd?.()
+  }, [isNearEnd, width, onNearEnd])
   const shown = new Set<number>()
   for (let index = first; index < end; index++) shown.add(index)
   // Always render the focused entry, even if it has scrolled out of view.

@@ -9,6 +9,7 @@ import { useGridListItem } from 'react-aria/useGridList'
 import type { ListState } from 'react-stately/useListState'
 import type { Entry } from '../api/drive'
 import { clipboard } from '../state/clipboard'
+import { filesOf } from '../state/items'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
 import { dragItems, dropInto, operationFor } from './drops'
@@ -39,7 +40,11 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
   const { dragProps, dragButtonProps, isDragging } = useDrag({
     hasDragButton: true,
     isDisabled: isRenamed,
-    getItems: () => dragItems(isSelected ? [...state.selectionManager.selectedKeys] : [path]),
+    getItems: () => {
+      const keys = isSelected ? [...state.selectionManager.selectedKeys] : [path]
+      const dragged = keys.flatMap((key) => state.collection.getItem(key)?.value ?? [])
+      return dragItems(filesOf(dragged).map((file) => file.path))
+    },
   })
   const { buttonProps } = useButton(dragButtonProps, grip)
   const { dropProps, isDropTarget } = useDrop({

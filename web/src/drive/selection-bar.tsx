@@ -1,15 +1,21 @@
 /** The toolbar above the file list. */
 import type { MouseEvent } from 'react'
 import type { Entry } from '../api/drive'
+import { countOf } from '../state/actions'
 import { clearClipboard, clipboard, paste } from '../state/clipboard'
+import { filesOf } from '../state/items'
 import { useStore } from '../state/store'
+import type { Timeline } from '../state/use-timeline'
 import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import type { Command } from './commands'
+import { TimelineBar } from './timeline-bar'
 
 interface SelectionBarProps {
   folder: string
   entries: readonly Entry[]
+  /** Set if the entries are the loaded part of a timeline. */
+  timeline: Timeline | undefined
   chosen: readonly Entry[]
   commands: readonly Command[]
   onMore(event: MouseEvent): void
@@ -23,7 +29,7 @@ const SHOWN = ['download', 'cut', 'rename', 'remove']
  * Formats the total size of the entries, prefixed with "over" if any size is only a lower bound.
  */
 export function totalOf(entries: readonly Entry[]): string {
-  const bytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  const bytes = filesOf(entries).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   return `${entries.some(({ sizeIsPartial }) => sizeIsPartial) ? 'over ' : ''}${formatBytes(bytes)}`
 }
 
@@ -32,13 +38,13 @@ export function totalOf(entries: readonly Entry[]): string {
  * folder's item count.
  */
 export function SelectionBar(props: SelectionBarProps) {
-  const { folder, entries, chosen, commands, onMore, onClear } = props
+  const { folder, entries, timeline, chosen, commands, onMore, onClear } = props
   const { paths, isCut } = useStore(clipboard)
   if (chosen.length === 0 && paths.size > 0) {
     return (
       <div className="sub on" role="toolbar" aria-label="Clipboard">
         <span className="grow cut">
-          {plural(paths.size, 'item')} {isCut ? 'to move' : 'to copy'}
+          {countOf([...paths])} {isCut ? 'to move' : 'to copy'}
         </span>
         <button type="button" className="btn tiny" onClick={() => paste(folder)}>
           <Icon name="move" small />
@@ -58,19 +64,25 @@ export function SelectionBar(props: SelectionBarProps) {
   if (chosen.length === 0) {
     return (
       <div className="sub">
-        {entries.length > 0 && `${plural(entries.length, 'item')} · ${totalOf(entries)}`}
+        {timeline ? (
+          <TimelineBar timeline={timeline} />
+        ) : (
+          entries.length > 0 && `${plural(entries.length, 'item')} · ${totalOf(entries)}`
+        )}
       </div>
     )
   }
+  const files = filesOf(chosen)
+  const total = (timeline?.count ?? entries.length).toLocaleString('en-US')
+  const count =
+    files.length > chosen.length
+      ? countOf(files.map(({ path }) => path))
+      : `${chosen.length.toLocaleString('en-US')} of ${total}`
   const shown = commands.filter(({ id, isPossible }) => SHOWN.includes(id) && isPossible(chosen))
   return (
     <div className="sub on" role="toolbar" aria-label="Selection">
       <span className="grow cut">
-        <b>
-          {chosen.length.toLocaleString('en-US')} of {entries.length.toLocaleString('en-US')}{' '}
-          selected
-        </b>{' '}
-        · {totalOf(chosen)}
+        <b>{count} selected</b> · {totalOf(chosen)}
       </span>
       {shown.map((command) => (
         <button

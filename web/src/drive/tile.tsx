@@ -1,6 +1,7 @@
 /** The content of a tile in the grid view. */
 import { useContext } from 'react'
 import type { Entry } from '../api/drive'
+import { CompanionBadge } from '../preview/companions'
 import { PlayMark } from '../preview/play-mark'
 import { useThumbnail } from '../preview/use-thumbnail'
 import { Icon } from '../ui/icons'
@@ -24,6 +25,7 @@ export function Tile({ entry }: { entry: Entry }) {
         </span>
       )}
       {picture && <PlayMark entry={entry} />}
+      <CompanionBadge entry={entry} />
       {isPublic && <PublicMark />}
       <span className="tick">
         <Icon name="check" small />

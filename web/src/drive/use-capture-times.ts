@@ -1,14 +1,10 @@
 /** Loads the capture times of photos and videos. */
 import { useEffect, useMemo, useRef, useState } from 'react'
+import { captureTimeOf, datedCompanions } from '../../../src/base/photo-items'
 import type { Entry } from '../api/drive'
 import { captureTimes } from '../api/pictures'
-import { isPhotoOrVideo } from '../preview/kinds'
+import { isMedia } from '../preview/kinds'
 
-/**
- * Maximum time, in milliseconds, by which a plausible capture time may lie in the future. Time
- * zones differ by up to 26 hours, so anything later comes from a wrong clock.
- */
-const AHEAD_MS_MAX = 26 * 3_600_000
 /**
  * Maximum time for which the photos in a newly opened folder stay hidden while their capture times
  * load.
@@ -21,11 +17,23 @@ const HIDDEN_MS_MAX = 5_000
 const SORT_EVERY_MS = 3_000
 const RETRY_MS = 60_000
 
-/** Cache of capture times, keyed by CID. NaN means that the file has no capture time. */
-const known = new Map<string, number>()
+/** Cache of capture times, keyed by CID. '' means that the file has no capture time. */
+const known = new Map<string, string>()
+
+const isUnknown = ({ cid }: Entry) => cid !== '' && !known.has(cid)
+
+/** Returns the companions whose times are still needed because the photo has none of its own. */
+const neededCompanions = ({ cid, companions = [] }: Entry) =>
+  known.get(cid) ? [] : datedCompanions(companions).filter(isUnknown)
 
 const lacksTime = (entry: Entry) =>
-  entry.cid !== '' && !known.has(entry.cid) && isPhotoOrVideo(entry)
+  isMedia(entry) && (isUnknown(entry) || neededCompanions(entry).length > 0)
+
+async function remember(batches: ReturnType<typeof captureTimes>): Promise<void> {
+  for await (const times of batches) {
+    for (const [cid, time] of Object.entries(times)) known.set(cid, time)
+  }
+}
 
 interface Source {
   /**
@@ -79,10 +87,10 @@ export function useCaptureTimes(
       unknown.sort((a, b) => b.changedAt - a.changedAt)
       const sorting = setInterval(() => setKnownCount(known.size), SORT_EVERY_MS)
       try {
-        for await (const times of captureTimes(unknown, { folder, signal: reading.signal })) {
-          // A time without a zone is parsed as local time, so the day matches the camera's.
-          for (const [cid, time] of Object.entries(times)) known.set(cid, Date.parse(time))
-        }
+        const { signal } = reading
+        await remember(captureTimes(unknown.filter(isUnknown), { folder, signal }))
+        const companions = unknown.flatMap(neededCompanions)
+        await remember(captureTimes(companions, { folder: undefined, signal }))
       } catch {
         // The remaining photos keep their modification times until the next retry.
       }
@@ -110,11 +118,14 @@ export function useCaptureTimes(
   // biome-ignore lint/correctness/useExhaustiveDependencies: `knownCount` stands for `known`
   return useMemo(() => {
     if (!isWanted) return entries
-    const limit = Date.now() + AHEAD_MS_MAX
+    const nowMs = Date.now()
     const shown = isOpening ? entries.filter((entry) => !lacksTime(entry)) : entries
     return shown.map((entry) => {
-      const takenAt = known.get(entry.cid) ?? Number.NaN
-      return takenAt <= limit ? { ...entry, takenAt } : entry
+      if (!isMedia(entry)) return entry
+      const item = { main: entry, companions: entry.companions ?? [] }
+      const time = captureTimeOf(item, ({ cid }) => known.get(cid), nowMs)
+      // A time without a zone is parsed as local time, so the day matches the camera's.
+      return time === '' ? entry : { ...entry, takenAt: Date.parse(time) }
     })
   }, [entries, isWanted, isOpening, knownCount])
 }

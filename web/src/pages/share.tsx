@@ -1,8 +1,9 @@
 /** The page for guests with a link. It shows either the shared files or an upload area. */
-import { type FormEvent, useEffect, useRef, useState } from 'react'
+import { type FormEvent, useEffect, useMemo, useRef, useState } from 'react'
 import { type Entry, namesOf, viewUrl } from '../api/drive'
 import { ApiError } from '../api/rpc'
 import {
+  guestDownloadUrl,
   guestEntries,
   openShare,
   readBeginning,
@@ -10,21 +11,26 @@ import {
   type Share as Shared,
   sharedUrl,
 } from '../api/share'
+import { sortByDay } from '../drive/days'
 import { Dock } from '../drive/dock'
-import { isPhotoOrVideo, previewOf } from '../preview/kinds'
+import { CompanionBadge } from '../preview/companions'
+import { isMedia, isPhotoOrVideo, previewOf } from '../preview/kinds'
 import { PlayMark } from '../preview/play-mark'
 import { useThumbnail } from '../preview/use-thumbnail'
 import { Viewer } from '../preview/viewer'
 import { uploadDropped, uploadFiles } from '../state/choose-files'
+import { withCompanions } from '../state/items'
 import { useStaleSince } from '../state/stale'
 import { useStore } from '../state/store'
 import { changeTheme } from '../state/theme'
 import { addedByGuest } from '../state/uploads/destination'
 import { useQuery } from '../state/use-query'
+import { useTimeline } from '../state/use-timeline'
 import { useBackCloses } from '../ui/back'
 import { formatBytes, formatTime, formatTimeInSentence, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
 import { Mark } from '../ui/mark'
+import { GuestTimeline } from './guest-timeline'
 import { loginError } from './login'
 
 interface Refusal {
@@ -58,6 +64,9 @@ export function Share({ link }: { link: string }) {
   const [error, setError] = useState<Refusal>()
   const sinceMs = useStaleSince()
   const [opened, setOpened] = useState(0)
+  const [isTimeline, setTimeline] = useState(false)
+  const timeline = useTimeline(isTimeline ? { link, folder } : undefined)
+  const byDay = useMemo(() => sortByDay(timeline.entries), [timeline.entries])
   // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered
   useEffect(() => {
     let isCurrent = true
@@ -87,6 +96,9 @@ export function Share({ link }: { link: string }) {
   }
   const { canAdd } = share
   const entries = guestEntries(link, share.folder, share)
+  const items = withCompanions(entries)
+  const mayHavePhotos =
+    !share.isFile && entries.some((entry) => entry.kind === 'directory' || isMedia(entry))
   const above = namesOf(folder).map((_, depth, names) => names.slice(0, depth).join('/'))
   const open = (entry: Entry) =>
     entry.kind === 'directory' ? setFolder(entry.path) : setViewed(entry)
@@ -127,6 +139,18 @@ export function Share({ link }: { link: string }) {
                 : `${count}, ${formatBytes(bytes)}. You can open and download them${until}.`}
             </p>
           </div>
+          {(mayHavePhotos || isTimeline) && (
+            <button
+              type="button"
+              className="btn line"
+              aria-pressed={isTimeline}
+              title="Photos by day, with subfolders"
+              onClick={() => setTimeline(!isTimeline)}
+            >
+              <Icon name="image" />
+              Timeline
+            </button>
+          )}
           {!canAdd && entries.length > 0 && (
             <a
               className="btn main"
@@ -148,9 +172,11 @@ export function Share({ link }: { link: string }) {
             <Dock />
             <Drop link={link} room={share.room} />
           </>
+        ) : isTimeline ? (
+          <GuestTimeline timeline={timeline} entries={byDay} onOpen={setViewed} />
         ) : (
           <ul className="tiles">
-            {entries.map((entry) => (
+            {items.map((entry) => (
               <li key={entry.name}>
                 <Tile entry={entry} onOpen={() => open(entry)} />
               </li>
@@ -166,9 +192,10 @@ export function Share({ link }: { link: string }) {
       ))}
       <Viewer
         entry={viewed}
-        files={entries.filter(isPhotoOrVideo)}
+        files={isTimeline ? byDay : items.filter(opensInViewer)}
         onShow={setViewed}
-        onDownload={([entry]) => location.assign(`${viewUrl(entry)}?download`)}
+        onNearEnd={timeline.more}
+        onDownload={(files) => location.assign(guestDownloadUrl(link, files))}
       />
     </div>
   )
@@ -183,6 +210,8 @@ function BackStep({ onBack }: { onBack(): void }) {
   return null
 }
 
+const opensInViewer = (entry: Entry) => isPhotoOrVideo(entry) || entry.companions !== undefined
+
 function Tile({ entry, onOpen }: { entry: Entry; onOpen(): void }) {
   const { name, kind, sizeBytes } = entry
   const url = viewUrl(entry)
@@ -190,6 +219,7 @@ function Tile({ entry, onOpen }: { entry: Entry; onOpen(): void }) {
     <>
       <span className="pic">
         {kind === 'directory' ? <Icon name="folder" /> : <Picture entry={entry} url={url} />}
+        <CompanionBadge entry={entry} />
       </span>
       <span className="cap">
         <span className="grow cut">{name}</span>
@@ -197,7 +227,7 @@ function Tile({ entry, onOpen }: { entry: Entry; onOpen(): void }) {
       </span>
     </>
   )
-  if (kind === 'directory' || isPhotoOrVideo(entry)) {
+  if (kind === 'directory' || opensInViewer(entry)) {
     return (
       <button type="button" onClick={onOpen}>
         {content}

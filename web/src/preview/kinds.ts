@@ -1,4 +1,5 @@
 /** Decides which files the app can preview. */
+import { isMediaName } from '../../../src/base/photo-items'
 import { type Entry, viewUrl } from '../api/drive'
 import { scaledUrl } from '../api/pictures'
 import { kindOfFile } from '../ui/icons'
@@ -35,6 +36,11 @@ export function previewOf({
 export function isPhotoOrVideo(entry: Entry): boolean {
   const kind = previewOf(entry)
   return kind === 'image' || kind === 'video'
+}
+
+/** Returns whether an entry belongs in a photo library, even if it can't be previewed. */
+export function isMedia(entry: Entry): boolean {
+  return entry.kind === 'file' && (isMediaName(entry.name) || isPhotoOrVideo(entry))
 }
 
 /** Image formats for which the node generates thumbnails. */

@@ -1,12 +1,14 @@
 /** The full-page file viewer. */
-import { useEffect } from 'react'
+import { useEffect, useState } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
 import type { Entry } from '../api/drive'
 import { download } from '../state/download'
+import { filesOf } from '../state/items'
 import { useBackCloses } from '../ui/back'
-import { formatBytes, formatTime } from '../ui/format'
+import { formatBytes, formatCaptureTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
+import { FileSwitch } from './companions'
 import { Content } from './content'
 import { Stage } from './stage'
 
@@ -16,20 +18,30 @@ interface ViewerProps {
   /** The files that the user can step through. */
   files: readonly Entry[]
   onShow(entry: Entry | undefined): void
-  onDownload?(entries: [Entry]): void
+  onDownload?(entries: Entry[]): void
+  /** Called when the user is about to reach the last of `files`. */
+  onNearEnd?: (() => void) | undefined
 }
 
 /**
  * Shows a file in a full-page dialog. The arrow keys or a swipe switch files, and Escape or Back
  * closes it.
  */
-export function Viewer({ entry, files, onShow, onDownload = download }: ViewerProps) {
+export function Viewer(props: ViewerProps) {
+  const { entry: item, files, onShow, onDownload = download, onNearEnd } = props
+  const [picked, setPicked] = useState<{ item: Entry; file: Entry }>()
+  if (picked !== undefined && picked.item !== item) setPicked(undefined)
+  const entry = item && (picked?.file ?? filesOf([item])[0])
   useBackCloses(entry !== undefined, () => onShow(undefined))
-  const index = files.findIndex(({ path }) => path === entry?.path)
+  const index = files.findIndex(({ path }) => path === item?.path)
+  const isNearEnd = index !== -1 && index >= files.length - 3
+  useEffect(() => {
+    if (isNearEnd) onNearEnd?.()
+  }, [isNearEnd, onNearEnd])
   const before = files[index - 1]
   const after = index === -1 ? undefined : files[index + 1]
   useEffect(() => {
-    if (entry === undefined) return
+    if (item === undefined) return
     const onKey = (event: KeyboardEvent) => {
       const isInPlayer = event.target instanceof HTMLMediaElement
       if (event.key === 'ArrowLeft' && before && !isInPlayer) onShow(before)
@@ -45,7 +57,7 @@ export function Viewer({ entry, files, onShow, onDownload = download }: ViewerPr
     }
     addEventListener('keydown', onKey)
     return () => removeEventListener('keydown', onKey)
-  }, [entry, before, after, onShow])
+  }, [item, before, after, onShow])
   return (
     <ModalOverlay
       className="viewer-back"
@@ -55,15 +67,16 @@ export function Viewer({ entry, files, onShow, onDownload = download }: ViewerPr
     >
       <Modal className="viewer">
         <Dialog aria-label={entry?.name ?? ''}>
-          {entry && (
+          {item && entry && (
             <>
               <header>
                 <h2 className="cut">{entry.name}</h2>
                 {entry.past !== undefined && <span className="caption past">Earlier version</span>}
                 <span className="caption">
                   {formatBytes(entry.sizeBytes)}
-                  {entry.guestUrl === undefined &&
-                    ` · ${formatTime(entry.takenAt ?? entry.changedAt)}`}
+                  {item.takenAt === undefined
+                    ? item.guestUrl === undefined && ` · ${formatTime(entry.changedAt)}`
+                    : ` · ${formatCaptureTime(item.takenAt)}`}
                 </span>
                 <span className="grow" />
                 <Step to={before} icon="left" title="Previous file" onShow={onShow} />
@@ -85,9 +98,15 @@ export function Viewer({ entry, files, onShow, onDownload = download }: ViewerPr
                   <Icon name="close" />
                 </button>
               </header>
+              <FileSwitch
+                item={item}
+                shown={entry}
+                onShow={(file) => setPicked({ item, file })}
+                onDownload={onDownload}
+              />
               <Stage
                 key={entry.path}
-                onSwipe={(step) => onShow((step > 0 ? after : before) ?? entry)}
+                onSwipe={(step) => onShow((step > 0 ? after : before) ?? item)}
               >
                 <Content entry={entry} onDownload={onDownload} />
               </Stage>

@@ -2,6 +2,7 @@
  * File operations: create, rename, move, copy, delete and restore. Listings are updated
  * optimistically before the node responds, and are corrected if the node rejects the change.
  */
+import { isMediaName, renameItem } from '../../../src/base/photo-items'
 import { peopleWithFolderIn } from '../../../src/base/write-scope'
 import {
   type Changed,
@@ -19,6 +20,7 @@ import { ApiError } from '../api/rpc'
 import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
+import { filesOf, pathsByItem } from './items'
 import { person } from './person'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
@@ -79,12 +81,19 @@ export function nameOf(path: string): string {
   return namesOf(path).at(-1) ?? 'Drive'
 }
 
+/** Counts paths as "3 items", or as "3 files" if they are photos with their companions. */
+export function countOf(paths: readonly string[]): string {
+  const items = pathsByItem(paths)
+  const arePhotos = items.length < paths.length && items.every(([main]) => isMediaName(main!))
+  return plural(paths.length, arePhotos ? 'file' : 'item')
+}
+
 /**
  * Describes paths for a toast: a single path by its quoted name, and several by their count ("3
  * items").
  */
 function whatOf(paths: readonly string[]): string {
-  return paths.length === 1 ? `“${nameOf(paths[0]!)}”` : plural(paths.length, 'item')
+  return paths.length === 1 ? `“${nameOf(paths[0]!)}”` : countOf(paths)
 }
 
 /**
@@ -108,13 +117,36 @@ export async function newFolder(folder: string): Promise<string | undefined> {
 }
 
 /**
- * Renames an entry and offers to undo the change. Does nothing if the name is empty or unchanged.
+ * Renames an entry with its companions, and offers to undo the change. Does nothing if the name is
+ * empty or unchanged.
  */
 export async function rename(entry: Entry, name: string): Promise<void> {
   const folder = parentOf(entry.path)
-  const path = joinPath(folder, name)
   if (name === '' || name === entry.name) return
-  await moveAll([[entry.path, path]], `Renamed to “${name}”`)
+  const from = filesOf([entry]).map(({ path }) => path)
+  const to = renamedPaths(from, joinPath(folder, name))
+  const moves = from.map((path, at): Move => [path, to[at]!]).filter(([a, b]) => a !== b)
+  if (from.length === 1) await moveAll(moves, `Renamed to “${name}”`)
+  else await moveTogether(moves, `Renamed ${plural(moves.length, 'file')} to “${name}”`)
+}
+
+/** Returns the paths that the files of one item get if its main file, the first, moves to `to`. */
+function renamedPaths(paths: readonly string[], to: string): string[] {
+  if (paths.length === 1) return [to]
+  return renameItem(paths.map(nameOf), nameOf(to)).map((name) => joinPath(parentOf(to), name))
+}
+
+/**
+ * Moves files into one folder, unless any destination is taken. Files are moved one at a time, so a
+ * collision would otherwise separate a photo from its companions.
+ */
+async function moveTogether(moves: readonly Move[], text: string): Promise<void> {
+  const folder = parentOf(moves[0]![1])
+  if (!folderStore(folder).value.isComplete) await readFolder(folder)
+  const taken = new Set(folderStore(folder).value.entries.map(({ path }) => path))
+  const [, to] = moves.find(([, path]) => taken.has(path)) ?? []
+  if (to === undefined) await moveAll(moves, text)
+  else showToast(`An item named “${nameOf(to)}” already exists.`)
 }
 
 /**
@@ -125,7 +157,8 @@ export async function moveInto(paths: readonly string[], folder: string): Promis
   const moves = paths
     .filter((path) => parentOf(path) !== folder && !`${folder}/`.startsWith(`${path}/`))
     .map((path): Move => [path, joinPath(folder, nameOf(path))])
-  if (moves.length > 0) await moveAll(moves, `Moved ${whatOf(paths)} to “${nameOf(folder)}”`)
+  const move = pathsByItem(paths).length < paths.length ? moveTogether : moveAll
+  if (moves.length > 0) await move(moves, `Moved ${whatOf(paths)} to “${nameOf(folder)}”`)
 }
 
 type Move = [from: string, to: string]
@@ -253,7 +286,7 @@ export async function duplicate(entries: readonly Entry[]): Promise<void> {
 
 /**
  * Copies entries into a folder. If a name is already in use there, the copy gets the next available
- * name.
+ * name, and the copies of its companions are named to match.
  */
 export async function copyInto(paths: readonly string[], folder: string): Promise<void> {
   dismissToast()
@@ -261,11 +294,17 @@ export async function copyInto(paths: readonly string[], folder: string): Promis
   try {
     if (!folderStore(folder).value.isComplete) await readFolder(folder)
     const taken = new Set(folderStore(folder).value.entries.map(({ path }) => path))
-    for (const path of paths) {
-      let to = joinPath(folder, nameOf(path))
-      while (taken.has(to)) to = nextName(to)
-      copies.push(await copyPath(path, to))
-      taken.add(to)
+    for (const files of pathsByItem(paths)) {
+      let to = joinPath(folder, nameOf(files[0]!))
+      let targets = files.map((path) => joinPath(folder, nameOf(path)))
+      while (targets.some((path) => taken.has(path))) {
+        to = nextName(to)
+        targets = renamedPaths(files, to)
+      }
+      for (const [at, target] of targets.entries()) {
+        copies.push(await copyPath(files[at]!, target))
+        taken.add(target)
+      }
     }
     showToast(`Copied ${whatOf(paths)}`, {
       undo: () =>

@@ -1,15 +1,20 @@
 /** Starts browser downloads. Folders and multiple selections are downloaded as zip files. */
 import { contentUrl, type Entry, fileUrl, parentOf } from '../api/drive'
+import { plural } from '../ui/format'
+import { filesOf } from './items'
 import { showToast } from './toasts'
 
 /** Maximum length of a download URL. The node rejects longer URLs. */
 const URL_CHARACTERS_MAX = 12_000
 
-/** Downloads the selected entries, as one file or zip archive per parent folder. */
+/** Downloads the selected entries, as one file or zip archive per parent folder. A photo's companions are included. */
 export function download(chosen: readonly Entry[]): void {
+  const files = filesOf(chosen)
+  if (files.length > chosen.length && files.every(({ kind }) => kind === 'file'))
+    showToast(`Downloading ${plural(files.length, 'file')}`)
   const folders = new Set(chosen.map(({ path }) => parentOf(path)))
   for (const folder of folders) {
-    downloadFrom(chosen.filter(({ path }) => parentOf(path) === folder))
+    downloadFrom(files.filter(({ path }) => parentOf(path) === folder))
   }
 }
 

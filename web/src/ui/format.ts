@@ -74,6 +74,12 @@ export function formatMoment(ms: number): string {
   return `${formatDay(ms)}, ${clock.format(new Date(ms))}`
 }
 
+/** Formats when a photo was taken. Midnight means that only the day is known, and is omitted. */
+export function formatCaptureTime(ms: number): string {
+  const isMidnight = new Date(ms).setHours(0, 0, 0, 0) === ms
+  return dayAndYear.format(ms) + (isMidnight ? '' : `, ${clock.format(ms)}`)
+}
+
 const weekdayAndDay = new Intl.DateTimeFormat(LANGUAGE, { weekday: 'short', day: 'numeric' })
 
 /** Formats a label for a time axis: `Tue 10` if `isDay` is set, and `18:00` otherwise. */
