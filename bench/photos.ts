@@ -33,7 +33,12 @@ const PATHS_PER_REQUEST = 195
 /** Longer than the time after which an idle decoder ends. */
 const IDLE_MS = 12_000
 
-async function request(node: BenchNode, target: string, init: RequestInit = {}): Promise<Response> {
+/** Sends a request to the node, and throws unless the response has a body. */
+export async function request(
+  node: BenchNode,
+  target: string,
+  init: RequestInit = {},
+): Promise<Response> {
   const headers = { authorization: `Bearer ${node.api.token}` }
   const response = await fetch(`${node.api.url}/v1/${target}`, { ...init, headers })
   if (!response.ok || response.status === 204)
@@ -104,17 +109,20 @@ async function measureThumbnails(earlier: string): Promise<void> {
   })
 }
 
+/** Returns a small JPEG whose camera recorded this time. */
+export function photoTakenAt(ms: number): Buffer {
+  const photo = fs.readFileSync(path.join(ROOT, 'test/fixtures/photos/small.jpg'))
+  const time = new Date(ms).toISOString().slice(0, 19)
+  photo.write(time.replaceAll('-', ':').replace('T', ' '), photo.indexOf('2019:03:02'))
+  return photo
+}
+
 /** Writes small photos, each taken an hour before the last. */
 function cameraFolder(): string {
   const folder = tempPath('camera')
   fs.mkdirSync(folder)
-  const photo = fs.readFileSync(path.join(ROOT, 'test/fixtures/photos/small.jpg'))
-  const timeOffset = photo.indexOf('2019:03:02')
-  for (let index = 0; index < PHOTOS; index++) {
-    const time = new Date(Date.UTC(2020, 0, 1, -index)).toISOString().slice(0, 19)
-    photo.write(time.replaceAll('-', ':').replace('T', ' '), timeOffset)
-    fs.writeFileSync(path.join(folder, `${index}.jpg`), photo)
-  }
+  for (let index = 0; index < PHOTOS; index++)
+    fs.writeFileSync(path.join(folder, `${index}.jpg`), photoTakenAt(Date.UTC(2020, 0, 1, -index)))
   return folder
 }
 
@@ -126,7 +134,8 @@ async function timesPage(node: BenchNode, query: string) {
   return { count: Object.keys(page.times).length, next: page.next }
 }
 
-async function untilIndexed(node: BenchNode): Promise<void> {
+/** Waits until the node has read the capture times of all its photos. */
+export async function untilIndexed(node: BenchNode): Promise<void> {
   const isIdle = async () =>
     (await node.client.node.listWorkers({})).workers.some(
       ({ name, state }) => name === 'capture-times' && state === 'idle',
