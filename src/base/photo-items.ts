@@ -3,7 +3,7 @@
  * web app share these rules. They use only names and sizes, so that no file has to be downloaded.
  */
 
-export interface NamedFile {
+export interface SizedName {
   readonly name: string
   readonly sizeBytes: number
 }
@@ -67,7 +67,7 @@ function originalOf(stem: string): string {
 const isEdited = (name: string) => originalOf(stemOf(name)) !== stemOf(name).normalize()
 
 /** Checks whether a video can be the moving part of a photo with the same stem. */
-function isLivePair(photo: string, { name, sizeBytes }: NamedFile): boolean {
+function isLivePair(photo: string, { name, sizeBytes }: SizedName): boolean {
   if (!CAMERA_PICTURE.test(photo) || sizeBytes > LIVE_BYTES_MAX) return false
   if (/\.mov$/i.test(name)) return true
   // `trailer.jpg` next to `trailer.mp4` is more likely to be a poster.
@@ -82,7 +82,7 @@ function rankOf(name: string): number {
 }
 
 /** Finds the photo or video that a file belongs to, among those that were added before. */
-class Owners<T extends NamedFile> {
+class Owners<T extends SizedName> {
   readonly #byShot = new Map<string, Item<T>>()
   /** Keyed by the names under which Takeout refers to a file. Null marks an ambiguous name. */
   readonly #byTitle = new Map<string, Item<T> | null>()
@@ -140,7 +140,7 @@ class Owners<T extends NamedFile> {
  * A photo's companions are its RAW file, the video of a Live Photo, edited copies, XMP, AAE and THM
  * sidecars, and Google Takeout's JSON. Two pictures that differ only in their format stay separate.
  */
-export function itemsOf<T extends NamedFile>(files: readonly T[]): Item<T>[] {
+export function itemsOf<T extends SizedName>(files: readonly T[]): Item<T>[] {
   const items: Item<T>[] = []
   const ranked: { file: T; rank: number }[] = []
   for (const file of files) {
@@ -211,7 +211,7 @@ function timeInName(name: string): string {
 }
 
 /** Returns the companions that may record a capture time, in order of precedence. */
-export function datedCompanions<T extends NamedFile>(companions: readonly T[]): T[] {
+export function datedCompanions<T extends SizedName>(companions: readonly T[]): T[] {
   return companions.filter(({ name }) => RAW.test(name) || /\.(xmp|thm|json)$/i.test(name))
 }
 
@@ -221,7 +221,7 @@ export function datedCompanions<T extends NamedFile>(companions: readonly T[]): 
  *
  * @param recorded returns the capture time that a file records, if it is known
  */
-export function captureTimeOf<T extends NamedFile>(
+export function captureTimeOf<T extends SizedName>(
   { main, companions }: { main: T; companions: readonly T[] },
   recorded: (file: T) => string | undefined,
   nowMs: number,

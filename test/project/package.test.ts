@@ -101,7 +101,9 @@ test('package: the lock file covers every platform, with a hash for each package
 test('package: the bundle needs exactly what the published package depends on', () => {
   const imported = ['.js', '.cjs'].flatMap((end) => [...importedPackages('dist', end).keys()])
   // Others are named only where bundled packages never come here, and are not installed.
-  const needed = imported.filter((name) => lock[`node_modules/${name}`] !== undefined)
+  const installed = imported.filter((name) => lock[`node_modules/${name}`] !== undefined)
+  // ExifReader only loads this itself if it is given no parser, and we give it the bundled one.
+  const needed = installed.filter((name) => name !== '@xmldom/xmldom')
   const ofQuic = Object.keys(lock['node_modules/@chainsafe/libp2p-quic']!.optionalDependencies!)
   expect([...new Set(needed)].sort()).toEqual([...EXTERNAL, ...ofQuic].sort())
 })

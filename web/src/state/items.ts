@@ -1,9 +1,9 @@
 /** Combines a photo and its companion files into one entry, and expands it again for actions. */
-import { type Item, itemsOf, type NamedFile } from '../../../src/base/photo-items'
+import { type Item, itemsOf, type SizedName } from '../../../src/base/photo-items'
 import type { Entry } from '../api/drive'
 
 /** Groups files from any number of folders. Only files in the same folder can form an item. */
-function itemsByFolder<T extends NamedFile & { path: string }>(files: readonly T[]): Item<T>[] {
+function itemsByFolder<T extends SizedName & { path: string }>(files: readonly T[]): Item<T>[] {
   const folders = new Map<string, T[]>()
   for (const file of files) {
     const folder = file.path.slice(0, -file.name.length)
