@@ -287,7 +287,7 @@ test('dates are found in unusual EXIF, XMP, TIFF, RAW, AVI and Takeout files', a
   expect(await timeOf(olympusRaw)).toBe('2021-07-04T10:00:00')
   // A copy of the file supplies a directory of tags far behind the pixels.
   const scan = photo('dates/scan.tif')
-  const tagsLast = Buffer.concat([scan, Buffer.alloc(5 * MIB), scan])
+  const tagsLast = Buffer.concat([scan, Buffer.alloc(5 * MIB + 8), scan.subarray(8)])
   tagsLast.writeUInt32LE(scan.length + 5 * MIB + scan.readUInt32LE(4), 4)
   const large = pictureOf(tagsLast)
   expect(await times.read('b', large.file)).toBe('2021-07-04T10:00:00')
