@@ -527,11 +527,14 @@ function regrant(context: ApplyContext, name: string, named: NewRights['named'])
   const isNamed = ({ path }: Pick<Grant, 'path'>) => named?.includes(path) ?? true
   const active = paths.map((path): Grant => {
     const old = before.find((grant) => grant.path === path && !grant.isSuspended)
+    const isReadOnly = readOnlyPaths.includes(path)
+    const kept = old && !isNamed(old) ? old : undefined
     return {
       path,
       formerPaths: inheritedPaths(before, path),
-      ...(readOnlyPaths.includes(path) && { isReadOnly: true }),
-      ...(old && !isNamed(old) && old),
+      ...(isReadOnly && { isReadOnly }),
+      ...(isReadOnly && kept?.onlyRestricts && { onlyRestricts: true }),
+      ...(kept?.vacancy && { vacancy: kept.vacancy }),
     }
   })
   const isLost = ({ vacancy, isSuspended }: Grant) => Boolean(vacancy || isSuspended)
