@@ -175,6 +175,12 @@ export async function logIn(page: Page, name: string, password: string): Promise
   await page.getByRole('button', { name: 'Log in' }).click()
 }
 
+/** Opens one of the pages under Advanced, from any page of the settings. */
+export async function openAdvanced(page: Page, name: string): Promise<void> {
+  await page.getByRole('link', { name: 'Advanced' }).click()
+  await page.getByRole('link', { name: new RegExp(`^${name}`) }).click()
+}
+
 /** Rules that axe finds broken on the page in either theme, each with the first element. */
 export async function barriers(page: Page): Promise<string[]> {
   const found: string[] = []

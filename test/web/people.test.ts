@@ -7,6 +7,7 @@ import {
   closeBrowser,
   hasBrowser,
   logIn,
+  openAdvanced,
   openDrive,
   openPage,
   putFiles,
@@ -147,7 +148,7 @@ test.skipIf(!hasBrowser)('an admin invites a user, who sees no admin buttons', a
   await page.getByRole('link', { name: 'Audit log' }).click()
   await page.getByText('Set user noor: reader').first().waitFor()
   expect(await barriers(page)).toEqual([])
-  await page.getByRole('link', { name: 'Workers' }).click()
+  await openAdvanced(page, 'Workers')
   await page.getByRole('row', { name: /garbage-collection (working|waiting)/ }).waitFor()
   expect(await barriers(page)).toEqual([])
   expect(errors).toEqual([])
@@ -163,7 +164,7 @@ test.skipIf(!hasBrowser)('an admin invites a user, who sees no admin buttons', a
   }
   await phone.getByRole('button', { name: 'More', exact: true }).click()
   await phone.getByRole('menuitem', { name: 'Settings' }).click()
-  await phone.getByRole('link', { name: 'Policies' }).waitFor()
+  await phone.getByRole('link', { name: 'Advanced' }).waitFor()
   expect(await phone.getByRole('link', { name: 'People' }).count()).toBe(0)
   await phone.goBack()
   await phone.getByRole('button', { name: 'More', exact: true }).click()

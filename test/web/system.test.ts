@@ -5,7 +5,7 @@
 import { afterAll, expect, test } from 'vitest'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
-import { barriers, closeBrowser, hasBrowser, openDrive, putFiles } from './browser.js'
+import { barriers, closeBrowser, hasBrowser, openAdvanced, openDrive, putFiles } from './browser.js'
 
 afterAll(closeBrowser)
 
@@ -65,13 +65,13 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   expect(await barriers(page)).toEqual([])
   // The drive remains usable in the meantime.
   await putFiles(attic!, { '/c.txt': 'c' })
-  await page.getByRole('link', { name: 'History' }).click()
+  await openAdvanced(page, 'History')
   await page.getByRole('button', { name: 'Save current state' }).click()
   await page.getByRole('rowheader', { name: '1', exact: true }).waitFor()
   await page.getByRole('button', { name: 'Verify' }).click()
   await page.getByText(/(block is|blocks are) intact/).waitFor()
   expect(await barriers(page)).toEqual([])
-  await page.getByRole('link', { name: 'Policies' }).click()
+  await openAdvanced(page, 'Policies')
   await page.getByRole('textbox', { name: 'Name' }).fill('photos')
   await page.getByRole('button', { name: 'Create' }).click()
   await page.getByRole('button', { name: 'Remove photos' }).click()
@@ -81,7 +81,7 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   await card.click()
   await page.getByText('studio is back. The drill is over.').waitFor()
   await page.getByRole('button', { name: 'Take studio offline' }).waitFor()
-  await page.getByRole('link', { name: 'Healing' }).click()
+  await openAdvanced(page, 'Healing')
   await page.getByRole('button', { name: 'Check everything now' }).click()
   await page.getByText('No damage was found on this node').waitFor()
   expect(await barriers(page)).toEqual([])
@@ -91,7 +91,7 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   await card.getByText('offline since').waitFor()
   await page.getByText('studio is offline or unreachable').waitFor()
   await page.getByText('1 of 4 nodes offline').waitFor()
-  await page.getByRole('link', { name: 'Healing' }).click()
+  await openAdvanced(page, 'Healing')
   await page.getByText('All files are fully replicated').waitFor()
   await page.getByRole('link', { name: 'Nodes' }).click()
   await page.getByRole('row', { name: 'studio' }).getByText('offline since').waitFor()

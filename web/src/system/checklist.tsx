@@ -47,10 +47,9 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
         </button>
       )
     }
-    if (state === 'done' || (state === 'weak' && hasSpare))
+    const hasSeveral = nodes.filter(({ kind }) => kind === 'full-time').length > 1
+    if (state === 'done' || (state === 'weak' && hasSpare) || hasSeveral)
       return link('nodes', 'Show the machines')
-    if (nodes.filter(({ kind }) => kind === 'full-time').length > 1)
-      return link('healing', 'Show the copies')
     return (
       <button type="button" className="btn line" onClick={() => setInviting(true)}>
         Add a second machine

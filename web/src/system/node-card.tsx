@@ -18,7 +18,7 @@ export function offlineTextOf({ state, stateSinceMs }: NodeState): string | unde
 }
 
 /** Renders a card with a node's name, status and disk usage, which links to the node's page. */
-export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolean }) {
+export function NodeCard({ node }: { node: NodeState }) {
   const { kind, state, usedBytes = 0, capacityBytes = 0, disks } = node
   const absence = offlineTextOf(node)
   const space = formatSpace(usedBytes, capacityBytes)
@@ -27,7 +27,7 @@ export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolea
       <header>
         <Icon name={ICONS[kind || 'full-time']} />
         <b className="cut">{titleOf(node)}</b>
-        <NodeTags node={node} isLeader={isLeader} />
+        <NodeTags node={node} />
         <span className="grow" />
         <span className={absence && kind !== 'part-time' ? 'caption warn' : 'caption'}>
           {absence ?? (kind === 'witness' ? 'votes only, stores no files' : space)}
@@ -44,12 +44,11 @@ export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolea
   )
 }
 
-/** Renders the tags for a node's role and state, such as "leader", "spare" or "draining". */
-export function NodeTags({ node, isLeader }: { node: NodeState; isLeader: boolean }) {
+/** Renders the tags for a node's role and state, such as "spare" or "draining". */
+export function NodeTags({ node }: { node: NodeState }) {
   const { kind, state } = node
   return (
     <>
-      {isLeader && <span className="tag">leader</span>}
       {kind !== 'full-time' && <span className="tag">{kind === 'part-time' ? 'spare' : kind}</span>}
       {state === 'draining' && <span className="tag accent">draining</span>}
       {state === 'leaving' && <span className="tag warn">leaving</span>}

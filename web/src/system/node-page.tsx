@@ -30,7 +30,7 @@ export function NodePage({ node, watched }: { node: NodeState; watched: Watched 
           </a>
           <Icon name="right" small />
           <h1>{titleOf(node)}</h1>
-          <NodeTags node={node} isLeader={node.peerId === cluster.leader} />
+          <NodeTags node={node} />
         </nav>
         <ForAdmins>
           <Actions node={node} isOwn={node.peerId === cluster.peerId} />

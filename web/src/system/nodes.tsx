@@ -9,7 +9,7 @@ import type { PageProps } from './pages'
 
 /** Shows a table of all nodes or, if `subject` is a node's peer id, that node's page. */
 export function Nodes({ watched, subject }: PageProps) {
-  const { cluster, nodes } = watched
+  const { nodes } = watched
   const chosen = nodes.find(({ peerId }) => peerId === subject)
   if (chosen) return <NodePage node={chosen} watched={watched} />
   const hasZones = nodes.some(({ zone }) => zone !== '')
@@ -40,7 +40,7 @@ export function Nodes({ watched, subject }: PageProps) {
                   <th scope="row">
                     <a className="flex" href={`#system/nodes/${node.peerId}`}>
                       <b>{titleOf(node)}</b>
-                      <NodeTags node={node} isLeader={node.peerId === cluster.leader} />
+                      <NodeTags node={node} />
                     </a>
                   </th>
                   {hasZones && <td className="hide-phone">{node.zone}</td>}

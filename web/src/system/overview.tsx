@@ -25,7 +25,7 @@ import { WorthKnowing } from './worth-knowing'
 /** Summarizes the whole cluster: file safety, alerts, free space, nodes and traffic. */
 export function Overview({ watched }: PageProps) {
   const { cluster, nodes } = watched
-  const { files, leader } = cluster
+  const { files } = cluster
   const isEndangered =
     (files?.failuresTolerated ?? 1) <= 0 &&
     cluster.alerts.some(({ id }) =>
@@ -67,7 +67,7 @@ export function Overview({ watched }: PageProps) {
                   )}
                 </h2>
                 {members.map((node) => (
-                  <NodeCard key={node.peerId} node={node} isLeader={node.peerId === leader} />
+                  <NodeCard key={node.peerId} node={node} />
                 ))}
               </div>
             )
@@ -102,7 +102,7 @@ function Progress({ files }: { files: ClusterFiles }) {
   return (
     <p className="healing small">
       <Icon name="heal" small />
-      <a href="#system/healing">{formatBytes(leftBytes)} still to be copied</a>
+      <span>{formatBytes(leftBytes)} still to be copied</span>
       <span className="muted">
         {rateBytesPerSecond > 0 && `${formatBytes(rateBytesPerSecond)}/s, `}
         {secondsLeft !== undefined && `${formatDuration(secondsLeft * 1000)} left`}

@@ -1,6 +1,7 @@
 /** The settings pages, in navigation order. A phone shows the first five without scrolling. */
 import type { ComponentType } from 'react'
 import type { Watched } from '../state/cluster'
+import { Advanced } from './advanced'
 import { AlertChannels } from './alert-channels'
 import { Audit } from './audit'
 import { Backup } from './backup'
@@ -17,6 +18,8 @@ export interface PageProps {
   watched: Watched
   /** The part of the URL after the page's name, such as a node's peer id. */
   subject: string
+  /** The advanced pages that the user may open. */
+  advancedPages: readonly SystemPage[]
 }
 
 interface SystemPage {
@@ -32,6 +35,8 @@ interface SystemPage {
    */
   isShown?(watched: Watched): boolean
   isForAdmins?: boolean
+  /** If set, the page is listed under Advanced with this description, and not in the navigation. */
+  advanced?: string
   /** Returns the number to show beside the page's title in the navigation. */
   count?(watched: Watched): number
 }
@@ -48,17 +53,7 @@ export const PAGES: readonly SystemPage[] = [
     Content: Nodes,
     count: ({ nodes }) => nodes.length,
   },
-  {
-    name: 'healing',
-    title: 'Healing',
-    icon: 'heal',
-    Content: Healing,
-    count: ({ nodes }) => nodes.filter(({ pendingBytes }) => pendingBytes > 0).length,
-  },
-  { name: 'history', title: 'History', icon: 'history', Content: Blocks },
-  { name: 'policies', title: 'Policies', icon: 'policy', Content: Policies },
   { name: 'audit', title: 'Audit log', icon: 'audit', Content: Audit, isForAdmins: true },
-  { name: 'workers', title: 'Workers', icon: 'retry', Content: Workers, isForAdmins: true },
   {
     name: 'recovery',
     title: 'Recovery',
@@ -66,5 +61,35 @@ export const PAGES: readonly SystemPage[] = [
     Content: RecoveryGuide,
     isForAdmins: true,
     isShown: ({ cluster }) => cluster.alerts.some(({ id }) => id === 'no-leader'),
+  },
+  { name: 'advanced', title: 'Advanced', icon: 'settings', Content: Advanced },
+  {
+    name: 'healing',
+    title: 'Healing',
+    icon: 'heal',
+    Content: Healing,
+    advanced: 'Replication, integrity checks and the leader',
+  },
+  {
+    name: 'history',
+    title: 'History',
+    icon: 'history',
+    Content: Blocks,
+    advanced: 'The signed snapshots of the drive',
+  },
+  {
+    name: 'policies',
+    title: 'Policies',
+    icon: 'policy',
+    Content: Policies,
+    advanced: 'How many copies are kept, and where',
+  },
+  {
+    name: 'workers',
+    title: 'Workers',
+    icon: 'retry',
+    Content: Workers,
+    isForAdmins: true,
+    advanced: 'Background tasks and their errors',
   },
 ]

@@ -36,8 +36,8 @@ export function SystemSide({ page }: { page: string }) {
           </a>
         </li>
         {PAGES.filter(
-          ({ isShown, isForAdmins }) =>
-            (isAdmin || !isForAdmins) && (!isShown || (known && isShown(known))),
+          ({ isShown, isForAdmins, advanced }) =>
+            !advanced && (isAdmin || !isForAdmins) && (!isShown || (known && isShown(known))),
         ).map(({ name, title, icon, count }) => (
           <li key={name}>
             <a href={`#system/${name}`} aria-current={name === page ? 'page' : undefined}>

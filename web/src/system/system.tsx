@@ -24,13 +24,20 @@ export default function SystemPages() {
   const [name = '', subject = ''] = (useStore(systemPage) ?? '').split('/')
   const isAdmin = useIsAdmin()
   const allowed = PAGES.filter(({ isForAdmins }) => isAdmin || !isForAdmins)
-  const { Content } = allowed.find((page) => page.name === name) ?? PAGES[0]!
+  const { Content, advanced } = allowed.find((page) => page.name === name) ?? PAGES[0]!
   return (
     <div className="app system">
-      <SystemSide page={name} />
+      <SystemSide page={advanced ? 'advanced' : name} />
       <main className="sheet">
         <ConnectionNote />
-        {known && <Content key={subject} watched={known} subject={decodeURIComponent(subject)} />}
+        {known && (
+          <Content
+            key={subject}
+            watched={known}
+            subject={decodeURIComponent(subject)}
+            advancedPages={allowed.filter((page) => page.advanced)}
+          />
+        )}
         <ToastRegion />
       </main>
     </div>

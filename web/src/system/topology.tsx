@@ -11,7 +11,7 @@ import { placeNodes } from './layout'
 const LABELLED_NODES_MAX = 6
 
 /** Draws the nodes in their zones, with their connections, latencies and ongoing replication. */
-export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) {
+export function Topology({ watched: { nodes } }: { watched: Watched }) {
   const { width, height, zones, places } = placeNodes(nodes)
   const links = linksOf(nodes)
   const copying = nodes.flatMap(({ peerId, sources }) => sources.map((from) => [from, peerId]))
@@ -23,11 +23,7 @@ export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) 
         <span className="grow" />
         <span className="caption">{hasLabels ? 'ms' : ''}</span>
       </header>
-      <svg
-        viewBox={`0 0 ${width} ${height}`}
-        role="img"
-        aria-label={describe(nodes, cluster.leader)}
-      >
+      <svg viewBox={`0 0 ${width} ${height}`} role="img" aria-label={describe(nodes)}>
         {zones.map(({ name, x, width }) => (
           <g key={name}>
             <rect className="zone" x={x} y={22} width={width} height={height - 24} rx={12} />
@@ -68,9 +64,6 @@ export function Topology({ watched: { cluster, nodes } }: { watched: Watched }) 
           const r = node.kind === 'full-time' ? 11 : 8
           return (
             <g key={node.peerId}>
-              {node.peerId === cluster.leader && (
-                <rect className="leads" x={x - 15} y={y - 15} width={30} height={30} rx={8} />
-              )}
               <rect
                 className={`dot ${kind}`}
                 x={x - r}
@@ -119,13 +112,11 @@ export function formatLatency(ms: number): string {
 }
 
 /** Returns a text description of the diagram for screen readers. */
-function describe(nodes: readonly NodeState[], leader: string | undefined): string {
-  const leading = nodes.find(({ peerId }) => peerId === leader)
+function describe(nodes: readonly NodeState[]): string {
   const away = nodes.filter(({ state }) => state === 'offline').map((node) => titleOf(node))
   const busy = nodes.filter(({ pendingBytes }) => pendingBytes > 0).map((node) => titleOf(node))
   return [
     `${plural(nodes.length, 'node')}.`,
-    leading && `${titleOf(leading)} is the leader.`,
     away.length > 0 && `Offline: ${away.join(', ')}.`,
     busy.length > 0 && `Receiving copies: ${busy.join(', ')}.`,
   ]

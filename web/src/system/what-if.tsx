@@ -169,9 +169,7 @@ function rowsOf(outcome: FailureOutcome, nodes: readonly NodeState[]): [Level, s
     .map((node) => titleOf(node))
     .join(', ')
   const votes = `Not possible: ${plural(votersLeft, 'vote is', 'votes are')} left, but ${plural(votersNeeded, 'is', 'are')} needed`
-  const goesOn = electsLeader
-    ? 'Still possible. A new leader is elected within seconds.'
-    : 'Still possible'
+  const goesOn = electsLeader ? 'Still possible, after a pause of a few seconds' : 'Still possible'
   const isTight = usableBytesThen < usableBytes / 4
   return [
     unreadableBytes > 0
