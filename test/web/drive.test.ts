@@ -140,6 +140,7 @@ test.skipIf(!hasBrowser)('copies get unused names, and the trash shows icons', a
   await page.getByRole('button', { name: 'Delete permanently' }).click()
   await page.getByText('Nothing in the trash').waitFor()
 
+  await page.getByRole('link', { name: 'Protect your files' }).click()
   await page.getByRole('button', { name: 'Add a second machine' }).click()
   await page.getByRole('button', { name: 'Show the command' }).click()
   await page.getByRole('figure').waitFor()

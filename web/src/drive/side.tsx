@@ -1,17 +1,13 @@
 /** The drive's sidebar. */
-import { useState } from 'react'
-import { SecondMachine } from '../pages/second-machine'
 import { mayChange, person, seesEverything } from '../state/person'
 import { addressOf, historyOf, page } from '../state/place'
 import { useStore } from '../state/store'
 import { type System, system } from '../state/system'
 import { changeTheme } from '../state/theme'
-import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
 import { formatBytes, overflowNote, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Mark, type MarkState } from '../ui/mark'
-import { MessageBox } from '../ui/message-box'
 import { AddMenu } from './add-menu'
 import { FolderTree } from './folder-tree'
 import { LogOut } from './log-out'
@@ -120,8 +116,7 @@ export function Side({ folder, onNewFolder }: SideProps) {
 }
 
 /** Shows the drive's health summary and the free space on this node's disks. */
-function State({ system: { status, cluster, lacking } }: { system: System }) {
-  const [isAdding, setAdding] = useState(false)
+function State({ system: { status, lacking } }: { system: System }) {
   const hasNodes = seesEverything(useStore(person))
   const { health, disks = [] } = status
   const problems = health?.problems.filter(({ remedy }) => remedy?.action !== 'wait') ?? []
@@ -144,21 +139,11 @@ function State({ system: { status, cluster, lacking } }: { system: System }) {
           {plural(problems.length, 'problem')} to check
         </a>
       )}
-      {cluster.members?.length === 1 && (
-        <ForAdmins>
-          <button type="button" className="link small" onClick={() => setAdding(true)}>
-            Add a second machine
-          </button>
-        </ForAdmins>
-      )}
       {lacking > 0 && (
         <a className="link small" href="#system">
           Protect your files: {plural(lacking, 'step')} left
         </a>
       )}
-      <MessageBox title="Add a second machine" isOpen={isAdding} onClose={() => setAdding(false)}>
-        <SecondMachine />
-      </MessageBox>
       {all > 0 && (
         <div>
           <Bar value={1 - free / all} label={text} />

@@ -16,7 +16,7 @@ interface FirstRunProps {
   onLeave(): void
 }
 
-/** Invites the user to upload their first files and to add a second machine. */
+/** Invites the user to upload their first files, to set up a backup and to add a second machine. */
 export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
   return (
     <div className="first-run">
@@ -33,16 +33,22 @@ export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
       <main>
         <div className="hi">
           <h1>Your drive is ready.</h1>
-          <p>
-            Add some files. Then add a second machine, so that your files survive if one of them
-            fails.
-          </p>
+          <p>Add some files. Then set up a backup, so that they survive if this machine fails.</p>
         </div>
         <ConnectionNote />
         <OwnerAccountNote />
         <Drop system={status} />
+        <section className="card backup-first">
+          <h2>Set up a backup</h2>
+          <p className="muted">
+            Keep a copy of your files on another disk or in S3 storage. It is updated automatically.
+          </p>
+          <a className="btn main" href="#system/backup/new">
+            Set up a backup
+          </a>
+        </section>
         <section className="card">
-          <SecondMachine />
+          <SecondMachine title="Later, add a second machine" />
         </section>
         <Steps />
       </main>
@@ -51,7 +57,7 @@ export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
           Look around first
         </button>
         <a className="btn" href="#system">
-          Set up a backup and alerts
+          Open the settings
         </a>
       </footer>
     </div>
@@ -83,7 +89,7 @@ function Drop({ system: { name, disks = [], vaults } }: { system: System['status
 }
 
 const STEPS = [
-  ['1 machine (now)', 'If it fails, you lose your files.'],
+  ['1 machine (now)', 'If it fails, you need a backup to get your files back.'],
   ['2 machines', 'Nothing is lost if one fails. The drive resumes when that machine is back.'],
   ['3 machines', 'If one fails, the drive keeps working.'],
 ] as const

@@ -10,10 +10,11 @@ import { ProtectDisks } from './protect-disks'
 
 const EVERY_MS = 3_000
 
+/** The safeguards' titles, in the recommended order. */
 const TITLES: Record<string, string> = {
+  backup: 'A backup',
   disks: 'A second disk',
   machine: 'A second machine',
-  backup: 'A backup',
   alerts: 'Alerts',
 }
 
@@ -29,6 +30,8 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
   if (safeguards === undefined) return null
   const isDone = safeguards.every(({ state }) => state === 'done')
   const hasSpare = nodes.some(({ kind }) => kind === 'part-time')
+  const rankOf = ({ id }: Safeguard) => Object.keys(TITLES).indexOf(id)
+  const ordered = [...safeguards].sort((a, b) => rankOf(a) - rankOf(b))
   const actionOf = ({ id, state }: Safeguard) => {
     const link = (page: string, text: string) => (
       <a className={state === 'done' ? 'btn' : 'btn line'} href={`#system/${page}`}>
@@ -60,7 +63,7 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
     <section aria-labelledby="checklist">
       <h2 id="checklist">{isDone ? 'What protects your files' : 'Protect your files'}</h2>
       <ul className="checklist">
-        {safeguards.map((safeguard) => {
+        {ordered.map((safeguard) => {
           const { id, state, message } = safeguard
           return (
             <li key={id} className={state}>

@@ -1,8 +1,14 @@
 /** The Nodes page. */
+
+import { useState } from 'react'
 import { isOlderVersion, newestVersion } from '../../../src/base/versions'
+import { SecondMachine } from '../pages/second-machine'
 import { titleOf } from '../state/cluster'
+import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
 import { formatSpace } from '../ui/format'
+import { Icon } from '../ui/icons'
+import { MessageBox } from '../ui/message-box'
 import { NodeTags, offlineTextOf } from './node-card'
 import { NodePage } from './node-page'
 import type { PageProps } from './pages'
@@ -19,6 +25,9 @@ export function Nodes({ watched, subject }: PageProps) {
         <div className="crumbs">
           <h1>Nodes</h1>
         </div>
+        <ForAdmins>
+          <AddNode />
+        </ForAdmins>
       </header>
       <div className="page">
         <table className="plain">
@@ -65,6 +74,21 @@ export function Nodes({ watched, subject }: PageProps) {
           </tbody>
         </table>
       </div>
+    </>
+  )
+}
+
+function AddNode() {
+  const [isOpen, setOpen] = useState(false)
+  return (
+    <>
+      <button type="button" className="btn line" onClick={() => setOpen(true)}>
+        <Icon name="plus" small />
+        Add a node
+      </button>
+      <MessageBox title="Add a node" isOpen={isOpen} onClose={() => setOpen(false)}>
+        <SecondMachine title="Add a node" />
+      </MessageBox>
     </>
   )
 }

@@ -1,14 +1,11 @@
 /** The Overview page of the settings. */
 
-import { useState } from 'react'
 import type { ClusterFiles, ClusterState, NodeState } from '../api/monitor'
-import { SecondMachine } from '../pages/second-machine'
 import type { Watched } from '../state/cluster'
 import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, overflowNote, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
-import { MessageBox } from '../ui/message-box'
 import { Alerts } from './alerts'
 import { Charts } from './charts'
 import { Checklist } from './checklist'
@@ -40,9 +37,6 @@ export function Overview({ watched }: PageProps) {
           <Sentence files={files} spares={cluster.spares} />
           {files && files.leftBytes > 0 && <Progress files={files} />}
         </div>
-        <ForAdmins>
-          <AddNode />
-        </ForAdmins>
       </header>
       <Alerts alerts={cluster.alerts} />
       {isEndangered && (
@@ -108,21 +102,6 @@ function Progress({ files }: { files: ClusterFiles }) {
         {secondsLeft !== undefined && `${formatDuration(secondsLeft * 1000)} left`}
       </span>
     </p>
-  )
-}
-
-function AddNode() {
-  const [isOpen, setOpen] = useState(false)
-  return (
-    <>
-      <button type="button" className="btn line" onClick={() => setOpen(true)}>
-        <Icon name="plus" small />
-        Add a node
-      </button>
-      <MessageBox title="Add a node" isOpen={isOpen} onClose={() => setOpen(false)}>
-        <SecondMachine title="Add a node" />
-      </MessageBox>
-    </>
   )
 }
 
