@@ -81,7 +81,7 @@ test.skipIf(!hasBrowser)('nobody sees an empty drive without an explanation', as
   await page.getByRole('button', { name: 'Log in' }).click()
   await page.getByText('To add files, open /home/mira').waitFor()
   expect(await page.getByText('backups').count()).toBe(0)
-  await node.ok(['mv', '/home', '/house'])
+  await node.ok(['rm', '-r', '/home'])
   await page.getByText('Your folder “mira” no longer exists').waitFor()
   expect([await barriers(page), await barriers(owners)]).toEqual([[], []])
   await owners.goto(`${node.api}/#system/people`)

@@ -1,6 +1,6 @@
 /** API calls for files, folders and the node's status. */
 import type { ResponseOf } from './messages'
-import { call, stream } from './rpc'
+import { apiErrorOf, call, stream } from './rpc'
 
 export interface Entry {
   /** Absolute path, starting with '/'. It is unique, so lists also use it as their key. */
@@ -221,6 +221,16 @@ export type Change = Changes['changes'][number]
 /** Streams changes to the drive's entries until the signal is aborted. */
 export function followChanges(options: Options): AsyncGenerator<Changes> {
   return stream('NamespaceService/FollowChanges', {}, options)
+}
+
+/** Fetches an entry's details, or returns undefined if it doesn't exist or the user can't see it. */
+export async function statIfThere(path: string, options?: Options): Promise<Details | undefined> {
+  try {
+    return await statPath(path, options)
+  } catch (error) {
+    if (['not_found', 'permission_denied'].includes(apiErrorOf(error).code)) return undefined
+    throw error
+  }
 }
 
 export type Status = ResponseOf<'NodeService/Status'>

@@ -31,7 +31,7 @@ export function OwnFolders({ folder }: { folder: string }) {
   const { value: folders = [] } = useQuery(
     (signal) =>
       Promise.all(who.paths.map(async (path) => ({ path, isThere: await isFolder(path, signal) }))),
-    top.entries.map(({ version }) => version).join(),
+    [...who.paths, ...top.entries.map(({ version }) => version)].join(),
   )
   const writable = folders.filter(({ path, isThere }) => isThere && mayChange(who, path))
   const gone = folders.filter(({ path, isThere }) => !isThere && !isBucket(path))

@@ -67,6 +67,8 @@ export function readErrorOf(error: ApiError): string {
 export function sentenceOf({ code, sentence }: ApiError): string {
   // The connection may have failed after the node had received the request.
   if (code === 'offline') return 'The drive is not responding. Your change may not have been saved.'
+  if (code === 'unauthenticated')
+    return 'This was interrupted because your session or your access has changed. Try again.'
   if (code === 'already_exists') return 'An item with this name already exists.'
   if (code === 'unavailable') return 'The drive is read-only right now.'
   if (person.value.role === 'admin') return sentence
@@ -191,8 +193,8 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
 }
 
 /**
- * Returns the comma-separated names of the users whose folder permissions refer to a path that was
- * moved. Only admins can look this up.
+ * Returns the comma-separated names of the users whose permissions still refer to the old path
+ * after a move, which happens only while a member runs 0.3.0. Only admins can look this up.
  */
 async function peopleLeftBehind(moves: readonly Move[]): Promise<string> {
   const users = person.value.role === 'admin' ? await listUsers({}).catch(() => []) : []

@@ -2,10 +2,15 @@
 import { followChanges } from '../api/drive'
 import { refresh } from './folders'
 import { connection, useStream } from './follow'
+import { refreshPerson } from './login'
+import { followMove } from './moves'
 
 async function readChanges(signal: AbortSignal): Promise<void> {
   for await (const { isReset, changes = [] } of followChanges({ signal })) {
     connection.set('here')
+    // The permissions may have changed while the stream was closed.
+    if (isReset) await refreshPerson().catch(() => {})
+    for (const { path, from } of changes) if (from) followMove(from, path)
     const paths = changes.flatMap(({ path, from }) => (from ? [path, from] : [path]))
     refresh(isReset ? undefined : paths)
   }

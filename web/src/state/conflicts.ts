@@ -1,14 +1,13 @@
 /** Finds and resolves sync conflicts. */
 import { CONFLICT_MARK, parseConflictName } from '../../../src/base/conflict-names'
 import {
-  type Details,
   type Entry,
   joinPath,
   movePath,
   parentOf,
   searchPaths,
   settleConflict,
-  statPath,
+  statIfThere,
 } from '../api/drive'
 import { ApiError } from '../api/rpc'
 import { nameOf, nextName, undoAll } from './actions'
@@ -47,18 +46,8 @@ export async function findConflicts(signal: AbortSignal): Promise<Conflict[]> {
 /** Fetches the details of a conflict's original and copies, skipping any that no longer exist. */
 export async function readSides({ path, copies }: Conflict, signal: AbortSignal) {
   const paths = [path, ...copies.slice(0, COPIES_MAX).map((copy) => copy.path)]
-  const sides = await Promise.all(paths.map((each) => statIfThere(each, signal)))
+  const sides = await Promise.all(paths.map((each) => statIfThere(each, { signal })))
   return sides.filter((side) => side !== undefined)
-}
-
-async function statIfThere(path: string, signal?: AbortSignal): Promise<Details | undefined> {
-  try {
-    return await statPath(path, signal && { signal })
-  } catch (error) {
-    // The user may have access to the copy but not to the original.
-    if (['not_found', 'permission_denied'].includes((error as ApiError).code)) return undefined
-    throw error
-  }
 }
 
 /**

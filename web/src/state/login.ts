@@ -6,6 +6,7 @@ import { readPerson } from '../api/people'
 import { ApiError, unauthenticatedListeners } from '../api/rpc'
 import { openSession } from '../api/session'
 import { reloadWithoutAsking } from './leaving'
+import { followPermissions } from './moves'
 import { loadPerson, person } from './person'
 import { Store } from './store'
 
@@ -38,7 +39,8 @@ async function checkSession(): Promise<void> {
   isChecking = true
   try {
     await openSession()
-    if (hasLoginEnded.value) await continueAfterLogin()
+    // The node also rejects running calls when the permissions change, and the session survives that.
+    await (hasLoginEnded.value ? continueAfterLogin() : refreshPerson())
   } catch (error) {
     if (error instanceof ApiError && error.code === 'unauthenticated') hasLoginEnded.set(true)
   } finally {
@@ -54,6 +56,13 @@ export async function continueAfterLogin(): Promise<void> {
   if (!(await isSamePerson())) return
   await loadPerson()
   hasLoginEnded.set(false)
+}
+
+/** Reloads the user's permissions, or the whole page if a different user has logged in. */
+export async function refreshPerson(): Promise<void> {
+  const now = await readPerson()
+  if (now.user === person.value.user) await followPermissions(now)
+  else reloadWithoutAsking()
 }
 
 /**

@@ -76,6 +76,15 @@ export function openFolder(folder: string): void {
   location.hash = addressOf(folder)
 }
 
+/** Changes the current folder's path after a move, without adding to the browser's history. */
+export function replacePlace(folder: string): void {
+  if (folder === place.value) return
+  const addressFor = { files: addressOf, history: historyOf }[page.value as string]
+  if (addressFor && systemPage.value === undefined)
+    history.replaceState(history.state, '', addressFor(folder))
+  place.set(folder)
+}
+
 /** Returns a path's ancestors followed by the path itself, starting with `/`. */
 export function pathWithAncestors(path: string): string[] {
   const folders = ['/']
