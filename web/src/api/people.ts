@@ -17,6 +17,8 @@ export type Role = (typeof ROLES)[number]
 export interface Person extends Folders {
   /** The user's name, or an empty string for the node's owner. */
   user: string
+  /** The name that other people see, or an empty string if there is none. */
+  displayName: string
   role: Role
 }
 

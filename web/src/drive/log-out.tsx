@@ -14,7 +14,7 @@ export async function logOut(): Promise<void> {
 
 /** Renders a link to the account page and, for everyone except the owner, a logout button. */
 export function LogOut() {
-  const { user } = useStore(person)
+  const { user, displayName } = useStore(person)
   return (
     <>
       <a className="btn icon tiny" href="#account" title="Account">
@@ -25,7 +25,7 @@ export function LogOut() {
         <button
           type="button"
           className="btn icon tiny"
-          title={`Log out ${user}`}
+          title={`Log out ${displayName || user}`}
           onClick={() => void logOut()}
         >
           <Icon name="leave" />

@@ -62,7 +62,7 @@ export function MoreMenu() {
           {who.user !== '' && (
             <MenuItem onAction={() => void logOut()}>
               <Icon name="leave" small />
-              Log out {who.user}
+              Log out {who.displayName || who.user}
             </MenuItem>
           )}
         </Menu>

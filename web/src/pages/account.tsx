@@ -24,7 +24,7 @@ import { CreateOwnerAccount } from './owner-account'
 
 /** Lets the logged-in user manage their password, passkeys, sessions and tokens. */
 export function Account() {
-  const { user } = useStore(person)
+  const { user, displayName } = useStore(person)
   const { value, error, read } = useQuery(
     (signal) => Promise.all([showAccount({ signal }), listTokensOf(user, { signal })]),
     user,
@@ -48,7 +48,8 @@ export function Account() {
       <div className="scroll">
         <div className="account">
           <p className="muted">
-            You are logged in as <b>{user || 'the owner of this drive'}</b>.
+            You are logged in as <b>{displayName || user || 'the owner of this drive'}</b>
+            {displayName && ` (${user})`}.
           </p>
           {error && <p className="warn">{error}</p>}
           {user === '' && (

@@ -1,6 +1,6 @@
 /** Form fields shared by the dialogs that add a device. */
 import { listUsers } from '../api/people'
-import { person, useIsAdmin } from '../state/person'
+import { displayNameOf, person, useIsAdmin } from '../state/person'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { foldersIn } from '../ui/folder-list'
@@ -28,8 +28,10 @@ export function DeviceFields({ name = '' }: { name?: string }) {
           <span className="caption">Belongs to</span>
           <select name="user" defaultValue="">
             <option value="">Me</option>
-            {others.map(({ name }) => (
-              <option key={name}>{name}</option>
+            {others.map((user) => (
+              <option key={user.name} value={user.name}>
+                {displayNameOf(user)}
+              </option>
             ))}
           </select>
         </label>

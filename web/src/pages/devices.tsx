@@ -13,7 +13,7 @@ import {
 import { type Address, readAddress } from '../api/people'
 import { report } from '../state/actions'
 import { useCommandForm } from '../state/commands'
-import { person } from '../state/person'
+import { person, useDisplayName } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
@@ -92,8 +92,9 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
       onRemoved()
     }, report)
   const folders = paths.includes('/') ? 'everything' : paths.join(', ')
+  const owner = useDisplayName(user) || 'the owner'
   const facts = [
-    user !== useStore(person).user && `Belongs to ${user || 'the owner'}`,
+    user !== useStore(person).user && `Belongs to ${owner}`,
     `${readOnly ? 'Can read' : 'Can edit'} ${folders}`,
     contactOf(device),
     device.isOutdated && `Needs an update (running dps-node ${device.version})`,

@@ -5,7 +5,7 @@ import { describeLink } from '../drive/link-box'
 import { PublicLines } from '../drive/public-access'
 import { nameOf, report } from '../state/actions'
 import { shownLink } from '../state/links'
-import { person } from '../state/person'
+import { person, useDisplayName } from '../state/person'
 import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
@@ -62,7 +62,8 @@ function Line({ link, nowMs, onRemove }: LineProps) {
   const name = nameOf(link.path)
   const hasEnded = link.expiresAtMs > 0 && link.expiresAtMs <= nowMs
   const own = useStore(person).user
-  const by = link.user === own ? '' : ` Created by ${link.user || 'the owner'}.`
+  const creator = useDisplayName(link.user) || 'the owner'
+  const by = link.user === own ? '' : ` Created by ${creator}.`
   return (
     <li>
       <Icon name="share" />

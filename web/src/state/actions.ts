@@ -15,13 +15,12 @@ import {
   parentOf,
   removePath,
 } from '../api/drive'
-import { listUsers } from '../api/people'
 import { ApiError } from '../api/rpc'
 import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { filesOf, pathsByItem } from './items'
-import { person } from './person'
+import { displayNameOf, person, readUsers } from './person'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
 
@@ -197,9 +196,9 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
  * after a move, which happens only while a member runs 0.3.0. Only admins can look this up.
  */
 async function peopleLeftBehind(moves: readonly Move[]): Promise<string> {
-  const users = person.value.role === 'admin' ? await listUsers({}).catch(() => []) : []
+  const users = person.value.role === 'admin' ? await readUsers().catch(() => []) : []
   const found = new Set(moves.flatMap(([from]) => peopleWithFolderIn(users, from)))
-  return [...found].map(({ name }) => name).join(', ')
+  return [...found].map(displayNameOf).join(', ')
 }
 
 /** Undoes changes in reverse order, then refreshes the folders that contain `paths`. */

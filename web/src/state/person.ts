@@ -3,16 +3,40 @@
  * can't perform.
  */
 import { WriteScope } from '../../../src/base/write-scope'
-import { type Person, readPerson } from '../api/people'
+import { listUsers, type Person, readPerson, type User } from '../api/people'
 import { loadCommandForm } from './commands'
 import { Store, useStore } from './store'
 
-export const person = new Store<Person>({ user: '', role: 'reader', paths: [] })
+export const person = new Store<Person>({ user: '', displayName: '', role: 'reader', paths: [] })
 
 /** Loads the logged-in user into {@link person}. It must complete before the drive is shown. */
 export async function loadPerson(): Promise<void> {
   const [answer] = await Promise.all([readPerson(), loadCommandForm()])
   person.set(answer)
+  // Only admins can look up other people. Without the list, their login names are shown.
+  if (answer.role === 'admin') readUsers().catch(() => {})
+}
+
+/** The users as of the last {@link readUsers}. */
+const knownUsers = new Store<readonly User[]>([])
+
+/** Lists all users, and remembers their display names for {@link useDisplayName}. */
+export async function readUsers(signal?: AbortSignal): Promise<User[]> {
+  const users = await listUsers(signal ? { signal } : {})
+  knownUsers.set(users)
+  return users
+}
+
+/** Returns a user's display name, or their login name if they have none. */
+export function displayNameOf({ name, displayName }: Pick<User, 'name' | 'displayName'>): string {
+  return displayName || name
+}
+
+/** Returns the display name for a login name, or the login name itself if none is known. */
+export function useDisplayName(name: string): string {
+  const own = useStore(person)
+  const user = useStore(knownUsers).find((each) => each.name === name)
+  return (name === own.user ? own : user)?.displayName || name
 }
 
 /** Returns whether the logged-in user is an admin, who can manage users, nodes and policies. */

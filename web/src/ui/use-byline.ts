@@ -1,4 +1,5 @@
 import type { Author } from '../api/drive'
+import { useDisplayName } from '../state/person'
 import { useStore } from '../state/store'
 import { system } from '../state/system'
 
@@ -8,7 +9,8 @@ import { system } from '../state/system'
  */
 export function useByline(author: Author | undefined): string {
   const members = useStore(system)?.cluster.members ?? []
-  if (author?.actor) return `by ${author.actor}`
+  const actor = useDisplayName(author?.actor ?? '')
+  if (actor) return `by ${actor}`
   const name = members.find(({ peerId }) => peerId === author?.node)?.name
   return name ? `via ${name}` : ''
 }
