@@ -142,6 +142,7 @@ test.skipIf(!hasBrowser)('an admin invites a user, who sees no admin buttons', a
   const password = await page.getByRole('definition').last().textContent()
   await page.getByRole('button', { name: 'Close' }).click()
   await page.getByLabel('Role of noor').selectOption('writer')
+  await page.getByRole('button', { name: 'Give access' }).click()
   await page.getByText('Saved').waitFor()
   await page.getByLabel('Role of noor').selectOption('reader')
   expect(await barriers(page)).toEqual([])

@@ -74,7 +74,7 @@ export async function setLan(isOn: boolean): Promise<Address> {
   return addressOf(await call('AccessService/SetLan', { isOn }))
 }
 
-export type UserChange = RequestOf<'AccessService/SetUser'> & { name: string }
+type UserChange = RequestOf<'AccessService/SetUser'> & { name: string }
 
 /**
  * Creates or updates a user account.

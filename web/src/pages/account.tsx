@@ -13,6 +13,7 @@ import {
 import { addPasskey, canUsePasskeys, PasskeyError } from '../api/passkeys'
 import { ApiError } from '../api/rpc'
 import { logOut } from '../drive/log-out'
+import { SuspendedPaths } from '../people/suspended-paths'
 import { report } from '../state/actions'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
@@ -242,6 +243,7 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
               onAction={() => after(removeToken(id), `The ${kind} was revoked`)}
             >
               {rightsOf(token)}. Created: {formatTime(createdAtMs)}. {endOf(token, nowMs)}
+              {share === '' && <SuspendedPaths paths={token.suspendedPaths} />}
             </Line>
           )
         })}
@@ -252,6 +254,7 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
 
 function rightsOf({ share, role, paths }: Token): string {
   if (share !== '') return share === 'drop' ? 'Guests can upload' : 'Guests can view'
+  if (paths.length === 0) return 'No access'
   if (role === 'admin') return 'Full admin access'
   return `${role === 'reader' ? 'Can read' : 'Can edit'} ${paths.includes('/') ? 'everything' : paths.join(', ')}`
 }

@@ -11,6 +11,7 @@ import {
   listDevices,
 } from '../api/devices'
 import { type Address, readAddress } from '../api/people'
+import { SuspendedPaths } from '../people/suspended-paths'
 import { report } from '../state/actions'
 import { useCommandForm } from '../state/commands'
 import { person, useDisplayName } from '../state/person'
@@ -95,7 +96,7 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
   const owner = useDisplayName(user) || 'the owner'
   const facts = [
     user !== useStore(person).user && `Belongs to ${owner}`,
-    `${readOnly ? 'Can read' : 'Can edit'} ${folders}`,
+    paths.length > 0 && `${readOnly ? 'Can read' : 'Can edit'} ${folders}`,
     contactOf(device),
     device.isOutdated && `Needs an update (running dps-node ${device.version})`,
   ]
@@ -105,6 +106,7 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
       <div className="grow">
         <span className="cut what">{name}</span>
         <span className="caption">{facts.filter(Boolean).join(' · ')}</span>
+        <SuspendedPaths paths={device.suspendedPaths} />
         {pairs.map((pair, at) => (
           // biome-ignore lint/suspicious/noArrayIndexKey: two folders of a device can have the same path in the drive
           <PairLine key={at} pair={pair} isPast={state === 'offline'} />

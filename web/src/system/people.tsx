@@ -1,30 +1,24 @@
 /** The People page, available only to admins. */
 import { type FormEvent, type ReactNode, useState } from 'react'
-import { ownFolderOf, writablePaths } from '../../../src/base/write-scope'
-import { listTokensOf, revokeTokensOf } from '../api/account'
-import {
-  type Address,
-  listUsers,
-  ROLES,
-  type Role,
-  removeUser,
-  setUser,
-  type User,
-  type UserChange,
-} from '../api/people'
+import { type FolderEdit, ownFolderOf, writablePaths } from '../../../src/base/write-scope'
+import { ROLES, type Role, removeUser, setUser, type User } from '../api/people'
 import { listQuotas, type Quota } from '../api/quotas'
+import { useAccessEdit } from '../people/access-edit'
+import { Invitation, type NewLogin } from '../people/invitation'
+import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
+import { type AccessEdit, changeOfHeld, invitePerson, keptFoldersOf } from '../state/access'
 import { report } from '../state/actions'
-import { person } from '../state/person'
+import { refreshPerson } from '../state/login'
+import { displayNameOf, person, readUsers } from '../state/person'
 import { useStore } from '../state/store'
 import { dismissToast, showToast } from '../state/toasts'
 import { useQuery } from '../state/use-query'
-import { CopyableText } from '../ui/copied-text'
-import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { SizeLimit } from '../ui/size-limit'
-import { type FolderLine, foldersOf, linesOf, PersonFolders } from './person-folders'
+import { Failure, useAttempt } from './attempt'
+import { editsBetween, type FolderLine, foldersOf, linesOf, PersonFolders } from './person-folders'
 
 const ROLE_NAMES: Record<Role, string> = {
   reader: 'Can view files',
@@ -35,33 +29,31 @@ const ROLE_NAMES: Record<Role, string> = {
 /** Folder permissions for an admin, who always has access to the whole drive. */
 const WHOLE_DRIVE = foldersOf([{ path: '/', isReadOnly: false }])
 
-/** A password that the node generated, along with its login details. It is shown only once. */
-interface Chosen {
-  name: string
-  password: string
-  address: Address
-}
-
 /**
  * Lists the users with their roles, folders and quotas, and lets an admin invite, edit and remove
  * them.
  */
 export function People() {
-  const { value: users, error, read } = useQuery((signal) => listUsers({ signal }), '')
+  const { value: users, error, read } = useQuery(readUsers, '')
   const quotas = useQuery((signal) => listQuotas({ signal }), '')
-  const [chosen, setChosen] = useState<Chosen>()
-  const change = async (wanted: UserChange) => {
+  const [login, setLogin] = useState<NewLogin>()
+  const { save, question } = useAccessEdit()
+  const showLogin = (shown: NewLogin) => {
+    dismissToast()
+    setLogin(shown)
+    read()
+  }
+  const edit = async (name: string, wanted: AccessEdit) => {
     try {
-      const { password, address, createdFolders } = await setUser(wanted)
-      dismissToast()
-      if (password !== '') setChosen({ name: wanted.name, password, address })
-      else if (createdFolders.length === 0) showToast('Saved')
-      else showToast(`Saved, and created the folder ${createdFolders.join(', ')}`)
-      read()
-      return true
+      const created = (await save(name, () => wanted))?.createdFolders
+      if (created?.length) showToast(`Saved, and created the folder ${created.join(', ')}`)
+      else if (created) showToast('Saved')
+      return created !== undefined
     } catch (thrown) {
       report(thrown)
       return false
+    } finally {
+      read()
     }
   }
   return (
@@ -91,22 +83,23 @@ export function People() {
             </thead>
             <tbody>
               {users.map((user) => (
-                <Row key={user.name} user={user} onChange={change} onRemoved={read}>
+                <Row
+                  key={user.name}
+                  user={user}
+                  onEdit={(wanted) => edit(user.name, wanted)}
+                  onLogin={showLogin}
+                  onChanged={read}
+                >
                   <Space user={user} quotas={quotas.value ?? []} onChanged={quotas.read} />
                 </Row>
               ))}
             </tbody>
           </table>
         )}
-        <Invite onChange={change} taken={users?.map(({ name }) => name) ?? []} />
+        <Invite onLogin={showLogin} taken={users?.map(({ name }) => name) ?? []} />
       </div>
-      <MessageBox
-        title="New password"
-        isOpen={chosen !== undefined}
-        onClose={() => setChosen(undefined)}
-      >
-        {chosen && <NewPassword {...chosen} />}
-      </MessageBox>
+      <Invitation login={login} onClose={() => setLogin(undefined)} />
+      {question}
     </>
   )
 }
@@ -122,7 +115,6 @@ interface SpaceProps {
  * exactly one writable folder.
  */
 function Space({ user, quotas, onChanged }: SpaceProps) {
-  const { name } = user
   if (user.role === 'admin') return null
   const [folder = '/', ...others] = writablePaths(user)
   if (folder === '/' || others.length > 0)
@@ -132,7 +124,7 @@ function Space({ user, quotas, onChanged }: SpaceProps) {
   return (
     <>
       <SizeLimit
-        label={`Storage limit for ${name}`}
+        label={`Storage limit for ${displayNameOf(user)}`}
         path={folder}
         quota={quota}
         onChanged={onChanged}
@@ -150,35 +142,35 @@ function Space({ user, quotas, onChanged }: SpaceProps) {
 interface RowProps {
   user: User
   children: ReactNode
-  onChange(change: UserChange): Promise<boolean>
-  onRemoved(): void
+  /** Saves an edit, and returns whether it was saved. */
+  onEdit(edit: AccessEdit): Promise<boolean>
+  onLogin(login: NewLogin): void
+  onChanged(): void
 }
 
-function Row({ user, children, onChange, onRemoved }: RowProps) {
-  const { name, role } = user
+function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
+  const { name, displayName, role } = user
+  const who = displayNameOf(user)
   const [isRemoving, setRemoving] = useState(false)
   // Admins can't demote or remove themselves, because that could leave the drive without an admin.
   const isSelf = useStore(person).user === name
   const remove = () =>
     removeUser(name).then(() => {
       setRemoving(false)
-      showToast(`${name} can no longer log in`)
-      onRemoved()
+      showToast(`${who} can no longer log in`)
+      onChanged()
     }, report)
   return (
     <tr>
       <th scope="row">
-        <b>{name}</b>
+        <PersonName user={user} onChanged={onChanged} />
       </th>
       <td>
         <select
-          aria-label={`Role of ${name}`}
+          aria-label={`Role of ${who}`}
           value={role}
           disabled={isSelf}
-          onChange={({ target }) => {
-            const role = target.value as Role
-            void onChange({ name, role, ...(role === 'admin' && WHOLE_DRIVE) })
-          }}
+          onChange={({ target }) => void onEdit({ role: target.value as Role })}
         >
           {ROLES.map((each) => (
             <option key={each} value={each}>
@@ -188,40 +180,47 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
         </select>
       </td>
       <td>
-        <SavedFolders user={user} onChange={onChange} />
-        {user.missingPaths.map((path) => (
-          <p key={path} className="caption warn">
-            {path} was moved or deleted
-          </p>
-        ))}
+        {role === 'admin' ? (
+          <AdminFolders user={user} />
+        ) : (
+          <>
+            <SavedFolders user={user} onEdit={onEdit} />
+            <LostFolders user={user} onEdit={onEdit} />
+          </>
+        )}
       </td>
       <td>{children}</td>
       <td className="num">
         <button
           type="button"
           className="btn tiny line"
-          onClick={() => void onChange({ name, newPassword: true })}
+          onClick={() =>
+            setUser({ name, newPassword: true }).then(
+              (answer) => onLogin({ ...answer, name, displayName }),
+              report,
+            )
+          }
         >
           New password
         </button>
         <button
           type="button"
           className="btn icon tiny"
-          aria-label={`Remove ${name}`}
+          aria-label={`Remove ${who}`}
           disabled={isSelf}
           onClick={() => setRemoving(true)}
         >
           <Icon name="trash" small />
         </button>
-        <MessageBox title={`Remove ${name}`} isOpen={isRemoving} onClose={() => setRemoving(false)}>
+        <MessageBox title={`Remove ${who}`} isOpen={isRemoving} onClose={() => setRemoving(false)}>
           <div className="ask-first">
-            <h2>Remove {name}?</h2>
+            <h2>Remove {who}?</h2>
             <p className="muted">
-              No files are deleted. {name} will be logged out immediately, and their links and
-              tokens will be revoked.
+              No files are deleted. {who} will be logged out immediately, and their links and tokens
+              will be revoked.
             </p>
             <button type="button" className="btn line danger" onClick={remove}>
-              Remove {name}
+              Remove {who}
             </button>
           </div>
         </MessageBox>
@@ -230,74 +229,172 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
   )
 }
 
-/**
- * Edits a user's folders and saves each completed edit. Rejected edits stay in the editor so that
- * they can be corrected.
- */
-function SavedFolders({ user, onChange }: Pick<RowProps, 'user' | 'onChange'>) {
-  const { name, role } = user
-  const saved = JSON.stringify(foldersOf(linesOf(user)))
-  const [draft, setDraft] = useState<{ lines: FolderLine[]; basedOn: string }>()
-  const isCurrent = draft && [draft.basedOn, JSON.stringify(foldersOf(draft.lines))].includes(saved)
-  const change = (lines: FolderLine[], isFinished: boolean) => {
-    setDraft({ lines, basedOn: saved })
-    const folders = foldersOf(lines)
-    if (isFinished && folders.paths.length > 0 && JSON.stringify(folders) !== saved)
-      void onChange({ name, ...folders })
-  }
-  const lines = isCurrent ? draft.lines : linesOf(user)
+/** Shows a person's display name and login, with a button to change the display name. */
+function PersonName({ user, onChanged }: Pick<RowProps, 'user' | 'onChanged'>) {
+  const { name, displayName } = user
+  const title = `Edit ${displayNameOf(user)}`
+  const [isOpen, setOpen] = useState(false)
+  const { error, submit } = useAttempt()
+  const save = submit(async (text) => {
+    await setUser({ name, displayName: text('displayName') })
+    if (name === person.value.user) await refreshPerson()
+    setOpen(false)
+    onChanged()
+  })
   return (
-    <PersonFolders
-      label={`Folders of ${name}`}
-      role={role as Role}
-      lines={lines}
-      onChange={change}
-    />
+    <div className="person-name">
+      <b>{displayNameOf(user)}</b>
+      <button
+        type="button"
+        className="btn icon tiny"
+        aria-label={title}
+        onClick={() => setOpen(true)}
+      >
+        <Icon name="rename" small />
+      </button>
+      {displayName !== '' && <span className="caption">{name}</span>}
+      <MessageBox title={title} isOpen={isOpen} onClose={() => setOpen(false)}>
+        <form className="ask-first" onSubmit={save}>
+          <h2>{title}</h2>
+          <div className="fields">
+            <label>
+              <span className="caption">Display name</span>
+              <input
+                name="displayName"
+                defaultValue={displayName}
+                maxLength={64}
+                autoComplete="off"
+              />
+            </label>
+            <button type="submit" className="btn main">
+              Save
+            </button>
+          </div>
+          <p className="muted small">Other people see this name. The login remains {name}.</p>
+          <Failure error={error} />
+        </form>
+      </MessageBox>
+    </div>
   )
 }
 
-function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: readonly string[] }) {
-  const [typedName, setName] = useState('')
+/** Shows that an admin has the whole drive, and which folders apply with another role. */
+function AdminFolders({ user }: { user: User }) {
+  const kept = linesOf(keptFoldersOf(user)).map(
+    ({ path, isReadOnly }) =>
+      `${path === '/' ? 'the whole drive' : path}${isReadOnly ? ' (read-only)' : ''}`,
+  )
+  return (
+    <>
+      <p className="muted">The whole drive</p>
+      <p className="caption">With another role: {kept.join(', ')}</p>
+    </>
+  )
+}
+
+/** Edits a user's folders. Saving sends only the rows that differ from when the editing began. */
+function SavedFolders({ user, onEdit }: Pick<RowProps, 'user' | 'onEdit'>) {
+  const [draft, setDraft] = useState<{ lines: FolderLine[]; before: FolderLine[] }>()
+  const { lines, before } = draft ?? { lines: linesOf(user), before: linesOf(user) }
+  const save = async (event: FormEvent) => {
+    event.preventDefault()
+    const changes = editsBetween(before, lines)
+    if (changes.length === 0 || (await onEdit({ changes }))) setDraft(undefined)
+  }
+  return (
+    <form onSubmit={save}>
+      <PersonFolders
+        label={`Folders of ${displayNameOf(user)}`}
+        role={user.role as Role}
+        lines={lines}
+        onChange={(changed) => setDraft({ lines: changed, before })}
+      />
+      {draft && (
+        <div className="flex folder-buttons">
+          <button type="submit" className="btn tiny main">
+            Save
+          </button>
+          <button type="button" className="btn tiny" onClick={() => setDraft(undefined)}>
+            Cancel
+          </button>
+        </div>
+      )}
+    </form>
+  )
+}
+
+/** Explains each permission whose folder is gone, and offers to grant it again or to remove it. */
+function LostFolders({ user, onEdit }: Pick<RowProps, 'user' | 'onEdit'>) {
+  const who = displayNameOf(user)
+  const missing = user.missingPaths.map((path) => ({
+    path,
+    isReadOnly: user.readOnlyPaths.includes(path),
+    text: `${path} was moved or deleted. If it is restored from the trash, ${who} has access again.`,
+    action: 'Create it again',
+  }))
+  // A read-only folder inside a writable one stays in effect for whatever takes its name.
+  const suspended = user.suspended
+    .filter(({ path }) => !user.paths.includes(path))
+    .map(({ path, access }) => ({
+      path,
+      isReadOnly: access === 'read',
+      text: `${path} was deleted, and something else has taken its name. ${who}’s permission applies only if the old folder is restored.`,
+      action: 'Grant the new folder',
+    }))
+  const lost = new Map([...missing, ...suspended].map((each) => [each.path, each]))
+  return [...lost.values()].map(({ path, isReadOnly, text, action }) => {
+    const button = (label: string, changes: FolderEdit[]) => (
+      <button
+        type="button"
+        className="btn tiny line"
+        aria-label={`${label}: ${path} for ${who}`}
+        onClick={() => void onEdit({ changes })}
+      >
+        {label}
+      </button>
+    )
+    return (
+      <div key={path} className="note warn lost-folder">
+        <p>{text}</p>
+        {button(action, changeOfHeld(path, isReadOnly ? 'read' : 'write'))}
+        {button('Remove', [{ path, access: 'inherit' }])}
+      </div>
+    )
+  })
+}
+
+function Invite({ onLogin, taken }: Pick<RowProps, 'onLogin'> & { taken: readonly string[] }) {
+  const [names, setNames] = useState(NO_NAMES)
   const [role, setRole] = useState<Role>('writer')
   const [edited, setEdited] = useState<FolderLine[]>()
-  const name = typedName.trim().toLowerCase()
+  const { name } = names
   const ownFolder = (name: string) => (name === '' ? '' : ownFolderOf(name))
   const lines = edited ?? [{ path: ownFolder(name), isReadOnly: false }]
-  // Keep the user's home folder in sync with the name until the folder is edited by hand.
-  const rename = (text: string) => {
-    const path = ownFolder(text.trim().toLowerCase())
+  // Keep the user's home folder in sync with the login until the folder is edited by hand.
+  const rename = (changed: Names) => {
     const [first, ...others] = lines
-    if (first!.path === ownFolder(name)) setEdited([{ ...first!, path }, ...others])
-    setName(text)
+    if (first!.path === ownFolder(name))
+      setEdited([{ ...first!, path: ownFolder(changed.name) }, ...others])
+    setNames(changed)
   }
-  const invite = async (event: FormEvent<HTMLFormElement>) => {
+  const invite = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
     const folders = role === 'admin' ? WHOLE_DRIVE : foldersOf(lines)
-    if (taken.includes(name)) return showToast(`There is already a person called ${name}`)
+    if (taken.includes(name)) return showToast(`There is already a person with the login ${name}`)
     // With an empty folder list, the node would grant access to the whole drive.
-    if (folders.paths.length === 0) return showToast(`Choose a folder for ${name}`)
-    if (!(await onChange({ name, role, ...folders, isNew: true, newPassword: true }))) return
-    setName('')
-    setRole('writer')
-    setEdited(undefined)
+    if (folders.paths.length === 0) return showToast(`Choose a folder for ${displayNameOf(names)}`)
+    invitePerson({ ...names, role, ...folders }).then((answer) => {
+      onLogin({ ...answer, ...names })
+      setNames(NO_NAMES)
+      setRole('writer')
+      setEdited(undefined)
+    }, report)
   }
   return (
     <section>
       <h2>Invite a person</h2>
       <form className="fields" onSubmit={invite}>
-        <label>
-          <span className="caption">Name</span>
-          <input
-            value={typedName}
-            onChange={({ target }) => rename(target.value)}
-            placeholder="mira"
-            autoCapitalize="none"
-            maxLength={64}
-            pattern=" *[A-Za-z0-9][\w.@+\-]* *"
-            title="Use the letters a to z, digits and . _ @ + -, without spaces"
-            required
-          />
-        </label>
+        <NameFields names={names} onChange={rename} />
         <label>
           <span className="caption">Role</span>
           <select value={role} onChange={({ target }) => setRole(target.value as Role)}>
@@ -317,56 +414,5 @@ function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: reado
         </button>
       </form>
     </section>
-  )
-}
-
-/**
- * Offers to revoke a user's tokens after a password reset, because someone who knew the old
- * password may have created one.
- */
-function OldTokens({ name }: { name: string }) {
-  const { value: tokens = [], read } = useQuery((signal) => listTokensOf(name, { signal }), name)
-  if (tokens.length === 0) return null
-  const end = () =>
-    revokeTokensOf(name).then(() => {
-      showToast(`Revoked ${name}’s tokens and links`)
-      read()
-    }, report)
-  return (
-    <p className="small">
-      {name}’s tokens and links are still valid ({tokens.length}).{' '}
-      <button type="button" className="link" onClick={end}>
-        Revoke them
-      </button>
-    </p>
-  )
-}
-
-function NewPassword({ name, password, address: first }: Chosen) {
-  const [address, setAddress] = useState(first)
-  const { origin } = address
-  return (
-    <ForOthers address={address} code={{ text: origin, caption: 'Scan to open on a phone' }}>
-      <div className="link-box">
-        <h2>Send this to {name}</h2>
-        <CopyableText
-          name="invitation"
-          text={`Open ${origin} and log in as ${name} with the password ${password}`}
-        />
-        <dl className="kv">
-          <dt>Address</dt>
-          <dd>{origin}</dd>
-          <dt>Name</dt>
-          <dd>{name}</dd>
-          <dt>Password</dt>
-          <dd>
-            <b>{password}</b>
-          </dd>
-        </dl>
-        <p className="muted small">This password won’t be shown again.</p>
-        <OldTokens name={name} />
-        <AddressNote address={address} onChange={setAddress} />
-      </div>
-    </ForOthers>
   )
 }

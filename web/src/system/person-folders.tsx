@@ -1,8 +1,9 @@
 /** The editor for the folders that a user can access. */
 import { useId, useState } from 'react'
-import type { Folders } from '../../../src/base/write-scope'
+import type { FolderEdit, Folders } from '../../../src/base/write-scope'
 import { listFolder, parentOf } from '../api/drive'
 import type { Role } from '../api/people'
+import { changeOfHeld } from '../state/access'
 import { useQuery } from '../state/use-query'
 import { folderIn } from '../ui/folder-list'
 import { Icon } from '../ui/icons'
@@ -32,6 +33,26 @@ export function foldersOf(lines: readonly FolderLine[]) {
   }
 }
 
+/** Returns the edits that turn one list of editor rows into another. */
+export function editsBetween(
+  before: readonly FolderLine[],
+  after: readonly FolderLine[],
+): FolderEdit[] {
+  const held = new Map(before.map(({ path, isReadOnly }) => [path, isReadOnly]))
+  const wanted = new Map<string, boolean>()
+  for (const line of after.filter(({ path }) => path.trim() !== '')) {
+    // Normalizing an untouched path would change a name that begins or ends with a space.
+    const path = held.has(line.path) ? line.path : folderIn(line.path)
+    wanted.set(path, line.isReadOnly || wanted.get(path) === true)
+  }
+  return [...new Set([...held.keys(), ...wanted.keys()])].flatMap((path): FolderEdit[] => {
+    if (held.get(path) === wanted.get(path)) return []
+    if (!wanted.has(path)) return [{ path, access: 'inherit' }]
+    const access = wanted.get(path) ? 'read' : 'write'
+    return held.has(path) ? changeOfHeld(path, access) : [{ path, access }]
+  })
+}
+
 interface PersonFoldersProps {
   /** The accessible name of the whole editor. */
   label: string
@@ -41,8 +62,7 @@ interface PersonFoldersProps {
    * True for a new user. Each row then shows whether its folder exists, which helps to catch typos.
    */
   isNew?: boolean
-  /** Called on every edit. `isFinished` is false while a path is still being typed. */
-  onChange(lines: FolderLine[], isFinished: boolean): void
+  onChange(lines: FolderLine[]): void
 }
 
 /** Renders an editable list of a user's folders, each with read-only or write access. */
@@ -58,27 +78,16 @@ export function PersonFolders({ label, role, lines, isNew = false, onChange }: P
           number={at + 1}
           isReader={role === 'reader'}
           isNew={isNew}
-          onChange={(changed, isFinished) =>
-            onChange(
-              lines.map((each) => (each === line ? changed : each)),
-              isFinished,
-            )
-          }
+          onChange={(changed) => onChange(lines.map((each) => (each === line ? changed : each)))}
           onRemove={
-            lines.length > 1
-              ? () =>
-                  onChange(
-                    lines.filter((each) => each !== line),
-                    true,
-                  )
-              : undefined
+            lines.length > 1 ? () => onChange(lines.filter((each) => each !== line)) : undefined
           }
         />
       ))}
       <button
         type="button"
         className="btn tiny"
-        onClick={() => onChange([...lines, { path: '', isReadOnly: true }], false)}
+        onClick={() => onChange([...lines, { path: '', isReadOnly: true }])}
       >
         <Icon name="plus" small />
         Add a folder
@@ -93,7 +102,7 @@ interface LineProps {
   number: number
   isReader: boolean
   isNew: boolean
-  onChange(line: FolderLine, isFinished: boolean): void
+  onChange(line: FolderLine): void
   /**
    * Removes the row. Undefined for the only remaining row, because a user needs at least one
    * folder.
@@ -112,20 +121,16 @@ function Line({ line, number, isReader, isNew, onChange, onRemove }: LineProps) 
         placeholder={number === 1 ? 'Their own folder' : '/Photos, or / for everything'}
         autoCapitalize="none"
         list={suggestionsId}
-        onChange={({ target }) => onChange({ ...line, path: target.value }, false)}
+        onChange={({ target }) => onChange({ ...line, path: target.value })}
         onFocus={() => setFocus(true)}
-        onBlur={() => {
-          setFocus(false)
-          onChange(line, true)
-        }}
-        onKeyDown={({ key, currentTarget }) => key === 'Enter' && currentTarget.blur()}
+        onBlur={() => setFocus(false)}
       />
       <datalist id={suggestionsId}>{hasFocus && <Suggestions typed={line.path} />}</datalist>
       <select
         aria-label={`Access to folder ${number}`}
         value={line.isReadOnly || isReader ? 'read' : 'write'}
         disabled={isReader}
-        onChange={({ target }) => onChange({ ...line, isReadOnly: target.value === 'read' }, true)}
+        onChange={({ target }) => onChange({ ...line, isReadOnly: target.value === 'read' })}
       >
         <option value="write">Can edit</option>
         <option value="read">Read-only</option>
