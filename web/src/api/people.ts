@@ -104,6 +104,10 @@ export interface Link {
   /** Expiry time in milliseconds since the epoch, or 0 if the link never expires. */
   expiresAtMs: number
   hasPassword: boolean
+  /** True if the link doesn't work. Set only in listings. */
+  isBroken: boolean
+  /** Contains `path` if another file or folder has taken it. */
+  suspendedPaths: readonly string[]
   /**
    * Upload limits for guests, where 0 means unlimited. `usedBytes` and `usedFiles` are the amounts
    * uploaded so far.
@@ -116,7 +120,8 @@ export interface Link {
 
 type Token = ResponseOf<'AccessService/ListTokens'>['tokens'][number]
 
-function linkOf({ paths, share, ...token }: Token): Link {
+/** Converts a token that has a `share` kind to a link. */
+export function linkOf({ paths, share, ...token }: Token): Link {
   return { ...token, path: paths[0] ?? '/', canAdd: share === 'drop' }
 }
 

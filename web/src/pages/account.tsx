@@ -252,7 +252,8 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
   )
 }
 
-function rightsOf({ share, role, paths }: Token): string {
+function rightsOf({ share, role, paths, isBroken }: Token): string {
+  if (isBroken) return 'This link doesn’t work; see Links'
   if (share !== '') return share === 'drop' ? 'Guests can upload' : 'Guests can view'
   if (paths.length === 0) return 'No access'
   if (role === 'admin') return 'Full admin access'
