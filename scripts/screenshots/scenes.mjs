@@ -228,6 +228,7 @@ export const SCENES = [
       await open(page, HOUSE, 'Drawings')
       await row(page, 'Drawings').click({ button: 'right' })
       await page.getByRole('menuitem', { name: 'Share' }).click()
+      await page.getByRole('button', { name: 'Create a link' }).click()
       await page.getByText('#share=').waitFor()
     },
   },

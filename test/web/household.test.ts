@@ -80,6 +80,7 @@ async function upload(name: string, text: string, ...clicks: Locator[]): Promise
 async function share(page: Page, name: string): Promise<void> {
   await row(page, name).click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
+  await page.getByRole('button', { name: 'Create a link' }).click()
 }
 
 async function setUpBackup(page: Page, minio: S3Server): Promise<void> {

@@ -209,6 +209,7 @@ test.skipIf(!hasBrowser)(
     const { page } = await openDrive({ node })
     await row(page, 'house.txt').click({ button: 'right' })
     await page.getByRole('menuitem', { name: 'Share' }).click()
+    await page.getByRole('button', { name: 'Create a link' }).click()
     await page.getByText(ONLY_HERE).waitFor()
     expect(await page.locator('.qr').count()).toBe(0)
     const address = await page.getByText(/#share=/).textContent()
@@ -260,6 +261,7 @@ test.skipIf(!hasBrowser)(
     }
     await row(page, 'house.txt').click({ button: 'right' })
     await page.getByRole('menuitem', { name: 'Share' }).click()
+    await page.getByRole('button', { name: 'Create a link' }).click()
     await expectAddress(`${url}/#share=`)
     await page.getByRole('link', { name: 'Settings' }).click()
     await page.getByRole('link', { name: 'People' }).click()
@@ -366,6 +368,7 @@ test.skipIf(!hasBrowser)('a user who is not an admin is shown no node commands',
   await expectNoCommands()
   await row(page, 'house.txt').click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
+  await page.getByRole('button', { name: 'Create a link' }).click()
   await page.getByText(ONLY_HERE).waitFor()
   await expectNoCommands()
 

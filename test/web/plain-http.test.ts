@@ -23,6 +23,7 @@ test.skipIf(!hasBrowser)('without TLS, a user uploads a file and copies its link
   await page.locator('input[type=file]').first().setInputFiles(file)
   await row(page, 'a.txt').click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
+  await page.getByRole('button', { name: 'Create a link' }).click()
   await page.getByRole('button', { name: 'Copy the link' }).click()
   await page.getByText('Copied the link').waitFor()
   const field = page.getByLabel('Password (optional)')

@@ -120,16 +120,50 @@ export interface Link {
 
 type Token = ResponseOf<'AccessService/ListTokens'>['tokens'][number]
 
-/** Converts a token that has a `share` kind to a link. */
-export function linkOf({ paths, share, ...token }: Token): Link {
+function linkOf({ paths, share, ...token }: Token): Link {
   return { ...token, path: paths[0] ?? '/', canAdd: share === 'drop' }
+}
+
+async function listTokens(options: Options): Promise<Token[]> {
+  return (await call('AccessService/ListTokens', {}, options)).tokens
+}
+
+/** A token, device or S3 key that belongs to no person. */
+export interface Program extends Folders {
+  id: string
+  kind: 'Token' | 'Device' | 'S3 key'
+  name: string
+  role: string
+}
+
+/** Lists the valid tokens, devices and S3 keys that belong to no person. Requires the admin role. */
+export async function listPrograms(options: Options): Promise<Program[]> {
+  const [tokens, { devices }, { keys }] = await Promise.all([
+    listTokens(options),
+    call('DeviceService/ListDevices', {}, options),
+    call('S3Service/ListKeys', {}, options),
+  ])
+  const isValid = ({ expiresAtMs }: Token) => expiresAtMs === 0 || expiresAtMs > Date.now()
+  return [
+    ...tokens
+      .filter((token) => token.user === '' && token.share === '' && isValid(token))
+      .map((token): Program => {
+        const device = devices.find(({ id }) => id === token.id)
+        const name = device?.name || token.label || token.id
+        return { ...token, kind: device ? 'Device' : 'Token', name }
+      }),
+    ...keys
+      .filter(({ user, isSuspended }) => user === '' && !isSuspended)
+      .map(({ id, path, readOnly }): Program => {
+        return { id, kind: 'S3 key', name: id, role: readOnly ? 'reader' : 'writer', paths: [path] }
+      }),
+  ]
 }
 
 /** Lists guest links, sorted by path. Admins see all links; other users see only their own. */
 export async function listLinks(options: Options): Promise<Link[]> {
-  const answer = await call('AccessService/ListTokens', {}, options)
   // Tokens that aren't shares are API tokens for programs.
-  const links = answer.tokens.filter(({ share }) => share !== '')
+  const links = (await listTokens(options)).filter(({ share }) => share !== '')
   return links.map(linkOf).sort((a, b) => a.path.localeCompare(b.path))
 }
 

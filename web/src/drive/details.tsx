@@ -20,6 +20,7 @@ import { PhotoDetails } from './photo-details'
 import { PublicAccess } from './public-access'
 import { Glyph, sizeOf } from './row'
 import { totalOf } from './selection-bar'
+import { ShareButton } from './share-box'
 import { Versions } from './versions'
 
 interface DetailsProps {
@@ -86,6 +87,7 @@ function Several({ title, entries, isKnown, chosen }: DetailsProps) {
         <p className="small muted">
           {shown.length === 0 ? isKnown && 'Empty' : `${counts.join(', ')} · ${totalOf(shown)}`}
         </p>
+        {isFolder && <ShareButton />}
       </section>
       {isFolder && entries.length > 0 && (
         <p className="hint">Select a file to see its preview, versions and copies.</p>
@@ -142,6 +144,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
             <Icon name="download" small />
             Download
           </button>
+          <ShareButton item={entry} />
         </div>
       </section>
       {isThere && <PhotoDetails entry={entry} />}

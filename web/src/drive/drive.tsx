@@ -26,7 +26,7 @@ import { useCollection } from '../state/collections'
 import { download } from '../state/download'
 import { folderStore, readFolder } from '../state/folders'
 import { filesOf, withCompanions } from '../state/items'
-import { shareLink } from '../state/links'
+import { sharedItem } from '../state/links'
 import { mayChange, person } from '../state/person'
 import { historyOf, openFolder, type Page, page, pathWithAncestors, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
@@ -55,6 +55,7 @@ import { QuotaLine } from './quota-line'
 import { RenamingContext } from './row'
 import { Search } from './search'
 import { SelectionBar } from './selection-bar'
+import { ShareBox } from './share-box'
 import { Side } from './side'
 import { ListHeader, type Sorting, sortEntries } from './sorting'
 import { ToastRegion } from './toast-region'
@@ -192,7 +193,7 @@ export function Drive() {
   const commands = commandsOf(who, folder, {
     open,
     download,
-    share: ({ path }) => void shareLink(path),
+    share: (entry) => sharedItem.set(entry),
     rename: ({ path }) => setRenamed(path),
     cut: (taken) => take(filesOf(taken), { isCut: true }),
     copy: (taken) => take(filesOf(taken), { isCut: false }),
@@ -205,10 +206,11 @@ export function Drive() {
       remove(filesOf(removed).map(({ path }) => path))
     },
   })
+  const isSharing = useStore(sharedItem) !== undefined
   useKeys({
     commands,
     chosen,
-    isOff: !hasFiles || hasHelp || viewed !== undefined || renamed !== undefined,
+    isOff: !hasFiles || hasHelp || isSharing || viewed !== undefined || renamed !== undefined,
     onPreview: setViewed,
     onHelp: () => setHelp(true),
   })
@@ -342,6 +344,7 @@ export function Drive() {
         chosen={chosen}
         onClose={() => setMenu(undefined)}
       />
+      <ShareBox />
       <LinkBox />
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer

@@ -1,22 +1,30 @@
 /** The dialog for a guest link, with its URL, a QR code and its settings. */
 import type { FormEvent, ReactNode } from 'react'
+import { statIfThere } from '../api/drive'
 import type { Link, NewLink } from '../api/people'
 import { nameOf } from '../state/actions'
-import { changeShownLink, shownLink } from '../state/links'
+import { changeShownLink, sharedItem, shownLink } from '../state/links'
 import { mayChange, person } from '../state/person'
 import { useStore } from '../state/store'
+import { useQuery } from '../state/use-query'
 import { CopyableText } from '../ui/copied-text'
 import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 
-/** Shows the dialog for the link in `shownLink`, if there is one. */
+/** Shows the dialog for the link in `shownLink`, unless the Share dialog shows that link. */
 export function LinkBox() {
   const link = useStore(shownLink)
+  const isAlone = useStore(sharedItem) === undefined
   const close = () => shownLink.set(undefined)
   return (
-    <MessageBox title="Guest link" isOpen={link !== undefined} onClose={close}>
-      {link && <Content link={link} />}
+    <MessageBox title="Guest link" isOpen={isAlone && link !== undefined} onClose={close}>
+      {link && (
+        <div className="link-box">
+          <h2>Link to “{nameOf(link.path)}”</h2>
+          <LinkSettings link={link} />
+        </div>
+      )}
     </MessageBox>
   )
 }
@@ -37,7 +45,8 @@ const TIMES = [
   ['Never', 0],
 ] as const
 
-function Content({ link }: { link: Link | NewLink }) {
+/** Shows a link's settings and, if it was just created, its address and QR code. */
+export function LinkSettings({ link }: { link: Link | NewLink }) {
   if (!('secret' in link))
     return (
       <div className="second">
@@ -50,6 +59,7 @@ function Content({ link }: { link: Link | NewLink }) {
     <ForOthers address={address} code={{ text: url, caption: 'Scan to open on a phone' }}>
       <Settings link={link}>
         <CopyableText text={url} name="link" />
+        <p className="caption">Copy the link now. It won’t be shown again.</p>
         <AddressNote
           address={address}
           onChange={(opened) => shownLink.set({ ...link, address: opened })}
@@ -109,7 +119,10 @@ function Limits({ link }: { link: Link }) {
 }
 
 function Settings({ link, children }: { link: Link; children?: ReactNode }) {
-  const mayAdd = mayChange(useStore(person), link.path)
+  // In the Share dialog, the list of links has the description.
+  const isAlone = useStore(sharedItem) === undefined
+  const { value: known } = useQuery((signal) => statIfThere(link.path, { signal }), link.path)
+  const mayAdd = mayChange(useStore(person), link.path) && known?.entry.kind === 'directory'
   const savePassword = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
     const password = `${new FormData(event.currentTarget).get('password')}`
@@ -118,9 +131,8 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
   }
   return (
     <div className="link-box">
-      <h2>Link to “{nameOf(link.path)}”</h2>
       {children}
-      <p className="muted small">{describeLink(link)}</p>
+      {isAlone && <p className="muted small">{describeLink(link)}</p>}
       <div className="fields">
         {mayAdd && (
           <label>

@@ -13,7 +13,8 @@ interface LinkLineProps {
   link: Link
   /** Replaces the name of the linked item as the heading. */
   title?: string
-  onChange(): void
+  /** Shows the link's settings. Undefined if they are shown already. */
+  onChange: (() => void) | undefined
   onRemove(): void
 }
 
@@ -41,7 +42,7 @@ export function LinkLine({ link, title, onChange, onRemove }: LinkLineProps) {
           {!isOwn && ` Created by ${creator}.`}
         </span>
       </span>
-      {!isBroken && (
+      {!isBroken && onChange && (
         <button
           type="button"
           className="btn tiny line"

@@ -62,16 +62,21 @@ function InBucket({ entry, bucket }: { entry: Entry; bucket: PublicBucket }) {
  * there.
  */
 export function PublicLines() {
-  return useStore(publicBuckets).map((bucket) => (
-    <li key={bucket.path}>
+  return useStore(publicBuckets).map((bucket) => <PublicLine key={bucket.path} bucket={bucket} />)
+}
+
+/** Describes a public bucket in a list item, with a button that makes it private. */
+export function PublicLine({ bucket }: { bucket: PublicBucket }) {
+  return (
+    <li>
       <Icon name="globe" />
       <span className="grow">
         <span className="cut what">{nameOfBucket(bucket)}</span>
-        <span className="cut caption">Public S3 bucket. {describePublic(bucket)}</span>
+        <span className="caption own-line">Public S3 bucket. {describePublic(bucket)}</span>
       </span>
       <MakePrivate bucket={bucket} />
     </li>
-  ))
+  )
 }
 
 function MakePrivate({ bucket }: { bucket: PublicBucket }) {

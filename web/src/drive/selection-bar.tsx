@@ -23,7 +23,7 @@ interface SelectionBarProps {
 }
 
 /** Ids of the commands shown in the toolbar. The others are in the "More actions" menu. */
-const SHOWN = ['download', 'cut', 'rename', 'remove']
+const SHOWN = ['download', 'share', 'cut', 'rename', 'remove']
 
 /**
  * Formats the total size of the entries, prefixed with "over" if any size is only a lower bound.

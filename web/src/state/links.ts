@@ -1,8 +1,6 @@
-/**
- * State of the guest link dialog. A link is created with one click, and its settings can be changed
- * afterwards.
- */
+/** State of the Share dialog and of the guest link dialog. */
 import { LINK_DAYS } from '../../../src/base/link-lifetime'
+import type { Entry } from '../api/drive'
 import { changeLink, createLink, type Link, type LinkChange, type NewLink } from '../api/people'
 import { report } from './actions'
 import { Store } from './store'
@@ -10,15 +8,22 @@ import { showToast } from './toasts'
 
 const DAY_MS = 86_400_000
 
+/** A file or folder that can be shared. */
+export type SharedItem = Pick<Entry, 'path' | 'kind'>
+
+/** The item whose Share dialog is open. */
+export const sharedItem = new Store<SharedItem | undefined>(undefined)
+
+/** The link whose settings are shown, in the Share dialog if that is open, or else on their own. */
 export const shownLink = new Store<Link | NewLink | undefined>(undefined)
 
-/** Creates a guest link to `path` with the default expiry, and opens its dialog. */
+/**
+ * Creates a guest link to `path` with the default expiry, and shows its address and settings.
+ *
+ * @throws ApiError
+ */
 export async function shareLink(path: string): Promise<void> {
-  try {
-    shownLink.set(await createLink(path, LINK_DAYS * DAY_MS))
-  } catch (error) {
-    report(error)
-  }
+  shownLink.set(await createLink(path, LINK_DAYS * DAY_MS))
 }
 
 /** Saves a change to a guest link and updates its dialog. Errors are shown as a toast. */

@@ -1,6 +1,7 @@
 /** Keeps the page on its folder when somebody renames or moves that folder. */
 import { namesOf, statIfThere } from '../api/drive'
 import type { Person } from '../api/people'
+import { sharedItem } from './links'
 import { person } from './person'
 import { place, replacePlace } from './place'
 
@@ -9,9 +10,12 @@ function movedPath(path: string, from: string, to: string): string | undefined {
   return `${path}/`.startsWith(`${from}/`) ? to + path.slice(from.length) : undefined
 }
 
-/** Updates the open folder's path after `from` has moved to `to`. */
+/** Updates the paths of the open folder and of the Share dialog after `from` has moved to `to`. */
 export function followMove(from: string, to: string): void {
   replacePlace(movedPath(place.value, from, to) ?? place.value)
+  const item = sharedItem.value
+  const path = item && movedPath(item.path, from, to)
+  if (item && path) sharedItem.set({ ...item, path })
 }
 
 /**

@@ -1,0 +1,140 @@
+/** The Share dialog, which shows and changes who has access to a file or folder. */
+import { Fragment, useEffect, useRef } from 'react'
+import { pathPrefix } from '../../../src/base/write-scope'
+import { type Link, listLinks, removeLink } from '../api/people'
+import { nameOf } from '../state/actions'
+import { type SharedItem, sharedItem, shareLink, shownLink } from '../state/links'
+import { mayUse, person, useIsAdmin } from '../state/person'
+import { page, place } from '../state/place'
+import { publicBuckets } from '../state/public'
+import { useStore } from '../state/store'
+import { useQuery } from '../state/use-query'
+import { Failure, useAttempt } from '../system/attempt'
+import { Icon } from '../ui/icons'
+import { MessageBox } from '../ui/message-box'
+import { LinkSettings } from './link-box'
+import { LinkLine } from './link-line'
+import { PublicLine } from './public-access'
+import { SharePeople } from './share-people'
+
+/** Renders a button that opens the Share dialog for an item, or by default for the open folder. */
+export function ShareButton({ item }: { item?: SharedItem }) {
+  const folder = { path: useStore(place), kind: 'directory' } as const
+  const hasFolder = useStore(page) === 'files'
+  const who = useStore(person)
+  const shared = item ?? (hasFolder ? folder : undefined)
+  if (!shared || shared.kind === 'symlink' || !mayUse(who, shared.path)) return null
+  return (
+    <button type="button" className="btn line share-button" onClick={() => sharedItem.set(shared)}>
+      <Icon name="share" small />
+      Share
+    </button>
+  )
+}
+
+/** Shows the dialog for the item in `sharedItem`, if there is one. Opening it shares nothing. */
+export function ShareBox() {
+  const item = useStore(sharedItem)
+  const isAdmin = useIsAdmin()
+  const title = `Share “${nameOf(item?.path ?? '/')}”`
+  const close = () => {
+    shownLink.set(undefined)
+    sharedItem.set(undefined)
+  }
+  return (
+    <MessageBox title={title} isOpen={item !== undefined} onClose={close}>
+      {item && (
+        <div className="share-box">
+          <h2>{title}</h2>
+          {isAdmin && <SharePeople item={item} />}
+          <ShareLinks item={item} />
+          <p className="caption">
+            {item.kind === 'directory'
+              ? item.path !== '/' &&
+                'People and links follow this folder when it is renamed or moved.'
+              : 'Saving this file keeps its link. If the file is deleted or renamed, the link ends once its name has been vacant for 10 seconds.'}
+            {!isAdmin &&
+              ' You see only your own links. To share with a person who has an account, ask an administrator.'}
+          </p>
+        </div>
+      )}
+    </MessageBox>
+  )
+}
+
+/** Lists the links and public buckets that lead to an item, and creates links. */
+function ShareLinks({ item: { path } }: { item: SharedItem }) {
+  const shown = useStore(shownLink)
+  const all = useQuery((signal) => listLinks({ signal }), JSON.stringify([path, shown]))
+  const { isBusy, error, run } = useAttempt()
+  const contains = (folder: string) => pathPrefix(path).startsWith(pathPrefix(folder))
+  const buckets = useStore(publicBuckets).filter((bucket) => contains(bucket.path))
+  // The guests of an upload link can't see anything inside its folder.
+  const leadsHere = (link: Link) =>
+    link.path === path || (contains(link.path) && !link.canAdd && !link.isBroken)
+  const listed = all.value?.filter(leadsHere) ?? []
+  // A new link's address can't be fetched again, so it must not depend on the listing.
+  const isUnlisted = shown !== undefined && !listed.some(({ id }) => id === shown.id)
+  const links = isUnlisted ? [...listed, shown] : listed
+  const remove = ({ id }: Link) =>
+    run(async () => {
+      await removeLink(id)
+      if (shown?.id === id) shownLink.set(undefined)
+      all.read()
+    })
+  return (
+    <section aria-label="Links">
+      <header>
+        <h3>Links</h3>
+        <button
+          type="button"
+          className="btn line"
+          aria-disabled={isBusy}
+          onClick={() => run(() => shareLink(path))}
+        >
+          <Icon name="plus" small />
+          Create a link
+        </button>
+      </header>
+      <Failure error={error} />
+      {all.error && <p className="note warn">{all.error}</p>}
+      {all.value && links.length + buckets.length === 0 && (
+        <p className="muted small">
+          No links yet. Anyone who has a link can open it without an account.
+        </p>
+      )}
+      <ul className="two-lines">
+        {buckets.map((bucket) => (
+          <PublicLine key={bucket.path} bucket={bucket} />
+        ))}
+        {links.map((link) => (
+          <Fragment key={link.id}>
+            <LinkLine
+              link={link}
+              title={
+                link.path === path
+                  ? 'Anyone with the link'
+                  : `Anyone with the link to “${nameOf(link.path)}”`
+              }
+              onChange={shown?.id === link.id ? undefined : () => shownLink.set(link)}
+              onRemove={() => remove(link)}
+            />
+            {shown?.id === link.id && <OpenLink link={shown} />}
+          </Fragment>
+        ))}
+      </ul>
+    </section>
+  )
+}
+
+function OpenLink({ link }: { link: Link }) {
+  const element = useRef<HTMLLIElement>(null)
+  useEffect(() => {
+    element.current?.scrollIntoView({ block: 'nearest' })
+  }, [])
+  return (
+    <li ref={element} className="open-link">
+      <LinkSettings link={link} />
+    </li>
+  )
+}
