@@ -4,7 +4,7 @@
  */
 import type { Change } from './drive'
 import type { ResponseOf } from './messages'
-import { call, stream } from './rpc'
+import { ApiError, call, stream } from './rpc'
 
 export interface Block {
   height: number
@@ -42,9 +42,18 @@ export async function changesSince(height: number, options: Options): Promise<Ch
   return found
 }
 
-/** Restores an entry, and everything below it, to its state in the block at `height`. */
-export async function restoreAt(height: number, path: string): Promise<void> {
-  await call('HistoryService/RestoreHistory', { height, path })
+/**
+ * Restores an entry, and everything below it, to its state in the block at `height`.
+ *
+ * @param target a path to restore to instead, which must not exist yet
+ * @throws ApiError even if only some entries could not be restored
+ */
+export async function restoreAt(height: number, path: string, target?: string): Promise<void> {
+  const request = { height, path, ...(target && { target, version: 0 }) }
+  const { failed, failures } = await call('HistoryService/RestoreHistory', request)
+  if (failed === 0) return
+  const count = failed === 1 ? 'one item' : `${failed} items`
+  throw new ApiError('failed_precondition', `${count} could not be restored: ${failures[0]}`)
 }
 
 /** Records the drive's current state in a new history block. */

@@ -59,6 +59,11 @@ export function restore({ path, number }: PastVersion): Promise<Changed> {
   return call('VersionsService/Restore', { path, number })
 }
 
+/** Restores an earlier version to a path that must not exist yet. */
+export function restoreAs({ path, number }: PastVersion, to: string): Promise<Changed> {
+  return call('VersionsService/Restore', { path, number, to, version: 0 })
+}
+
 /**
  * Undoes a change, identified by the change number from its response.
  *

@@ -2,10 +2,10 @@
  * Defines the file commands. The menus, the selection toolbar and the keyboard shortcuts are all
  * generated from this list.
  */
-import type { Entry } from '../api/drive'
+import { type Entry, parentOf } from '../api/drive'
 import type { Person } from '../api/people'
 import { clipboard } from '../state/clipboard'
-import { mayChange, mayChangeAll } from '../state/person'
+import { refusalToChange, refusalToChangeAll, refusalToUse } from '../state/person'
 import { changeStars, hasStar } from '../state/stars'
 
 export interface Command {
@@ -20,12 +20,22 @@ export interface Command {
    */
   readonly keys?: string
   readonly isDanger?: boolean
-  /** Whether the command modifies files, and therefore needs write access. */
-  readonly isChange?: boolean
   /** Returns whether the command is available for this selection. */
   isPossible(chosen: readonly Entry[]): boolean
+  /** Explains why the user may not run the command on a selection that it otherwise applies to. */
+  refusal(chosen: readonly Entry[]): string | undefined
   run(chosen: readonly Entry[]): void
 }
+
+/** Checks the user's permissions for a path, and returns the reason if they are insufficient. */
+type Check = (who: Person, path: string) => string | undefined
+
+interface Definition extends Omit<Command, 'refusal'> {
+  /** The checks that each selected entry must pass, or the open folder if nothing is selected. */
+  readonly needs?: readonly Check[]
+}
+
+const refusalToAddBeside: Check = (who, path) => refusalToChange(who, parentOf(path))
 
 const IS_MAC = /Mac|iPhone|iPad/.test(navigator.platform)
 
@@ -64,22 +74,24 @@ export interface CommandActions {
   details(): void
 }
 
-/**
- * Returns the file commands in menu order. Commands that modify files are available only where the
- * user has write access.
- */
+/** Returns the file commands in menu order, each available only where the user may run it. */
 export function commandsOf(who: Person, folder: string, actions: CommandActions): Command[] {
-  return allCommands(actions).map((command) => {
-    if (!command.isChange) return command
-    const isAllowed = (chosen: readonly Entry[]) => {
-      if (chosen.length === 0) return mayChange(who, folder)
-      return chosen.every(({ path }) => mayChangeAll(who, path))
+  return allCommands(actions).map(({ needs = [], ...command }) => {
+    const refusal = (chosen: readonly Entry[]) => {
+      if (!command.isPossible(chosen)) return undefined
+      const paths = chosen.length === 0 ? [folder] : chosen.map(({ path }) => path)
+      for (const check of needs) {
+        const refused = paths.find((path) => check(who, path))
+        if (refused !== undefined) return check(who, refused)
+      }
+      return undefined
     }
-    return { ...command, isPossible: (chosen) => command.isPossible(chosen) && isAllowed(chosen) }
+    const isPossible = (chosen: readonly Entry[]) => command.isPossible(chosen) && !refusal(chosen)
+    return { ...command, refusal, isPossible }
   })
 }
 
-function allCommands(actions: CommandActions): Command[] {
+function allCommands(actions: CommandActions): Definition[] {
   return [
     {
       id: 'open',
@@ -91,6 +103,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'download',
+      needs: [refusalToUse],
       title: 'Download',
       icon: 'download',
       keys: 'Ctrl S',
@@ -99,6 +112,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'share',
+      needs: [refusalToUse],
       title: 'Share',
       icon: 'share',
       keys: 'Ctrl E',
@@ -107,7 +121,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'rename',
-      isChange: true,
+      needs: [refusalToChangeAll, refusalToAddBeside],
       title: 'Rename',
       icon: 'rename',
       keys: 'F2',
@@ -116,7 +130,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'cut',
-      isChange: true,
+      needs: [refusalToChangeAll],
       title: 'Cut',
       shortTitle: 'Move',
       icon: 'cut',
@@ -126,6 +140,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'copy',
+      needs: [refusalToUse],
       title: 'Copy',
       icon: 'copy',
       keys: 'Ctrl C',
@@ -134,6 +149,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'star',
+      needs: [refusalToUse],
       title: 'Add to Starred',
       icon: 'star',
       isPossible: (chosen) => some(chosen) && !chosen.every(hasStar),
@@ -148,7 +164,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'new-folder',
-      isChange: true,
+      needs: [refusalToChange],
       title: 'New folder',
       icon: 'tree',
       isPossible: none,
@@ -156,7 +172,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'paste',
-      isChange: true,
+      needs: [refusalToChange],
       title: 'Paste',
       icon: 'move',
       keys: 'Ctrl V',
@@ -165,7 +181,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'duplicate',
-      isChange: true,
+      needs: [refusalToUse, refusalToAddBeside],
       title: 'Make a copy',
       icon: 'copy',
       keys: 'Ctrl D',
@@ -182,7 +198,7 @@ function allCommands(actions: CommandActions): Command[] {
     },
     {
       id: 'remove',
-      isChange: true,
+      needs: [refusalToChangeAll],
       title: 'Delete',
       icon: 'trash',
       keys: 'Delete',

@@ -19,15 +19,20 @@ interface ContextMenuProps {
   onClose(): void
 }
 
-/** Shows the commands that are available for the selection, in a menu at the pointer's position. */
+/**
+ * Shows the commands that are available for the selection, in a menu at the pointer's position, and
+ * explains why others are missing.
+ */
 export function ContextMenu({ place, commands, chosen, onClose }: ContextMenuProps) {
   const anchor = useRef<HTMLSpanElement>(null)
   const possible = commands.filter((command) => command.isPossible(chosen))
+  const refusal = place && commands.findLast((command) => command.refusal(chosen))?.refusal(chosen)
   return (
     <>
       <span ref={anchor} className="anchor" style={{ left: place?.x ?? 0, top: place?.y ?? 0 }} />
       <Popover
         className="menu"
+        aria-label="Actions"
         triggerRef={anchor}
         isOpen={place !== undefined && possible.length > 0}
         onOpenChange={(isOpen) => !isOpen && onClose()}
@@ -50,6 +55,7 @@ export function ContextMenu({ place, commands, chosen, onClose }: ContextMenuPro
             </MenuItem>,
           ])}
         </Menu>
+        {refusal && <p className="caption">Some actions aren’t available. {refusal}</p>}
       </Popover>
     </>
   )

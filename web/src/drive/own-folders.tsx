@@ -49,7 +49,7 @@ export function OwnFolders({ folder }: { folder: string }) {
               <a className="link" href="#trash">
                 trash
               </a>
-              . If it was moved, an admin can give you access to its new location.
+              . Otherwise, ask an administrator.
             </p>
             {mayChange(who, path) && (
               <button type="button" className="btn tiny line" onClick={() => create(path)}>
@@ -58,6 +58,15 @@ export function OwnFolders({ folder }: { folder: string }) {
             )}
           </div>
         ))}
+      {who.paths.length === 0 && (
+        <p className="note warn own-folders" role="status">
+          You have no folders, because yours were deleted. Ask an administrator to restore them or
+          to share another one with you.
+        </p>
+      )}
+      {isReadOnly && writable.length === 0 && (
+        <p className="note own-folders">This folder is read-only for you.</p>
+      )}
       {writable.length > 0 && (
         <p className="note own-folders">
           <span>

@@ -41,12 +41,19 @@ export function SelectionBar(props: SelectionBarProps) {
   const { folder, entries, timeline, chosen, commands, onMore, onClear } = props
   const { paths, isCut } = useStore(clipboard)
   if (chosen.length === 0 && paths.size > 0) {
+    const refusal = commands.find(({ id }) => id === 'paste')?.refusal(chosen)
     return (
       <div className="sub on" role="toolbar" aria-label="Clipboard">
         <span className="grow cut">
           {countOf([...paths])} {isCut ? 'to move' : 'to copy'}
+          {refusal && `. ${refusal}`}
         </span>
-        <button type="button" className="btn tiny" onClick={() => paste(folder)}>
+        <button
+          type="button"
+          className="btn tiny"
+          aria-disabled={!!refusal}
+          onClick={() => paste(folder)}
+        >
           <Icon name="move" small />
           {isCut ? 'Move here' : 'Copy here'}
         </button>

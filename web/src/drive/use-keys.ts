@@ -4,8 +4,9 @@ import { setInteractionModality } from 'react-aria/useFocusVisible'
 import { type Entry, parentOf } from '../api/drive'
 import { uploadFiles } from '../state/choose-files'
 import { clipboard, paste } from '../state/clipboard'
+import { person, refusalToChange } from '../state/person'
 import { openFolder, place } from '../state/place'
-import { undoLast } from '../state/toasts'
+import { showToast, undoLast } from '../state/toasts'
 import { type Command, matchesKeys } from './commands'
 
 interface KeysInit {
@@ -69,10 +70,11 @@ export function useKeys(init: KeysInit): void {
       if (event.key.length === 1 && (event.key !== ' ' || isTyping)) typedAt = event.timeStamp
       if (matchesKeys(event, 'Ctrl c') && getSelection()?.isCollapsed === false) return
       const command = commands.find(
-        ({ id, keys, isPossible }) =>
-          !OTHERS.has(id) && keys && matchesKeys(event, keys) && isPossible(chosen),
+        ({ id, keys }) => !OTHERS.has(id) && keys && matchesKeys(event, keys),
       )
-      if (command !== undefined) command.run(chosen)
+      const refusal = command?.refusal(chosen)
+      if (refusal !== undefined) showToast(refusal)
+      else if (command?.isPossible(chosen)) command.run(chosen)
       else if (
         !isTyping &&
         matchesKeys(event, 'Space') &&
@@ -94,7 +96,9 @@ export function useKeys(init: KeysInit): void {
     const onPaste = (event: ClipboardEvent) => {
       if (latest.current.isOff || isField(event.target)) return
       const files = [...(event.clipboardData?.files ?? [])]
-      if (files.length > 0) uploadFiles(files, place.value)
+      const refusal = refusalToChange(person.value, place.value)
+      if (refusal && files.length > 0) showToast(refusal)
+      else if (files.length > 0) uploadFiles(files, place.value)
       else if (clipboard.value.paths.size > 0) paste(place.value)
     }
     // Listen in the capture phase, because the list would use the space bar for selection.

@@ -1,13 +1,13 @@
 /** The version history section of the details pane. */
 import { useEffect, useState } from 'react'
 import type { Entry } from '../api/drive'
-import { listVersions, type PastVersion } from '../api/versions'
+import { listVersions, type PastVersion, restoreAs } from '../api/versions'
 import { restoreVersion } from '../state/actions'
 import { download } from '../state/download'
-import { ForWriters } from '../ui/allowed'
 import { formatBytes, formatExactTime, formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { useByline } from '../ui/use-byline'
+import { RestoreButton } from './restore-button'
 
 /** Number of versions shown initially, and added by each click on "Show older versions". */
 const PAGE = 20
@@ -100,11 +100,11 @@ function Earlier({
               </button>
             </>
           )}
-          <ForWriters path={entry.path}>
-            <button type="button" className="btn tiny line" onClick={() => restoreVersion(version)}>
-              Restore
-            </button>
-          </ForWriters>
+          <RestoreButton
+            path={entry.path}
+            onRestore={() => restoreVersion(version)}
+            onCopy={(to) => restoreAs(version, to)}
+          />
         </div>
       </div>
     </li>

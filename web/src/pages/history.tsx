@@ -3,6 +3,7 @@ import { Fragment, useCallback, useEffect, useMemo, useState } from 'react'
 import { type Change, type Entry, listFolderAt } from '../api/drive'
 import { type Block, changesSince, listBlocks, restoreAt, seal } from '../api/history'
 import type { ApiError } from '../api/rpc'
+import { RestoreButton } from '../drive/restore-button'
 import { KindGlyph } from '../drive/row'
 import { sortEntries } from '../drive/sorting'
 import { nameOf, readErrorOf, report, reportReadError } from '../state/actions'
@@ -108,12 +109,15 @@ export default function History({ folder, onOpen }: HistoryProps) {
         <a className="btn line" href={addressOf(folder)}>
           Back to now
         </a>
-        <ForWriters path={folder}>
-          <button type="button" className="btn main" onClick={() => bringBack(folder)}>
-            <Icon name="undo" small />
-            Restore this folder
-          </button>
-        </ForWriters>
+        <RestoreButton
+          path={folder}
+          className="btn main"
+          onRestore={() => bringBack(folder)}
+          onCopy={(to) => restoreAt(block.height, folder, to)}
+        >
+          <Icon name="undo" small />
+          Restore this folder
+        </RestoreButton>
       </header>
       <Timeline blocks={blocks} index={index} onChange={show} />
       <div className="since">
@@ -145,6 +149,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
                 since={since!.of(entry)}
                 onOpen={onOpen}
                 onBringBack={bringBack}
+                onCopy={(to) => restoreAt(past.height, entry.path, to)}
               />
             ))}
           </ul>
@@ -210,9 +215,10 @@ interface PastEntryProps {
   since: Since
   onOpen(entry: Entry): void
   onBringBack(path: string): void
+  onCopy(to: string): Promise<void>
 }
 
-function PastEntry({ entry, since, onOpen, onBringBack }: PastEntryProps) {
+function PastEntry({ entry, since, onOpen, onBringBack, onCopy }: PastEntryProps) {
   const { kind, name, path } = entry
   const isFolder = kind === 'directory'
   return (
@@ -233,16 +239,7 @@ function PastEntry({ entry, since, onOpen, onBringBack }: PastEntryProps) {
       </span>
       <span className={since.isSame ? 'state faint' : 'state'}>{since.text}</span>
       {!since.isSame && (
-        <ForWriters path={path}>
-          <button
-            type="button"
-            className="btn tiny line"
-            aria-label={`Restore ${name}`}
-            onClick={() => onBringBack(path)}
-          >
-            Restore
-          </button>
-        </ForWriters>
+        <RestoreButton path={path} isNamed onRestore={() => onBringBack(path)} onCopy={onCopy} />
       )}
     </li>
   )

@@ -6,9 +6,11 @@ import {
   emptyTrash,
   listTrash,
   type PastVersion,
+  restoreAs,
   type SealedInTrash,
   sealedInTrash,
 } from '../api/versions'
+import { RestoreButton } from '../drive/restore-button'
 import { KindGlyph } from '../drive/row'
 import { nameOf, readErrorOf, report, reportReadError, restoreVersion } from '../state/actions'
 import { folderStore } from '../state/folders'
@@ -174,16 +176,12 @@ function Line({ version }: { version: PastVersion }) {
         <span className="cut what">{name}</span>
         <span className="cut caption">{details.filter(Boolean).join(' · ')}</span>
       </span>
-      <ForWriters path={path}>
-        <button
-          type="button"
-          className="btn tiny line"
-          aria-label={`Restore ${name}`}
-          onClick={() => restoreVersion(version)}
-        >
-          Restore
-        </button>
-      </ForWriters>
+      <RestoreButton
+        path={path}
+        isNamed
+        onRestore={() => restoreVersion(version)}
+        onCopy={(to) => restoreAs(version, to)}
+      />
     </li>
   )
 }

@@ -14,13 +14,14 @@ import {
   namesOf,
   parentOf,
   removePath,
+  statIfThere,
 } from '../api/drive'
 import { ApiError } from '../api/rpc'
 import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { filesOf, pathsByItem } from './items'
-import { displayNameOf, person, readUsers } from './person'
+import { displayNameOf, person, readUsers, refusalToChangeAll } from './person'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
 
@@ -159,7 +160,9 @@ export async function moveInto(paths: readonly string[], folder: string): Promis
     .filter((path) => parentOf(path) !== folder && !`${folder}/`.startsWith(`${path}/`))
     .map((path): Move => [path, joinPath(folder, nameOf(path))])
   const move = pathsByItem(paths).length < paths.length ? moveTogether : moveAll
-  if (moves.length > 0) await move(moves, `Moved ${whatOf(paths)} to “${nameOf(folder)}”`)
+  const refusal = moves.map(([from]) => refusalToChangeAll(person.value, from)).find(Boolean)
+  if (refusal !== undefined) showToast(`Nothing was moved. ${refusal}`)
+  else if (moves.length > 0) await move(moves, `Moved ${whatOf(paths)} to “${nameOf(folder)}”`)
 }
 
 type Move = [from: string, to: string]
@@ -259,6 +262,26 @@ export async function restoreVersion(past: PastVersion): Promise<void> {
     const { path, version } = await restore(past)
     await refreshAround([path])
     showToast(`Restored ${whatOf([path])}`, { undo: () => void undoAll([version], [path]) })
+  } catch (error) {
+    report(error)
+  }
+}
+
+/**
+ * Restores a copy of something from the past into a folder, under the next available name.
+ *
+ * @param restoreTo writes the copy to a path, and must fail if that path exists
+ */
+export async function restoreCopy(
+  path: string,
+  folder: string,
+  restoreTo: (to: string) => Promise<unknown>,
+): Promise<void> {
+  try {
+    let to = joinPath(folder, nameOf(path))
+    while (await statIfThere(to)) to = nextName(to)
+    await restoreTo(to)
+    showToast(`Restored a copy as ${to}`)
   } catch (error) {
     report(error)
   }

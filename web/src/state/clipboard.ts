@@ -4,7 +4,9 @@
  */
 import type { Entry } from '../api/drive'
 import { copyInto, moveInto } from './actions'
+import { person, refusalToChange } from './person'
 import { Store } from './store'
+import { showToast } from './toasts'
 
 export interface Clipboard {
   readonly paths: ReadonlySet<string>
@@ -30,7 +32,9 @@ export function clearClipboard(): void {
 /** Copies or moves the clipboard's entries into `folder`. A move also clears the clipboard. */
 export function paste(folder: string): void {
   const { paths, isCut } = clipboard.value
-  if (!isCut) void copyInto([...paths], folder)
+  const refusal = refusalToChange(person.value, folder)
+  if (refusal !== undefined) showToast(refusal)
+  else if (!isCut) void copyInto([...paths], folder)
   else {
     void moveInto([...paths], folder)
     clearClipboard()

@@ -2,13 +2,26 @@
 import { contentUrl, type Entry, fileUrl, parentOf } from '../api/drive'
 import { plural } from '../ui/format'
 import { filesOf } from './items'
+import { person, refusalToUse } from './person'
 import { showToast } from './toasts'
 
 /** Maximum length of a download URL. The node rejects longer URLs. */
 const URL_CHARACTERS_MAX = 12_000
 
-/** Downloads the selected entries, as one file or zip archive per parent folder. A photo's companions are included. */
+/**
+ * Downloads the selected entries, as one file or zip archive per parent folder. A photo's
+ * companions are included.
+ */
 export function download(chosen: readonly Entry[]): void {
+  // Only folders are listed without being accessible, if they lead to one of the user's folders.
+  const refusal = chosen
+    .filter(({ kind }) => kind === 'directory')
+    .map(({ path }) => refusalToUse(person.value, path))
+    .find(Boolean)
+  if (refusal !== undefined) {
+    showToast(refusal)
+    return
+  }
   const files = filesOf(chosen)
   if (files.length > chosen.length && files.every(({ kind }) => kind === 'file'))
     showToast(`Downloading ${plural(files.length, 'file')}`)

@@ -3,6 +3,7 @@
  * can't perform.
  */
 import { WriteScope } from '../../../src/base/write-scope'
+import { namesOf } from '../api/drive'
 import { listUsers, type Person, readPerson, type User } from '../api/people'
 import { loadCommandForm } from './commands'
 import { Store, useStore } from './store'
@@ -60,6 +61,31 @@ export function mayChange(who: Person, folder: string): boolean {
  */
 export function mayChangeAll(who: Person, path: string): boolean {
   return who.role !== 'reader' && new WriteScope(who).hasTree(path)
+}
+
+/** Explains why the user can't add or modify files at a path. Returns undefined if they can. */
+export function refusalToChange(who: Person, path: string): string | undefined {
+  if (mayChange(who, path)) return undefined
+  return refusalToUse(who, path) ?? `${quoted(path)} is read-only for you.`
+}
+
+/** Explains why the user can't move or delete a path. Returns undefined if they can. */
+export function refusalToChangeAll(who: Person, path: string): string | undefined {
+  const inside = new WriteScope(who).readOnlyFolderIn(path)
+  const refusal = inside && `${quoted(path)} contains ${inside}, which is read-only for you.`
+  return refusalToChange(who, path) ?? refusal
+}
+
+/**
+ * Explains why the user can't use a folder that is listed only because it leads to their own.
+ * Returns undefined for paths inside their folders.
+ */
+export function refusalToUse(who: Person, path: string): string | undefined {
+  return mayUse(who, path) ? undefined : `You have access only to some folders in ${quoted(path)}.`
+}
+
+function quoted(path: string): string {
+  return `“${namesOf(path).at(-1) ?? 'Drive'}”`
 }
 
 /** Returns whether a path is inside one of the folders that the user has access to. */
