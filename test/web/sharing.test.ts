@@ -1,0 +1,348 @@
+// @module-tag full
+/** Sharing with people and by link, and what a person with limited access can do. */
+import type { Page } from 'playwright-core'
+import { afterAll, describe, expect, test } from 'vitest'
+import { spawnNode, type TestNode } from '../support/processes.js'
+import {
+  barriers,
+  closeBrowser,
+  hasBrowser,
+  logIn,
+  openAdvanced,
+  openDrive,
+  openPage,
+  putFiles,
+  requestFile,
+  row,
+} from './browser.js'
+
+afterAll(closeBrowser)
+
+const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
+
+/** Calls an API method as the owner. This is quicker than to start a command. */
+async function call(node: TestNode, method: string, request: object = {}) {
+  const response = await fetch(`${node.api}/dps.api.v1.${method}`, {
+    method: 'POST',
+    headers: { authorization: `Bearer ${node.token}`, 'content-type': 'application/json' },
+    body: JSON.stringify(request),
+  })
+  const text = await response.text()
+  if (!response.ok) throw new Error(`${method}: ${text}`)
+  return JSON.parse(text)
+}
+
+/** Adds a user with the password `a long password`, and creates their folders. */
+function addUser(node: TestNode, name: string, write: string[], read: string[] = [], more = {}) {
+  const folders = { paths: [...write, ...read], readOnly: { paths: read } }
+  const user = { name, isNew: true, password: 'a long password', role: 'ROLE_WRITER' }
+  return call(node, 'AccessService/SetUser', { ...user, ...folders, ...more })
+}
+
+/** Returns a user's role and folders, such as `writer /a /b(read)`. */
+async function accessOf(node: TestNode, name: string): Promise<string> {
+  const { users } = await call(node, 'AccessService/ListUsers')
+  const {
+    role,
+    paths = [],
+    readOnlyPaths = [],
+  } = users.find((user: { name: string }) => user.name === name)
+  const folders = paths.map((path: string) => path + (readOnlyPaths.includes(path) ? '(read)' : ''))
+  return [role.replace('ROLE_', '').toLowerCase(), ...folders.sort()].join(' ')
+}
+
+const move = (node: TestNode, from: string, to: string) =>
+  call(node, 'NamespaceService/Move', { from, to })
+
+async function expectNoBarriers(page: Page): Promise<void> {
+  expect(await barriers(page)).toEqual([])
+}
+
+describe.skipIf(!hasBrowser)('sharing', () => {
+  test.for(['desktop', 'phone'])(
+    'the dialog shows and changes who has access (%s)',
+    async (size) => {
+      const node = await spawnNode()
+      await addUser(node, 'kim', ['/family'], ['/family/photos'])
+      await addUser(node, 'noor', ['/family'])
+      await addUser(node, 'gran', ['/letters'], [], { role: 'ROLE_READER', displayName: 'Grandma' })
+      await addUser(node, 'sam', ['/'], [], { role: 'ROLE_ADMIN' })
+      await putFiles(node, { '/family/photos/beach.txt': 'a beach' })
+      await call(node, 'AccessService/CreateToken', { label: 'backup', readOnly: true })
+      await call(node, 'AccessService/CreateToken', {
+        label: 'other',
+        paths: ['/letters'],
+        readOnly: true,
+      })
+      await call(node, 'AccessService/CreateToken', {
+        paths: ['/family'],
+        share: 'SHARE_KIND_VIEW',
+      })
+      await call(node, 'DeviceService/InviteDevice', { name: 'laptop' })
+      await call(node, 'S3Service/CreateKey', { path: '/family' })
+      const { page, errors } = await openDrive({ node, isPhone: size === 'phone' })
+      await row(page, 'family').waitFor()
+      await page.goto(`${node.api}/#/family/photos`)
+      await row(page, 'beach.txt').waitFor()
+      if (size === 'phone') await button(page, 'Details').click()
+      await page.getByRole('complementary').getByRole('button', { name: 'Share' }).click()
+
+      const dialog = page.getByRole('dialog', { name: 'Share “photos”' })
+      const line = (text: string) => dialog.getByRole('listitem').filter({ hasText: text })
+      await line('kim').getByText('Shared directly').waitFor()
+      await line('noor').getByText('Through /family').waitFor()
+      await line('sam').getByText('Administrator').waitFor()
+      await line('backup').getByText('Token · Has the whole drive').waitFor()
+      await line('laptop').getByText('Device').waitFor()
+      await line('S3 key · Through /family').waitFor()
+      await line('Anyone with the link to “family”').waitFor()
+      await dialog.getByText('People and links follow this folder').waitFor()
+      expect(await line('other').count()).toBe(0)
+      expect(await line('Anyone with the link').count(), 'opening creates no link').toBe(1)
+      await expectNoBarriers(page)
+
+      // A reader who becomes the editor of one folder still can't change the others.
+      await dialog.getByLabel('Add a person').selectOption('gran')
+      await dialog.getByLabel('Add as').selectOption('Editor')
+      await button(page, 'Add').last().click()
+      await line('Grandma').waitFor()
+      expect(await accessOf(node, 'gran')).toBe('writer /family/photos /letters(read)')
+      await dialog.getByLabel('Access of Grandma').selectOption('Viewer')
+      await expect
+        .poll(() => accessOf(node, 'gran'))
+        .toBe('writer /family/photos(read) /letters(read)')
+      await button(page, 'Remove Grandma').click()
+      await line('Grandma').waitFor({ state: 'detached' })
+
+      // Removing a read-only folder inside a writable one gives more access.
+      await button(page, 'Remove kim').click()
+      const question = page.getByRole('dialog', { name: 'Give more access' })
+      await question.getByText(/\/family\/photos\s+Can view\s+becomes\s+Can edit/).waitFor()
+      await expectNoBarriers(page)
+      await button(page, 'Cancel').click()
+      await question.waitFor({ state: 'detached' })
+      expect(await accessOf(node, 'kim')).toBe('writer /family /family/photos(read)')
+
+      await dialog.getByLabel('Add a person').selectOption('New person…')
+      await dialog.getByLabel('Name').fill('Zoë')
+      await dialog.getByLabel('Add as').selectOption('Viewer')
+      await expectNoBarriers(page)
+      await button(page, 'Add').last().click()
+      await page.getByRole('heading', { name: 'Send this to Zoë' }).waitFor()
+      await page.keyboard.press('Escape')
+      expect(await accessOf(node, 'zoe')).toBe('reader /family/photos(read)')
+      await button(page, 'Remove Zoë').click()
+      await dialog.getByText('This is Zoë’s only folder').waitFor()
+
+      await button(page, 'Create a link').click()
+      const address = await dialog.getByText(/#share=/).innerText()
+      await expectNoBarriers(page)
+      const file = `${node.api}/v1/shared/${address.replace(/.*=/, '')}/beach.txt`
+      expect(await (await fetch(file)).text()).toBe('a beach')
+      expect(errors).toEqual([])
+    },
+  )
+
+  test('links follow a rename, and broken ones say why', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'kim', ['/plans'])
+    await putFiles(node, { '/scan.txt': 'a scan' })
+    await call(node, 'AccessService/CreateToken', { paths: ['/plans'], share: 'SHARE_KIND_VIEW' })
+    const { page } = await openDrive({ node })
+    const share = async (name: string) => {
+      await row(page, name).click()
+      await page.getByRole('toolbar', { name: 'Selection' }).getByLabel('Share').click()
+    }
+    await share('scan.txt')
+    await page.getByText(/Saving this file keeps its link.*vacant for 10 seconds/).waitFor()
+    await button(page, 'Create a link').click()
+    await page.getByText('#share=').waitFor()
+    await page.keyboard.press('Delete')
+    await expectNoBarriers(page)
+    await button(page, 'Close').click()
+
+    await row(page, 'plans').click()
+    await page.keyboard.press('F2')
+    await page.keyboard.type('house')
+    const checked = page.waitForResponse(/ListUsers/)
+    await page.keyboard.press('Enter')
+    await (await checked).finished()
+    await page.getByRole('link', { name: 'Links' }).click()
+    const line = (text: string) =>
+      page.getByRole('main').getByRole('listitem').filter({ hasText: text })
+    await line('house').getByText('can view and download').waitFor()
+    expect(await page.getByRole('alertdialog').innerText()).not.toContain('old location')
+
+    await node.ok(['rm', '-r', '/house'])
+    await line('house')
+      .getByText(/This link is broken. The shared item was deleted/)
+      .waitFor()
+    await node.ok(['mkdir', '/house'])
+    await line('house').getByText('another one has taken its name').waitFor()
+    await line('scan.txt').getByText('can view and download').waitFor()
+    await expectNoBarriers(page)
+    await page.goto(`${node.api}/#/`)
+    await share('house')
+    await page.getByRole('dialog').getByText('This link is broken').waitFor()
+  })
+
+  test('the People page changes only what was edited, and asks before widening', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'kim', ['/kim'], ['/photos', '/music'])
+    await call(node, 'DeviceService/InviteDevice', {
+      name: 'tablet',
+      user: 'kim',
+      paths: ['/music'],
+    })
+    const { page } = await openDrive({ node })
+    await page.getByRole('link', { name: 'Settings' }).click()
+    await page.getByRole('link', { name: 'People' }).click()
+    await button(page, 'Edit kim').click()
+    await page.getByLabel('Display name').fill('Kim Ō')
+    await button(page, 'Save').click()
+    const folders = page.getByRole('group', { name: 'Folders of Kim Ō' })
+    await folders.waitFor()
+
+    // The page doesn't know about these renames.
+    await move(node, '/kim', '/kims')
+    await folders.getByLabel('Access to folder 2').selectOption('Can edit')
+    await button(page, 'Save').click()
+    await page.getByText(/\/photos\s+Can view\s+becomes\s+Can edit/).waitFor()
+    expect(await accessOf(node, 'kim')).toBe('writer /kims /music(read) /photos(read)')
+    await button(page, 'Give access').click()
+    await expect
+      .poll(() => folders.getByLabel('Folder 1', { exact: true }).inputValue())
+      .toBe('/kims')
+    await folders.getByLabel('Access to folder 2').selectOption('Read-only')
+    await move(node, '/photos', '/pictures')
+    await button(page, 'Save').click()
+    await page.getByText('/photos is no longer one of Kim Ō’s folders').waitFor()
+    await button(page, 'Cancel').click()
+    const access = 'writer /kims /music(read) /pictures'
+    expect(await accessOf(node, 'kim')).toBe(access)
+
+    await page.getByLabel('Role of Kim Ō').selectOption('admin')
+    await page.getByText('People, machines and settings').waitFor()
+    await expectNoBarriers(page)
+    await button(page, 'Give access').click()
+    await page.getByText('With another role: /kims, /pictures, /music (read-only)').waitFor()
+    await page.getByLabel('Role of Kim Ō').selectOption('writer')
+    await expect.poll(() => accessOf(node, 'kim')).toBe(access)
+
+    await node.ok(['rm', '-r', '/music', '/pictures'])
+    await node.ok(['mkdir', '/music'])
+    await page.goto(`${node.api}/#devices`)
+    await page.getByText('No access to /music').waitFor()
+    await page.getByText('Belongs to Kim Ō').waitFor()
+    await page.goto(`${node.api}/#system/people`)
+    await page.getByText('/music was deleted, and something else has taken its name').waitFor()
+    await page.getByLabel('Name').fill('Zoë Groß')
+    expect(await page.getByLabel('Login').inputValue()).toBe('zoe-gross')
+    await expectNoBarriers(page)
+    await page.getByRole('button', { name: 'Grant the new folder' }).click()
+    await button(page, 'Give access').click()
+    await expect.poll(() => accessOf(node, 'kim')).toBe(access)
+    await page.getByRole('button', { name: 'Remove: /pictures' }).click()
+    await expect.poll(() => accessOf(node, 'kim')).toBe('writer /kims /music(read)')
+  })
+
+  test('a person restores copies, is told what is read-only, and stays through a rename', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'zoe', ['/zoe'], ['/family/photos'], { displayName: 'Zoë' })
+    await putFiles(node, {
+      '/family/photos/a.txt': 'first',
+      '/family/photos/b.txt': 'deleted',
+      '/zoe/own.txt': 'own',
+    })
+    await call(node, 'HistoryService/Seal')
+    await putFiles(node, { '/family/photos/a.txt': 'second' })
+    await requestFile(node, '/family/photos/b.txt', { method: 'DELETE' })
+    const { page } = await openPage(`${node.api}/#/family/photos`)
+    await logIn(page, 'zoe', 'a long password')
+    const restoreCopy = async (name: string, path: string) => {
+      await button(page, name).click()
+      await page.getByRole('menuitem', { name: 'To /zoe' }).click()
+      await page.getByText(`Restored a copy as ${path}`).waitFor()
+    }
+    const read = async (path: string) => (await requestFile(node, path)).text()
+
+    await row(page, 'a.txt').click()
+    await page.keyboard.press('Delete')
+    await page.getByRole('alertdialog', { name: '“a.txt” is read-only for you.' }).waitFor()
+    await row(page, 'a.txt').click({ button: 'right' })
+    await page.getByText('Some actions aren’t available').waitFor()
+    await expectNoBarriers(page)
+    await page.keyboard.press('Escape')
+    await restoreCopy('Restore a copy', '/zoe/a.txt')
+    await page.goto(`${node.api}/#trash`)
+    await restoreCopy('Restore a copy of b.txt', '/zoe/b.txt')
+    await expectNoBarriers(page)
+    await page.goto(`${node.api}/#history/family/photos`)
+    await restoreCopy('Restore a copy of a.txt', '/zoe/a 2.txt')
+    await restoreCopy('Restore a copy', '/zoe/photos')
+    await expectNoBarriers(page)
+    const copies = ['a.txt', 'b.txt', 'a 2.txt', 'photos/b.txt'].map((name) => read(`/zoe/${name}`))
+    expect(await Promise.all(copies)).toEqual(['first', 'deleted', 'first', 'deleted'])
+
+    await page.goto(`${node.api}/#/zoe`)
+    await row(page, 'own.txt').click()
+    await page.keyboard.press('Delete')
+    await expect.poll(async () => (await requestFile(node, '/zoe/own.txt')).status).toBe(404)
+    await button(page, 'Undo').click()
+    await expect.poll(() => read('/zoe/own.txt')).toBe('own')
+
+    // The first move changes only a name inside her folder, and the others change her permissions.
+    await row(page, 'photos').dblclick()
+    await page.getByRole('heading', { name: 'photos', level: 1 }).waitFor()
+    await move(node, '/zoe/photos', '/zoe/old')
+    await page.getByRole('heading', { name: 'old', level: 1 }).waitFor()
+    await move(node, '/zoe', '/kid')
+    await page.waitForURL(/#\/kid\/old$/)
+    await row(page, 'b.txt').waitFor()
+    await button(page, 'Add').waitFor()
+
+    // Her top folders are downloaded one by one, because she has no access to their parent.
+    await call(node, 'AccessService/SetUser', {
+      name: 'zoe',
+      changes: [{ path: '/music', access: 'FOLDER_ACCESS_READ' }],
+    })
+    await page.goto(`${node.api}/#/`)
+    const downloads: string[] = []
+    page.on('download', (download) => downloads.push(download.suggestedFilename()))
+    await row(page, 'music').click()
+    await row(page, 'kid').click({ modifiers: ['Control'] })
+    await button(page, 'Download').click()
+    await expect.poll(() => downloads.sort(), { timeout: 10_000 }).toEqual(['kid.zip', 'music.zip'])
+    await page.goto(`${node.api}/#account`)
+    await page.getByText('You are logged in as Zoë (zoe).').waitFor()
+  })
+
+  test('a backup comes first, and an operator’s terms appear only under Advanced', async () => {
+    const { node, page } = await openDrive()
+    await page.getByRole('heading', { name: 'Your drive is ready.' }).waitFor()
+    const text = () => page.locator('body').innerText()
+    const expectBackupFirst = async () =>
+      expect(/backup|second machine|Add a node/i.exec(await text())?.[0]).toMatch(/backup/i)
+    await expectBackupFirst()
+    await expectNoBarriers(page)
+    await node.ok(['status'])
+    await page.getByRole('link', { name: 'Open the settings' }).click()
+    await page.getByRole('row', { name: /^Versions and trash/ }).waitFor()
+    const checklist = page.getByRole('region', { name: 'Protect your files' })
+    expect(await checklist.getByRole('listitem').first().innerText()).toMatch(/^A backup/)
+    const terms = /leader|healing|workers|ballast|garbage/i
+    expect(await text()).not.toMatch(terms)
+    await expectNoBarriers(page)
+    await page.getByRole('link', { name: 'Nodes' }).click()
+    await button(page, 'Add a node').waitFor()
+    expect(await text()).not.toMatch(terms)
+    await page.getByRole('rowheader').getByRole('link').click()
+    await page.getByRole('heading', { name: 'Disk usage' }).waitFor()
+    expect(await text()).not.toMatch(terms)
+    await page.getByRole('link', { name: 'Advanced' }).click()
+    await page.getByRole('row', { name: /^Ballast/ }).waitFor()
+    await expectNoBarriers(page)
+    await openAdvanced(page, 'Healing')
+    await page.getByRole('heading', { name: 'Healing' }).waitFor()
+  })
+})
