@@ -68,18 +68,21 @@ export const userList: CliCommand = async (context) => {
 
 function warnOfLostFolders(context: CommandContext, user: User): void {
   const { name, missingPaths, readOnlyPaths, suspended } = user
-  const command = `dps-node user set ${name}`
   const addOption = (isReadOnly: boolean) => (isReadOnly ? '--add-read-path' : '--add-path')
   for (const path of missingPaths) {
     const options = `--remove-path ${shellWord(path)} ${addOption(readOnlyPaths.includes(path))}`
     context.noteAsIs(`warning: ${name}'s folder ${shown(path)} was moved or removed`)
-    context.note(`restore it from the trash, or replace it: ${command} ${options} FOLDER`)
+    context.note(
+      `restore it from the trash, or replace it: dps-node user set ${name} ${options} FOLDER`,
+    )
   }
   for (const { path, access } of user.role === 'admin' ? [] : suspended) {
     context.noteAsIs(
       `warning: ${name}'s folder ${shown(path)} was removed, and the permission doesn't apply to what has taken its place`,
     )
-    context.note(`to grant that too: ${command} ${addOption(access === 'read')} ${shellWord(path)}`)
+    context.note(
+      `to grant that too: dps-node user set ${name} ${addOption(access === 'read')} ${shellWord(path)}`,
+    )
   }
 }
 

@@ -134,7 +134,7 @@ export function accessService(
         const { options } = call
         const { name, isNew, displayName } = request
         call.subject = name
-        await people.catchUp(options)
+        if (request.changes.length > 0 || request.role === 'admin') await people.catchUp(options)
         const { granted, ...folders } = folderFields(request, isNew ? undefined : people.user(name))
         const createdFolders = await checkFolders(namespace, granted, options)
         const password = request.newPassword ? newPassword() : request.password

@@ -15,10 +15,12 @@
  *
  * `DELETE /v1/files/<path>?recursive=&version=` removes a file or folder.
  */
+
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { PutEventSchema, responseToJson } from '../../contract/index.js'
 import type { PutEvent, PutOptions } from '../../drive/index.js'
+import { joinPath } from '../../metadata/index.js'
 import type { ContentOpenOptions } from '../../read/index.js'
 import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
@@ -60,7 +62,12 @@ export function pathRoutes(components: PathRoutesComponents): Route[] {
       path,
       name: 'Http/get',
       verb: 'read',
-      paths,
+      paths: (http) => {
+        // An archive of selected entries reveals nothing else in their folder.
+        const names = flag(http.query.get('zip'), 'zip') ? http.query.getAll('only') : []
+        const folder = clusterPath(http.path)
+        return names.length === 0 ? [folder] : names.map((name) => joinPath(folder, name))
+      },
       handler: (http, call) => get(components, http, call),
     },
     {

@@ -406,6 +406,20 @@ describe('the past', () => {
   })
 })
 
+test('a user can download several of their folders in one archive, and no others', async () => {
+  const [a, b, other] = [unique(), unique(), unique()]
+  await mkdir(other)
+  const { token } = await person([a], [b])
+  const statusOf = async (...paths: string[]) => {
+    const query = paths.map((path) => `&only=${path.slice(1)}`).join('')
+    const headers = { authorization: `Bearer ${token}` }
+    return (await fetch(`${peer.node.api.url}/v1/files/?zip${query}`, { headers })).status
+  }
+  expect(await statusOf(a, b)).toBe(200)
+  for (const paths of [[], ['/'], [a, other]]) expect(await statusOf(...paths)).toBe(403)
+  expect(await statusOf(`${a}/..${other}`)).toBe(400)
+})
+
 describe('a link to a file', () => {
   /** Moves the wall clock, by less than the node would take for a clock that is wrong. */
   function wait(ms: number): void {
