@@ -29,6 +29,8 @@ const EDITED =
 const CAMERA_STEM = /^([A-Z_]{3,6}-?\d|\d{8})/
 /** Maximum size of a Live Photo's video, which lasts about three seconds. */
 const LIVE_BYTES_MAX = 12_000_000
+/** The name that {@link renameItem} gives to a video that would otherwise leave its photo. */
+const RENAMED_LIVE = /\.jpe?g\.mp4$/i
 const TAKEOUT_SUFFIX = '.supplemental-metadata'
 /** Length to which Google Takeout truncates the name of a JSON file, before `(1).json`. */
 const TAKEOUT_LENGTH_MAX = 46
@@ -113,6 +115,8 @@ class Owners<T extends SizedName> {
     if (base !== undefined) return this.#ofJson(base, counter)
     // Takeout splits the motion photo of a Pixel phone into `PXL.MP.jpg` and `PXL.MP`.
     if (/\.mp$/i.test(name)) return this.#byName.get(`${name}.jpg`)
+    const named = RENAMED_LIVE.test(name) ? this.#byName.get(stemOf(name)) : undefined
+    if (named !== undefined) return named
     const shot = this.#byShot.get(originalOf(shotOf(name)))
     if (SIDECAR.test(name)) return this.#byName.get(stemOf(name)) ?? shot
     if (shot === undefined) return undefined
@@ -181,6 +185,8 @@ export function renameItem(names: readonly string[], to: string): string[] {
     if (renamed[owner] !== undefined) next = renamed[owner] + name.slice(names[owner]!.length)
     else if (JSON_FILE.test(name)) next = to + extension
     else if (/\.mp$/i.test(name)) next = `${stemOf(to)}.mp4`
+    const longer = to + extensionOf(next)
+    if (RENAMED_LIVE.test(longer) && !isLivePair(to, { name: next, sizeBytes: 0 })) next = longer
     // Two sidecars can map to one name. The second then keeps its old name as a suffix.
     renamed.push(renamed.includes(next) ? `${to}.${name}` : next)
   }

@@ -54,10 +54,13 @@ test('every file is in exactly one item', () => {
 })
 
 test.each(ITEMS)('the files of %s stay together when it is renamed', (...names) => {
-  const to = names[0]!.replace(/.*\./, 'IMG_0 at the lake.')
-  const renamed = renameItem(names, to)
-  expect(new Set(renamed).size).toBe(names.length)
-  expect(grouped(renamed).map(([main]) => main)).toEqual([to])
+  let renamed = names
+  for (const stem of ['lake', 'IMG_0 at the lake', 'sea']) {
+    const to = names[0]!.replace(/.*\./, `${stem}.`)
+    renamed = renameItem(renamed, to)
+    expect(new Set(renamed).size).toBe(names.length)
+    expect(grouped(renamed).map(([main]) => main)).toEqual([to])
+  }
 })
 
 const NOW_MS = Date.UTC(2025, 0)
