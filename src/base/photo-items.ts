@@ -115,7 +115,7 @@ class Owners<T extends SizedName> {
     if (base !== undefined) return this.#ofJson(base, counter)
     // Takeout splits the motion photo of a Pixel phone into `PXL.MP.jpg` and `PXL.MP`.
     if (/\.mp$/i.test(name)) return this.#byName.get(`${name}.jpg`)
-    const named = RENAMED_LIVE.test(name) ? this.#byName.get(stemOf(name)) : undefined
+    const named = this.#namedBy(name)
     if (named !== undefined) return named
     const shot = this.#byShot.get(originalOf(shotOf(name)))
     if (SIDECAR.test(name)) return this.#byName.get(stemOf(name)) ?? shot
@@ -124,6 +124,13 @@ class Owners<T extends SizedName> {
     if (RAW.test(name)) return CAMERA_PICTURE.test(main) ? shot : undefined
     if (isVideoName(name) && !isVideoName(main)) return isLivePair(main, file) ? shot : undefined
     return isEdited(name) && !isEdited(main) ? shot : undefined
+  }
+
+  /** Finds the exact file that a name refers to, which matters if several items share a stem. */
+  #namedBy(name: string): Item<T> | undefined {
+    if (RENAMED_LIVE.test(name)) return this.#byName.get(stemOf(name))
+    if (!isMediaName(name) || !isEdited(name)) return undefined
+    return this.#byName.get(originalOf(stemOf(name)) + extensionOf(name))
   }
 
   #ofJson(base: string, counter: string): Item<T> | undefined {
