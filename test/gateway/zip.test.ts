@@ -85,6 +85,16 @@ describe.skipIf(!has('python3', '--version') || !has('unzip', '-v'))('zip files'
     expect(noFolder.status).toBe(412)
   })
 
+  test('an entry that is selected repeatedly is archived once', async () => {
+    const { namespace, put, zipOf } = await world()
+    await namespace.mkdir('/a')
+    for (const path of ['/a/x', '/ab']) await put(path, Buffer.from('x'))
+    for (const query of ['only=a/x&only=a&only=a/&only=/a&only=ab', 'only=&only=/&only=a']) {
+      const { file } = await zipOf(`/?zip&${query}`)
+      expect(listed(file).map(([name]) => name)).toEqual(['a/', 'a/x', 'ab'])
+    }
+  })
+
   test('a zip file with 70,000 entries', () => {
     const zip = new ZipWriter()
     const pieces: Buffer[] = []

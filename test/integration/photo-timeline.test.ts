@@ -107,6 +107,7 @@ test('a guest sees the timeline of the link, unless it is for uploads or still l
   expect(pathsOf(await read(node, `shared/${link}/trip?timeline`, ''))).toEqual(['a.jpg'])
   for (const target of [
     `shared/${link}/..%2Fparent?timeline`,
+    `shared/${link}?zip&only=../parent`,
     `shared/${await share('--upload')}?timeline`,
     `shared/${await share('--new-password')}?timeline`,
   ])

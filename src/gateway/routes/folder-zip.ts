@@ -2,6 +2,7 @@
 
 import { DpsError, toDpsError } from '../../base/index.js'
 import { MAX_CHUNK_BYTES } from '../../content/index.js'
+import { joinPath } from '../../metadata/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { ResponseWriter } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
@@ -35,10 +36,12 @@ export async function sendFolderZip(
   if (folder.kind !== 'directory') {
     throw new DpsError('FAILED_PRECONDITION', `${path} is not a directory`)
   }
-  const chosen: PathInfo[] = []
+  const selected = new Map<string, PathInfo>()
   for (const name of names) {
-    chosen.push(await namespace.stat(`${folder.path === '/' ? '' : folder.path}/${name}`, options))
+    const info = await namespace.stat(`${folder.path === '/' ? '' : folder.path}/${name}`, options)
+    selected.set(info.path, info)
   }
+  const chosen = outermost(selected)
   describeFile(response, { filename: `${folder.name || 'drive'}.zip`, isDownload: true })
   response.setHeader('content-type', 'application/zip')
   response.setHeader('cache-control', 'no-store')
@@ -103,4 +106,15 @@ export async function sendFolderZip(
   for (const info of chosen) await add(info, '')
   for (const piece of zip.finish()) await write(piece)
   response.end()
+}
+
+/**
+ * Drops the entries that are inside another one. The archive's directory is kept in memory, so a
+ * request must not be able to multiply it by selecting a folder repeatedly.
+ */
+function outermost(byPath: ReadonlyMap<string, PathInfo>): PathInfo[] {
+  const prefixes = [...byPath.keys()].map((path) => joinPath(path, ''))
+  const isInside = (path: string) =>
+    prefixes.some((prefix) => path !== prefix && path.startsWith(prefix))
+  return [...byPath.values()].filter(({ path }) => !isInside(path))
 }
