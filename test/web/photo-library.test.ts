@@ -97,6 +97,11 @@ test.skipIf(!hasBrowser)('an action on a photo covers its companions and counts 
   }
   await rename('taken.jpg')
   await page.getByText('An item named “taken.dng” already exists.').waitFor()
+  // The name fits, but that of the JSON file is too long.
+  await rename(`${'x'.repeat(250)}.jpg`)
+  await page.getByText(/255/).waitFor()
+  const original = ['DSC_1.dng', 'DSC_1.jpg', 'DSC_1.jpg.json', 'taken.dng']
+  await expect.poll(() => namesIn(node, '/photos/camera')).toEqual(original)
   await rename('lake.jpg')
   await page.getByText('Renamed 3 files').waitFor()
   // A listing that was read between two of the renames may still arrive.

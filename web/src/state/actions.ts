@@ -139,15 +139,15 @@ function renamedPaths(paths: readonly string[], to: string): string[] {
 }
 
 /**
- * Moves files into one folder, unless any destination is taken. Files are moved one at a time, so a
- * collision would otherwise separate a photo from its companions.
+ * Moves either all files into one folder or none. Files are moved one at a time, so a failure would
+ * otherwise separate a photo from its companions.
  */
 async function moveTogether(moves: readonly Move[], text: string): Promise<void> {
   const folder = parentOf(moves[0]![1])
   if (!folderStore(folder).value.isComplete) await readFolder(folder)
   const taken = new Set(folderStore(folder).value.entries.map(({ path }) => path))
   const [, to] = moves.find(([, path]) => taken.has(path)) ?? []
-  if (to === undefined) await moveAll(moves, text)
+  if (to === undefined) await moveAll(moves, text, { rollsBack: true })
   else showToast(`An item named “${nameOf(to)}” already exists.`)
 }
 
@@ -167,7 +167,12 @@ export async function moveInto(paths: readonly string[], folder: string): Promis
 
 type Move = [from: string, to: string]
 
-async function moveAll(moves: readonly Move[], text: string): Promise<void> {
+/** Stops at the first move that fails. With `rollsBack`, the earlier ones are then undone. */
+async function moveAll(
+  moves: readonly Move[],
+  text: string,
+  { rollsBack = false } = {},
+): Promise<void> {
   const changes: number[] = []
   // Dismiss the previous toast, whose undo button would now undo the wrong change.
   dismissToast()
@@ -180,6 +185,7 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
       changes.push((await movePath(from, to)).version)
     }
   } catch (error) {
+    if (rollsBack) await undoAll(changes, [])
     report(error)
   }
   arriving.set(new Set())
