@@ -128,6 +128,14 @@ test.skipIf(!hasBrowser)('an action on a photo covers its companions and counts 
   expect(await namesIn(node, '/photos/camera')).toEqual([...renamed, 'taken.dng'])
 })
 
+test.skipIf(!hasBrowser)('the Share dialog says that a link omits the companions', async () => {
+  const { page } = await openDrive({ node: await library() })
+  await button(page, 'Timeline').click()
+  await row(page, 'DSC_1.jpg').click()
+  await page.keyboard.press('Control+e')
+  await page.getByText('A link covers only DSC_1.jpg, not its 2 companion files.').waitFor()
+})
+
 test.skipIf(!hasBrowser).for([false, true])(
   'the owner and a guest can scroll through the timeline (phone: %s)',
   async (isPhone) => {

@@ -10,6 +10,7 @@ import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { Failure, useAttempt } from '../system/attempt'
+import { plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { LinkSettings } from './link-box'
@@ -49,6 +50,8 @@ export function ShareBox() {
           {isAdmin && <SharePeople item={item} />}
           <ShareLinks item={item} />
           <p className="caption">
+            {item.companions &&
+              `A link covers only ${nameOf(item.path)}, not its ${plural(item.companions.length, 'companion file')}. `}
             {item.kind === 'directory'
               ? item.path !== '/' &&
                 'People and links follow this folder when it is renamed or moved.'
