@@ -60,3 +60,22 @@ test('a walk that takes too long is reported as partial, and the next one contin
   expect(partial).toEqual([60, 120, 180])
   expect(listed.filter((path) => path !== '/')).toHaveLength(FOLDERS)
 })
+
+test('a folder that is slow to list still gets its capture times read', async () => {
+  let nowMs = 1
+  const common = { ctimeNs: 0n, sizeBytes: 1, attributes: { mtimeNs: 0n }, version: 1 }
+  const timelines = new Timelines({
+    namespace: {
+      stat: async () => ({ ...common, path: '/', kind: 'directory', id: 0 }),
+      async *list() {
+        nowMs += 3000
+        yield [{ ...common, kind: 'file', name: 'a.jpg', cid: SOME_CID }]
+      },
+      open: async () => ({ info: { cid: SOME_CID }, close: () => {} }),
+    },
+    captureTimes: { cached: async () => [undefined], read: async () => '2020-07-01T09:00:00' },
+    clock: { monotonicMs: () => nowMs },
+  } as unknown as TimelinesComponents)
+  const page = await timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 5 })
+  expect(page).toMatchObject({ isPartial: false, years: [2020] })
+})

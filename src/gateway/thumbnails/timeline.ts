@@ -28,7 +28,10 @@ const SUMMARIES_MAX = 50_000
 const LISTED_MAX = 120_000
 /** Time after which a listing is dropped, so that an unused timeline frees most of its memory. */
 const LISTING_TTL_MS = 3_600_000
-/** Time after which a request stops reading files whose capture time is not cached. */
+/**
+ * Time that a request may spend on getting capture times. Listing doesn't count, because the files
+ * of a folder that is slow to list would never be read.
+ */
 const READING_MS = 2_000
 /** Time after which a request stops listing folders. The next request continues from there. */
 const LISTING_MS = 6_000
@@ -111,6 +114,8 @@ interface Listing {
 
 interface Walk extends TimelineOptions {
   startedMs: number
+  /** What is left of {@link READING_MS}. */
+  readingMs: number
 }
 
 /** Compares the change time too, because version numbers are reused after a rollback. */
@@ -154,7 +159,8 @@ export class Timelines {
       if (top.kind !== 'directory')
         throw new DpsError('FAILED_PRECONDITION', 'only a folder has a timeline')
       // The `stat` has brought the local replica up to date.
-      const walk = { ...options, call: { ...options.call, stale: true }, startedMs }
+      const call = { ...options.call, stale: true }
+      const walk = { ...options, call, startedMs, readingMs: READING_MS }
       try {
         return await this.#pageOf(top, walk)
       } catch (error) {
@@ -209,8 +215,8 @@ export class Timelines {
   }
 
   /** Checks whether a summary is incomplete and this request has time left to improve it. */
-  #isDue({ retryAtMs }: Summary, { startedMs }: Walk): boolean {
-    return retryAtMs <= startedMs && this.#now() < startedMs + READING_MS
+  #isDue({ retryAtMs }: Summary, { startedMs, readingMs }: Walk): boolean {
+    return retryAtMs <= startedMs && readingMs > 0 && this.#now() < startedMs + LISTING_MS
   }
 
   /** Returns the summary of a folder, or undefined if the request has no time left to list it. */
@@ -236,11 +242,11 @@ export class Timelines {
       }
     }
     const isWhole = isInScope(walk.scope, path)
-    const hadTime = this.#now() < walk.startedMs + READING_MS / 2
+    const hadTime = walk.readingMs > READING_MS / 2
     const { items, unread } = await this.#itemsOf(path, files, walk)
     // Files that had their turn without any progress are not tried again at once.
     const isStuck = hadTime && unread === this.#summaries.get(id)?.unread
-    const wasCutShort = this.#now() >= walk.startedMs + READING_MS && !isStuck
+    const wasCutShort = walk.readingMs <= 0 && !isStuck
     const retryAtMs = wasCutShort ? 0 : this.#now() + RETRY_MS
     const years = new Set(items.map(({ sortMs }) => new Date(sortMs).getUTCFullYear()))
     const summary: Summary = {
@@ -280,9 +286,9 @@ export class Timelines {
     const read = async (wanted: TimelineFile[]) => {
       if (wanted.length === 0) return
       const paths = wanted.map(({ name, cid }) => ({ path: joinPath(folder, name), cid }))
-      const readingMs = walk.startedMs + READING_MS - this.#now()
-      for (const [cid, time] of await timesOf(this.#components, paths, { ...walk, readingMs }))
-        times.set(cid, time)
+      const fromMs = this.#now()
+      for (const [cid, time] of await timesOf(this.#components, paths, walk)) times.set(cid, time)
+      walk.readingMs -= this.#now() - fromMs
       unread += wanted.filter(({ cid }) => !times.has(cid)).length
     }
     await read(groups.map(({ main }) => main))
