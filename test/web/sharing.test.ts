@@ -346,3 +346,15 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     await page.getByRole('heading', { name: 'Healing' }).waitFor()
   })
 })
+
+test.skipIf(!hasBrowser)('the Share dialog does not follow a file to its backup', async () => {
+  const node = await spawnNode()
+  await putFiles(node, { '/notes.txt': 'first' })
+  const { page } = await openDrive({ node })
+  await row(page, 'notes.txt').click()
+  await page.keyboard.press('Control+e')
+  await page.getByRole('dialog').waitFor()
+  await node.ok(['mv', '/notes.txt', '/notes.bak'])
+  await page.getByText('notes.bak').first().waitFor({ state: 'attached' })
+  expect(await page.getByRole('dialog').locator('h2').textContent()).toBe('Share “notes.txt”')
+})

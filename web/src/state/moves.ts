@@ -14,6 +14,8 @@ function movedPath(path: string, from: string, to: string): string | undefined {
 export function followMove(from: string, to: string): void {
   replacePlace(movedPath(place.value, from, to) ?? place.value)
   const item = sharedItem.value
+  // Like its links, the dialog stays with a file's name, because editors rename the old version.
+  if (item?.kind === 'file' && item.path === from) return
   const path = item && movedPath(item.path, from, to)
   if (item && path) sharedItem.set({ ...item, path })
 }
