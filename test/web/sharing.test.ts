@@ -1,5 +1,6 @@
 // @module-tag full
 /** Sharing with people and by link, and what a person with limited access can do. */
+import { readFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
 import { afterAll, describe, expect, test } from 'vitest'
 import { spawnNode, type TestNode } from '../support/processes.js'
@@ -301,18 +302,19 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     await row(page, 'b.txt').waitFor()
     await button(page, 'Add').waitFor()
 
-    // Her top folders are downloaded one by one, because she has no access to their parent.
+    // Her top folders are downloaded as one archive, although she has no access to their parent.
     await call(node, 'AccessService/SetUser', {
       name: 'zoe',
       changes: [{ path: '/music', access: 'FOLDER_ACCESS_READ' }],
     })
     await page.goto(`${node.api}/#/`)
-    const downloads: string[] = []
-    page.on('download', (download) => downloads.push(download.suggestedFilename()))
     await row(page, 'music').click()
     await row(page, 'kid').click({ modifiers: ['Control'] })
-    await button(page, 'Download').click()
-    await expect.poll(() => downloads.sort(), { timeout: 10_000 }).toEqual(['kid.zip', 'music.zip'])
+    const [download] = await Promise.all([
+      page.waitForEvent('download'),
+      button(page, 'Download').click(),
+    ])
+    expect(readFileSync(await download.path(), 'latin1')).toMatch(/kid\/.*music\//s)
     await page.goto(`${node.api}/#account`)
     await page.getByText('You are logged in as Zoë (zoe).').waitFor()
   })
