@@ -9,6 +9,7 @@
  *   the holder can restore or recreate the entry.
  * - When another entry takes the name, the grant is *suspended* (see `keepsName` for exceptions).
  * - When the deleted folder is restored, the grant returns to it, wherever that is.
+ * - When the history restores a read-only folder under an earlier name, that copy is read-only too.
  *
  * A grant for a file doesn't move with the file, because editors save by renaming the original to
  * a backup and giving its name to a new file.
@@ -89,6 +90,11 @@ export function followChanges(
     const restored = isFromTrash && entry ? table.holdersOfDeleted(idOf(entry)) : []
     for (const key of [...holders, ...restored]) affected.add(key)
   }
+  for (const directoryId of fromHistory ? restoredFolderIds(fromHistory) : []) {
+    const path = pathAt(view.base, { directoryId, names: [] })
+    const holders = path ? table.holdersIn(withBucket(path)) : table.holdersOfDeleted(directoryId)
+    for (const key of holders) affected.add(key)
+  }
   if (affected.size === 0) return
   const follower = new GrantFollower(context, move, fromHistory)
   for (const key of affected) {
@@ -136,7 +142,10 @@ class GrantFollower {
         this.#follow(holder, grant, () => foldersOf([...results.values()].flat())),
       )
     }
-    const after = before.flatMap((grant) => results.get(grant)!)
+    const after = [
+      ...before.flatMap((grant) => results.get(grant)!),
+      ...before.flatMap((grant) => this.#restoredCopies(holder, grant)),
+    ]
     // A grant that has moved takes precedence over one that was waiting at its new path.
     const taken = new Set(after.filter((grant) => this.#moved.has(grant)).map(({ path }) => path))
     const kept = after.filter(
@@ -219,6 +228,26 @@ class GrantFollower {
     return sourceIdAt(command, pathNames(path)) === vacancy.entryId
   }
 
+  /**
+   * Returns restrictions for the copies of a read-only folder that the command restores from the
+   * history to its earlier paths. A copy that the holder restores is their own.
+   */
+  #restoredCopies(holder: GrantHolder, { path, isReadOnly, formerPaths, vacancy }: Grant): Grant[] {
+    const command = this.#fromHistory
+    if (command === undefined || !isReadOnly || this.#callers.includes(holder.key)) return []
+    const entry = grantedEntry(this.#before, path)
+    const id = vacancy?.entryId ?? (entry && idOf(entry))
+    const isCopy = (former: string) =>
+      former !== '' &&
+      former !== path &&
+      grantedEntry(this.#before, former) === undefined &&
+      grantedEntry(this.#after, former) !== undefined &&
+      sourceIdAt(command, pathNames(former)) === id
+    return [...new Set(formerPaths.map((former) => former.path))]
+      .filter(isCopy)
+      .map((copy) => ({ path: copy, isReadOnly, onlyRestricts: true, formerPaths: [] }))
+  }
+
   /** Checks whether a grant also applies to the entry that has taken its name. */
   #keepsName(holder: GrantHolder, { path, vacancy }: Grant, entry: NamespaceEntry): boolean {
     const isSaved =
@@ -248,6 +277,11 @@ class GrantFollower {
     const formerPaths = [...grant.formerPaths, { path, untilIndex: this.#context.index }]
     return { ...grant, formerPaths }
   }
+}
+
+/** Returns the ids that the folders which a command restores had in the history. */
+function restoredFolderIds({ items, sourceIds = [], parentIds = [] }: BringBack): number[] {
+  return [...parentIds, ...sourceIds.filter((_, at) => items[at]?.content.kind === 'directory')]
 }
 
 /**

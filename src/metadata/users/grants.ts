@@ -310,8 +310,8 @@ export function inheritedPaths(sources: readonly Grant[], path: string): FormerP
 }
 
 /**
- * Removes the grants that are no longer needed, and limits the size of the rest. Whatever it drops
- * narrows the holder's access.
+ * Removes the grants that are no longer needed, and limits the size of the rest. Dropping one never
+ * widens the holder's current access.
  */
 function withinLimits(wanted: readonly Grant[]): Grant[] {
   const seen = new Set<string>()
@@ -358,7 +358,9 @@ function indexKeys(grants: readonly Grant[]): Set<KeyText> {
   return new Set(
     grants.flatMap(({ path, vacancy }) => [
       ...pathKeys(path),
-      ...(vacancy?.folderId === undefined ? [] : [folderKey(vacancy.folderId)]),
+      ...(vacancy?.folderId === undefined
+        ? []
+        : [vacancy.folderId, vacancy.entryId ?? vacancy.folderId].map(folderKey)),
     ]),
   )
 }

@@ -249,6 +249,23 @@ describe('a deleted folder', () => {
     expect(await accessTo(token, `${own}/b`)).toBe('write')
   })
 
+  test.each(['kept', 'deleted', 'deleted with its parent'])(
+    'that was read-only stays so when the history restores its earlier name: %s',
+    async (fate) => {
+      const family = unique()
+      await put(`${family}/photos/a`)
+      const { token } = await person([family], [`${family}/photos`])
+      // With this many entries, a folder and its parent are restored by different commands.
+      const others = fate === 'deleted with its parent' ? 1100 : 0
+      await Promise.all(Array.from({ length: others }, (_, at) => mkdir(`${family}/a${at}`)))
+      const height = await seal()
+      await move(`${family}/photos`, `${family}/pictures`)
+      if (fate !== 'kept') await remove(`${family}${fate === 'deleted' ? '/pictures' : ''}`)
+      await owner.history.restoreHistory({ height, path: family })
+      expect(await accessTo(token, `${family}/photos/a`)).toBe('read')
+    },
+  )
+
   test('that was read-only never becomes writable', async () => {
     const family = unique()
     await put(`${family}/photos/a`)
