@@ -128,6 +128,14 @@ test.skipIf(!hasBrowser)('an action on a photo covers its companions and counts 
   expect(await namesIn(node, '/photos/camera')).toEqual([...renamed, 'taken.dng'])
 })
 
+test.skipIf(!hasBrowser)('search results show single files instead of partial items', async () => {
+  const { page } = await openDrive({ node: await library() })
+  await button(page, 'Grid').click()
+  await page.getByRole('searchbox').fill('DSC_1.jpg')
+  await row(page, 'DSC_1.jpg.json').waitFor()
+  expect(await page.getByRole('row').count()).toBe(2)
+})
+
 test.skipIf(!hasBrowser)('the Share dialog says that a link omits the companions', async () => {
   const { page } = await openDrive({ node: await library() })
   await button(page, 'Timeline').click()

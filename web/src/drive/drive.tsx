@@ -150,7 +150,9 @@ export function Drive() {
   const isTimeline = hasTimeline && wantedView === 'timeline'
   const timeline = useTimeline(isTimeline && hasFiles ? { folder } : undefined, inFolder.entries)
   const error = listing.error ?? searchError ?? timeline.error
-  const items = useMemo(() => (isGrid ? withCompanions(found) : found), [isGrid, found])
+  // Other lists than a whole folder may omit companions, which an action would then leave behind.
+  const isGrouped = isGrid && hasTimeline
+  const items = useMemo(() => (isGrouped ? withCompanions(found) : found), [isGrouped, found])
   const isByDay = useMemo(
     () => isTimeline || (isGrid && arePhotos(items)),
     [isTimeline, isGrid, items],
