@@ -1,6 +1,7 @@
 /**
  * Decides which files form one photo, and when that photo was taken. The node's timeline and the
- * web app share these rules. They use only names and sizes, so that no file has to be downloaded.
+ * web app share these rules. They use only names, sizes and the capture times that are already
+ * known, so that no file has to be downloaded.
  */
 
 export interface SizedName {
@@ -13,6 +14,9 @@ export interface Item<T> {
   readonly main: T
   readonly companions: T[]
 }
+
+/** Returns the capture time that a file records, if it is known. */
+export type RecordedTime<T> = (file: T) => string | undefined
 
 const PICTURE = /\.(jpe?g|hei[cf]|hif|avif|png|webp|gif|bmp|tiff?)$/i
 const CAMERA_PICTURE = /\.(jpe?g|hei[cf]|hif)$/i
@@ -34,6 +38,8 @@ const RENAMED_LIVE = /\.jpe?g\.mp4$/i
 const TAKEOUT_SUFFIX = '.supplemental-metadata'
 /** Length to which Google Takeout truncates the name of a JSON file, before `(1).json`. */
 const TAKEOUT_LENGTH_MAX = 46
+/** Maximum difference, in milliseconds, between the clocks of two time zones. */
+const ZONES_APART_MS = 26 * 3_600_000
 
 const stemOf = (name: string) => name.replace(/\.[^.]*$/, '')
 const extensionOf = (name: string) => name.slice(stemOf(name).length)
@@ -85,15 +91,20 @@ function rankOf(name: string): number {
 
 /** Finds the photo or video that a file belongs to, among those that were added before. */
 class Owners<T extends SizedName> {
-  readonly #byShot = new Map<string, Item<T>>()
+  readonly #byShot = new Map<string, Item<T>[]>()
   /** Keyed by the names under which Takeout refers to a file. Null marks an ambiguous name. */
   readonly #byTitle = new Map<string, Item<T> | null>()
   readonly #byName = new Map<string, Item<T>>()
+  readonly #recorded: RecordedTime<T>
+
+  constructor(recorded: RecordedTime<T>) {
+    this.#recorded = recorded
+  }
 
   add(name: string, item: Item<T>): void {
     this.#byName.set(name, item)
     const shot = originalOf(shotOf(name))
-    if (!this.#byShot.has(shot)) this.#byShot.set(shot, item)
+    this.#byShot.set(shot, [...(this.#byShot.get(shot) ?? []), item])
     // The JSON of `IMG(1).jpg` is `IMG.jpg(1).json`, and an edited copy uses the original's.
     const stem = originalOf(stemOf(name))
     const [, plain = stem, counter = ''] = /^(.*)(\(\d+\))$/s.exec(stem) ?? []
@@ -116,14 +127,21 @@ class Owners<T extends SizedName> {
     // Takeout splits the motion photo of a Pixel phone into `PXL.MP.jpg` and `PXL.MP`.
     if (/\.mp$/i.test(name)) return this.#byName.get(`${name}.jpg`)
     const named = this.#namedBy(name)
-    if (named !== undefined) return named
-    const shot = this.#byShot.get(originalOf(shotOf(name)))
+    if (named !== undefined && !this.#areApart(file, named.main)) return named
+    const shots = this.#byShot.get(originalOf(shotOf(name)))
+    const shot = shots?.find(({ main }) => !this.#areApart(file, main))
     if (SIDECAR.test(name)) return this.#byName.get(stemOf(name)) ?? shot
     if (shot === undefined) return undefined
     const main = shot.main.name
     if (RAW.test(name)) return CAMERA_PICTURE.test(main) ? shot : undefined
     if (isVideoName(name) && !isVideoName(main)) return isLivePair(main, file) ? shot : undefined
     return isEdited(name) && !isEdited(main) ? shot : undefined
+  }
+
+  /** Checks whether two photos or videos are known to have been taken on different occasions. */
+  #areApart(file: T, main: T): boolean {
+    const msOf = (each: T) => Date.parse(`${this.#recorded(each)?.slice(0, 19)}Z`)
+    return isMediaName(file.name) && Math.abs(msOf(file) - msOf(main)) > ZONES_APART_MS
   }
 
   /** Finds the exact file that a name refers to, which matters if several items share a stem. */
@@ -140,7 +158,7 @@ class Owners<T extends SizedName> {
     const found = named ?? this.#byTitle.get(`${title.normalize()}/${counter}`)
     if (found) return found
     // Older exports omit the extension, but `logo.json` has nothing to do with `logo.png`.
-    return CAMERA_STEM.test(base) ? this.#byShot.get(base + counter) : undefined
+    return CAMERA_STEM.test(base) ? this.#byShot.get(base + counter)?.[0] : undefined
   }
 }
 
@@ -150,8 +168,12 @@ class Owners<T extends SizedName> {
  *
  * A photo's companions are its RAW file, the video of a Live Photo, edited copies, XMP, AAE and THM
  * sidecars, and Google Takeout's JSON. Two pictures that differ only in their format stay separate.
+ * So do files that record times more than a day apart, because cameras reuse their numbers.
  */
-export function itemsOf<T extends SizedName>(files: readonly T[]): Item<T>[] {
+export function itemsOf<T extends SizedName>(
+  files: readonly T[],
+  recorded: RecordedTime<T> = () => undefined,
+): Item<T>[] {
   const items: Item<T>[] = []
   const ranked: { file: T; rank: number }[] = []
   for (const file of files) {
@@ -159,7 +181,7 @@ export function itemsOf<T extends SizedName>(files: readonly T[]): Item<T>[] {
     else items.push({ main: file, companions: [] })
   }
   ranked.sort((a, b) => a.rank - b.rank || (a.file.name < b.file.name ? -1 : 1))
-  const owners = new Owners<T>()
+  const owners = new Owners(recorded)
   for (const { file } of ranked) {
     const owner = owners.of(file)
     const item = owner ?? { main: file, companions: [] }
@@ -200,11 +222,6 @@ export function renameItem(names: readonly string[], to: string): string[] {
   return renamed
 }
 
-/**
- * Maximum time, in milliseconds, by which a plausible capture time may lie in the future. Time
- * zones differ by up to 26 hours, so anything later comes from a wrong clock.
- */
-const AHEAD_MS_MAX = 26 * 3_600_000
 const DAY_IN_NAME =
   /(?<![a-z\d])(?:img|vid|pxl)?((?:19|20)\d\d)([-_.]?)(0[1-9]|1[0-2])\2([0-3]\d)(.*)/is
 const CLOCK_IN_NAME = /^(?:[-_ T]| at )?([01]\d|2[0-3])([-_.:]?)([0-5]\d)\2([0-5]\d)(?!.?[AP]M)/
@@ -231,15 +248,14 @@ export function datedCompanions<T extends SizedName>(companions: readonly T[]): 
 /**
  * Returns when an item was taken: according to its main file, or else a companion, or else its
  * name. The result has the form `2024-07-14T23:30:00`, with `Z` if it is UTC, or is '' if unknown.
- *
- * @param recorded returns the capture time that a file records, if it is known
  */
 export function captureTimeOf<T extends SizedName>(
   { main, companions }: { main: T; companions: readonly T[] },
-  recorded: (file: T) => string | undefined,
+  recorded: RecordedTime<T>,
   nowMs: number,
 ): string {
-  const isPlausible = (time = '') => Date.parse(time) <= nowMs + AHEAD_MS_MAX
+  // Anything later comes from a wrong clock.
+  const isPlausible = (time = '') => Date.parse(time) <= nowMs + ZONES_APART_MS
   const time = [main, ...datedCompanions(companions)].map(recorded).find(isPlausible)
   return time ?? [timeInName(main.name)].find(isPlausible) ?? ''
 }

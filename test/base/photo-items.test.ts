@@ -57,6 +57,30 @@ test('every file is in exactly one item', () => {
   )
 })
 
+test('files that were taken more than a day apart are separate items', () => {
+  const times: Record<string, string> = {
+    'IMG_0100.HEIC': '2015-05-05T12:00:00',
+    'IMG_0100.JPG': '2023-08-08T23:00:00',
+    'IMG_0100.MOV': '2023-08-09T10:00:00Z',
+    'IMG_0001.JPG': '2008-01-02T12:00:00',
+    'IMG_0001.JPG.json': '2020-01-01T12:00:00Z',
+    'IMG_0001.MOV': '',
+    'IMG_0001.dng': '2022-02-02T12:00:00',
+    'IMG_0001.dng.xmp': '',
+    'IMG_E0001.JPG': '2012-02-02T12:00:00',
+  }
+  const items = itemsOf(Object.keys(times).map(fileOf), ({ name }) => times[name])
+  expect(
+    items.map(({ main, companions }) => [main, ...companions].map(({ name }) => name)),
+  ).toEqual([
+    ['IMG_0001.JPG', 'IMG_0001.MOV', 'IMG_0001.JPG.json'],
+    ['IMG_0100.HEIC'],
+    ['IMG_0100.JPG', 'IMG_0100.MOV'],
+    ['IMG_0001.dng', 'IMG_0001.dng.xmp'],
+    ['IMG_E0001.JPG'],
+  ])
+})
+
 test.each(ITEMS)('the files of %s stay together when it is renamed', (...names) => {
   let renamed = names
   for (const stem of ['lake', 'IMG_0 at the lake', 'sea']) {

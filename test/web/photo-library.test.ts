@@ -128,6 +128,26 @@ test.skipIf(!hasBrowser)('an action on a photo covers its companions and counts 
   expect(await namesIn(node, '/photos/camera')).toEqual([...renamed, 'taken.dng'])
 })
 
+test.skipIf(!hasBrowser)(
+  'files with one number but from different years are two items',
+  async () => {
+    const node = await spawnNode()
+    await putFiles(node, {
+      '/IMG_0001.jpg': jpegTakenAt('2008'),
+      '/IMG_0001.dng': photo('dates/scan.tif'),
+    })
+    const { page } = await openDrive({ node })
+    await button(page, 'Timeline').click()
+    await page.getByText('2 items, including subfolders').waitFor()
+    await button(page, 'Grid').click()
+    await expect.poll(() => days(page)).toEqual([])
+    await row(page, 'IMG_0001.dng').waitFor()
+    await row(page, 'IMG_0001.jpg').click()
+    await page.keyboard.press('Delete')
+    await expect.poll(() => namesIn(node, '/')).toEqual(['IMG_0001.dng'])
+  },
+)
+
 test.skipIf(!hasBrowser)('search results show single files instead of partial items', async () => {
   const { page } = await openDrive({ node: await library() })
   await button(page, 'Grid').click()

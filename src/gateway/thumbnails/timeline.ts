@@ -280,7 +280,6 @@ export class Timelines {
 
   /** Groups and dates the files of one folder. Sidecars are read only for photos without a date. */
   async #itemsOf(folder: string, files: TimelineFile[], walk: Walk) {
-    const groups = itemsOf(files).filter(({ main }) => isMediaName(main.name))
     const times = new Map<string, string>()
     let unread = 0
     const read = async (wanted: TimelineFile[]) => {
@@ -291,13 +290,16 @@ export class Timelines {
       walk.readingMs -= this.#now() - fromMs
       unread += wanted.filter(({ cid }) => !times.has(cid)).length
     }
-    await read(groups.map(({ main }) => main))
+    const recorded = ({ cid }: TimelineFile) => times.get(cid)
+    await read(files.filter(({ name }) => isMediaName(name)))
+    const groups = itemsOf(files, recorded).filter(({ main }) => isMediaName(main.name))
     const undated = groups.filter(({ main }) => !times.get(main.cid))
-    await read(undated.flatMap(({ companions }) => datedCompanions(companions)))
+    const dated = undated.flatMap(({ companions }) => datedCompanions(companions))
+    await read(dated.filter(({ name }) => !isMediaName(name)))
     const nowMs = Date.now()
     const items = groups.map((group): TimelineItem => {
       const { name, sizeBytes, mtimeMs, cid, version } = group.main
-      const time = captureTimeOf(group, (file) => times.get(file.cid), nowMs)
+      const time = captureTimeOf(group, recorded, nowMs)
       const sortMs = time === '' ? mtimeMs : Date.parse(`${time.slice(0, 19)}Z`)
       const companions = group.companions.length > 0 ? group.companions : undefined
       return { name, sizeBytes, mtimeMs, cid, version, time, sortMs, companions }

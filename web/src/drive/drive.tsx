@@ -59,7 +59,7 @@ import { ShareBox } from './share-box'
 import { Side } from './side'
 import { ListHeader, type Sorting, sortEntries } from './sorting'
 import { ToastRegion } from './toast-region'
-import { useCaptureTimes } from './use-capture-times'
+import { mayBeSeveralShots, useCaptureTimes } from './use-capture-times'
 import { useKeys } from './use-keys'
 import { useSearch } from './use-search'
 import { type View, ViewSwitch } from './view-switch'
@@ -158,12 +158,14 @@ export function Drive() {
     [isTimeline, isGrid, items],
   )
   const isInOrder = shown === 'recent' && wanted === ''
+  const needsTimes = useMemo(() => isByDay || items.some(mayBeSeveralShots), [isByDay, items])
   const dated = useCaptureTimes(items, {
     folder: hasTimeline ? folder : undefined,
     isComplete: listing.isComplete,
-    isWanted: isByDay && !isInOrder && !isTimeline,
+    isWanted: needsTimes && !isInOrder && !isTimeline,
   })
-  const isListed = listing.isComplete && dated.length === items.length
+  const datedFiles = useMemo(() => filesOf(dated).length, [dated])
+  const isListed = listing.isComplete && datedFiles === found.length
   const unsorted = isTimeline ? timeline.entries : dated
   const entries = useMemo(() => {
     const sort = () => (isByDay ? sortByDay(unsorted) : sortEntries(unsorted, sorting))

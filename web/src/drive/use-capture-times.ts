@@ -1,9 +1,10 @@
 /** Loads the capture times of photos and videos. */
 import { useEffect, useMemo, useRef, useState } from 'react'
-import { captureTimeOf, datedCompanions } from '../../../src/base/photo-items'
+import { captureTimeOf, datedCompanions, isMediaName } from '../../../src/base/photo-items'
 import type { Entry } from '../api/drive'
 import { captureTimes } from '../api/pictures'
 import { isMedia } from '../preview/kinds'
+import { filesOf, withCompanions } from '../state/items'
 
 /**
  * Maximum time for which the photos in a newly opened folder stay hidden while their capture times
@@ -22,9 +23,22 @@ const known = new Map<string, string>()
 
 const isUnknown = ({ cid }: Entry) => cid !== '' && !known.has(cid)
 
-/** Returns the companions whose times are still needed because the photo has none of its own. */
-const neededCompanions = ({ cid, companions = [] }: Entry) =>
-  known.get(cid) ? [] : datedCompanions(companions).filter(isUnknown)
+const recorded = ({ cid }: Entry) => known.get(cid)
+
+const mediaCompanions = ({ companions = [] }: Entry) =>
+  companions.filter(({ name }) => isMediaName(name))
+
+/** Checks whether an item has several photos or videos, which their capture times may separate. */
+export const mayBeSeveralShots = (entry: Entry) => mediaCompanions(entry).length > 0
+
+/**
+ * Returns the companions whose times are still needed: to compare them with the photo's time, or to
+ * date a photo that has none.
+ */
+const neededCompanions = (entry: Entry) =>
+  (recorded(entry) ? mediaCompanions(entry) : datedCompanions(entry.companions ?? [])).filter(
+    isUnknown,
+  )
 
 const lacksTime = (entry: Entry) =>
   isMedia(entry) && (isUnknown(entry) || neededCompanions(entry).length > 0)
@@ -43,12 +57,13 @@ interface Source {
   folder: string | undefined
   /** False while more entries are still loading. */
   isComplete: boolean
-  /** Whether capture times are needed, which is the case when the entries are grouped by day. */
+  /** Whether capture times are needed, to sort entries by day or to verify their companions. */
   isWanted: boolean
 }
 
 /**
- * Returns the entries with `takenAt` filled in. When a folder opens, each photo stays hidden until
+ * Returns the entries with `takenAt` filled in, and without companions that were taken on another
+ * occasion, which become entries of their own. When a folder opens, each photo stays hidden until
  * its capture time is known, so that tiles don't jump. If that takes too long, photos appear under
  * their modification time and are re-sorted as capture times arrive.
  */
@@ -120,10 +135,11 @@ export function useCaptureTimes(
     if (!isWanted) return entries
     const nowMs = Date.now()
     const shown = isOpening ? entries.filter((entry) => !lacksTime(entry)) : entries
-    return shown.map((entry) => {
+    const items = shown.some(mayBeSeveralShots) ? withCompanions(filesOf(shown), recorded) : shown
+    return items.map((entry) => {
       if (!isMedia(entry)) return entry
       const item = { main: entry, companions: entry.companions ?? [] }
-      const time = captureTimeOf(item, ({ cid }) => known.get(cid), nowMs)
+      const time = captureTimeOf(item, recorded, nowMs)
       // A time without a zone is parsed as local time, so the day matches the camera's.
       return time === '' ? entry : { ...entry, takenAt: Date.parse(time) }
     })

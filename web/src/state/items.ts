@@ -1,9 +1,17 @@
 /** Combines a photo and its companion files into one entry, and expands it again for actions. */
-import { type Item, itemsOf, type SizedName } from '../../../src/base/photo-items'
+import {
+  type Item,
+  itemsOf,
+  type RecordedTime,
+  type SizedName,
+} from '../../../src/base/photo-items'
 import type { Entry } from '../api/drive'
 
 /** Groups files from any number of folders. Only files in the same folder can form an item. */
-function itemsByFolder<T extends SizedName & { path: string }>(files: readonly T[]): Item<T>[] {
+function itemsByFolder<T extends SizedName & { path: string }>(
+  files: readonly T[],
+  recorded?: RecordedTime<T>,
+): Item<T>[] {
   const folders = new Map<string, T[]>()
   for (const file of files) {
     const folder = file.path.slice(0, -file.name.length)
@@ -11,12 +19,15 @@ function itemsByFolder<T extends SizedName & { path: string }>(files: readonly T
     folders.set(folder, siblings)
     siblings.push(file)
   }
-  return [...folders.values()].flatMap((siblings) => itemsOf(siblings))
+  return [...folders.values()].flatMap((siblings) => itemsOf(siblings, recorded))
 }
 
 /** Returns the entries in their order, with companion files moved into their photo's entry. */
-export function withCompanions(entries: readonly Entry[]): Entry[] {
-  const items = itemsByFolder(entries.filter(({ kind }) => kind === 'file'))
+export function withCompanions(entries: readonly Entry[], recorded?: RecordedTime<Entry>): Entry[] {
+  const items = itemsByFolder(
+    entries.filter(({ kind }) => kind === 'file'),
+    recorded,
+  )
   const companionsOf = new Map(items.map(({ main, companions }) => [main, companions]))
   return entries.flatMap((entry) => {
     const companions = entry.kind === 'file' ? companionsOf.get(entry) : []
