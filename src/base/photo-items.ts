@@ -28,7 +28,9 @@ const SIDECAR = /\.(xmp|aae|thm)$/i
 const JSON_FILE = /^(.+?)(\(\d+\))?\.json$/is
 /** Google Takeout's suffix for an edited copy, which depends on the account's language. */
 const EDITED =
-  /-(?:edited|bearbeitet|modifi\u00e9|editado|editada|modificato|bewerkt|edytowane|redigert|redigerad|\u7de8\u96c6\u6e08\u307f)(?=(\(\d+\))?$)/i
+  /-(?:edited|bearbeitet|modifi\u00e9|editado|ha editado|editada|modificato|bewerkt|edytowane|redigert|redigerad|\u7de8\u96c6\u6e08\u307f)(?=(\(\d+\))?$)/i
+/** The suffix of a copy that Google Photos has stylised. In lower case, it is an ordinary word. */
+const EFFECTS = /-EFFECTS(?=(\(\d+\))?$)/
 /** Matches names that cameras generate, such as `IMG_1234` or `20210704_101500`. */
 const CAMERA_STEM = /^([A-Z_]{3,6}-?\d|\d{8})/
 /** Maximum size of a Live Photo's video, which lasts about three seconds. */
@@ -69,6 +71,7 @@ function originalOf(stem: string): string {
   return stem
     .normalize()
     .replace(EDITED, '')
+    .replace(EFFECTS, '')
     .replace(/^IMG_[EO](?=\d{4})/, 'IMG_')
 }
 

@@ -23,6 +23,8 @@ const ITEMS = [
   ['f(1).jpg', 'f(1).jpg.json'],
   ['g-bearbeitet.jpg', 'g.jpg.json'],
   ['IMG_2.jpg', 'IMG_2.json'],
+  ['i.jpg', 'i-ha editado.jpg', 'i.jpg.json'],
+  ['IMG_6.jpg', 'IMG_6-EFFECTS.jpg', 'IMG_6.json'],
   ['IMG_0003.HEIC', 'IMG_0003.MOV', 'IMG_E0003.HEIC', 'IMG_0003.AAE', 'IMG_0003.MOV.json'],
   ['IMG_0010.HEIC'],
   ['IMG_0010.JPG', 'IMG_E0010.JPG'],
@@ -38,6 +40,7 @@ const ITEMS = [
 const UNRELATED = [
   ...['logo.png', 'logo.jpg', 'logo.json', 'logo.txt', 'logo.pdf', 'logo.mp4', 'metadata.json'],
   ...['IMG_999.jpg', 'IMG_999.mov', 'chart.png', 'chart.mov', 'gone.jpg.json', 'alone.xmp'],
+  ...['sound.mp4', 'sound-effects.mp4'],
   // The truncated name could belong to either photo.
   ...[`${'h'.repeat(46)}1.jpg`, `${'h'.repeat(46)}2.jpg`, `${'h'.repeat(46)}.json`],
 ]
