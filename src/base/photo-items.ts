@@ -228,19 +228,28 @@ export function renameItem(names: readonly string[], to: string): string[] {
 const DAY_IN_NAME =
   /(?<![a-z\d])(?:img|vid|pxl)?((?:19|20)\d\d)([-_.]?)(0[1-9]|1[0-2])\2([0-3]\d)(.*)/is
 const CLOCK_IN_NAME = /^(?:[-_ T]| at )?([01]\d|2[0-3])([-_.:]?)([0-5]\d)\2([0-5]\d)(?!.?[AP]M)/
+/** Facebook and WeChat name a saved picture after the Unix time in milliseconds. */
+const EPOCH_IN_NAME = /^(?:FB_IMG_|mmexport)(1\d{12})(?!\d)/
+/** Matches a camera's name for a file whose date, time and milliseconds form one number. */
+const MILLISECONDS_IN_NAME = /^(?:img|vid)_?\d{17}(?!\d)/i
 
 /**
  * Returns the time in a name such as `IMG_20210704_101500.jpg` or `Scan 2021-07-04.png`, or '' if
  * there is none. A date without a time yields midnight.
  */
 function timeInName(name: string): string {
+  const [, epochMs] = EPOCH_IN_NAME.exec(name) ?? []
+  if (epochMs !== undefined) return `${new Date(Number(epochMs)).toISOString().slice(0, 19)}Z`
   const [, year, , month, date, rest = ''] = DAY_IN_NAME.exec(name) ?? []
   const [, hours, , minutes, seconds] = CLOCK_IN_NAME.exec(rest) ?? []
   // Further digits or letters mean that this is an id that happens to start like a date.
-  if (year === undefined || (hours === undefined && /^[a-z\d]/i.test(rest))) return ''
+  const excess = hours === undefined ? /^[a-z\d]/i : /^\d{7}/
+  if (year === undefined || (excess.test(rest) && !MILLISECONDS_IN_NAME.test(name))) return ''
   const day = `${year}-${month}-${date}`
   if (new Date(day).getUTCDate() !== Number(date)) return ''
-  return `${day}T${hours ?? '00'}:${minutes ?? '00'}:${seconds ?? '00'}`
+  if (hours === undefined) return `${day}T00:00:00`
+  // Pixel phones name their files in UTC.
+  return `${day}T${hours}:${minutes}:${seconds}${name.startsWith('PXL_') ? 'Z' : ''}`
 }
 
 /** Returns the companions that may record a capture time, in order of precedence. */
