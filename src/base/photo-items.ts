@@ -203,26 +203,68 @@ export function roleOf(name: string): string {
   return extensionOf(name).slice(1).toUpperCase()
 }
 
+/** Returns the suffix that marks an edited copy after a rename, or '' for other files. */
+function editSuffixOf(name: string): string {
+  const stem = stemOf(name).normalize()
+  const [edited = ''] = EDITED.exec(stem) ?? []
+  const [effects = ''] = EFFECTS.exec(stem.replace(EDITED, '')) ?? []
+  return effects + edited || (isMediaName(name) && isEdited(name) ? '-edited' : '')
+}
+
+/** Returns the names that a companion could have next to the main file `to`, best first. */
+function namesNextTo(to: string, name: string): string[] {
+  const extension = /\.mp$/i.test(name) ? '.mp4' : extensionOf(name)
+  if (JSON_FILE.test(name)) return [to + extension, to + TAKEOUT_SUFFIX + extension]
+  const ending = editSuffixOf(name) + extension
+  return [stemOf(to) + ending, to + ending]
+}
+
 /**
- * Returns new names for the files of an item, so that they stay together when its main file is
- * renamed. The main file comes first, both in `names` and in the result.
+ * Returns new, distinct names for the files of an item when its main file is renamed. The main file
+ * comes first, both in `names` and in the result. The files stay together if that is possible, which
+ * {@link separatedBy} checks.
  */
 export function renameItem(names: readonly string[], to: string): string[] {
   const renamed = [to]
   for (const name of names.slice(1)) {
-    const owner = names.findIndex((other) => name.startsWith(`${other}.`))
-    const extension = extensionOf(name)
-    const edited = isMediaName(name) && isEdited(name) ? '-edited' : ''
-    let next = stemOf(to) + edited + extension
-    if (renamed[owner] !== undefined) next = renamed[owner] + name.slice(names[owner]!.length)
-    else if (JSON_FILE.test(name)) next = to + extension
-    else if (/\.mp$/i.test(name)) next = `${stemOf(to)}.mp4`
-    const longer = to + extensionOf(next)
-    if (RENAMED_LIVE.test(longer) && !isLivePair(to, { name: next, sizeBytes: 0 })) next = longer
-    // Two sidecars can map to one name. The second then keeps its old name as a suffix.
-    renamed.push(renamed.includes(next) ? `${to}.${name}` : next)
+    const choices = namesNextTo(to, name)
+    // `IMG.MOV.json` follows `IMG.MOV`.
+    const owner = names.findLastIndex((other) => name.startsWith(`${other}.`))
+    if (renamed[owner] !== undefined)
+      choices.unshift(renamed[owner] + name.slice(names[owner]!.length))
+    const free = choices.filter((choice) => !renamed.includes(choice))
+    const fits = (choice: string) =>
+      itemsOf([...renamed, choice].map((each) => ({ name: each, sizeBytes: 0 }))).length === 1
+    renamed.push(free.find(fits) ?? free[0] ?? `${to}.${name}`)
   }
   return renamed
+}
+
+/**
+ * Returns the current names of a main file and a companion that a rename would separate, if there
+ * are any. They belong either to the renamed item, or to another that would lose its companion.
+ *
+ * @param files all files in the folder
+ * @param newNames maps the names of one item's files, starting with the main file, to unused names
+ */
+export function separatedBy(
+  files: readonly SizedName[],
+  newNames: ReadonlyMap<string, string>,
+): [main: string, companion: string] | undefined {
+  const namesIn = ({ main, companions }: Item<SizedName>) =>
+    [main, ...companions].map(({ name }) => name)
+  const newNameOf = (name: string) => newNames.get(name) ?? name
+  const after = itemsOf(files.map(({ name, sizeBytes }) => ({ name: newNameOf(name), sizeBytes })))
+  const itemByName = new Map(
+    after.flatMap((item) => namesIn(item).map((name) => [name, item] as const)),
+  )
+  const itemOf = (name: string) => itemByName.get(newNameOf(name))
+  const others = itemsOf(files.filter(({ name }) => !newNames.has(name))).map(namesIn)
+  for (const [main, ...companions] of [[...newNames.keys()], ...others]) {
+    const lost = companions.find((name) => itemOf(name) !== itemOf(main!))
+    if (lost !== undefined) return [main!, lost]
+  }
+  return undefined
 }
 
 const DAY_IN_NAME =

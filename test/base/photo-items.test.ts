@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { captureTimeOf, itemsOf, renameItem } from '../../src/base/photo-items.js'
+import { captureTimeOf, itemsOf, renameItem, separatedBy } from '../../src/base/photo-items.js'
 
 const fileOf = (name: string) => ({ name, sizeBytes: name.includes('999') ? 500e6 : 2e6 })
 const grouped = (names: string[]) =>
@@ -26,6 +26,15 @@ const ITEMS = [
   ['i.jpg', 'i-ha editado.jpg', 'i.jpg.json'],
   ['IMG_6.jpg', 'IMG_6-EFFECTS.jpg', 'IMG_6.json'],
   ['IMG_0003.HEIC', 'IMG_0003.MOV', 'IMG_E0003.HEIC', 'IMG_0003.AAE', 'IMG_0003.MOV.json'],
+  [
+    'IMG_0200.JPG',
+    'IMG_0200.MOV',
+    'IMG_E0200.JPG',
+    'IMG_E0200.MOV',
+    'IMG_0200.AAE',
+    'IMG_O0200.AAE',
+  ],
+  ['j.jpg', 'j-bearbeitet.jpg', 'j-modifié.jpg', 'j.jpg.json'],
   ['IMG_0010.HEIC'],
   ['IMG_0010.JPG', 'IMG_E0010.JPG'],
   ['plan.jpg'],
@@ -92,6 +101,60 @@ test.each(ITEMS)('the files of %s stay together when it is renamed', (...names) 
     expect(new Set(renamed).size).toBe(names.length)
     expect(grouped(renamed).map(([main]) => main)).toEqual([to])
   }
+})
+
+test('companions keep the suffixes that tell them apart', () => {
+  const names = [
+    'IMG_0002.JPG',
+    'IMG_0002-modifié.JPG',
+    'IMG_E0002.JPG',
+    'IMG_0002.AAE',
+    'IMG_O0002.AAE',
+  ]
+  expect(renameItem(names, 'Cake.JPG')).toEqual([
+    'Cake.JPG',
+    'Cake-modifié.JPG',
+    'Cake-edited.JPG',
+    'Cake.AAE',
+    'Cake.JPG.AAE',
+  ])
+})
+
+test('a rename keeps every item together, or is refused', () => {
+  const joined = (stems: string[], endings: string[]) =>
+    fc.tuple(fc.constantFrom(...stems), fc.constantFrom(...endings)).map((parts) => parts.join(''))
+  const stems = [
+    'IMG_0200',
+    'IMG_E0200',
+    'IMG_O0200',
+    'IMG_0200-edited',
+    'IMG_0200-modifié',
+    'Cake',
+  ]
+  const endings = ['.JPG', '.jpg', '.HEIC', '.MOV', '.mp4', '.dng', '.AAE', '.json', '.JPG.json']
+  const folders = fc.uniqueArray(joined(stems, endings), {
+    minLength: 1,
+    size: 'medium',
+    maxLength: 15,
+  })
+  const targets = joined(['Cake', 'Party', 'a.b', 'a(1)', 'a-edited'], ['.JPG', '.png', '.MOV', ''])
+  fc.assert(
+    fc.property(folders, fc.nat(), targets, (names, at, to) => {
+      const before = grouped(names)
+      const item = before[at % before.length]!
+      const renamed = renameItem(item, to)
+      expect(new Set(renamed).size).toBe(item.length)
+      fc.pre(!renamed.some((name) => names.includes(name)))
+      const newNames = new Map(item.map((name, index) => [name, renamed[index]!]))
+      const after = grouped(names.map((name) => newNames.get(name) ?? name))
+      const isTogether = (files: string[]) =>
+        after.some((each) => files.every((name) => each.includes(name)))
+      const others = grouped(names.filter((name) => !newNames.has(name)))
+      const isRefused = separatedBy(names.map(fileOf), newNames) !== undefined
+      expect([renamed, ...others].every(isTogether)).toBe(!isRefused)
+    }),
+    { numRuns: 1000 },
+  )
 })
 
 const NOW_MS = Date.UTC(2025, 0)

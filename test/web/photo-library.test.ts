@@ -148,6 +148,23 @@ test.skipIf(!hasBrowser)(
   },
 )
 
+test.skipIf(!hasBrowser)('a rename that would separate companions is refused', async () => {
+  const node = await spawnNode()
+  await putFiles(node, {
+    '/IMG_5.JPG': photo('small.jpg'),
+    '/IMG_6.jpg': photo('small.jpg'),
+    '/IMG_6.json': takeoutJson('2001-01-01T09:00:00Z'),
+  })
+  const { page } = await openDrive({ node })
+  await button(page, 'Grid').click()
+  await row(page, 'IMG_5.JPG').click()
+  await page.keyboard.press('F2')
+  await page.getByRole('textbox', { name: /New name/ }).fill('IMG_6.JPG')
+  await page.keyboard.press('Enter')
+  await page.getByText('This name would separate “IMG_6.json” from “IMG_6.jpg”.').waitFor()
+  expect((await node.ok(['ls', '/'])).stdout).toContain('IMG_5.JPG')
+})
+
 test.skipIf(!hasBrowser)('search results show single files instead of partial items', async () => {
   const { page } = await openDrive({ node: await library() })
   await button(page, 'Grid').click()

@@ -2,7 +2,7 @@
  * File operations: create, rename, move, copy, delete and restore. Listings are updated
  * optimistically before the node responds, and are corrected if the node rejects the change.
  */
-import { isMediaName, renameItem } from '../../../src/base/photo-items'
+import { isMediaName, mayBeInItem, renameItem, separatedBy } from '../../../src/base/photo-items'
 import { peopleWithFolderIn } from '../../../src/base/write-scope'
 import {
   type Changed,
@@ -120,7 +120,7 @@ export async function newFolder(folder: string): Promise<string | undefined> {
 
 /**
  * Renames an entry with its companions, and offers to undo the change. Does nothing if the name is
- * empty or unchanged.
+ * empty or unchanged, and refuses a name that would separate any photo from a companion.
  */
 export async function rename(entry: Entry, name: string): Promise<void> {
   const folder = parentOf(entry.path)
@@ -128,8 +128,23 @@ export async function rename(entry: Entry, name: string): Promise<void> {
   const from = filesOf([entry]).map(({ path }) => path)
   const to = renamedPaths(from, joinPath(folder, name))
   const moves = from.map((path, at): Move => [path, to[at]!]).filter(([a, b]) => a !== b)
-  if (from.length === 1) await moveAll(moves, `Renamed to “${name}”`)
+  const mayRegroup = entry.kind === 'file' && (from.length > 1 || mayBeInItem(name))
+  if (mayRegroup && !folderStore(folder).value.isComplete) await readFolder(folder)
+  const [main, lost] = (mayRegroup && separatedIn(entry, to)) || []
+  if (lost !== undefined)
+    showToast(`This name would separate “${lost}” from “${main}”. Choose another name.`)
+  else if (from.length === 1) await moveAll(moves, `Renamed to “${name}”`)
   else await moveTogether(moves, `Renamed ${plural(moves.length, 'file')} to “${name}”`)
+}
+
+/** Applies {@link separatedBy} to a folder's listing. A name that is in use is reported later. */
+function separatedIn(entry: Entry, to: readonly string[]) {
+  const own = filesOf([entry])
+  const newNames = new Map(own.map(({ name }, at) => [name, nameOf(to[at]!)]))
+  const { entries } = folderStore(parentOf(entry.path)).value
+  const others = entries.filter(({ kind, name }) => kind === 'file' && !newNames.has(name))
+  if (others.some(({ path }) => to.includes(path))) return undefined
+  return separatedBy([...own, ...others], newNames)
 }
 
 /** Returns the paths that the files of one item get if its main file, the first, moves to `to`. */
