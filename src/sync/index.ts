@@ -19,7 +19,6 @@ export type { Halt, MassChange, PassProgress, PassReport, PlannedStep } from './
 export {
   answerTo,
   isPattern,
-  NAS_PATTERNS,
   needsPlanConfirmation,
   PathFilter,
 } from './engine/index.js'

@@ -2,11 +2,12 @@
  * The commands of sync, with a real node in this process. Nothing syncs in the background: see
  * `integration/sync.test.ts`.
  */
+
 import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
-import { NAS_PATTERNS } from '../../src/sync/index.js'
+import { NAS_PATTERNS } from '../../src/base/index.js'
 import { PairFiles } from '../../src/sync/pairs/index.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { eventually, tempDir } from '../support/temp.js'

@@ -1,8 +1,10 @@
 // @module-tag full
 /** The ignore patterns with which new pairs start. */
+
 import { readdirSync } from 'node:fs'
 import { beforeAll, expect, test } from 'vitest'
-import { NAS_PATTERNS, releaseFolder } from '../../src/sync/index.js'
+import { NAS_PATTERNS } from '../../src/base/index.js'
+import { releaseFolder } from '../../src/sync/index.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { Drive, expectNoQuestion } from './computer.js'
 

@@ -24,9 +24,16 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
-import { DpsError, IGNORE_FILE, otherDisks, toDpsError, WriteScope } from '../../base/index.js'
+import {
+  DpsError,
+  IGNORE_FILE,
+  NAS_PATTERNS,
+  otherDisks,
+  toDpsError,
+  WriteScope,
+} from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
-import { NAS_PATTERNS, type SyncPair } from '../../sync/index.js'
+import type { SyncPair } from '../../sync/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'

@@ -20,7 +20,6 @@ export {
   TRASH,
   trashTimeOf,
 } from './local-folder.js'
-export { NAS_PATTERNS } from './nas-files.js'
 export type * from './ports.js'
 export type * from './report.js'
 export { answerTo, needsPlanConfirmation } from './report.js'

@@ -2,14 +2,13 @@
 import { mkdirSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { systemClock } from '../../base/index.js'
+import { NAS_PATTERNS, systemClock } from '../../base/index.js'
 import { FolderDisk } from '../adapters/index.js'
 import {
   FORMER_FILE,
   INCOMING,
   LocalFolder,
   MARKER,
-  NAS_PATTERNS,
   RECEIPTS,
   REVISION,
   STATE_FOLDER,
