@@ -79,3 +79,33 @@ test('a folder that is slow to list still gets its capture times read', async ()
   const page = await timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 5 })
   expect(page).toMatchObject({ isPartial: false, years: [2020] })
 })
+
+/** A timeline whose top folder has these entries. Names without `.jpg` are folders with one photo. */
+function folderWith(names: string[], captureTimes: object = {}) {
+  const clock = { nowMs: 1, monotonicMs: () => clock.nowMs }
+  const listed: string[] = []
+  const common = { ctimeNs: 0n, sizeBytes: 1, attributes: { mtimeNs: 0n }, version: 1 }
+  const entryOf = (name: string, at: number) =>
+    name.endsWith('.jpg')
+      ? { ...common, name, kind: 'file', cid: SOME_CID }
+      : { ...common, name, kind: 'directory', id: at + 1 }
+  const timelines = new Timelines({
+    namespace: {
+      stat: async () => ({ ...common, path: '/', kind: 'directory', id: 0 }),
+      async *list(path: string) {
+        listed.push(path)
+        yield (path === '/' ? names : ['a.jpg']).map(entryOf)
+      },
+    },
+    captureTimes: { cached: async (cids: string[]) => cids.map(() => ''), ...captureTimes },
+    clock,
+  } as unknown as TimelinesComponents)
+  const page = () => timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 9 })
+  return { page, clock, listed }
+}
+
+test('hidden files and the system folders of a NAS are left out', async () => {
+  const junk = ['@eaDir', '#recycle', '.thumbnails', '._eve.jpg', '.trashed-1-eve.jpg']
+  const { items } = await folderWith([...junk, '@home', 'eve.jpg']).page()
+  expect(items.map(({ path }) => path)).toEqual(['@home/a.jpg', 'eve.jpg'])
+})

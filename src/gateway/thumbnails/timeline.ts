@@ -11,6 +11,7 @@ import {
   captureTimeOf,
   DpsError,
   datedCompanions,
+  isHiddenOrSystemName,
   isMediaName,
   itemsOf,
   type MonotonicClock,
@@ -235,6 +236,7 @@ export class Timelines {
     const listed = { ...walk.call, scope: walk.scope, id }
     for await (const page of this.#components.namespace.list(path, listed)) {
       for (const { name, kind, cid, sizeBytes, attributes, id, version, ctimeNs } of page) {
+        if (isHiddenOrSystemName(name)) continue
         if (kind === 'directory') subfolders.push({ name, id, version, ctimeNs })
         if (cid === undefined || !mayBeInItem(name)) continue
         const mtimeMs = Number(attributes.mtimeNs / 1_000_000n)
