@@ -35,7 +35,7 @@ function library({ listingMs = 0 } = {}) {
   }
   const timelines = new Timelines({
     namespace,
-    captureTimes: { cached: async (cids: string[]) => cids.map(() => '') },
+    captureTimes: { cached: async (cids: string[]) => cids.map(() => ''), hasFailed: () => false },
     clock: { monotonicMs: () => nowMs },
   } as unknown as TimelinesComponents)
   const page = () => timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 5 })
@@ -73,7 +73,11 @@ test('a folder that is slow to list still gets its capture times read', async ()
       },
       open: async () => ({ info: { cid: SOME_CID }, close: () => {} }),
     },
-    captureTimes: { cached: async () => [undefined], read: async () => '2020-07-01T09:00:00' },
+    captureTimes: {
+      cached: async () => [undefined],
+      read: async () => '2020-07-01T09:00:00',
+      hasFailed: () => false,
+    },
     clock: { monotonicMs: () => nowMs },
   } as unknown as TimelinesComponents)
   const page = await timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 5 })
@@ -97,7 +101,11 @@ function folderWith(names: string[], captureTimes: object = {}) {
         yield (path === '/' ? names : ['a.jpg']).map(entryOf)
       },
     },
-    captureTimes: { cached: async (cids: string[]) => cids.map(() => ''), ...captureTimes },
+    captureTimes: {
+      cached: async (cids: string[]) => cids.map(() => ''),
+      hasFailed: () => false,
+      ...captureTimes,
+    },
     clock,
   } as unknown as TimelinesComponents)
   const page = () => timelines.page('/', { call: {}, scope: undefined, filesAtOnce: 1, limit: 9 })
@@ -108,4 +116,16 @@ test('hidden files and the system folders of a NAS are left out', async () => {
   const junk = ['@eaDir', '#recycle', '.thumbnails', '._eve.jpg', '.trashed-1-eve.jpg']
   const { items } = await folderWith([...junk, '@home', 'eve.jpg']).page()
   expect(items.map(({ path }) => path)).toEqual(['@home/a.jpg', 'eve.jpg'])
+})
+
+test('a photo on which the decoder failed gets its date later', async () => {
+  let time = ''
+  const { page, clock } = folderWith(['trip'], {
+    cached: async () => [time],
+    hasFailed: () => time === '',
+  })
+  expect((await page()).years).toEqual([1970])
+  time = '2020-07-01T09:00:00'
+  clock.nowMs += 61_000
+  expect((await page()).years).toEqual([2020])
 })

@@ -73,6 +73,11 @@ export class CaptureTimes {
     })
   }
 
+  /** Checks whether a file's time is '' only because the decoder failed, so that it may change. */
+  hasFailed(cid: string): boolean {
+    return this.#cache.hasFailed('taken', cid)
+  }
+
   /**
    * Reads the capture time of a photo, video or sidecar, and caches it.
    *

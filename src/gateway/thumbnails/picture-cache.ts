@@ -109,6 +109,11 @@ export class PictureCache {
     this.#failures.set(keyOf(kind, cid), value)
   }
 
+  /** Checks whether `get` returns the placeholder of a recent failure. */
+  hasFailed(kind: Kind, cid: string): boolean {
+    return this.#failures.has(keyOf(kind, cid))
+  }
+
   /**
    * Adds a record, evicting the oldest ones if necessary. It does nothing if the disk is low on
    * space.

@@ -21,6 +21,7 @@ import { formatCid } from '../../content/index.js'
 import type { PathInfo } from '../../drive/index.js'
 import { isInScope, joinPath, type Scope } from '../../metadata/index.js'
 import type { NamespaceFiles } from '../services.js'
+import type { CaptureTimes } from './capture-times.js'
 import { type DriveTimesComponents, type DriveTimesOptions, timesOf } from './drive-times.js'
 
 /** Maximum number of remembered folder summaries, which take about 300 bytes each. */
@@ -36,7 +37,7 @@ const LISTING_TTL_MS = 3_600_000
 const READING_MS = 2_000
 /** Time after which a request stops listing folders. The next request continues from there. */
 const LISTING_MS = 6_000
-/** Delay before files that couldn't be read are tried again. They are cold or unreachable. */
+/** Delay before files that couldn't be read are tried again, such as cold or unreachable ones. */
 const RETRY_MS = 60_000
 const ATTEMPTS_MAX = 3
 
@@ -88,6 +89,7 @@ export interface TimelineOptions extends Omit<DriveTimesOptions, 'readingMs'> {
 
 export interface TimelinesComponents extends DriveTimesComponents {
   namespace: Pick<NamespaceFiles, 'list' | 'open' | 'stat'>
+  captureTimes: Pick<CaptureTimes, 'cached' | 'hasFailed' | 'read'>
   clock: MonotonicClock
 }
 
@@ -290,7 +292,8 @@ export class Timelines {
       const fromMs = this.#now()
       for (const [cid, time] of await timesOf(this.#components, paths, walk)) times.set(cid, time)
       walk.readingMs -= this.#now() - fromMs
-      unread += wanted.filter(({ cid }) => !times.has(cid)).length
+      const { captureTimes } = this.#components
+      unread += wanted.filter(({ cid }) => !times.has(cid) || captureTimes.hasFailed(cid)).length
     }
     const recorded = ({ cid }: TimelineFile) => times.get(cid)
     await read(files.filter(({ name }) => isMediaName(name)))
