@@ -1,4 +1,5 @@
 /** How much work a timeline takes, on a namespace in memory. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { Timelines, type TimelinesComponents } from '../../src/gateway/thumbnails/timeline.js'
 import { SOME_CID } from './fakes.js'
@@ -128,4 +129,17 @@ test('a photo on which the decoder failed gets its date later', async () => {
   time = '2020-07-01T09:00:00'
   clock.nowMs += 61_000
   expect((await page()).years).toEqual([2020])
+})
+
+test('a listing expires an hour after its last use', async () => {
+  const { page, clock, listed } = folderWith(['a.jpg'])
+  const counts = []
+  for (const minutes of [0, 40, 40, 40, 61]) {
+    clock.nowMs += minutes * 60_000
+    // The cache reuses a reading of the clock for a millisecond.
+    await sleep(5)
+    await page()
+    counts.push(listed.length)
+  }
+  expect(counts).toEqual([1, 1, 1, 1, 2])
 })

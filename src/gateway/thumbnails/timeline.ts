@@ -28,7 +28,7 @@ import { type DriveTimesComponents, type DriveTimesOptions, timesOf } from './dr
 const SUMMARIES_MAX = 50_000
 /** Maximum number of files and subfolders in remembered listings, at about 300 bytes each. */
 const LISTED_MAX = 120_000
-/** Time after which a listing is dropped, so that an unused timeline frees most of its memory. */
+/** Idle time after which a listing is dropped, so that an unused timeline frees its memory. */
 const LISTING_TTL_MS = 3_600_000
 /**
  * Time that a request may spend on getting capture times. Listing doesn't count, because the files
@@ -140,6 +140,8 @@ export class Timelines {
       items.reduce((sum, item) => sum + 1 + (item.companions?.length ?? 0), 1 + folders.length),
     ttl: LISTING_TTL_MS,
     ttlAutopurge: true,
+    updateAgeOnGet: true,
+    perf: { now: () => this.#now() },
   })
 
   constructor(components: TimelinesComponents) {
