@@ -196,6 +196,7 @@ test.skipIf(!hasBrowser).for([false, true])(
     await button(guest.page, 'Timeline').click()
     for (const { page, errors } of [owner, guest]) {
       await page.getByText('134 items, including subfolders').waitFor()
+      expect(await page.getByText(/^\d+ items, \d/).count()).toBe(0)
       const newest = ['4 July 2021', '2 July 2020', '1 July 2020']
       expect((await days(page)).slice(0, 3)).toEqual(newest)
       await page.getByText('RAW', { exact: true }).waitFor()

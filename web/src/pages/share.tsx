@@ -136,7 +136,9 @@ export function Share({ link }: { link: string }) {
             <p className="muted">
               {canAdd
                 ? `You can upload files${until}. Other people with this link can’t see them.`
-                : `${count}, ${formatBytes(bytes)}. You can open and download them${until}.`}
+                : isTimeline
+                  ? `You can open and download these files${until}.`
+                  : `${count}, ${formatBytes(bytes)}. You can open and download them${until}.`}
             </p>
           </div>
           {(mayHavePhotos || isTimeline) && (
