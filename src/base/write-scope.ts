@@ -109,6 +109,12 @@ export function accessAt(folders: Folders, path: string): PathAccess {
   return new WriteScope(folders).isReadOnly(path) ? 'read' : 'write'
 }
 
+/** Returns the access that folders give to a path, limited by their holder's role. */
+export function effectiveAccess(rights: Folders & { role: string }, path: string): PathAccess {
+  const access = accessAt(rights, path)
+  return access === 'write' && rights.role === 'reader' ? 'read' : access
+}
+
 /** Returns a number that is higher for more access. */
 export function rankOf(access: PathAccess): number {
   return ['none', 'read', 'write'].indexOf(access)
@@ -148,14 +154,10 @@ export function accessChanges(
   before: Folders & { role: string },
   after: Folders & { role: string },
 ): AccessChange[] {
-  const effective = (rights: typeof before, path: string): PathAccess => {
-    const access = accessAt(rights, path)
-    return access === 'write' && rights.role === 'reader' ? 'read' : access
-  }
   const changeAt = (path: string) => ({
     path,
-    before: effective(before, path),
-    after: effective(after, path),
+    before: effectiveAccess(before, path),
+    after: effectiveAccess(after, path),
   })
   return [...new Set([...before.paths, ...after.paths])]
     .sort()

@@ -1,7 +1,7 @@
 /** The part of the Share dialog that shows an admin who has access and why. */
 import { type FormEvent, type ReactNode, useState } from 'react'
 import {
-  accessAt,
+  effectiveAccess,
   type FolderEdit,
   type Folders,
   type PathAccess,
@@ -29,11 +29,6 @@ const ICONS = { Token: 'code', Device: 'laptop', 'S3 key': 'key' }
 /** The choice of a person who has no account yet. It is not a valid login. */
 const NEW_PERSON = '*'
 
-function levelOf(holder: Holder, path: string): PathAccess {
-  const access = accessAt(holder, path)
-  return access === 'write' && holder.role === 'reader' ? 'read' : access
-}
-
 /** Explains a holder's access to a path. Returns an empty string if it has none, even inside. */
 function reasonOf(holder: Holder, path: string): string {
   const prefix = pathPrefix(path)
@@ -42,9 +37,11 @@ function reasonOf(holder: Holder, path: string): string {
     .sort((a, b) => pathPrefix(b).length - pathPrefix(a).length)
   const exceptions = holder.paths
     .filter(
-      (own) => pathPrefix(own).startsWith(prefix) && levelOf(holder, own) !== levelOf(holder, path),
+      (own) =>
+        pathPrefix(own).startsWith(prefix) &&
+        effectiveAccess(holder, own) !== effectiveAccess(holder, path),
     )
-    .map((own) => `${LEVELS[levelOf(holder, own)].toLowerCase()} of ${own}`)
+    .map((own) => `${LEVELS[effectiveAccess(holder, own)].toLowerCase()} of ${own}`)
     .join(', ')
   if (source === undefined) return exceptions && `Only ${exceptions}`
   const through = source === '/' ? 'Has the whole drive' : `Through ${source}`
@@ -117,7 +114,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
     <section aria-label="Who has access">
       {isFolder && users.value && (
         <AddPerson
-          candidates={all.filter((user) => levelOf(user, path) === 'none')}
+          candidates={all.filter((user) => effectiveAccess(user, path) === 'none')}
           onShare={share}
           onInvite={invite}
         />
@@ -136,7 +133,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
           .filter((user) => reasonOf(user, path) !== '')
           .map((user) => {
             const who = displayNameOf(user)
-            const level = levelOf(user, path)
+            const level = effectiveAccess(user, path)
             const isAdmin = user.role === 'admin'
             const reason = isAdmin ? 'Has the whole drive' : reasonOf(user, path)
             const isFixed = isAdmin || !isFolder || level === 'none'
@@ -179,7 +176,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
               name={program.name}
               reason={`${program.kind} · ${reasonOf(program, path)}`}
             >
-              {levelOf(program, path) !== 'none' && LEVELS[levelOf(program, path)]}
+              {effectiveAccess(program, path) !== 'none' && LEVELS[effectiveAccess(program, path)]}
             </Line>
           ))}
       </ul>

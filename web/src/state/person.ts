@@ -2,7 +2,7 @@
  * The logged-in user and their permissions. The app hides the buttons for actions that the user
  * can't perform.
  */
-import { WriteScope } from '../../../src/base/write-scope'
+import { accessAt, WriteScope } from '../../../src/base/write-scope'
 import { namesOf } from '../api/drive'
 import { listUsers, type Person, readPerson, type User } from '../api/people'
 import { loadCommandForm } from './commands'
@@ -60,7 +60,7 @@ export function mayChange(who: Person, folder: string): boolean {
  * delete it.
  */
 export function mayChangeAll(who: Person, path: string): boolean {
-  return who.role !== 'reader' && new WriteScope(who).hasTree(path)
+  return refusalToChangeAll(who, path) === undefined
 }
 
 /** Explains why the user can't add or modify files at a path. Returns undefined if they can. */
@@ -89,6 +89,6 @@ function quoted(path: string): string {
 }
 
 /** Returns whether a path is inside one of the folders that the user has access to. */
-export function mayUse({ paths }: Person, path: string): boolean {
-  return paths.some((own) => own === '/' || `${path}/`.startsWith(`${own}/`))
+export function mayUse(who: Person, path: string): boolean {
+  return accessAt(who, path) !== 'none'
 }
