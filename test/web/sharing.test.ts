@@ -118,7 +118,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
       // Removing a read-only folder inside a writable one gives more access.
       await button(page, 'Remove kim').click()
       const question = page.getByRole('dialog', { name: 'Give more access' })
-      await question.getByText(/\/family\/photos\s+Can view\s+becomes\s+Can edit/).waitFor()
+      await question.getByText(/\/family\/photos\s+Viewer\s+becomes\s+Editor/).waitFor()
       await expectNoBarriers(page)
       await button(page, 'Cancel').click()
       await question.waitFor({ state: 'detached' })
@@ -206,15 +206,15 @@ describe.skipIf(!hasBrowser)('sharing', () => {
 
     // The page doesn't know about these renames.
     await move(node, '/kim', '/kims')
-    await folders.getByLabel('Access to folder 2').selectOption('Can edit')
+    await folders.getByLabel('Access to folder 2').selectOption('Editor')
     await button(page, 'Save').click()
-    await page.getByText(/\/photos\s+Can view\s+becomes\s+Can edit/).waitFor()
+    await page.getByText(/\/photos\s+Viewer\s+becomes\s+Editor/).waitFor()
     expect(await accessOf(node, 'kim')).toBe('writer /kims /music(read) /photos(read)')
     await button(page, 'Give access').click()
     await expect
       .poll(() => folders.getByLabel('Folder 1', { exact: true }).inputValue())
       .toBe('/kims')
-    await folders.getByLabel('Access to folder 2').selectOption('Read-only')
+    await folders.getByLabel('Access to folder 2').selectOption('Viewer')
     await move(node, '/photos', '/pictures')
     await button(page, 'Save').click()
     await page.getByText('/photos is no longer one of Kim Ō’s folders').waitFor()
@@ -226,7 +226,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     await page.getByText('People, machines and settings').waitFor()
     await expectNoBarriers(page)
     await button(page, 'Give access').click()
-    await page.getByText('With another role: /kims, /pictures, /music (read-only)').waitFor()
+    await page.getByText('With another role: /kims, /pictures, /music (viewer)').waitFor()
     await page.getByLabel('Role of Kim Ō').selectOption('writer')
     await expect.poll(() => accessOf(node, 'kim')).toBe(access)
 

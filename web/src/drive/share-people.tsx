@@ -14,6 +14,7 @@ import { apiErrorOf } from '../api/rpc'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
+import { ACCESS_NAMES, ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, invitePerson } from '../state/access'
 import { nameOf, sentenceOf } from '../state/actions'
 import { type SharedItem, sharedItem, shownLink } from '../state/links'
@@ -24,7 +25,6 @@ import { Icon } from '../ui/icons'
 type Holder = Folders & { role: string }
 type Level = Exclude<PathAccess, 'none'>
 
-const LEVELS: Record<PathAccess, string> = { none: 'No access', read: 'Viewer', write: 'Editor' }
 const ICONS = { Token: 'code', Device: 'laptop', 'S3 key': 'key' }
 /** The choice of a person who has no account yet. It is not a valid login. */
 const NEW_PERSON = '*'
@@ -41,7 +41,7 @@ function reasonOf(holder: Holder, path: string): string {
         pathPrefix(own).startsWith(prefix) &&
         effectiveAccess(holder, own) !== effectiveAccess(holder, path),
     )
-    .map((own) => `${LEVELS[effectiveAccess(holder, own)].toLowerCase()} of ${own}`)
+    .map((own) => `${ACCESS_NAMES[effectiveAccess(holder, own)].toLowerCase()} of ${own}`)
     .join(', ')
   if (source === undefined) return exceptions && `Only ${exceptions}`
   const through = source === '/' ? 'Has the whole drive' : `Through ${source}`
@@ -141,9 +141,9 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
               <Line key={user.name} icon="people" name={who} login={user.name} reason={reason}>
                 {isFixed ? (
                   isAdmin ? (
-                    'Administrator'
+                    ROLE_NAMES.admin
                   ) : (
-                    level !== 'none' && LEVELS[level]
+                    level !== 'none' && ACCESS_NAMES[level]
                   )
                 ) : (
                   <>
@@ -176,7 +176,8 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
               name={program.name}
               reason={`${program.kind} · ${reasonOf(program, path)}`}
             >
-              {effectiveAccess(program, path) !== 'none' && LEVELS[effectiveAccess(program, path)]}
+              {effectiveAccess(program, path) !== 'none' &&
+                ACCESS_NAMES[effectiveAccess(program, path)]}
             </Line>
           ))}
       </ul>
@@ -239,8 +240,8 @@ function LevelSelect({
       value={level}
       onChange={({ target }) => onChange(target.value as Level)}
     >
-      <option value="read">{LEVELS.read}</option>
-      <option value="write">{LEVELS.write}</option>
+      <option value="read">{ACCESS_NAMES.read}</option>
+      <option value="write">{ACCESS_NAMES.write}</option>
     </select>
   )
 }

@@ -257,7 +257,7 @@ function rightsOf({ share, role, paths, isBroken }: Token): string {
   if (share !== '') return share === 'drop' ? 'Guests can upload' : 'Guests can view'
   if (paths.length === 0) return 'No access'
   if (role === 'admin') return 'Full admin access'
-  return `${role === 'reader' ? 'Can read' : 'Can edit'} ${paths.includes('/') ? 'everything' : paths.join(', ')}`
+  return `${role === 'reader' ? 'Viewer' : 'Editor'} of ${paths.includes('/') ? 'everything' : paths.join(', ')}`
 }
 
 function endOf({ expiresAtMs }: Token, nowMs: number): string {

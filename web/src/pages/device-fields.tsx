@@ -43,7 +43,7 @@ export function DeviceFields({ name = '' }: { name?: string }) {
       {own.role !== 'reader' && (
         <label className="choice">
           <input type="checkbox" name="readOnly" />
-          Read-only access
+          Viewer (can’t change files)
         </label>
       )}
     </>

@@ -96,7 +96,7 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
   const owner = useDisplayName(user) || 'the owner'
   const facts = [
     user !== useStore(person).user && `Belongs to ${owner}`,
-    paths.length > 0 && `${readOnly ? 'Can read' : 'Can edit'} ${folders}`,
+    paths.length > 0 && `${readOnly ? 'Viewer' : 'Editor'} of ${folders}`,
     contactOf(device),
     device.isOutdated && `Needs an update (running dps-node ${device.version})`,
   ]

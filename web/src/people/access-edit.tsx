@@ -1,17 +1,12 @@
 /** Saves edits of a person's access, and asks first if they widen it. */
 import { useState } from 'react'
-import { type AccessChange, isWidening, type PathAccess } from '../../../src/base/write-scope'
+import { type AccessChange, isWidening } from '../../../src/base/write-scope'
 import { setUser, type User } from '../api/people'
 import { type AccessEdit, type AccessPlan, planEdit } from '../state/access'
 import { displayNameOf } from '../state/person'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
-
-const ACCESS_TEXTS: Record<PathAccess, string> = {
-  none: 'No access',
-  read: 'Can view',
-  write: 'Can edit',
-}
+import { ACCESS_NAMES } from './terms'
 
 const isPromotion = ({ user, edit }: AccessPlan) => edit.role === 'admin' && user.role !== 'admin'
 
@@ -69,8 +64,8 @@ function Difference({ plan, onAnswer }: { plan: AccessPlan; onAnswer(isYes: bool
         {plan.effects.map((effect) =>
           line(
             effect.path === '/' ? 'The whole drive' : effect.path,
-            ACCESS_TEXTS[effect.before],
-            ACCESS_TEXTS[effect.after],
+            ACCESS_NAMES[effect.before],
+            ACCESS_NAMES[effect.after],
             isWidening(effect),
           ),
         )}

@@ -6,6 +6,7 @@ import { listQuotas, type Quota } from '../api/quotas'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
+import { ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, changeOfHeld, invitePerson, keptFoldersOf } from '../state/access'
 import { report } from '../state/actions'
 import { refreshPerson } from '../state/login'
@@ -19,12 +20,6 @@ import { MessageBox } from '../ui/message-box'
 import { SizeLimit } from '../ui/size-limit'
 import { Failure, useAttempt } from './attempt'
 import { editsBetween, type FolderLine, foldersOf, linesOf, PersonFolders } from './person-folders'
-
-const ROLE_NAMES: Record<Role, string> = {
-  reader: 'Can view files',
-  writer: 'Can view and edit files',
-  admin: 'Administrator',
-}
 
 /** Folder permissions for an admin, who always has access to the whole drive. */
 const WHOLE_DRIVE = foldersOf([{ path: '/', isReadOnly: false }])
@@ -282,7 +277,7 @@ function PersonName({ user, onChanged }: Pick<RowProps, 'user' | 'onChanged'>) {
 function AdminFolders({ user }: { user: User }) {
   const kept = linesOf(keptFoldersOf(user)).map(
     ({ path, isReadOnly }) =>
-      `${path === '/' ? 'the whole drive' : path}${isReadOnly ? ' (read-only)' : ''}`,
+      `${path === '/' ? 'the whole drive' : path}${isReadOnly ? ' (viewer)' : ''}`,
   )
   return (
     <>

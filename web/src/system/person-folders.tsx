@@ -3,6 +3,7 @@ import { useId, useState } from 'react'
 import type { FolderEdit, Folders } from '../../../src/base/write-scope'
 import { listFolder, parentOf } from '../api/drive'
 import type { Role } from '../api/people'
+import { ACCESS_NAMES } from '../people/terms'
 import { changeOfHeld } from '../state/access'
 import { useQuery } from '../state/use-query'
 import { folderIn } from '../ui/folder-list'
@@ -132,8 +133,8 @@ function Line({ line, number, isReader, isNew, onChange, onRemove }: LineProps) 
         disabled={isReader}
         onChange={({ target }) => onChange({ ...line, isReadOnly: target.value === 'read' })}
       >
-        <option value="write">Can edit</option>
-        <option value="read">Read-only</option>
+        <option value="write">{ACCESS_NAMES.write}</option>
+        <option value="read">{ACCESS_NAMES.read}</option>
       </select>
       <button
         type="button"
