@@ -106,6 +106,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
       await dialog.getByLabel('Add a person').selectOption('gran')
       await dialog.getByLabel('Add as').selectOption('Editor')
       await button(page, 'Add').last().click()
+      await button(page, 'Give access').click()
       await line('Grandma').waitFor()
       expect(await accessOf(node, 'gran')).toBe('writer /family/photos /letters(read)')
       await dialog.getByLabel('Access of Grandma').selectOption('Viewer')
@@ -143,6 +144,44 @@ describe.skipIf(!hasBrowser)('sharing', () => {
       expect(errors).toEqual([])
     },
   )
+
+  test('the dialog asks before it makes a viewer an editor, and lists what else changes', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'gran', ['/photos', '/letters', '/old', '/taken'], [], {
+      role: 'ROLE_READER',
+    })
+    await addUser(node, 'kim', ['/kim'], ['/photos'])
+    await addUser(node, 'noor', ['/noor'])
+    await node.ok(['rm', '-r', '/old', '/taken'])
+    await node.ok(['mkdir', '/taken'])
+    const before = await accessOf(node, 'gran')
+    const { page } = await openDrive({ node })
+    await row(page, 'photos').click()
+    await page.keyboard.press('Control+e')
+    const question = page.getByRole('dialog', { name: 'Give more access' })
+
+    await page.getByLabel('Access of gran').selectOption('Editor')
+    await question.getByText(/Role\s+Viewer\s+becomes\s+Editor/).waitFor()
+    await question.getByText(/\/photos\s+Viewer\s+becomes\s+Editor/).waitFor()
+    await question.getByText('removes gran’s permission for /old, /taken.').waitFor()
+    await expectNoBarriers(page)
+    await button(page, 'Cancel').click()
+    await question.waitFor({ state: 'detached' })
+    expect(await accessOf(node, 'gran')).toBe(before)
+    await page.getByLabel('Access of gran').selectOption('Editor')
+    await button(page, 'Give access').click()
+    await expect.poll(() => accessOf(node, 'gran')).toBe('writer /letters(read) /photos')
+
+    await page.getByLabel('Access of kim').selectOption('Editor')
+    await button(page, 'Give access').click()
+    await expect.poll(() => accessOf(node, 'kim')).toBe('writer /kim /photos')
+
+    // Adding a person needs no question if nothing else changes.
+    await page.getByLabel('Add a person').selectOption('noor')
+    await page.getByLabel('Add as').selectOption('Editor')
+    await button(page, 'Add').last().click()
+    await expect.poll(() => accessOf(node, 'noor')).toBe('writer /noor /photos')
+  })
 
   test('links follow a rename, and broken ones say why', async () => {
     const node = await spawnNode()

@@ -86,14 +86,16 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
       users.read()
     }
   }
-  const share = (name: string, access: Level) =>
+  const add = (name: string, access: Level) =>
     attempt(() =>
       save(
         name,
         (user) => grant(user, path, access),
-        (effect) => effect.path === path,
+        (effect) => effect.path === path && effect.before === 'none',
       ),
     )
+  const change = (name: string, access: Level) =>
+    attempt(() => save(name, (user) => grant(user, path, access)))
   const remove = (name: string) =>
     attempt(() => save(name, () => ({ changes: [{ path, access: 'inherit' }] })))
   const invite = (names: Names, access: Level) =>
@@ -115,7 +117,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
       {isFolder && users.value && (
         <AddPerson
           candidates={all.filter((user) => effectiveAccess(user, path) === 'none')}
-          onShare={share}
+          onShare={add}
           onInvite={invite}
         />
       )}
@@ -150,7 +152,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
                     <LevelSelect
                       label={`Access of ${who}`}
                       level={level}
-                      onChange={(access) => void share(user.name, access)}
+                      onChange={(access) => void change(user.name, access)}
                     />
                     {user.paths.includes(path) && (
                       <button

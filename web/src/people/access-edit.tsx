@@ -1,14 +1,16 @@
 /** Saves edits of a person's access, and asks first if they widen it. */
 import { useState } from 'react'
 import { type AccessChange, isWidening } from '../../../src/base/write-scope'
-import { setUser, type User } from '../api/people'
+import { type Role, setUser, type User } from '../api/people'
 import { type AccessEdit, type AccessPlan, planEdit } from '../state/access'
 import { displayNameOf } from '../state/person'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
-import { ACCESS_NAMES } from './terms'
+import { ACCESS_NAMES, ROLE_NAMES } from './terms'
 
-const isPromotion = ({ user, edit }: AccessPlan) => edit.role === 'admin' && user.role !== 'admin'
+function isPromotion({ user, edit: { role } }: AccessPlan): boolean {
+  return role !== user.role && (role === 'admin' || (role === 'writer' && user.role === 'reader'))
+}
 
 /**
  * Returns a function that saves an edit, and the dialog for its question, which the caller must
@@ -48,6 +50,8 @@ export function useAccessEdit() {
 }
 
 function Difference({ plan, onAnswer }: { plan: AccessPlan; onAnswer(isYes: boolean): void }) {
+  const { user, edit, effects, dropped } = plan
+  const who = displayNameOf(user)
   const line = (what: string, before: string, after: string, isMore: boolean) => (
     <li key={what}>
       <span className="grow">{what}</span>{' '}
@@ -59,9 +63,12 @@ function Difference({ plan, onAnswer }: { plan: AccessPlan; onAnswer(isYes: bool
   )
   return (
     <div className="difference">
-      <h2>Give {displayNameOf(plan.user)} more access?</h2>
+      <h2>Give {who} more access?</h2>
       <ul>
-        {plan.effects.map((effect) =>
+        {edit.role &&
+          isPromotion(plan) &&
+          line('Role', ROLE_NAMES[user.role as Role], ROLE_NAMES[edit.role], true)}
+        {effects.map((effect) =>
           line(
             effect.path === '/' ? 'The whole drive' : effect.path,
             ACCESS_NAMES[effect.before],
@@ -69,9 +76,15 @@ function Difference({ plan, onAnswer }: { plan: AccessPlan; onAnswer(isYes: bool
             isWidening(effect),
           ),
         )}
-        {isPromotion(plan) &&
+        {edit.role === 'admin' &&
           line('People, machines and settings', 'No access', 'Can manage', true)}
       </ul>
+      {dropped.length > 0 && (
+        <p className="note warn">
+          This also removes {who}’s permission for {dropped.join(', ')}. Restoring a deleted folder
+          won’t bring it back.
+        </p>
+      )}
       <div className="flex">
         <button type="button" className="btn main" onClick={() => onAnswer(true)}>
           Give access

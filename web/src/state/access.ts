@@ -23,6 +23,8 @@ export interface AccessPlan {
   user: User
   edit: AccessEdit
   effects: AccessChange[]
+  /** The deleted or missing folders whose permissions the edit removes. */
+  dropped: string[]
 }
 
 /**
@@ -69,7 +71,11 @@ export async function planEdit(
     throw new ApiError('invalid_argument', `this is ${who}’s only folder. ${advice}`)
   }
   const after = role === 'admin' ? { role, paths: ['/'] } : { role, ...folders }
-  return { user, edit, effects: accessChanges(user, after) }
+  const lost = new Set([...user.missingPaths, ...user.suspended.map(({ path }) => path)])
+  const dropped = [...lost].filter(
+    (path) => changes.findLast((each) => each.path === path)?.access === 'inherit',
+  )
+  return { user, edit, effects: accessChanges(user, after), dropped }
 }
 
 export interface NewPerson {
