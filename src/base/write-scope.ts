@@ -102,6 +102,14 @@ export function writablePaths({ paths, readOnlyPaths = [] }: Folders): string[] 
 /** What somebody may do at a path. */
 export type PathAccess = 'none' | 'read' | 'write'
 
+/** Returns the innermost of the folders that contains `path`, or undefined if none does. */
+export function folderContaining({ paths }: Folders, path: string): string | undefined {
+  const prefix = pathPrefix(path)
+  return paths
+    .filter((own) => prefix.startsWith(pathPrefix(own)))
+    .sort((a, b) => pathPrefix(b).length - pathPrefix(a).length)[0]
+}
+
 /** Returns the access that folders give to a path, regardless of any role. */
 export function accessAt(folders: Folders, path: string): PathAccess {
   const prefix = pathPrefix(path)

@@ -120,6 +120,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
       await button(page, 'Remove kim').click()
       const question = page.getByRole('dialog', { name: 'Give more access' })
       await question.getByText(/\/family\/photos\s+Viewer\s+becomes\s+Editor/).waitFor()
+      await question.getByText(/kim is an editor of \/family,.*remove kim from \/family,/).waitFor()
       await expectNoBarriers(page)
       await button(page, 'Cancel').click()
       await question.waitFor({ state: 'detached' })

@@ -4,6 +4,7 @@ import {
   effectiveAccess,
   type FolderEdit,
   type Folders,
+  folderContaining,
   type PathAccess,
   pathPrefix,
   writablePaths,
@@ -32,9 +33,7 @@ const NEW_PERSON = '*'
 /** Explains a holder's access to a path. Returns an empty string if it has none, even inside. */
 function reasonOf(holder: Holder, path: string): string {
   const prefix = pathPrefix(path)
-  const [source] = holder.paths
-    .filter((own) => prefix.startsWith(pathPrefix(own)))
-    .sort((a, b) => pathPrefix(b).length - pathPrefix(a).length)
+  const source = folderContaining(holder, path)
   const exceptions = holder.paths
     .filter(
       (own) =>

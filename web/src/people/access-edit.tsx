@@ -1,6 +1,6 @@
 /** Saves edits of a person's access, and asks first if they widen it. */
 import { useState } from 'react'
-import { type AccessChange, isWidening } from '../../../src/base/write-scope'
+import { type AccessChange, folderContaining, isWidening } from '../../../src/base/write-scope'
 import { type Role, setUser, type User } from '../api/people'
 import { type AccessEdit, type AccessPlan, planEdit } from '../state/access'
 import { displayNameOf } from '../state/person'
@@ -79,6 +79,7 @@ function Difference({ plan, onAnswer }: { plan: AccessPlan; onAnswer(isYes: bool
         {edit.role === 'admin' &&
           line('People, machines and settings', 'No access', 'Can manage', true)}
       </ul>
+      {edit.role !== 'admin' && <Inheritance plan={plan} />}
       {dropped.length > 0 && (
         <p className="note warn">
           This also removes {who}’s permission for {dropped.join(', ')}. Restoring a deleted folder
@@ -95,4 +96,24 @@ function Difference({ plan, onAnswer }: { plan: AccessPlan; onAnswer(isYes: bool
       </div>
     </div>
   )
+}
+
+/** Explains why removing a folder gives more access to it, and how to take all access away. */
+function Inheritance({ plan: { user, after, effects } }: { plan: AccessPlan }) {
+  const who = displayNameOf(user)
+  return effects.filter(isWidening).map(({ path }) => {
+    const source = folderContaining(after, path)
+    if (source === path || !user.paths.includes(path)) return null
+    const outer = source === '/' ? 'the whole drive' : source
+    const advice =
+      source === '/'
+        ? `choose ${who}’s folders under People in Settings`
+        : `first remove ${who} from ${source}, or move the folder out of it`
+    return (
+      <p key={path} className="muted">
+        {who} is an editor of {outer}, which includes {path} once its own permission is removed. To
+        take away all access, {advice}.
+      </p>
+    )
+  })
 }

@@ -22,6 +22,8 @@ export interface AccessEdit {
 export interface AccessPlan {
   user: User
   edit: AccessEdit
+  /** The person's folders after the edit. */
+  after: Folders
   effects: AccessChange[]
   /** The deleted or missing folders whose permissions the edit removes. */
   dropped: string[]
@@ -75,7 +77,7 @@ export async function planEdit(
   const dropped = [...lost].filter(
     (path) => changes.findLast((each) => each.path === path)?.access === 'inherit',
   )
-  return { user, edit, effects: accessChanges(user, after), dropped }
+  return { user, edit, after, effects: accessChanges(user, after), dropped }
 }
 
 export interface NewPerson {
