@@ -287,6 +287,26 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     await expect.poll(() => accessOf(node, 'kim')).toBe('writer /kims /music(read)')
   })
 
+  test('an admin whose former folders were all replaced has none with another role', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'kim', ['/kim'])
+    await addUser(node, 'sam', ['/'], [], { role: 'ROLE_ADMIN' })
+    await call(node, 'AccessService/SetUser', { name: 'kim', role: 'ROLE_ADMIN' })
+    await node.ok(['rm', '-r', '/kim'])
+    await node.ok(['mkdir', '/kim'])
+    const { page } = await openDrive({ node })
+    await page.getByRole('link', { name: 'Settings' }).click()
+    await page.getByRole('link', { name: 'People' }).click()
+    const kept = page.getByText('With another role')
+    await kept.first().waitFor()
+    expect(await kept.allInnerTexts()).toEqual([
+      'With another role: no folders',
+      'With another role: the whole drive',
+    ])
+    await page.getByLabel('Role of kim').selectOption('writer')
+    await expect.poll(() => accessOf(node, 'kim')).toBe('writer')
+  })
+
   test('a person restores copies, is told what is read-only, and stays through a rename', async () => {
     const node = await spawnNode()
     await addUser(node, 'zoe', ['/zoe'], ['/family/photos'], { displayName: 'Zoë' })

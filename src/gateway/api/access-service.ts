@@ -419,11 +419,12 @@ function userToWire(user: User, people: Pick<UserControl, 'suspendedGrants'>) {
   const { name, displayName = '', password, createdAtMs } = user
   const grantOf = ({ path, isReadOnly }: { path: string; isReadOnly?: boolean | undefined }) =>
     ({ path, access: isReadOnly ? 'read' : 'write' }) as const
-  const kept = user.isAdmin ? user.paths : []
+  const rights = rightsOfUser(user)
+  const kept = rights.role === 'admin' ? user.paths : []
   return {
     name,
     displayName,
-    ...rightsOfUser(user),
+    ...rights,
     suspended: people.suspendedGrants({ kind: 'user', id: name }).map(grantOf),
     keptFolders: kept.map((path) =>
       grantOf({ path, isReadOnly: user.readOnlyPaths?.includes(path) }),

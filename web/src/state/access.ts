@@ -42,8 +42,7 @@ export function changeOfHeld(path: string, access: 'read' | 'write'): FolderEdit
 
 /** Returns the folders that an admin would have with another role. */
 export function keptFoldersOf({ keptFolders }: User): Folders {
-  const kept = editedFolders({ paths: [] }, keptFolders as FolderEdit[])
-  return kept.paths.length > 0 ? kept : { paths: ['/'] }
+  return editedFolders({ paths: [] }, keptFolders as FolderEdit[])
 }
 
 /**
@@ -67,8 +66,9 @@ export async function planEdit(
     const reason = `${gone.path} is no longer one of ${who}’s folders. It may have been moved`
     throw new ApiError('aborted', `nothing was changed, because ${reason}`)
   }
-  const folders = editedFolders(user.role === 'admin' ? keptFoldersOf(user) : user, changes)
-  if (folders.paths.length === 0 && user.paths.length > 0) {
+  const current = user.role === 'admin' ? keptFoldersOf(user) : user
+  const folders = editedFolders(current, changes)
+  if (folders.paths.length === 0 && current.paths.length > 0) {
     const advice = `Share another folder first, or remove ${who} under People in Settings`
     throw new ApiError('invalid_argument', `this is ${who}’s only folder. ${advice}`)
   }

@@ -282,7 +282,7 @@ function AdminFolders({ user }: { user: User }) {
   return (
     <>
       <p className="muted">The whole drive</p>
-      <p className="caption">With another role: {kept.join(', ')}</p>
+      <p className="caption">With another role: {kept.join(', ') || 'no folders'}</p>
     </>
   )
 }
