@@ -210,7 +210,7 @@ export interface Action extends PathUse {
 export function authorise(principal: Principal, action: Action): void {
   const { verb, isPublic } = action
   if (principal === OWNER || verb === 'probe') return
-  if (!isKnown(principal)) throw unknownCaller(principal)
+  if (!isKnown(principal)) throw unknownCaller(principal, verb)
   if (!principal.verbs.has(verb)) throw forbidden(principal, verb)
   if (isPublic) return
   if (!seesEverything(principal)) checkInFolders(principal, action)
@@ -293,7 +293,13 @@ export function canSee({ paths }: Pick<Principal, 'paths'>, path: string): boole
   return leadsToScope(paths, path)
 }
 
-function unknownCaller(principal: Principal): DpsError {
+function unknownCaller(principal: Principal, verb: Verb): DpsError {
+  // A guest must not learn whether the link has existed, or why it has stopped working.
+  if (verb === 'guest' || verb === 'view' || verb === 'drop') {
+    return new DpsError('UNAUTHENTICATED', 'this link is no longer valid', {
+      hint: 'ask the person who gave you the link for a new one',
+    })
+  }
   const what = principal === STRANGER ? 'the token is not valid on this node' : 'no bearer token'
   return new DpsError('UNAUTHENTICATED', `api: ${what}`, {
     hint: 'use the token from api.json in the data directory of the running node, or create one there with: dps-node token create',

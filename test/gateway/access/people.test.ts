@@ -140,6 +140,20 @@ test('the hints of user ls keep the other folders and the kind of access', async
   expect(await followHint()).toMatchObject(healed)
 })
 
+test('a broken link gets the same response as one that never existed', async () => {
+  const { run, client, url } = await node()
+  const { secret } = await client.access.createToken({ share: 'view', paths: ['/photos'] })
+  await run('rm -r /photos')
+  const responseTo = async (path: string) => {
+    const response = await fetch(`${url}/v1/${path}`)
+    return `${response.status} ${await response.text()}`
+  }
+  const broken = await responseTo(`shared/${secret}`)
+  expect(broken).toMatch(/^401 .*this link is no longer valid/)
+  expect(await responseTo(`share/${secret}`)).toBe(broken)
+  expect(await responseTo('shared/unknown')).toBe(broken)
+})
+
 test("a folder's usage does not reveal other users' files under the same quota", async () => {
   const { run, client, url } = await node()
   await client.put({ text: 'x'.repeat(77) }, '/photos/own')
