@@ -219,7 +219,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
       .getByText(/This link is broken. The shared item was deleted/)
       .waitFor()
     await node.ok(['mkdir', '/house'])
-    await line('house').getByText('another one has taken its name').waitFor()
+    await line('house').getByText('To share what has this name now').waitFor()
     await line('scan.txt').getByText('can view and download').waitFor()
     await expectNoBarriers(page)
     await page.goto(`${node.api}/#/`)

@@ -74,7 +74,7 @@ function Breakage({ link, creator }: { link: Link; creator: string | undefined }
   const mayLook = mayUse(useStore(person), path)
   const reason = () => {
     if (suspendedPaths.length > 0)
-      return 'The shared item is gone, and another one has taken its name. To share that one, create a new link.'
+      return 'It stopped working when the shared item was deleted or renamed. To share what has this name now, create a new link.'
     if (isThere === undefined) return ''
     if (!isThere && mayLook)
       return 'The shared item was deleted or has another name. Restoring a deleted folder repairs its link; otherwise, create a new link.'
