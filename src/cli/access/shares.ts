@@ -1,6 +1,6 @@
 /** The `share` commands, which create, list, change and revoke share links. */
 
-import { DAY_MS, DpsError, LINK_DAYS } from '../../base/index.js'
+import { DAY_MS, DpsError, LINK_DAYS, toDpsError } from '../../base/index.js'
 import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
@@ -105,7 +105,8 @@ export const shareList: CliCommand = async (context) => {
   const { tokens } = await client.access.listTokens({}, { signal: context.signal })
   const links = tokens.filter(({ share }) => share !== '')
   if (context.json) for (const token of links) context.value(jsonOf(token))
-  else if (links.length > 0) context.table(links.map(rowOf), 1)
+  else if (links.length > 0)
+    context.table(await Promise.all(links.map((link) => rowOf(context, link))), 1)
   else context.note('nothing is shared; create a link with: dps-node share /photos')
 }
 
@@ -120,7 +121,7 @@ export const shareSet: CliCommand = async (context, [id], options) => {
     { signal: context.signal },
   )
   if (context.json) context.value(jsonOf(token!))
-  else context.table([rowOf(token!)], 1)
+  else context.table([await rowOf(context, token!)], 1)
 }
 
 function limitsOf({ maxSize, maxFiles }: LimitOptions) {
@@ -156,7 +157,7 @@ function jsonOf(token: Token) {
   return { id, path: paths[0], ...kind, user: user || null, created, expires, quota }
 }
 
-function rowOf(token: Token): string[] {
+async function rowOf(context: CommandContext, token: Token): Promise<string[]> {
   const { id, user, paths, share, expiresAtMs, hasPassword, isBroken } = token
   const end = expiresAtMs === 0 ? 'never expires' : `until ${localTime(expiresAtMs)}`
   return [
@@ -164,7 +165,23 @@ function rowOf(token: Token): string[] {
     shown(paths[0] ?? ''),
     `guests ${share === 'drop' ? 'add' : 'read'} files${hasPassword ? ', with a password' : ''}`,
     user === '' ? 'owner' : user,
-    isBroken ? 'broken: what it shared is gone, or its creator has lost access' : end,
+    isBroken ? `broken: ${await breakageOf(context, token)}` : end,
     share === 'drop' ? useOf(token) : '',
   ]
+}
+
+/** Explains why a link is broken. */
+async function breakageOf(context: CommandContext, link: Token): Promise<string> {
+  if (link.expiresAtMs > 0 && link.expiresAtMs <= Date.now()) return 'it has expired'
+  if (link.suspendedPaths.length > 0) return 'it does not apply to what has this name now'
+  const { client } = await context.running()
+  const isMissing = await client.namespace
+    .statPath({ path: link.paths[0] ?? '/' }, { signal: context.signal })
+    .then(
+      () => false,
+      (error) => toDpsError(error).code === 'NOT_FOUND',
+    )
+  return isMissing
+    ? 'what it shared was deleted or renamed'
+    : 'its creator has lost access, or what it shared was replaced'
 }

@@ -154,6 +154,15 @@ test('a broken link gets the same response as one that never existed', async () 
   expect(await responseTo('shared/unknown')).toBe(broken)
 })
 
+test('share ls says why a link is broken', async () => {
+  const { run, client } = await node()
+  await client.access.createToken({ share: 'view', paths: ['/photos'] })
+  await run('rm -r /photos')
+  expect((await run('share ls')).stdout).toContain('broken: what it shared was deleted or renamed')
+  await run('mkdir /photos')
+  expect((await run('share ls')).stdout).toContain('broken: it does not apply to what has this')
+})
+
 test("a folder's usage does not reveal other users' files under the same quota", async () => {
   const { run, client, url } = await node()
   await client.put({ text: 'x'.repeat(77) }, '/photos/own')
