@@ -228,7 +228,7 @@ function wantedFolders(
   ]
   const folders = editedFolders(current, changes)
   if (folders.paths.length === 0 && (before === undefined || current.paths.length > 0))
-    throw usageError(`${name} would have no folders left`, 'add one with: --path FOLDER')
+    throw usageError(`${name} would have no folders left`, 'add one with: --add-path FOLDER')
   if (role !== 'admin' || before === undefined) return { changes, ...folders }
   if (changes.length === 0 || foldersText(folders) === 'everything')
     return { changes: [], ...folders }

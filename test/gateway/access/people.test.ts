@@ -78,7 +78,7 @@ test('user: a new user gets their own folder, and each option replaces its own l
   ] as const)
     expect(await rowAfter(argv), argv).toBe(row)
   expect((await run('user add photos')).stderr).toContain('/photos already exists')
-  expect((await run('user set gran --no-read-path')).stderr).toContain('no folders left')
+  expect((await run('user set gran --no-read-path')).stderr).toMatch(/no folders left.*--add-path/s)
   expect((await run('user set mum --read-path /photos')).stderr).toContain("can't have read-only")
   expect((await run('mv /photos /pictures')).stderr).toBe('')
   expect((await run('user ls')).stdout).toContain('gran | reader | /pictures (read-only)')
