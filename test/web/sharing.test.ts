@@ -392,7 +392,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     await page.getByRole('row', { name: /^Versions and trash/ }).waitFor()
     const checklist = page.getByRole('region', { name: 'Protect your files' })
     expect(await checklist.getByRole('listitem').first().innerText()).toMatch(/^A backup/)
-    const terms = /leader|healing|workers|ballast|garbage/i
+    const terms = /leader|healing|workers|ballast|garbage|latency|slowest/i
     expect(await text()).not.toMatch(terms)
     await expectNoBarriers(page)
     await page.getByRole('link', { name: 'Nodes' }).click()
@@ -403,6 +403,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     expect(await text()).not.toMatch(terms)
     await page.getByRole('link', { name: 'Advanced' }).click()
     await page.getByRole('row', { name: /^Ballast/ }).waitFor()
+    await page.getByRole('heading', { name: 'Write latency' }).waitFor()
     await expectNoBarriers(page)
     await openAdvanced(page, 'Healing')
     await page.getByRole('heading', { name: 'Healing' }).waitFor()

@@ -2,11 +2,14 @@
 import { useState } from 'react'
 import { titleOf } from '../state/cluster'
 import { Icon } from '../ui/icons'
+import { Charts } from './charts'
+import { Latency } from './latency'
 import type { PageProps } from './pages'
 import { Space } from './space'
 
-/** Links to the advanced pages, and shows the complete breakdown of the disk usage. */
-export function Advanced({ watched: { nodes }, advancedPages }: PageProps) {
+/** Links to the advanced pages, and shows the charts and a breakdown of the disk usage. */
+export function Advanced({ watched, advancedPages }: PageProps) {
+  const { nodes } = watched
   const [peerId, setPeerId] = useState('')
   return (
     <>
@@ -31,6 +34,9 @@ export function Advanced({ watched: { nodes }, advancedPages }: PageProps) {
             </li>
           ))}
         </ul>
+        <Charts>
+          <Latency watched={watched} />
+        </Charts>
         {nodes.length > 1 && (
           <div className="fields">
             <label>

@@ -1,4 +1,4 @@
-/** The latency table on the overview. */
+/** The latency table on the Advanced page. */
 import { titleOf, type Watched } from '../state/cluster'
 import { formatLatency, linksOf } from './topology'
 

@@ -7,10 +7,8 @@ import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, overflowNote, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Alerts } from './alerts'
-import { Charts } from './charts'
 import { Checklist } from './checklist'
 import { Endangered } from './endangered'
-import { Latency } from './latency'
 import { NodeCard } from './node-card'
 import type { PageProps } from './pages'
 import { sentenceParts } from './sentence'
@@ -19,7 +17,7 @@ import { Topology } from './topology'
 import { Vaults } from './vaults'
 import { WorthKnowing } from './worth-knowing'
 
-/** Summarizes the whole cluster: file safety, alerts, free space, nodes and traffic. */
+/** Summarizes the whole cluster: file safety, alerts, free space and nodes. */
 export function Overview({ watched }: PageProps) {
   const { cluster, nodes } = watched
   const { files } = cluster
@@ -69,9 +67,6 @@ export function Overview({ watched }: PageProps) {
         </div>
         {nodes.length > 1 && <Topology watched={watched} />}
       </section>
-      <Charts>
-        <Latency watched={watched} />
-      </Charts>
       <Vaults vaults={cluster.vaults} />
       <Space nodes={nodes} />
     </div>
