@@ -88,8 +88,8 @@ export function SelectionBar(props: SelectionBarProps) {
   const shown = commands.filter(({ id, isPossible }) => SHOWN.includes(id) && isPossible(chosen))
   return (
     <div className="sub on" role="toolbar" aria-label="Selection">
-      <span className="grow cut">
-        <b>{count} selected</b> · {totalOf(chosen)}
+      <span className="grow selected">
+        <b>{count} selected</b> <span>{totalOf(chosen)}</span>
       </span>
       {shown.map((command) => (
         <button
