@@ -379,6 +379,13 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     await page.getByText('You are logged in as Zoë (zoe).').waitFor()
   })
 
+  test('a phone shows every tab of the settings without scrolling', async () => {
+    const { page } = await openDrive({ isPhone: true, width: 360 })
+    await page.getByRole('link', { name: 'Open the settings' }).click()
+    const { x, width } = (await page.getByRole('link', { name: 'Advanced' }).boundingBox())!
+    expect(Math.floor(x + width)).toBeLessThanOrEqual(360)
+  })
+
   test('a backup comes first, and an operator’s terms appear only under Advanced', async () => {
     const { node, page } = await openDrive()
     await page.getByRole('heading', { name: 'Your drive is ready.' }).waitFor()

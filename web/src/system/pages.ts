@@ -1,4 +1,4 @@
-/** The settings pages, in navigation order. A phone shows the first five without scrolling. */
+/** The settings pages, in navigation order. */
 import type { ComponentType } from 'react'
 import type { Watched } from '../state/cluster'
 import { Advanced } from './advanced'
