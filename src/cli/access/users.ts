@@ -239,7 +239,8 @@ function wantedFolders(
 
   function currentFolders(): Folders {
     if (role === 'admin') return { paths: ['/'] }
-    if (before?.keptFolders.length)
+    // An admin whose folders are all suspended keeps none. A node that runs 0.3.0 lists neither.
+    if (before?.role === 'admin' && before.keptFolders.length + before.suspended.length > 0)
       return editedFolders({ paths: [] }, before.keptFolders as FolderEdit[])
     // A personal folder is useless to a reader, who could never write to it.
     return before ?? { paths: role === 'reader' && readPath ? [] : [ownFolderOf(name)] }

@@ -123,6 +123,17 @@ test('user set changes only what it names, and asks before it widens access', as
   )
 })
 
+test('user set gives a folder to an admin whose former folders were all replaced', async () => {
+  const { run } = await node()
+  await run('user add kid')
+  await run('user set kid --role admin')
+  await run('rm -r /kid')
+  await run('mkdir /kid')
+  expect((await run('user set kid --role writer --path /photos')).stdout).toBe(
+    'kid | writer | /photos',
+  )
+})
+
 test('the hints of user ls keep the other folders and the kind of access', async () => {
   const { run } = await node()
   const followHint = async () => {
