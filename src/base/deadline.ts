@@ -5,6 +5,11 @@ import { DpsError } from './errors.js'
 
 export interface DeadlineOptions extends AbortOptions {
   /**
+   * Creates the error to report on timeout.
+   * @default a `TimeoutError`, which libp2p and `toDpsError` recognise by its name
+   */
+  errorOf?: (lastError: unknown) => unknown
+  /**
    * The clock and timers to use.
    * @default the system's
    */
@@ -13,7 +18,11 @@ export interface DeadlineOptions extends AbortOptions {
 
 /**
  * An overall time limit for a call, including all of its retries. The deadline also expires when
- * its signal aborts. The caller must call `clear` when done.
+ * its parent signal aborts. The caller must call `clear` when done, which {@link withDeadline} does
+ * for a single function.
+ *
+ * Use this for every deadline. `AbortSignal.timeout` can't be cancelled, and combining it with a
+ * long-lived signal leaks memory in Node.js 20.
  */
 export class Deadline {
   /**
@@ -26,22 +35,17 @@ export class Deadline {
   readonly #errorOf: (lastError: unknown) => unknown
   readonly #signal: AbortSignal | undefined
   readonly #onAbort = () => this.#pass(this.#signal!.reason)
+  #controller: AbortController | undefined
   #cancelTimer!: () => void
   #reason: { error: unknown } | undefined
   #waiting: ((reason: unknown) => void) | undefined
 
-  /**
-   * Starts a deadline that expires after `timeoutMs` milliseconds.
-   * @param errorOf creates the error to report on timeout
-   */
-  constructor(
-    timeoutMs: number,
-    errorOf: (lastError: unknown) => unknown,
-    { signal, time = systemTime }: DeadlineOptions = {},
-  ) {
+  /** Starts a deadline that expires after `timeoutMs` milliseconds. */
+  constructor(timeoutMs: number, { signal, errorOf, time = systemTime }: DeadlineOptions = {}) {
     this.#time = time
     this.#endMs = time.clock.monotonicMs() + timeoutMs
-    this.#errorOf = errorOf
+    this.#errorOf =
+      errorOf ?? (() => new DOMException(`no response within ${timeoutMs} ms`, 'TimeoutError'))
     this.#signal = signal
     this.#arm(timeoutMs)
     if (signal?.aborted) this.#onAbort()
@@ -50,6 +54,13 @@ export class Deadline {
       setMaxListeners(0, signal)
       signal.addEventListener('abort', this.#onAbort)
     }
+  }
+
+  /** A signal that aborts with the deadline's error. It is created on first use. */
+  get signal(): AbortSignal {
+    this.#controller ??= childController()
+    if (this.#reason !== undefined) this.#controller.abort(this.#reason.error)
+    return this.#controller.signal
   }
 
   /** Returns the remaining time in milliseconds. The result is always at least 1. */
@@ -108,6 +119,7 @@ export class Deadline {
     if (this.#reason !== undefined) return
     this.#reason = { error }
     this.#waiting?.(error)
+    this.#controller?.abort(error)
   }
 }
 
@@ -130,11 +142,9 @@ export async function withDeadline<T>(
   work: (signal: AbortSignal) => Promise<T>,
   { signal }: AbortOptions = {},
 ): Promise<T> {
-  const controller = childController()
-  const deadline = new Deadline(ms, () => timeoutError(what, ms), { signal })
-  if (signal?.aborted) controller.abort(signal.reason)
+  const deadline = new Deadline(ms, { signal, errorOf: () => timeoutError(what, ms) })
   try {
-    return await deadline.race(work(controller.signal), (reason) => controller.abort(reason))
+    return await deadline.race(work(deadline.signal))
   } finally {
     deadline.clear()
   }

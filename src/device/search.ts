@@ -1,5 +1,5 @@
 /** Selects the node that a device should connect to. */
-import { childController, DpsError, delay, toDpsError } from '../base/index.js'
+import { childController, Deadline, DpsError, delay, toDpsError } from '../base/index.js'
 import type { DeviceHello, KnownNode } from '../contract/index.js'
 import type { Dialer } from '../network/index.js'
 import { ask, NodeSession, nameOf, removedError } from './session.js'
@@ -96,7 +96,7 @@ class Search {
   readonly #failures = new Map<string, string>()
   /** The peer ids of the nodes that have responded, and therefore need no relay. */
   readonly #answered = new Set<string>()
-  readonly #timers: NodeJS.Timeout[] = []
+  readonly #deadlines: Deadline[] = []
 
   constructor(dialer: Dialer, hello: DeviceHello, signal: AbortSignal | undefined) {
     this.#dialer = dialer
@@ -114,7 +114,7 @@ class Search {
     if (!signal.aborted) await Promise.race([all, ended])
     this.#controller.abort()
     this.#controller.dispose()
-    for (const timer of this.#timers) clearTimeout(timer)
+    for (const deadline of this.#deadlines) deadline.clear()
     return this.#sessions
   }
 
@@ -202,7 +202,9 @@ class Search {
 
   #endAfter(ms: number): void {
     if (this.#controller.signal.aborted) return
-    this.#timers.push(setTimeout(() => this.#controller.abort(), ms))
+    const deadline = new Deadline(ms)
+    deadline.onExpired(() => this.#controller.abort())
+    this.#deadlines.push(deadline)
   }
 }
 

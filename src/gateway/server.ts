@@ -24,7 +24,14 @@ import type { Socket } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
-import { type CommandForm, DpsError, type Part, systemClock, systemTimers } from '../base/index.js'
+import {
+  type CommandForm,
+  DpsError,
+  type Part,
+  systemClock,
+  systemTimers,
+  withDeadline,
+} from '../base/index.js'
 import type { DriveAddress } from '../contract/index.js'
 import type { Buckets, PathLocks } from '../drive/index.js'
 import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
@@ -624,9 +631,9 @@ export class ApiServer implements Part {
    */
   async addressForOthers(): Promise<DriveAddress | undefined> {
     if (!this.#lan.isOpen) return undefined
-    const signal = AbortSignal.timeout(CERTIFICATE_WAIT_MS)
+    const ready = async (signal: AbortSignal) => await this.#certificates?.ready({ signal })
     // Ignore the error, because the reason has already been logged.
-    await this.#certificates?.ready({ signal }).catch(() => {})
+    await withDeadline(CERTIFICATE_WAIT_MS, 'the certificate', ready).catch(() => {})
     return this.#remote()
   }
 

@@ -20,7 +20,14 @@
  * - `onProgress` reports where the latest changes are, so that after a crash the next server can
  *   tell whether any were lost.
  */
-import { DpsError, freeMemory, nowNs, raceSignal, SerialQueue, toDpsError } from '../base/index.js'
+import {
+  DpsError,
+  freeMemory,
+  nowNs,
+  SerialQueue,
+  toDpsError,
+  withDeadline,
+} from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
 import type { JournalWriting } from './journal.js'
@@ -267,8 +274,9 @@ export class EditedContent {
    */
   async closed(): Promise<void> {
     await this.closing?.catch((error) => {
-      if (this.savingAgain === undefined) throw error
-      return raceSignal(this.savingAgain, AbortSignal.timeout(NODE_TIMEOUT_MS))
+      const { savingAgain } = this
+      if (savingAgain === undefined) throw error
+      return withDeadline(NODE_TIMEOUT_MS, 'the node', () => savingAgain)
     })
   }
 

@@ -1,5 +1,5 @@
 /** Serves a mounted folder until it is unmounted. */
-import { DpsError, raceSignal } from '../base/index.js'
+import { DpsError, withDeadline } from '../base/index.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
 import { FuseDevice, WRITE_BYTES_MAX } from './device.js'
@@ -96,7 +96,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   })
   // If no node is running, closed files stay in the journal.
   const settled = starting.started?.files.settled() ?? Promise.resolve()
-  await raceSignal(settled, AbortSignal.timeout(NODE_TIMEOUT_MS)).catch(() => {})
+  await withDeadline(NODE_TIMEOUT_MS, 'the node', () => settled).catch(() => {})
   link.stop()
   await stranded.stop()
   journal.flush()

@@ -5,7 +5,7 @@
  * be starting up.
  */
 import type { Connection, Libp2p, NewStreamOptions, Stream } from '@libp2p/interface'
-import { DpsError, FORMAT, parseStamp, protocolId } from '../base/index.js'
+import { DpsError, FORMAT, parseStamp, protocolId, withDeadline } from '../base/index.js'
 import { messagesOf } from './frames/messages.js'
 
 /**
@@ -22,11 +22,12 @@ const ANSWER_MS = 5_000
  */
 export function serveFormat(node: Pick<Libp2p, 'handle'>): Promise<void> {
   const answer = Buffer.from(JSON.stringify({ format: FORMAT }))
-  return node.handle(FORMAT_PROTOCOL, async (stream) => {
-    const signal = AbortSignal.timeout(ANSWER_MS)
-    await messagesOf(stream, ANSWER_BYTES_MAX).write(answer, { signal })
-    await stream.close({ signal })
-  })
+  return node.handle(FORMAT_PROTOCOL, (stream) =>
+    withDeadline(ANSWER_MS, 'sending the format', async (signal) => {
+      await messagesOf(stream, ANSWER_BYTES_MAX).write(answer, { signal })
+      await stream.close({ signal })
+    }),
+  )
 }
 
 /**
@@ -47,7 +48,12 @@ export async function openStreamOn(
     const [, , name = ''] = protocol.split('/')
     const isRefused = cause instanceof Error && cause.name === 'UnsupportedProtocolError'
     if (!isRefused || protocol !== protocolId(name)) throw cause
-    const format = await formatOf(connection, name, options).catch(() => undefined)
+    const format = await withDeadline(
+      ANSWER_MS,
+      'the format',
+      (signal) => formatOf(connection, name, signal),
+      options,
+    ).catch(() => undefined)
     if (format === undefined || format === FORMAT) throw cause
     throw new DpsError(
       'FAILED_PRECONDITION',
@@ -64,7 +70,7 @@ export async function openStreamOn(
 async function formatOf(
   connection: Connection,
   name: string,
-  { signal = AbortSignal.timeout(ANSWER_MS) }: NewStreamOptions,
+  signal: AbortSignal,
 ): Promise<number | undefined> {
   const stream = await connection.newStream([FORMAT_PROTOCOL, protocolId(name, 1)], { signal })
   try {

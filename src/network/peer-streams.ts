@@ -3,12 +3,11 @@
  * necessary.
  */
 import type { Connection, Stream } from '@libp2p/interface'
-import type { AbortOptions } from '../base/index.js'
+import { type AbortOptions, Deadline } from '../base/index.js'
 import type { Log } from '../observability/index.js'
 import { peerError } from './host/errors.js'
 import type { DpsLibp2p } from './host/libp2p.js'
 import { ReservedConnections, type ReservedStream } from './host/reserved.js'
-import { boundedSignal } from './host/signal.js'
 import { HolePuncher } from './nat/hole-punch.js'
 import { serveFormat } from './peer-format.js'
 import { PeerRoutes } from './peer-routes.js'
@@ -91,13 +90,14 @@ export class PeerStreams {
     options: AbortOptions,
     open: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    const { signal, done } = boundedSignal(this.#timeoutMs, options.signal)
+    const deadline = new Deadline(this.#timeoutMs, { signal: options.signal })
+    const { signal } = deadline
     try {
       return await open(signal)
     } catch (error) {
       throw peerError(error, `open ${protocol} to ${peerId}`, options)
     } finally {
-      done()
+      deadline.clear()
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Sends JSON to user-configured HTTP endpoints, such as webhooks and trace collectors. */
 import { unescape as decoded } from 'node:querystring'
-import { DpsError } from '../base/index.js'
+import { Deadline, DpsError } from '../base/index.js'
 
 const TIMEOUT_MS = 10_000
 
@@ -30,6 +30,7 @@ export async function postJson(
   const login = `${decoded(address.username)}:${decoded(address.password)}`
   address.username = ''
   address.password = ''
+  const deadline = new Deadline(TIMEOUT_MS, { signal })
   let status: number
   try {
     const response = await fetch(address, {
@@ -40,7 +41,7 @@ export async function postJson(
       },
       body,
       redirect: 'manual',
-      signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
+      signal: deadline.signal,
     })
     status = response.status
     await response.body?.cancel()
@@ -53,6 +54,8 @@ export async function postJson(
       cause,
       hint: 'check its address, and whether this machine can reach it',
     })
+  } finally {
+    deadline.clear()
   }
   if (status >= 200 && status <= 299) return
   throw new DpsError('UNAVAILABLE', `${receiver} responded with status ${status}`, {

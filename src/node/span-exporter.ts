@@ -4,7 +4,7 @@
  *
  * Spec: https://opentelemetry.io/docs/specs/otlp/#otlphttp
  */
-import { type Part, systemClock } from '../base/index.js'
+import { Deadline, type Part, systemClock } from '../base/index.js'
 import {
   type EndedSpan,
   type Log,
@@ -58,10 +58,11 @@ export class SpanExporter implements Part, SpanRecorder {
   /** Sends the remaining spans, giving up after two seconds. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
-    const deadline = setTimeout(() => this.#stopping.abort(), LAST_SEND_MS)
+    const deadline = new Deadline(LAST_SEND_MS)
+    deadline.onExpired(() => this.#stopping.abort())
     await this.#sending
     await this.#send()
-    clearTimeout(deadline)
+    deadline.clear()
   }
 
   /** Buffers a finished span for the next batch, or drops it if the buffer is full. */

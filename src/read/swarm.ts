@@ -24,7 +24,14 @@
 
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, batches, DpsError, raceSignal } from '../base/index.js'
+import {
+  type AbortOptions,
+  batches,
+  Deadline,
+  DpsError,
+  raceSignal,
+  withDeadline,
+} from '../base/index.js'
 import { cidOf, digestOf, formatCid, type HashPool, treeBlocks } from '../content/index.js'
 import {
   type ChunkClient,
@@ -329,10 +336,9 @@ export class SwarmNetwork implements FilesNetwork {
       )
     }
     if (host.peers().length === 0) return false
-    const deadline = AbortSignal.timeout(waitMs)
-    const either = signal ? AbortSignal.any([signal, deadline]) : deadline
+    const provide = (signal: AbortSignal) => discovery.provide(roots, { signal })
     try {
-      const { peers } = await raceSignal(discovery.provide(roots, { signal: either }), either)
+      const { peers } = await withDeadline(waitMs, 'the DHT', provide, { signal })
       return peers > 0
     } catch (error) {
       signal?.throwIfAborted()
@@ -440,8 +446,8 @@ export class SwarmNetwork implements FilesNetwork {
   async providers(cid: CID, timeoutMs: number, options: AbortOptions = {}): Promise<CopyResult[]> {
     // Without a connected peer, the DHT lookup would wait for the first connection.
     if (this.#components.host.peers().length === 0) return []
-    const deadline = AbortSignal.timeout(timeoutMs)
-    const signal = options.signal ? AbortSignal.any([options.signal, deadline]) : deadline
+    const deadline = new Deadline(timeoutMs, options)
+    const { signal } = deadline
     const found: CopyResult[] = []
     try {
       const isSecret = () => raceSignal(this.#isSecret(cid), signal)
@@ -450,6 +456,8 @@ export class SwarmNetwork implements FilesNetwork {
       }
     } catch {
       options.signal?.throwIfAborted()
+    } finally {
+      deadline.clear()
     }
     return found
   }

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, copyOf, DpsError, delay } from '../base/index.js'
+import { type AbortOptions, copyOf, DpsError, delay, withDeadline } from '../base/index.js'
 import {
   compareNames,
   type DirectoryEntry,
@@ -154,8 +154,9 @@ export class TemporaryPeer {
     }
     if (publisher === undefined) return searchUnlessConnected()
     host.onDisconnect(searchUnlessConnected)
-    const signal = AbortSignal.timeout(PUBLISHER_FIRST_MS)
-    host.introduce(publisher.peerId, publisher.addrs, { signal }).catch(searchUnlessConnected)
+    withDeadline(PUBLISHER_FIRST_MS, 'the publisher', (signal) =>
+      host.introduce(publisher.peerId, publisher.addrs, { signal }),
+    ).catch(searchUnlessConnected)
   }
 
   /**

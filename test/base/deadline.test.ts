@@ -15,7 +15,7 @@ function codeOf(deadline: { check(): void }): string | undefined {
 
 test('deadlines: each wait ends on time, and leaks no timer', () => {
   const time = new ManualTime()
-  const begin = () => new Deadline(100, late, { time })
+  const begin = () => new Deadline(100, { errorOf: late, time })
   const first = begin()
   time.goTo(40)
   const second = begin()
@@ -40,7 +40,7 @@ test('deadlines: each wait ends on time, and leaks no timer', () => {
 
 test('deadlines: can exceed the maximum timer duration', () => {
   const time = new ManualTime()
-  const deadline = new Deadline(TIMER_MS_MAX + 5, late, { time })
+  const deadline = new Deadline(TIMER_MS_MAX + 5, { errorOf: late, time })
   time.goTo(TIMER_MS_MAX)
   expect([codeOf(deadline), time.pending]).toEqual([undefined, 1])
   time.goTo(TIMER_MS_MAX + 5)
@@ -51,7 +51,7 @@ test("deadlines: a wait rejects with the deadline's or the abort's reason", () =
   const time = new ManualTime()
   const reasons: unknown[] = []
   const abort = new AbortController()
-  const deadline = new Deadline(100, late, { time, signal: abort.signal })
+  const deadline = new Deadline(100, { errorOf: late, time, signal: abort.signal })
   deadline.onExpired((reason) => reasons.push(reason))
   expect(reasons).toEqual([])
   const reason = new DpsError('CANCELLED', 'enough')
@@ -61,7 +61,7 @@ test("deadlines: a wait rejects with the deadline's or the abort's reason", () =
   deadline.onExpired((other) => reasons.push(other))
   expect(reasons).toEqual([reason, reason])
   deadline.clear()
-  const lost = new Deadline(100, late, { time })
+  const lost = new Deadline(100, { errorOf: late, time })
   lost.lastError = new DpsError('UNAVAILABLE', 'nobody is there')
   lost.onExpired((error) => reasons.push(error))
   time.goTo(300)

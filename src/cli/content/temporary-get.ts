@@ -1,6 +1,13 @@
 /** Implements `get` and `cat` with a temporary peer, for machines that aren't running a node. */
 import { resolve } from 'node:path'
-import { copyOf, DpsError, RunningOperations, streamEvents, toDpsError } from '../../base/index.js'
+import {
+  copyOf,
+  Deadline,
+  DpsError,
+  RunningOperations,
+  streamEvents,
+  toDpsError,
+} from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
 import { outageNotice } from '../../read/index.js'
 import type { TemporaryPeer, TemporaryReader } from '../../temporary/index.js'
@@ -64,9 +71,8 @@ export async function getAsTemporaryPeer(
     context.progress.waiting(
       'sending the last chunks to other fetchers; it is safe to press Ctrl-C',
     )
-    await peer.whenUnneeded({
-      signal: AbortSignal.any([context.signal, AbortSignal.timeout(LINGER_MS)]),
-    })
+    const deadline = new Deadline(LINGER_MS, { signal: context.signal })
+    await peer.whenUnneeded({ signal: deadline.signal }).finally(() => deadline.clear())
   }
   return code
 }

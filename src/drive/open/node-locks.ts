@@ -5,6 +5,7 @@ import {
   raceSignal,
   toDpsError,
   type WallClock,
+  withDeadline,
 } from '../../base/index.js'
 import {
   conflictOf,
@@ -218,8 +219,10 @@ export class NodeLocks {
     this.#forget(session)
     const command = { type: 'endLockSessions' as const, sessions: [session.id] }
     // If there is no response, the session expires on its own.
-    const signal = AbortSignal.timeout(END_MS)
-    await this.#components.metadata.execute(command, { signal })
+    const { metadata } = this.#components
+    await withDeadline(END_MS, 'the lock session', (signal) =>
+      metadata.execute(command, { signal }),
+    )
   }
 
   /** Marks a session as closed and stops renewing it. Returns false if it was already closed. */

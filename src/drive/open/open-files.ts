@@ -28,10 +28,10 @@ import {
   PacedWorker,
   type Part,
   type Party,
-  raceSignal,
   SerialQueue,
   systemTime,
   toDpsError,
+  withDeadline,
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
@@ -222,7 +222,7 @@ export class OpenFiles implements Part {
     const tidied = this.#worker.stop()
     const ended = this.#handles.takeIdle(0).map((client) => this.#abandon(client))
     const all = Promise.allSettled([tidied, ...ended, ...this.#releases])
-    await raceSignal(all, AbortSignal.timeout(STOP_MS)).catch(() => {})
+    await withDeadline(STOP_MS, 'closing the open files', () => all).catch(() => {})
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )

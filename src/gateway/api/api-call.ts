@@ -303,11 +303,11 @@ export class ApiCall {
     this.#rightsEndMs = performance.now() + rightsMs
     const leftMs = fromMs + (this.#timeoutMs ?? Infinity) - performance.now()
     if (Math.min(leftMs, rightsMs) === Infinity) return
-    this.deadline = new Deadline(Math.min(leftMs, rightsMs), () =>
+    const errorOf = () =>
       rightsMs < leftMs
         ? new DpsError('UNAUTHENTICATED', 'the token has expired')
-        : new DpsError('DEADLINE_EXCEEDED', `timed out after ${this.#timeoutMs} ms`),
-    )
+        : new DpsError('DEADLINE_EXCEEDED', `timed out after ${this.#timeoutMs} ms`)
+    this.deadline = new Deadline(Math.min(leftMs, rightsMs), { errorOf })
     this.deadline.onExpired((reason) => this.cancel(reason as DpsError))
   }
 

@@ -87,7 +87,7 @@ async function awaitSha1(request: DavRequest): Promise<void> {
     new DpsError('UNAVAILABLE', `the node is still computing the checksums of ${path}`, {
       hint: 'try again later',
     })
-  const deadline = new Deadline(WAIT_MS, late, call.options)
+  const deadline = new Deadline(WAIT_MS, { errorOf: late, signal: call.options.signal })
   const unhashed = await deadline.race(work).finally(() => deadline.clear())
   if (unhashed === undefined) return
   // With `--webdav-vendor other` alone, rclone would compare only file sizes.

@@ -263,7 +263,9 @@ export function partsOf(
   const silent = () => timeoutError('the upload', UPLOAD_IDLE_TIMEOUT_MS)
   const hasDraft = query.has('draft')
   const next = async () => {
-    const deadline = hasDraft ? new Deadline(UPLOAD_IDLE_TIMEOUT_MS, silent) : undefined
+    const deadline = hasDraft
+      ? new Deadline(UPLOAD_IDLE_TIMEOUT_MS, { errorOf: silent })
+      : undefined
     try {
       const result = await (deadline?.race(source.next()) ?? source.next())
       if (!result.done) handOver(result.value)

@@ -2,7 +2,7 @@
  * Looks up the capture times of files on the drive, reading them from the files if they are not
  * cached.
  */
-import { childController, DpsError, forEachConcurrently } from '../../base/index.js'
+import { Deadline, DpsError, forEachConcurrently } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PathInfo } from '../../drive/index.js'
 import type { NamespaceFiles } from '../services.js'
@@ -57,7 +57,7 @@ export async function timesOf(
   }
   if (unknown.size === 0 || readingMs <= 0) return times
 
-  const reading = childController(call.signal)
+  const reading = new Deadline(readingMs, { signal: call.signal })
   const { signal } = reading
   const read = async (path: string) => {
     if (signal.aborted || (await namespace.stat(path, call)).vault !== undefined) return
@@ -74,14 +74,12 @@ export async function timesOf(
     call.signal?.throwIfAborted()
     if (!signal.aborted && !(error instanceof DpsError)) throw error
   }
-  const timer = setTimeout(() => reading.abort(), readingMs)
   try {
     await forEachConcurrently(filesAtOnce, [...unknown.values()], (path) =>
       read(path).catch(leaveOut),
     )
   } finally {
-    clearTimeout(timer)
-    reading.dispose()
+    reading.clear()
   }
   return times
 }

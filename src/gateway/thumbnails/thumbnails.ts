@@ -8,6 +8,7 @@ import {
   freeMemory,
   RoundRobinQueue,
   raceSignal,
+  withDeadline,
 } from '../../base/index.js'
 import { type DecoderFiles, type DecoderName, findFfmpeg, findLibrary } from './decoder-files.js'
 import { decoderMemoryBytes } from './decoder-memory.js'
@@ -188,9 +189,9 @@ export class Thumbnails {
     if (file.sizeBytes > PICTURE_BYTES_MAX) return NONE
     const { signal } = this.#stopping
     const memoryBytes = this.#memoryBytes()
-    const reading = AbortSignal.any([signal, AbortSignal.timeout(READ_MS)])
-    const range = { offset: 0, length: file.sizeBytes, signal: reading }
-    const bytes = await raceSignal(readRange(file, range), reading)
+    const read = (signal: AbortSignal) =>
+      readRange(file, { offset: 0, length: file.sizeBytes, signal })
+    const bytes = await withDeadline(READ_MS, 'reading the picture', read, { signal })
     const attempt = async () => {
       const made = await this.#process.run(
         { ...job, type: 'thumbnail', bytes },

@@ -12,7 +12,7 @@ import {
   dutyCyclePauseMs,
   hasPassedMultipleOf,
   type Part,
-  raceSignal,
+  withDeadline,
 } from '../../base/index.js'
 import { type Digest, digestKey, digestOf } from '../../content/index.js'
 import type { SpaceUse, StateReader, View } from '../../metadata/index.js'
@@ -164,7 +164,7 @@ export class SpaceMeter implements Part {
   async current(): Promise<SpaceUse | undefined> {
     const { tookMs } = this.#last
     if (tookMs <= WAIT_MS) {
-      await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
+      await withDeadline(WAIT_MS, 'measuring the space', () => this.#refresh()).catch(() => {})
     } else if (this.ageMs >= dutyCyclePauseMs(tookMs, SHARE_ON_DEMAND) && this.#mayDiffer())
       void this.#refresh()
     return this.#use

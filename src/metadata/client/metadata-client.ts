@@ -454,7 +454,7 @@ export class MetadataClient implements Part, ProposalReceiver {
         hint,
       })
     }
-    return new Deadline(timeoutMs, errorOf, { signal, time: this.#components })
+    return new Deadline(timeoutMs, { errorOf, signal, time: this.#components })
   }
 
   async #openSession(deadline: Deadline): Promise<ClientSession> {

@@ -19,7 +19,7 @@
  * - A request is sent again only if the caller has marked it as repeatable, and then only once.
  */
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError, type Part, toDpsError } from '../../base/index.js'
+import { Deadline, DpsError, type Part, toDpsError } from '../../base/index.js'
 import { type Log, type Metrics, newRequestId } from '../../observability/index.js'
 import type { BodySink } from '../frames/reader.js'
 import { type CallHeader, TIMEOUT_MS_MAX } from './codec.js'
@@ -284,7 +284,8 @@ export class CallClient implements Part {
 
   async #openLink(peerId: string, peer: PeerState): Promise<PeerLink> {
     const { protocol, openTimeoutMs, maxBodyBytes } = this.#init
-    const signal = AbortSignal.timeout(openTimeoutMs)
+    const deadline = new Deadline(openTimeoutMs)
+    const { signal } = deadline
     let stream: Awaited<ReturnType<StreamOpener['openStream']>>
     try {
       stream = await this.#components.streams.openStream(peerId, protocol, { signal })
@@ -303,6 +304,8 @@ export class CallClient implements Part {
       throw new DpsError('UNAVAILABLE', `peer ${peerId} is unreachable: ${known.message}`, {
         cause: error,
       })
+    } finally {
+      deadline.clear()
     }
     const link: PeerLink = new PeerLink(stream, {
       peer: peerId,

@@ -4,7 +4,7 @@
  */
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError } from '../../base/index.js'
+import { DpsError, withDeadline } from '../../base/index.js'
 import { type BodySink, FrameReader } from '../frames/reader.js'
 import { FrameWriter } from '../frames/writer.js'
 import { type CallHeader, decodeCallHeader, encodeCallHeader } from './codec.js'
@@ -130,7 +130,9 @@ export class PeerLink {
     timer.unref()
     stream.addEventListener('close', () => clearTimeout(timer))
     // Ignore errors, because a stream that has broken in the meantime is closed anyway.
-    await stream.close({ signal: AbortSignal.timeout(CLOSE_TIMEOUT_MS) }).catch(() => {})
+    await withDeadline(CLOSE_TIMEOUT_MS, 'the stream', (signal) => stream.close({ signal })).catch(
+      () => {},
+    )
     this.#writer.end()
     this.#init.onClosed(new DpsError('UNAVAILABLE', 'the stream was closed'))
   }

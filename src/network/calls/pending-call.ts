@@ -40,7 +40,7 @@ export class PendingPeerCall {
     const { signal, timeoutMs, replyInto } = init
     this.sink = replyInto === undefined ? undefined : { into: replyInto }
     const errorOf = () => timeoutError(`${init.method} at peer ${init.peerId}`, timeoutMs)
-    this.#deadline = new Deadline(timeoutMs, errorOf, { signal })
+    this.#deadline = new Deadline(timeoutMs, { errorOf, signal })
     const fail = (reason: unknown) => this.fail(reason)
     // Defer the failure so that the client can register its callbacks first.
     if (signal?.aborted) queueMicrotask(() => fail(signal.reason))

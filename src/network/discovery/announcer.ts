@@ -5,10 +5,9 @@
  * stream. The records and the wire format are the same as kad-dht's.
  */
 import { peerIdFromString } from '@libp2p/peer-id'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, Deadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { PEER_ADDRS_MAX } from '../host/peer-store.js'
-import { boundedSignal } from '../host/signal.js'
 import type { Host } from '../host.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 import { type KadPeer, kadIdOf, nearest, type ProvideKey, regionEnd } from './keys.js'
@@ -89,7 +88,8 @@ export class Announcer {
   async #closestPeers({ multihash }: ProvideKey, options: AbortOptions): Promise<KadPeer[]> {
     const found = new Map<string, KadPeer>()
     const answered = new Map<string, KadPeer>()
-    const { signal, done } = boundedSignal(QUERY_TIMEOUT_MS, options.signal)
+    const deadline = new Deadline(QUERY_TIMEOUT_MS, { signal: options.signal })
+    const { signal } = deadline
     const add = (to: Map<string, KadPeer>, id: KadPeerId) => {
       const peerId = id.toString()
       if (peerId !== this.#host.peerId) {
@@ -106,7 +106,7 @@ export class Announcer {
       options.signal?.throwIfAborted()
       this.#log.debug({ err }, 'a query for closest peers failed')
     } finally {
-      done()
+      deadline.clear()
     }
     // A query that timed out reports no closest peers, but the peers that responded to it are good
     // candidates.

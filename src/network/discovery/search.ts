@@ -1,8 +1,7 @@
 /** Looks up the providers of a CID in the DHT. */
 import type { PeerInfo } from '@libp2p/interface'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, delay } from '../../base/index.js'
-import { boundedSignal } from '../host/signal.js'
+import { type AbortOptions, Deadline, delay } from '../../base/index.js'
 import { PROVIDERS_PER_RESPONSE } from '../host/store.js'
 import type { Host } from '../host.js'
 
@@ -46,7 +45,11 @@ export async function* findInDht(
 ): AsyncGenerator<Provider> {
   options.signal?.throwIfAborted()
   const timeoutMs = options.timeoutMs ?? FIND_TIMEOUT_MS
-  const { signal, done } = boundedSignal(timeoutMs, options.signal, stopping)
+  const deadline = new Deadline(timeoutMs, { signal: options.signal })
+  const { signal } = deadline
+  const stop = () => deadline.expire()
+  if (stopping?.aborted) stop()
+  stopping?.addEventListener('abort', stop)
   const seen = new Set([host.peerId])
   try {
     const early = !hasDhtPeers(host)
@@ -58,7 +61,8 @@ export async function* findInDht(
     options.signal?.throwIfAborted()
     if (!signal.aborted) throw error
   } finally {
-    done()
+    deadline.clear()
+    stopping?.removeEventListener('abort', stop)
   }
 }
 

@@ -1,12 +1,11 @@
 /** Dials and pings individual peers, with a timeout for each operation. */
 import type { Connection, PeerId, Stream } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
+import { type AbortOptions, type Clock, Deadline, DpsError } from '../../base/index.js'
 import { peerError } from './errors.js'
 import type { DpsLibp2p } from './libp2p.js'
 import { roundTrip } from './peers.js'
 import { isQuic, noQuicError } from './quic.js'
-import { boundedSignal } from './signal.js'
 
 const PING_TIMEOUT_MS = 10_000
 
@@ -24,14 +23,15 @@ export async function dial(
   text: string,
   options: AbortOptions & { timeoutMs: number; force?: boolean },
 ): Promise<Connection> {
-  const { signal, done } = boundedSignal(options.timeoutMs, options.signal)
+  const deadline = new Deadline(options.timeoutMs, { signal: options.signal })
+  const { signal } = deadline
   try {
     return await libp2p.dial(target, { signal, force: options.force ?? false })
   } catch (error) {
     if (isQuic(text) && (error as Error).name === 'NoValidAddressesError') throw noQuicError(text)
     throw peerError(error, `connect to ${text}`, options)
   } finally {
-    done()
+    deadline.clear()
   }
 }
 
@@ -45,7 +45,8 @@ export async function pingOn(
   peer: string,
   options: AbortOptions,
 ): Promise<number> {
-  const { signal, done } = boundedSignal(PING_TIMEOUT_MS, options.signal)
+  const deadline = new Deadline(PING_TIMEOUT_MS, { signal: options.signal })
+  const { signal } = deadline
   try {
     const latencyMs = await roundTrip(stream, clock, { signal })
     await stream.close({ signal })
@@ -54,6 +55,6 @@ export async function pingOn(
     stream.abort(error instanceof Error ? error : new DpsError('INTERNAL', String(error)))
     throw peerError(error, `ping ${peer}`, options)
   } finally {
-    done()
+    deadline.clear()
   }
 }

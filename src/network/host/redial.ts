@@ -2,9 +2,8 @@
  * Redials important peers indefinitely. libp2p gives up after five failures, but a swarm that was
  * down overnight must reconnect in the morning.
  */
-import { backoffMs, type Random } from '../../base/index.js'
+import { backoffMs, Deadline, type Random } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { boundedSignal } from './signal.js'
 
 export interface DialTarget {
   /** The target's unique key: either the address that the user gave, or the peer id. */
@@ -232,7 +231,8 @@ export class Redialler {
     if (this.#running >= PARALLEL_MAX) return this.#schedule(state, this.#minMs)
     this.#running += 1
     state.dialling = true
-    const { signal, done } = boundedSignal(this.#timeoutMs, this.#stopping.signal)
+    const deadline = new Deadline(this.#timeoutMs, { signal: this.#stopping.signal })
+    const { signal } = deadline
     try {
       target.peerId = await this.#parts.dial(target, signal)
       state.failures = 0
@@ -248,7 +248,7 @@ export class Redialler {
         this.#parts.log[level]({ failures: state.failures }, `${message}; will retry`)
       }
     } finally {
-      done()
+      deadline.clear()
       this.#running -= 1
       state.dialling = false
       if (!this.#isConnected(target)) this.#later(state)

@@ -5,7 +5,7 @@
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
 import { openStreamOn } from '../peer-format.js'
 import { parseMultiaddr, parsePeerId, withoutPeer, withPeer } from './address.js'
 import type { DpsLibp2p } from './libp2p.js'
@@ -190,7 +190,7 @@ export class ReservedConnections {
  */
 export async function hangUp(connection: Connection, reason: DpsError): Promise<void> {
   try {
-    await connection.close({ signal: AbortSignal.timeout(CLOSE_TIMEOUT_MS) })
+    await withDeadline(CLOSE_TIMEOUT_MS, 'the connection', (signal) => connection.close({ signal }))
   } catch {
     connection.abort(reason)
   }

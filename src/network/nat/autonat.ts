@@ -6,12 +6,11 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
-import { type Clock, toDpsError } from '../../base/index.js'
+import { type Clock, Deadline, toDpsError } from '../../base/index.js'
 import { Guest } from '../host/guest.js'
 import type { DpsLibp2p } from '../host/libp2p.js'
 import { InboundLimiter } from '../host/limits.js'
 import { PEER_ADDRS_MAX } from '../host/peer-store.js'
-import { boundedSignal } from '../host/signal.js'
 import {
   DIAL_STATUS,
   type DialResult,
@@ -45,7 +44,8 @@ export async function askForDial(
   stop: AbortSignal,
 ): Promise<DialResult> {
   const addrs = libp2p.getMultiaddrs().filter(tcpPortOf).slice(0, PEER_ADDRS_MAX)
-  const { signal, done } = boundedSignal(REQUEST_TIMEOUT_MS, stop)
+  const deadline = new Deadline(REQUEST_TIMEOUT_MS, { signal: stop })
+  const { signal } = deadline
   let stream: Stream | undefined
   try {
     stream = await connection.newStream(AUTONAT_PROTOCOL, { signal })
@@ -58,7 +58,7 @@ export async function askForDial(
     stream?.abort(toDpsError(error))
     throw error
   } finally {
-    done()
+    deadline.clear()
   }
 }
 
@@ -91,7 +91,8 @@ export class AutoNatServer {
   }
 
   async #answer(stream: Stream, connection: Connection): Promise<void> {
-    const { signal, done } = boundedSignal(REQUEST_TIMEOUT_MS, this.#parts.stopping)
+    const deadline = new Deadline(REQUEST_TIMEOUT_MS, { signal: this.#parts.stopping })
+    const { signal } = deadline
     try {
       const messages = lpStream(stream, MESSAGE_LIMIT)
       const addrs = decodeDialRequest(await messages.read({ signal }))
@@ -101,7 +102,7 @@ export class AutoNatServer {
     } catch (error) {
       stream.abort(toDpsError(error))
     } finally {
-      done()
+      deadline.clear()
     }
   }
 
@@ -123,7 +124,8 @@ export class AutoNatServer {
 
     const family = ip.includes(':') ? 'ip6' : 'ip4'
     const targets = ports.map((port) => multiaddr(`/${family}/${ip}/tcp/${port}`))
-    const { signal, done } = boundedSignal(DIAL_TIMEOUT_MS, stop)
+    const deadline = new Deadline(DIAL_TIMEOUT_MS, { signal: stop })
+    const { signal } = deadline
     this.#running++
     // Dial as a guest with a different peer id, so that no other part of either node starts using
     // the connection.
@@ -134,7 +136,7 @@ export class AutoNatServer {
     })
     void Promise.allSettled(dials).then(() => {
       this.#running--
-      done()
+      deadline.clear()
     })
     try {
       return { status: DIAL_STATUS.ok, addr: await Promise.any(dials) }

@@ -12,9 +12,8 @@ import { type AddressInfo, createServer, isIPv4 } from 'node:net'
 import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
-import { DpsError, delay, toDpsError } from '../../base/index.js'
+import { Deadline, DpsError, delay, toDpsError } from '../../base/index.js'
 import type { DpsLibp2p } from '../host/libp2p.js'
-import { boundedSignal } from '../host/signal.js'
 import { decodePunch, encodePunch, MESSAGE_LIMIT, PUNCH_TYPE } from './codec.js'
 import { publicIpOf, tcpPortOf } from './ip.js'
 
@@ -108,7 +107,8 @@ export class HolePuncher {
     stop: AbortSignal,
     work: (signal: AbortSignal) => Promise<Connection>,
   ): Promise<Connection> {
-    const { signal, done } = boundedSignal(ATTEMPT_TIMEOUT_MS, stop)
+    const deadline = new Deadline(ATTEMPT_TIMEOUT_MS, { signal: stop })
+    const { signal } = deadline
     try {
       const connection = await work(signal)
       stream.close().catch(() => {})
@@ -117,7 +117,7 @@ export class HolePuncher {
       stream.abort(toDpsError(error))
       throw error
     } finally {
-      done()
+      deadline.clear()
     }
   }
 

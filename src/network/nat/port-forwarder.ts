@@ -1,7 +1,7 @@
 /** Uses UPnP to keep this node's ports forwarded on the home router. */
 import { isPrivateIp } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import { DpsError, PacedWorker, systemTime, toDpsError } from '../../base/index.js'
+import { DpsError, PacedWorker, systemTime, toDpsError, withDeadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type PortMapping, UpnpRouter } from './upnp.js'
 
@@ -73,10 +73,11 @@ export class PortForwarder {
   /** Stops renewing the port mappings and asks the router to remove them. */
   async stop(): Promise<void> {
     await this.#worker.stop()
-    const signal = AbortSignal.timeout(STOP_TIMEOUT_MS)
     const mappings = [...this.#mappings.values()]
     this.#mappings.clear()
-    await Promise.allSettled(mappings.map((mapping) => this.#router?.remove(mapping, signal)))
+    await withDeadline(STOP_TIMEOUT_MS, 'the router', (signal) =>
+      Promise.allSettled(mappings.map((mapping) => this.#router?.remove(mapping, signal))),
+    ).catch(() => {})
   }
 
   /** Returns the public multiaddrs that are forwarded to this node, without the peer id. */

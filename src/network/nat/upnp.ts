@@ -7,9 +7,8 @@ import { createSocket } from 'node:dgram'
 import { on, once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { isIPv4 } from 'node:net'
-import { childController, DpsError } from '../../base/index.js'
+import { childController, Deadline, DpsError } from '../../base/index.js'
 import { parseXmlTree, type XmlTag } from '../../parsing/index.js'
-import { boundedSignal } from '../host/signal.js'
 
 const SSDP = { address: '239.255.255.250', port: 1900 }
 const SEARCH_TIMEOUT_MS = 3000
@@ -142,7 +141,8 @@ function keyOf({ externalPort, protocol }: PortMapping) {
  */
 async function* searchGateways(localIp: string, stop: AbortSignal): AsyncGenerator<URL> {
   const socket = createSocket('udp4')
-  const { signal, done } = boundedSignal(SEARCH_TIMEOUT_MS, stop)
+  const deadline = new Deadline(SEARCH_TIMEOUT_MS, { signal: stop })
+  const { signal } = deadline
   try {
     await once(socket.bind(0, localIp), 'listening', { signal })
     socket.setMulticastInterface(localIp)
@@ -167,7 +167,7 @@ async function* searchGateways(localIp: string, stop: AbortSignal): AsyncGenerat
       signal.throwIfAborted()
     }
   } finally {
-    done()
+    deadline.clear()
     socket.on('error', () => {}).close()
   }
 }
@@ -179,7 +179,8 @@ async function fetchXml(
   stop: AbortSignal,
   soap?: { action: string; body: string },
 ): Promise<XmlTag> {
-  const { signal, done } = boundedSignal(REQUEST_TIMEOUT_MS, stop)
+  const deadline = new Deadline(REQUEST_TIMEOUT_MS, { signal: stop })
+  const { signal } = deadline
   const post = soap && {
     method: 'POST',
     headers: { 'Content-Type': 'text/xml; charset="utf-8"', SOAPAction: `"${soap.action}"` },
@@ -198,7 +199,7 @@ async function fetchXml(
     // Many routers don't escape their names.
     return await parseXmlTree(text, { isLenient: true })
   } finally {
-    done()
+    deadline.clear()
   }
 }
 

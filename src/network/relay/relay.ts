@@ -9,10 +9,9 @@
 import type { Connection, Libp2p, Stream, Upgrader } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
-import { DpsError } from '../../base/index.js'
+import { Deadline, DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { withoutPeer, withPeer } from '../host/address.js'
-import { boundedSignal } from '../host/signal.js'
 import { isDialled } from '../nat/hole-punch.js'
 import {
   decodeHopRequest,
@@ -116,7 +115,8 @@ export class MemberRelay {
   async #onHop(stream: Stream, connection: Connection): Promise<void> {
     const source = connection.remotePeer.toString()
     let onward: Stream | undefined
-    const { signal, done } = boundedSignal(HANDSHAKE_TIMEOUT_MS)
+    const deadline = new Deadline(HANDSHAKE_TIMEOUT_MS)
+    const { signal } = deadline
     try {
       const messages = lpStream(stream, MESSAGE)
       const target = decodeHopRequest(await messages.read({ signal }))
@@ -153,13 +153,14 @@ export class MemberRelay {
       onward?.abort(errorOf(error))
       stream.abort(errorOf(error))
     } finally {
-      done()
+      deadline.clear()
     }
   }
 
   /** Handles an incoming connection that another member relays to this node. */
   async #onStop(stream: Stream, connection: Connection): Promise<void> {
-    const { signal, done } = boundedSignal(HANDSHAKE_TIMEOUT_MS)
+    const deadline = new Deadline(HANDSHAKE_TIMEOUT_MS)
+    const { signal } = deadline
     try {
       const messages = lpStream(stream, MESSAGE)
       const source = decodeStopConnect(await messages.read({ signal }))
@@ -175,7 +176,7 @@ export class MemberRelay {
     } catch (error) {
       stream.abort(errorOf(error))
     } finally {
-      done()
+      deadline.clear()
     }
   }
 

@@ -1,6 +1,6 @@
 /** Finds out which peers keep a copy of a publication, and which would store one. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, Limit, toDpsError } from '../../base/index.js'
+import { type AbortOptions, Deadline, DpsError, Limit, toDpsError } from '../../base/index.js'
 import {
   cidOf,
   compareDigests,
@@ -184,7 +184,8 @@ export class CopySurvey {
 
   async #providers(): Promise<string[]> {
     const { host, discovery } = this.#components
-    const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(SEARCH_MS)])
+    const deadline = new Deadline(SEARCH_MS, { signal: this.#signal })
+    const { signal } = deadline
     const found: string[] = []
     try {
       for await (const { peerId, addrs } of discovery.findProviders(this.order.cid, { signal })) {
@@ -194,6 +195,8 @@ export class CopySurvey {
       }
     } catch {
       // The connected peers and the providers found so far will do.
+    } finally {
+      deadline.clear()
     }
     return found
   }

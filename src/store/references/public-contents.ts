@@ -9,9 +9,9 @@ import {
   type AbortOptions,
   DpsError,
   PacedWorker,
-  raceSignal,
   SerialQueue,
   systemTime,
+  withDeadline,
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
@@ -151,11 +151,8 @@ export class PublicContents {
       const leftMs = deadline - performance.now()
       if (round === undefined || leftMs <= 0 || found.every(Boolean)) return found
       if (this.#isDeferred) this.#wake()
-      const roundOrDeadline = raceSignal(round, AbortSignal.timeout(Math.ceil(leftMs)))
-      await raceSignal(
-        roundOrDeadline.catch(() => {}),
-        signal,
-      )
+      await withDeadline(Math.ceil(leftMs), 'counting', () => round, { signal }).catch(() => {})
+      signal?.throwIfAborted()
       this.#stopping.signal.throwIfAborted()
     }
   }

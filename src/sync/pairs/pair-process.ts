@@ -4,7 +4,7 @@
  * cannot exit. See docs/decisions/0154-a-process-for-each-pair.md.
  */
 import type { ChildProcess } from 'node:child_process'
-import { MINUTE_MS, plural, raceSignal, systemClock, toDpsError } from '../../base/index.js'
+import { MINUTE_MS, plural, systemClock, toDpsError, withDeadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
 import { asUnverified, isIdle, type SyncStatus } from './status.js'
@@ -114,7 +114,8 @@ export class PairProcess {
     const graceMs = this.#isHung ? 0 : STOP_MS
     this.#forget()
     const ended = new Promise((resolve) => child.once('exit', resolve))
-    const endsWithin = (ms: number) => raceSignal(ended, AbortSignal.timeout(ms)).catch(() => {})
+    const endsWithin = (ms: number) =>
+      withDeadline(ms, 'the sync process', () => ended).catch(() => {})
     if (child.connected) child.disconnect()
     await endsWithin(graceMs)
     child.kill('SIGKILL')

@@ -2,7 +2,14 @@
  * Counts this member's requests and bytes to vault stores, and adds them to the cluster's totals.
  * They are tracked because providers charge for them.
  */
-import { MINUTE_MS, PacedWorker, type Part, systemTime, WorkerPart } from '../../base/index.js'
+import {
+  MINUTE_MS,
+  PacedWorker,
+  type Part,
+  systemTime,
+  WorkerPart,
+  withDeadline,
+} from '../../base/index.js'
 import {
   addTraffic,
   type Metadata,
@@ -59,7 +66,10 @@ export class TrafficMeter extends WorkerPart implements Part {
   /** Stops the periodic saves, and makes a last attempt to save the remaining counts. */
   override async stop(): Promise<void> {
     await super.stop()
-    if (this.#unsaved.size > 0) await this.#save(AbortSignal.timeout(STOP_MS)).catch(() => {})
+    if (this.#unsaved.size === 0) return
+    await withDeadline(STOP_MS, 'saving the traffic', (signal) => this.#save(signal)).catch(
+      () => {},
+    )
   }
 
   async #save(signal: AbortSignal): Promise<undefined> {
