@@ -277,6 +277,8 @@ async function extents(log: Recorder): Promise<void> {
 
 async function grants(log: Recorder): Promise<void> {
   const { run } = log
+  const missing = { type: 'remove', place: place('/missing'), recursive: false } as const
+  await log.propose(missing, { storesErrorKinds: true })
   const move = (from: string, to: string) =>
     run({ type: 'rename', from: place(from), to: place(to), into: false, by })
   const remove = (path: string) => run({ type: 'remove', place: place(path), recursive: true, by })

@@ -1,5 +1,5 @@
 /**
- * The texts of rejected items count towards the size limit of a command's result, so their length
+ * Below feature level 3, the texts of rejected items count towards the size of a result, so they
  * can decide whether the command takes effect. The expected outcomes are those of version 0.2.0.
  */
 import { expect, test } from 'vitest'

@@ -385,8 +385,6 @@ interface GarbageBudgetLimits extends Pick<QuotaAllowance, 'quotas'> {
   link?: LinkLimit | undefined
 }
 
-const sendFewer = () => 'upload fewer files at a time'
-
 /**
  * Tracks the size of the puts in progress on this node, because the replicated state counts their
  * data against quotas only after the commit.
@@ -411,11 +409,7 @@ export class RunningPuts {
           moreBytes > 0 && sumOf(quota) > Math.max(quota.limitBytes, quota.usage.files.bytes),
       )
       if (full !== undefined)
-        throw quotaExceeded(
-          full,
-          { ...UPLOADS_BUDGET, hint: sendFewer, hintBelow: sendFewer },
-          { scope },
-        )
+        throw quotaExceeded(full, { ...UPLOADS_BUDGET, name: 'arriving' }, { scope })
       countedBytes = sizeBytes
       for (const quota of quotas) {
         if (sumOf(quota) === 0) this.#bytes.delete(quota.directoryId)

@@ -109,9 +109,7 @@ const REFUSALS: ReadonlySet<string> = new Set(['PERMISSION_DENIED', 'UNAUTHENTIC
 const OPEN_FILES_BUDGET = {
   ...UPLOADS_BUDGET,
   factor: 2,
-  what: 'the unsaved changes of its open files',
-  hint: () => 'close or sync open files',
-  hintBelow: () => 'close or sync open files',
+  name: 'openFiles',
 }
 
 export interface OpenFilesComponents

@@ -52,6 +52,7 @@ import {
   checkKnownLevel,
   decodeOutcome,
   decodeProposal,
+  ERROR_KINDS_LEVEL,
   encodeCaller,
   encodeEntry,
   encodeProposal,
@@ -63,6 +64,7 @@ import {
   type ProposeTarget,
   programLevel,
   raiseLevel,
+  readFeatureLevel,
   requiredLevel,
   type View,
 } from '../machine/index.js'
@@ -391,6 +393,8 @@ export class MetadataClient implements Part, ProposalReceiver {
           const sent = new PendingCommand(encoded, session.id, seq)
           sent.clusterId = clusterId
           sent.ids = options
+          const state = this.#replica?.machine
+          sent.storesErrorKinds = !!state && readFeatureLevel(state) >= ERROR_KINDS_LEVEL
           sent.caller = options.caller && encodeCaller(options.caller)
           // The leader fills in the peer id.
           if (isAudited(command.type))

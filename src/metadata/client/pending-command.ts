@@ -14,6 +14,7 @@ export class PendingCommand implements Proposal {
   readonly tag: number
   readonly version: number
   readonly body: Uint8Array
+  storesErrorKinds = false
   caller: Uint8Array | undefined
   proposer: Proposer | undefined
   /**

@@ -4,10 +4,10 @@
  * `public` if they have been modified.
  */
 
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import type { AbortOptions, DpsError } from '../../base/index.js'
 import { type ErasureCode, erasureCodeOf } from '../../content/index.js'
 import type { Policy } from '../../wire/state/types.js'
-import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
+import { type Getter, type KeyText, stateError, textOfKey, type View } from '../machine/index.js'
 import { POLICIES, POLICY_USES } from './codec.js'
 import { INDEX } from './extents.js'
 import { ALL_POLICIES, policyKey, policyNameOf, policyUsesKey } from './keys.js'
@@ -79,9 +79,7 @@ export function isPublicPolicy(state: Getter, name: string): boolean {
 
 /** Creates the NOT_FOUND error for a policy that doesn't exist. */
 export function unknownPolicy(name: string): DpsError {
-  return new DpsError('NOT_FOUND', `there is no policy '${name}'`, {
-    hint: 'list the policies with: dps-node policy ls',
-  })
+  return stateError('unknownPolicy', name)
 }
 
 /** Returns a function that looks up policies in `state`. Unknown names resolve to `default`. */

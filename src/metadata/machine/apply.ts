@@ -6,8 +6,10 @@ import type { Outcome, Proposal, Refused } from '../../wire/state/types.js'
 import { encodeOutcome } from './codec.js'
 import type { HandlerLookup } from './command.js'
 import type { Change } from './feed.js'
+import { frozenTexts } from './frozen-errors.js'
 import { claim, remember } from './session-rules.js'
 import { decodeState } from './state-codec.js'
+import { StateError } from './state-errors.js'
 import { type RowWrite, StateTransaction } from './state-transaction.js'
 import type { Getter } from './view.js'
 
@@ -57,6 +59,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
         view: draft,
         ...position,
         commandVersion: proposal.version,
+        storesErrorKinds: proposal.storesErrorKinds,
         caller,
         proposer: proposal.proposer,
       },
@@ -68,7 +71,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
     // Discard the writes of the rejected command, and record only that the session was used.
     const unchanged = new StateTransaction(view)
     claim(unchanged, proposal, timeMs)
-    return answer(unchanged, proposal, { status: 'refused', ...refusedBy(error) })
+    return answer(unchanged, proposal, { status: 'refused', ...refusedBy(error, proposal) })
   }
 }
 
@@ -85,11 +88,20 @@ function answer(draft: StateTransaction, proposal: Proposal, outcome: Outcome): 
 const TEXT_CHARS_MAX = 10_000
 
 /**
- * Converts an error into a command's stored response. Long texts are truncated, because they can
- * contain paths that wouldn't fit into a record.
+ * Converts an error into a command's stored response. Long texts and arguments are truncated,
+ * because they can contain paths that wouldn't fit into a record.
  */
-export function refusedBy({ code, reason, message, hint = '' }: DpsError): Refused {
-  return { code, ...(reason && { reason }), message: shortened(message), hint: shortened(hint) }
+export function refusedBy(
+  error: DpsError,
+  { storesErrorKinds }: Pick<Proposal, 'storesErrorKinds'>,
+): Refused {
+  const { code, reason } = error
+  const head = { code, ...(reason && { reason }) }
+  if (storesErrorKinds && error instanceof StateError)
+    return { ...head, message: '', hint: '', kind: error.kind, args: error.args.map(shortened) }
+  const [message, hint = ''] =
+    error instanceof StateError ? frozenTexts(error) : [error.message, error.hint]
+  return { ...head, message: shortened(message), hint: shortened(hint) }
 }
 
 function shortened(text: string): string {

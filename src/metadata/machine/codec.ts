@@ -14,7 +14,7 @@ import {
 import * as wire from '../../wire/state/messages.js'
 import type { LogEntry, Outcome, Proposal, Refused } from '../../wire/state/types.js'
 import { decodeEnvelope, encodeState, recordCodec } from './state-codec.js'
-import { reworded } from './wording.js'
+import { isStateErrorKind, StateError } from './state-errors.js'
 
 const MEMBERS_MAX = 10_000
 const PROPOSE_ID_CHARS_MAX = 256
@@ -233,7 +233,9 @@ function bad(message: string): DpsError {
  * Converts the outcome of a rejected command back into an error. A code that this program doesn't
  * know becomes INTERNAL.
  */
-export function refusal({ code, reason = '', message, hint }: Refused): DpsError {
+export function refusal({ code, reason = '', message, hint, kind, args = [] }: Refused): DpsError {
+  if (kind !== undefined && isStateErrorKind(kind)) return new StateError(kind, args)
+  const text = message || ['the change was rejected', kind ?? code, ...args].join(': ')
   const details = { reason: errorReasonOf(reason), ...(hint !== '' && { hint }) }
-  return reworded(new DpsError(isErrorCode(code) ? code : 'INTERNAL', message, details))
+  return new DpsError(isErrorCode(code) ? code : 'INTERNAL', text, details)
 }

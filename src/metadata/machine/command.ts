@@ -48,6 +48,8 @@ export interface ApplyContext {
    * changes.
    */
   readonly commandVersion: number
+  /** Whether the result stores the kinds of errors instead of their texts. See `refusedBy`. */
+  readonly storesErrorKinds?: boolean | undefined
   /** The caller that requested the command, or undefined for the node itself and its owner. */
   readonly caller?: Caller | undefined
   /** The caller's current rights. The command table sets this whenever there is a caller. */
@@ -65,8 +67,7 @@ export interface ApplyContext {
  *
  * Any change to what `request` or `check` accepts, or to what `apply` does, requires a higher
  * `version`, so that replicas that don't know the new version stop instead of diverging. This
- * includes the code and reason of any error, and the wording of the errors of single items, which
- * are part of a command's result (see `applyItems`).
+ * includes the code, reason and kind of any error (see `state-errors.ts`).
  */
 export interface CommandDefinition<T extends string, C, R> {
   readonly type: T

@@ -55,6 +55,9 @@ export const RELEASES: Release[] = [
 /** The feature level of a new cluster, which every program supports. */
 export const FIRST_LEVEL = 1
 
+/** The feature level from which results store the kinds of errors instead of their texts. */
+export const ERROR_KINDS_LEVEL = 3
+
 /** Returns the highest feature level that this program supports. */
 export function programLevel(): number {
   return RELEASES.length

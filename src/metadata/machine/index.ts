@@ -47,6 +47,7 @@ export {
 } from './epochs.js'
 export {
   checkKnownLevel,
+  ERROR_KINDS_LEVEL,
   FIRST_LEVEL,
   LEVEL_KEY,
   programLevel,
@@ -83,6 +84,7 @@ export { decodePiece, PIECE_BYTES_MAX } from './snapshot-pieces.js'
 export { StateBuilder } from './state-builder.js'
 export type { RecordCodec } from './state-codec.js'
 export { decodeState, encodeState, recordCodec } from './state-codec.js'
+export { stateError } from './state-errors.js'
 export type {
   CursorRange,
   StateGeneration,
@@ -94,4 +96,3 @@ export { StateTransaction } from './state-transaction.js'
 export { StateValue } from './state-value.js'
 export { CORRUPT_STATE_HINT, checkedValue, storeWrite, withChecksum } from './values.js'
 export type { Getter, KeyRange, PageRange, Row, View } from './view.js'
-export { reworded } from './wording.js'

@@ -8,6 +8,7 @@
  */
 
 import { DpsError, UPLOADS_FOLDER } from '../../base/index.js'
+import { stateError } from '../machine/index.js'
 
 const PREFIX = 's3://'
 /** Regular expression source that matches a valid S3 bucket name. */
@@ -58,15 +59,8 @@ export function bucketIsNotFolder(
   code: 'NOT_FOUND' | 'FAILED_PRECONDITION',
   name: string,
 ): DpsError {
-  const bucket = s3BucketName(name)
-  return new DpsError(
-    code,
-    `/${name} can't be a folder: an S3 client has made the bucket ${bucket}`,
-    {
-      reason: 'IS_BUCKET',
-      hint: `choose another name, or use an S3 client; to list its objects: dps-node ls ${bucket}`,
-    },
-  )
+  const error = stateError('bucketIsNotFolder', name)
+  return code === error.code ? error : new DpsError(code, error.message, error)
 }
 
 /**

@@ -3,8 +3,9 @@
  * while it is under a legal hold. The lock is stored in the object's S3 details. Pure.
  */
 
-import { DAY_MS, DpsError } from '../../base/index.js'
+import { DAY_MS, type DpsError } from '../../base/index.js'
 import type { NamespaceEntry } from '../../wire/state/types.js'
+import { stateError } from '../machine/index.js'
 import { S3_LOCK_ATTRIBUTE } from './bucket-names.js'
 import { decodeLock } from './codec.js'
 import type { NamespaceTree } from './records.js'
@@ -63,7 +64,7 @@ export function checkLockChange(
 
 /** Returns the PERMISSION_DENIED error for a locked object, with the same wording as AWS S3. */
 export function lockedObject(): DpsError {
-  return new DpsError('PERMISSION_DENIED', 'Access Denied because object protected by object lock.')
+  return stateError('lockedObject')
 }
 
 /** Checks whether a directory is a bucket with Object Lock enabled. */
@@ -87,7 +88,5 @@ export function isLockedBucket(
  * Object Lock.
  */
 export function lockedBucket(name: string): DpsError {
-  return new DpsError('PERMISSION_DENIED', `${name} is protected by object lock`, {
-    hint: "it can't be renamed or replaced; an S3 client can delete it after its last version is deleted",
-  })
+  return stateError('lockedBucket', name)
 }

@@ -1,8 +1,8 @@
 /** Quotas limit how much the cluster stores for a folder, including its subfolders. Pure. */
 
-import { DpsError, posixWord } from '../../base/index.js'
+import type { DpsError } from '../../base/index.js'
 import type { Amount, FolderQuota } from '../../wire/state/types.js'
-import { type Getter, reworded } from '../machine/index.js'
+import { type Getter, stateError } from '../machine/index.js'
 import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'
@@ -17,23 +17,14 @@ export interface Budget {
   readonly kinds: readonly UsageKind[]
   /** The limit for this budget, as a multiple of the quota. */
   readonly factor: number
-  /** Describes what the budget counts. It completes "the limit for …" in error messages. */
-  readonly what: string
-  /** Returns the error hint that explains how to free up space in the folder at `path`. */
-  hint(path: string): string
-  /**
-   * Returns the error hint for a user who can access only a subfolder of the folder that is over
-   * quota. Omitted if that user has no way to free up space.
-   */
-  hintBelow?(path: string): string
+  /** Selects the budget's texts in `state-errors.ts`. */
+  readonly name: string
 }
 
 export const FILES_BUDGET: Budget = {
   kinds: ['files'],
   factor: 1,
-  what: 'its files',
-  hint: () => 'remove files there; see what takes the room: dps-node quota ls',
-  hintBelow: (path) => `remove files in ${path}`,
+  name: 'files',
 }
 
 /**
@@ -43,9 +34,7 @@ export const FILES_BUDGET: Budget = {
 export const UPLOADS_BUDGET: Budget = {
   kinds: ['uploads'],
   factor: 1,
-  what: 'its unfinished uploads',
-  hint: (path) => `wait until they end, or cancel them: dps-node quota cancel-uploads ${path}`,
-  hintBelow: (path) => `cancel your own uploads: dps-node quota cancel-uploads ${path}`,
+  name: 'uploads',
 }
 
 /**
@@ -55,10 +44,7 @@ export const UPLOADS_BUDGET: Budget = {
 export const PAST_BUDGET: Budget = {
   kinds: ['files', 'past'],
   factor: 2,
-  what: 'its files, earlier versions and trash',
-  hint: (path) => `empty the trash, with the earlier versions: dps-node trash empty --all ${path}`,
-  hintBelow: (path) =>
-    `empty your trash, with the earlier versions (ask an admin for those that came with a moved folder): dps-node trash empty --all ${path}`,
+  name: 'past',
 }
 
 /**
@@ -68,9 +54,7 @@ export const PAST_BUDGET: Budget = {
 const HISTORY_BUDGET: Budget = {
   kinds: ['files', 'uploads', 'past', 'history'],
   factor: 10,
-  what: 'its files and all that the history keeps of it',
-  hint: (path) =>
-    `wait until older sealed states end, or ask an admin to raise the quota: dps-node quota set ${path} SIZE`,
+  name: 'history',
 }
 
 /**
@@ -150,32 +134,19 @@ export function quotasAbove(state: Getter, folder: DirectoryId): QuotaInfo[] {
  * @param options.scope the caller's folders. If the quota is on a folder outside this scope, the
  *   error does not reveal its limit
  */
-export function folderFull(
+export function quotaExceeded(
   { path, limitBytes }: Pick<QuotaInfo, 'path' | 'limitBytes'>,
   budget: Budget,
   { unit = 'bytes', scope }: { unit?: keyof Amount } & ScopeOptions = {},
 ): DpsError {
-  const full = (message: string, hint: string) =>
-    new DpsError('RESOURCE_EXHAUSTED', message, { reason: 'QUOTA_EXCEEDED', hint })
   if (isInScope(scope, path)) {
     const { bytes, entries } = limitOf(budget, limitBytes)
     const limit = unit === 'bytes' ? sizeText(bytes) : `${entries} entries`
-    const message = `no room in ${path}: ${budget.what} may have ${limit} together`
-    return full(message, budget.hint(posixWord(path)))
+    return stateError('folderFull', path, budget.name, limit)
   }
   const own = scope?.find((each) => isInScope([path], each))
-  if (own === undefined) return full('no room: a quota is used up', 'ask an admin for more room')
-  const ask = `ask an admin for more room in ${posixWord(path)}`
-  const remedy = budget.hintBelow?.(posixWord(own))
-  return full(
-    `no room in ${own}: it shares the quota of ${path}, which is used up`,
-    remedy === undefined ? ask : `${ask}, or ${remedy}`,
-  )
-}
-
-/** Returns the error of {@link folderFull} for a check that runs outside the state machine. */
-export function quotaExceeded(...args: Parameters<typeof folderFull>): DpsError {
-  return reworded(folderFull(...args))
+  if (own === undefined) return stateError('hiddenQuotaFull')
+  return stateError('sharedQuotaFull', path, budget.name, own)
 }
 
 /** Formats a byte count with binary units, for example 1610612736 as `1.5 GiB`. */

@@ -28,10 +28,8 @@ import type {
 import type { FileId } from '../contents/index.js'
 import {
   type Getter,
-  isRefusal,
   type KeyText,
   type PageRange,
-  reworded,
   textOfKey,
   type View,
 } from '../machine/index.js'
@@ -211,11 +209,7 @@ export function checkVersion(state: Getter, place: Place, expected: number): voi
   for (const name of place.names) {
     entry = entry?.kind === 'directory' ? tree.entry(entry.directoryId, name) : undefined
   }
-  try {
-    checkExpected(tree, place, entry, expected, true)
-  } catch (error) {
-    throw isRefusal(error) ? reworded(error) : error
-  }
+  checkExpected(tree, place, entry, expected, true)
 }
 
 /** Looks up an entry by name in a directory, even if the directory has been removed. */

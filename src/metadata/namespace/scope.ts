@@ -4,9 +4,16 @@
  * leak information about other entries. Pure.
  */
 
-import { DpsError, type Folders, pathNames, pathPrefix, WriteScope } from '../../base/index.js'
+import { type DpsError, type Folders, pathNames, pathPrefix, WriteScope } from '../../base/index.js'
 import type { EntryName, NamespaceEntry, PastVersion, Place } from '../../wire/state/types.js'
-import { bytesOfKey, type CallerRights, type Change, keyAfter, rangeOf } from '../machine/index.js'
+import {
+  bytesOfKey,
+  type CallerRights,
+  type Change,
+  keyAfter,
+  rangeOf,
+  stateError,
+} from '../machine/index.js'
 import { isBucketName, s3BucketName } from './bucket-names.js'
 import { entryKey, entryRange } from './keys.js'
 import type { NamespaceTree } from './records.js'
@@ -170,7 +177,7 @@ export class FolderScope {
     // A bucket has no folders, so it is the parent of all keys, including those under a writable
     // prefix.
     if (this.#writable.isReadOnly(parent) && !isBucketName(parent))
-      throw readOnly('the folder above this one is read-only for you')
+      throw stateError('readOnlyAbove')
   }
 
   /**
@@ -212,18 +219,13 @@ export class FolderScope {
   #checkWritable(path: string): void {
     if (this.#writable.has(path)) return
     this.#checkReadable(path)
-    throw readOnly('this folder is read-only for you')
+    throw stateError('readOnly')
   }
 
   #checkNothingReadOnlyIn(path: string): void {
     if (this.#writable.readOnlyFolderIn(path) === undefined) return
-    throw readOnly('this folder contains one that is read-only for you')
+    throw stateError('readOnlyInside')
   }
-}
-
-function readOnly(why: string): DpsError {
-  const message = `nothing was changed: ${why}`
-  return new DpsError('PERMISSION_DENIED', message, { reason: 'READ_ONLY_FOLDER' })
 }
 
 /**
@@ -231,9 +233,7 @@ function readOnly(why: string): DpsError {
  * an operation. The error must not reveal the file's new location.
  */
 export function movedOutOfScope(): DpsError {
-  return new DpsError('PERMISSION_DENIED', 'this file or folder is no longer in your folders', {
-    hint: 'nothing was changed there; it was moved, or your rights have changed',
-  })
+  return stateError('outOfScope')
 }
 
 /**

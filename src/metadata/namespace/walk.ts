@@ -3,8 +3,9 @@
  * Pure.
  */
 
-import { assert, DpsError } from '../../base/index.js'
+import { assert, type DpsError } from '../../base/index.js'
 import type { NamespaceEntry, Place } from '../../wire/state/types.js'
+import { stateError } from '../machine/index.js'
 import { BUCKET, isBucketName, KEY_BYTES_MAX, pathOfNames } from './bucket-names.js'
 import { NAME_BYTES_MAX, NAMES_MAX, TARGET_BYTES_MAX } from './limits.js'
 import { DETACHED, type NamespaceTree } from './records.js'
@@ -26,7 +27,7 @@ export interface Spot {
  */
 export function checkNames(tree: NamespaceTree, place: Place): void {
   if (place.names.length > NAMES_MAX) {
-    throw new DpsError('INVALID_ARGUMENT', `a path of ${place.names.length} names is too long`)
+    throw stateError('tooManyNames', place.names.length)
   }
   tree.scope?.checkPlace(place)
   const keys = keysIn(tree, place)
@@ -37,7 +38,7 @@ export function checkNames(tree: NamespaceTree, place: Place): void {
   for (const name of place.names) {
     const problem = nameProblem(name)
     if (problem !== undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `name ${quoted(name)}: ${problem}`)
+      throw stateError('invalidName', quoted(name), problem)
     }
   }
 }
@@ -59,16 +60,12 @@ function keysIn(tree: NamespaceTree, { directoryId, names }: Place): readonly st
 function checkKeys(keys: readonly string[]): void {
   for (const key of keys) {
     const problem =
-      key === ''
-        ? 'it is empty'
-        : key.includes('\0')
-          ? 'it holds a NUL'
-          : textProblem(key, KEY_BYTES_MAX)
+      key === '' ? 'empty' : key.includes('\0') ? 'nul' : textProblem(key, KEY_BYTES_MAX)
     if (problem !== undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `key ${quoted(key)}: ${problem}`)
+      throw stateError('invalidKey', quoted(key), problem)
     }
   }
-  if (keys.length > 1) throw new DpsError('INVALID_ARGUMENT', 'a bucket has no folders')
+  if (keys.length > 1) throw stateError('folderInBucket')
 }
 
 /**
@@ -77,27 +74,23 @@ function checkKeys(keys: readonly string[]): void {
  */
 export function checkTarget(target: string): void {
   const problem =
-    target === ''
-      ? 'it is empty'
-      : target.includes('\0')
-        ? 'it holds a NUL'
-        : textProblem(target, TARGET_BYTES_MAX)
+    target === '' ? 'empty' : target.includes('\0') ? 'nul' : textProblem(target, TARGET_BYTES_MAX)
   if (problem === undefined) return
-  throw new DpsError('INVALID_ARGUMENT', `symlink target ${quoted(target)}: ${problem}`)
+  throw stateError('invalidTarget', quoted(target), problem)
 }
 
 function nameProblem(name: string): string | undefined {
-  if (name === '') return 'it is empty'
-  if (name === '.' || name === '..') return 'it points elsewhere'
-  if (name.includes('/')) return 'it holds a "/"'
-  if (name.includes('\0')) return 'it holds a NUL'
+  if (name === '') return 'empty'
+  if (name === '.' || name === '..') return 'dots'
+  if (name.includes('/')) return 'slash'
+  if (name.includes('\0')) return 'nul'
   return textProblem(name, NAME_BYTES_MAX)
 }
 
 function textProblem(text: string, bytesMax: number): string | undefined {
-  if (LONE_SURROGATE.test(text)) return 'it is not Unicode text'
+  if (LONE_SURROGATE.test(text)) return 'surrogate'
   if (text.length * 3 <= bytesMax) return undefined
-  return Buffer.byteLength(text) > bytesMax ? `it is longer than ${bytesMax} bytes` : undefined
+  return Buffer.byteLength(text) > bytesMax ? `over${bytesMax}` : undefined
 }
 
 /**
@@ -127,14 +120,10 @@ export function directoryAt(tree: NamespaceTree, place: Place): DirectoryId {
 export function spotAt(tree: NamespaceTree, place: Place): Spot {
   tree.scope?.checkPlace(place)
   const name = place.names.at(-1)
-  if (name === undefined) throw new DpsError('INVALID_ARGUMENT', rootProblem(tree, place))
+  if (name === undefined) throw stateError('isRoot', pathOf(tree, place))
   const parent = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
   const directoryId = directoryAt(tree, parent)
   return { directoryId, name, entry: tree.entry(directoryId, name) }
-}
-
-function rootProblem(tree: NamespaceTree, place: Place): string {
-  return `${pathOf(tree, place)} cannot be moved, removed or replaced`
 }
 
 /**
@@ -142,7 +131,7 @@ function rootProblem(tree: NamespaceTree, place: Place): string {
  * @throws NOT_FOUND if the directory or one of its ancestors was removed
  */
 export function checkAttached(tree: NamespaceTree, id: DirectoryId): void {
-  if (!isAttached(tree, id)) throw new DpsError('NOT_FOUND', 'the directory was removed')
+  if (!isAttached(tree, id)) throw stateError('directoryRemoved')
 }
 
 /**
@@ -200,11 +189,9 @@ export function checkExpected(
   const folder = entry?.kind === 'directory' && !isWhole && tree.directory(entry.directoryId)
   if (folder && expected > 0 && expected >= folder.version && expected < version) return
   const path = pathOf(tree, place)
-  if (expected === 0) throw new DpsError('ALREADY_EXISTS', `${path} exists`)
-  const now = version === 0 ? 'it is gone' : `it is at version ${version}`
-  throw new DpsError('ABORTED', `${path} is not at version ${expected} any longer: ${now}`, {
-    hint: 'look at it again, then decide',
-  })
+  if (expected === 0) throw stateError('exists', path)
+  if (version === 0) throw stateError('gone', path, expected)
+  throw stateError('changed', path, expected, version)
 }
 
 /**
@@ -224,7 +211,7 @@ export function expectedDirectory(
 
 /** Returns the NOT_FOUND error for the path formed by the first `depth` components of `place`. */
 export function notFound(tree: NamespaceTree, place: Place, depth = place.names.length): DpsError {
-  return new DpsError('NOT_FOUND', `${pathOf(tree, place, depth)} does not exist`)
+  return stateError('notFound', pathOf(tree, place, depth))
 }
 
 /**
@@ -236,17 +223,17 @@ export function notDirectory(
   place: Place,
   depth = place.names.length,
 ): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place, depth)} is not a directory`)
+  return stateError('notDirectory', pathOf(tree, place, depth))
 }
 
 /** Returns the FAILED_PRECONDITION error for a path that was expected to be a file. */
 export function notFile(tree: NamespaceTree, place: Place): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is not a file`)
+  return stateError('notFile', pathOf(tree, place))
 }
 
 /** Returns the FAILED_PRECONDITION error for a path that is unexpectedly a directory. */
 export function isDirectoryError(tree: NamespaceTree, place: Place): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `${pathOf(tree, place)} is a directory`)
+  return stateError('isDirectory', pathOf(tree, place))
 }
 
 /** Formats a `Place` as a user-facing path, using only the first `depth` of its names. */

@@ -2,7 +2,7 @@
  * Gives a single command read and write access to content and extent records. This module is pure.
  */
 
-import { assert, DpsError } from '../../../base/index.js'
+import { assert } from '../../../base/index.js'
 import type {
   ContentRecord,
   ExtentCoding,
@@ -12,6 +12,7 @@ import type {
   Segment,
 } from '../../../wire/state/types.js'
 import type { ApplyContext, KeyText, RecordDraft, StateTransaction } from '../../machine/index.js'
+import { stateError } from '../../machine/index.js'
 import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { COLD_TOTALS, coldTotalsKey, countCold, needsLastUseTime } from '../cold.js'
@@ -327,5 +328,5 @@ export class LedgerDraft {
  */
 export function checkSize({ sizeBytes }: ContentRecord, expected: number): void {
   if (sizeBytes === expected) return
-  throw new DpsError('INVALID_ARGUMENT', `the content has ${sizeBytes} bytes, not ${expected}`)
+  throw stateError('wrongSize', sizeBytes, expected)
 }

@@ -1,8 +1,9 @@
 /** Validates the holders that a command specifies. This module is pure. */
 
-import { DpsError } from '../../../base/index.js'
+import type { DpsError } from '../../../base/index.js'
 import type { WrittenExtent } from '../../../wire/state/types.js'
 import type { Getter } from '../../machine/index.js'
+import { stateError } from '../../machine/index.js'
 import { readCluster, readNode } from '../../members/index.js'
 import { isReadableFrom, newHolders } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
@@ -43,11 +44,11 @@ export function checkHolders(
 export function checkWritten(view: Getter, { holders, coding }: WrittenExtent): void {
   checkCount(holders.map(({ peerId }) => peerId))
   if (coding !== undefined && (coding.needed < 1 || coding.slices.length !== holders.length)) {
-    throw new DpsError('INVALID_ARGUMENT', 'each slice of an extent needs one holder')
+    throw stateError('sliceHolders')
   }
   const all = newHolders(holders, { isCoded: coding !== undefined })
   if (!isReadableFrom({ coding }, all)) {
-    throw new DpsError('INVALID_ARGUMENT', 'too few holders of an extent have its bytes')
+    throw stateError('tooFewHolders')
   }
   const former = all.filter(({ peerId }) => !canHold(view, peerId))
   const members = all.filter((each) => !former.includes(each))
@@ -57,10 +58,10 @@ export function checkWritten(view: Getter, { holders, coding }: WrittenExtent): 
 function checkCount(peerIds: readonly string[]): void {
   const count = new Set(peerIds).size
   if (count === 0 || count > HOLDERS_MAX || count < peerIds.length) {
-    throw new DpsError('INVALID_ARGUMENT', `an extent needs 1 to ${HOLDERS_MAX} different holders`)
+    throw stateError('holderCount', HOLDERS_MAX)
   }
 }
 
 function noMember(peerId: string): DpsError {
-  return new DpsError('FAILED_PRECONDITION', `${peerId} is not a member of the cluster`)
+  return stateError('notMember', peerId)
 }

@@ -1,6 +1,5 @@
 /** Adds files to extents and removes them. This module is pure. */
 
-import { DpsError } from '../../../base/index.js'
 import type {
   ContentRecord,
   ExtentRecord,
@@ -10,6 +9,7 @@ import type {
   PurgeRecord,
   WrittenExtent,
 } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { NEXT_EXTENT } from '../codec.js'
 import { isSameFile, newHolders, storagePolicies, withReferenceCount } from '../extents.js'
 import { NEXT_EXTENT_KEY } from '../keys.js'
@@ -108,7 +108,7 @@ function storedAsWritten(
   if (coding === undefined) return { holders: newHolders(holders) }
   for (const slice of coding.slices) {
     if (draft.content(slice.fileId) !== undefined) {
-      throw new DpsError('ALREADY_EXISTS', 'the slice belongs to another extent')
+      throw stateError('sliceOfOtherExtent')
     }
     draft.addSlice(extent, slice.fileId, slice.sizeBytes)
   }

@@ -1,6 +1,6 @@
 /** Reference counting for content records. This module is pure. */
 
-import { assert, DpsError } from '../../../base/index.js'
+import { assert, type DpsError } from '../../../base/index.js'
 import type {
   ContentRecord,
   Holder,
@@ -8,6 +8,7 @@ import type {
   Segment,
   WrittenContent,
 } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { readNode } from '../../members/index.js'
 import {
   areSamePolicies,
@@ -71,15 +72,11 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
   checkSize(found, sizeBytes)
   // A slice is deleted together with its extent, regardless of any other references to it.
   if (namesOf(found).includes(SLICE_POLICY)) {
-    throw new DpsError('INVALID_ARGUMENT', 'this CID names an erasure coded slice, not a file')
+    throw stateError('sliceAsFile')
   }
   // A segment can't itself be segmented, so the put would succeed while the file remained lost.
   if (found.fault && written && 'segments' in written && isSegment(found)) {
-    const message =
-      'a vault has lost this file, and a later version still refers to its bytes there'
-    throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: 'first put that version again, or purge it; list it with: dps-node repair ls',
-    })
+    throw stateError('lostInVault')
   }
   const isNeededAsSegment = isSegmentPolicy(policy) && found.extent === undefined
   if (isNeededAsSegment && written !== undefined) replaceStorage(draft, fileId, written, putter)
@@ -92,8 +89,7 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
  * version conflict.
  */
 function isGone(): DpsError {
-  const message = 'the file shares its bytes with one that was removed or rewritten meanwhile'
-  return new DpsError('UNAVAILABLE', message, { reason: 'CONTENT_GONE', hint: 'try again' })
+  return stateError('contentGone')
 }
 
 /**
@@ -113,7 +109,7 @@ function store(
     return
   }
   const { segments } = written
-  if (segments.length < 2) throw new DpsError('INVALID_ARGUMENT', 'a file has too few segments')
+  if (segments.length < 2) throw stateError('tooFewSegments')
   for (const segment of segments) {
     const found = draft.content(segment.fileId)
     const isThere = found?.extent !== undefined || (found?.vault !== undefined && !found.fault)

@@ -3,9 +3,9 @@
  * data is copied. Pure.
  */
 
-import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { BringBack, EntryChange, PutItem } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import {
   checkExpected,
   checkNames,
@@ -70,7 +70,7 @@ function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryC
   } else {
     const { fileId, sizeBytes, policy, sha256, details } = content
     if (!draft.hasContent(fileId)) {
-      throw new DpsError('NOT_FOUND', `the cluster no longer keeps ${pathOf(draft, place)}`)
+      throw stateError('contentNotKept', pathOf(draft, place))
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.

@@ -3,9 +3,9 @@
  * data is copied. Pure.
  */
 
-import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { CopyItem, EntryChange } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { copiedAttributes, keptAttributes, unsetAttributes } from '../inheritance.js'
 import type { NamespaceTree } from '../records.js'
 import { type Author, ROOT_DIRECTORY } from '../types.js'
@@ -76,10 +76,9 @@ function copyItem(
   const { version, nowNs: ctimeNs } = draft
   const folder = draft.directory(target.directoryId)!.attributes
   if (entry.kind === 'directory') {
-    if (replaced) throw new DpsError('ALREADY_EXISTS', `${pathOf(draft, to)} exists`)
+    if (replaced) throw stateError('exists', pathOf(draft, to))
     if (isWithin(draft, target.directoryId, entry.directoryId)) {
-      const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
-      throw new DpsError('INVALID_ARGUMENT', `a directory can't be copied into itself: ${paths}`)
+      throw stateError('copyIntoItself', pathOf(draft, from), pathOf(draft, to))
     }
     const attributes = copiedAttributes(
       entry.kind,

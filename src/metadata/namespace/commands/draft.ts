@@ -23,7 +23,7 @@
  * behavior: adding a lookup can change where a large command stops.
  */
 
-import { assert, DpsError, UPLOADS_FOLDER } from '../../../base/index.js'
+import { assert, UPLOADS_FOLDER } from '../../../base/index.js'
 import type {
   DirectoryRecord,
   EntryName,
@@ -52,6 +52,7 @@ import {
   type RecordCodec,
   RecordDraft,
   type Slot,
+  stateError,
   textOfKey,
 } from '../../machine/index.js'
 import {
@@ -154,6 +155,7 @@ export class NamespaceDraft implements NamespaceTree {
   readonly isDevice: boolean
   /** The caller's display name, as recorded in file versions. */
   readonly actor: string | undefined
+  readonly storesErrorKinds: boolean
   readonly #records: RecordDraft
   readonly ledger: LedgerDraft
   /** The storage policies of folders, including this command's changes. */
@@ -193,6 +195,7 @@ export class NamespaceDraft implements NamespaceTree {
     this.isAdmin = rights?.isAdmin ?? true
     this.isDevice = rights?.isDevice ?? false
     this.actor = rights?.actor
+    this.storesErrorKinds = context.storesErrorKinds ?? false
     this.#records = new RecordDraft(view)
     this.ledger = new LedgerDraft(this.#records, context)
     this.version = index
@@ -400,7 +403,7 @@ export class NamespaceDraft implements NamespaceTree {
     const parent = this.directory(directory)
     assert(parent !== undefined, `directory ${directory} of an entry does not exist`)
     if (entry !== undefined && entry.kind !== 'file' && isBucketName(parent.name)) {
-      throw new DpsError('FAILED_PRECONDITION', `a bucket can only contain files, no ${entry.kind}`)
+      throw stateError('notFileInBucket', entry.kind)
     }
     if (entry?.kind === 'directory' && before === undefined) this.#checkNoBucket(directory, name)
     if (before?.kind === 'directory') this.quotas.checkMovable(before.directoryId)
@@ -587,9 +590,7 @@ export class NamespaceDraft implements NamespaceTree {
    */
   checkLookupsLeft(): void {
     if (this.hasLookupsLeft) return
-    throw new DpsError('RESOURCE_EXHAUSTED', 'too many changes at once in such deep folders', {
-      hint: 'change fewer files and folders at a time, or move their folder nearer to the top',
-    })
+    throw stateError('tooManyLookups')
   }
 
   /** Releases the content reference held by a deleted entry or pin. */
@@ -615,7 +616,7 @@ export class NamespaceDraft implements NamespaceTree {
 
   #countContent(sizeBytes: number, by: 1 | -1): void {
     if (this.totals().sizeBytes + by * sizeBytes > Number.MAX_SAFE_INTEGER) {
-      throw new DpsError('RESOURCE_EXHAUSTED', 'all contents together have too many bytes')
+      throw stateError('driveTooLarge')
     }
     this.#count({ contents: by, sizeBytes: by * sizeBytes })
   }
@@ -694,8 +695,7 @@ export class NamespaceDraft implements NamespaceTree {
   setFolderWindow(id: DirectoryId, windowMs: number | undefined): void {
     const folders = this.#folderNumbers(FOLDER_WINDOWS_KEY)
     if (windowMs !== undefined && !folders.has(id) && folders.size >= FOLDER_WINDOWS_MAX) {
-      const message = `${FOLDER_WINDOWS_MAX} folders have a time of their own already`
-      throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'list them: dps-node trash keep' })
+      throw stateError('tooManyWindows', FOLDER_WINDOWS_MAX)
     }
     this.#setFolderNumber(FOLDER_WINDOWS_KEY, id, windowMs)
     if (windowMs === undefined) this.#setFolderNumber(MOVED_IN_KEY, id, undefined)
@@ -770,9 +770,7 @@ export class NamespaceDraft implements NamespaceTree {
   requireOpenTransaction(id: number): TransactionRecord {
     const transaction = this.transaction(id)
     if (transaction !== undefined) return transaction
-    throw new DpsError('FAILED_PRECONDITION', `transaction ${id} is over`, {
-      hint: 'its lease ran out: put it again',
-    })
+    throw stateError('transactionOver', id)
   }
 
   /**

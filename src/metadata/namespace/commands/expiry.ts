@@ -3,9 +3,9 @@
  * removes expired entries. Pure.
  */
 
-import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Place } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { isUploadPath } from '../bucket-names.js'
 import { EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'
@@ -34,9 +34,7 @@ export const setExpiry = namespaceCommand({
  */
 export function checkMayExpire(draft: NamespaceDraft): void {
   if (!draft.isDevice) return
-  throw new DpsError('PERMISSION_DENIED', "a device can't let folders or stored files expire", {
-    hint: 'run this on a node',
-  })
+  throw stateError('expiryByDevice')
 }
 
 /**
@@ -51,10 +49,10 @@ export function expireAfter(
 ): number {
   checkNames(draft, place)
   if (place.names.length === 0) {
-    throw new DpsError('INVALID_ARGUMENT', 'the top folder can not expire')
+    throw stateError('rootExpiry')
   }
   if (ttlMs > UNDO_WINDOW_MS_MAX) {
-    throw new DpsError('INVALID_ARGUMENT', 'an entry can expire after at most 100 years')
+    throw stateError('expiryTooLate')
   }
   const { directoryId, name, entry } = spotAt(draft, place)
   if (entry === undefined) throw notFound(draft, place)

@@ -1,6 +1,5 @@
 /** Buffers one command's changes to the storage policies of folders. Pure. */
 
-import { DpsError } from '../../../base/index.js'
 import type { EntryName, NamespaceEntry } from '../../../wire/state/types.js'
 import {
   builtInPolicy,
@@ -10,6 +9,7 @@ import {
   unknownPolicy,
 } from '../../contents/index.js'
 import type { RecordDraft } from '../../machine/index.js'
+import { stateError } from '../../machine/index.js'
 import { CHANGED_FOLDER, FOLDER_POLICIES } from '../codec.js'
 import {
   DEFAULT_POLICY,
@@ -91,9 +91,7 @@ export class FolderPolicyDraft {
   checkMayGive(policy: string, before: readonly string[] = []): void {
     if (this.#init.isAdmin || !this.#isPublic(policy)) return
     if (before.some((each) => this.#isPublic(each))) return
-    throw new DpsError('PERMISSION_DENIED', 'only an admin can make a path public', {
-      hint: 'create a link instead: dps-node share PATH',
-    })
+    throw stateError('publicNeedsAdmin')
   }
 
   /**
@@ -149,8 +147,7 @@ export class FolderPolicyDraft {
     if (own !== undefined) this.#init.ledger.countUse(own, -1)
     if (policy !== DEFAULT_POLICY) {
       if (others.length >= FOLDER_POLICIES_MAX) {
-        const message = `${FOLDER_POLICIES_MAX} folders have a policy of their own already`
-        throw new DpsError('RESOURCE_EXHAUSTED', message)
+        throw stateError('tooManyPolicies', FOLDER_POLICIES_MAX)
       }
       others.push([id, policy])
       this.#init.ledger.countUse(policy, 1)

@@ -13,9 +13,8 @@ const ITEM_HEAD_BYTES = 5
  * Applies each item independently. A rejected item is rolled back, and its error is returned in
  * place of its result.
  *
- * The message and hint of every error that `apply` can throw are frozen for released command
- * versions. They count towards the size of the stored result, and a command whose result is too
- * large is rejected as a whole, so replicas with different wording could diverge.
+ * `apply` must throw its errors with `stateError`. The text of any other error is dropped, because it
+ * would count towards the size limit of the result, and so could decide whether the command applies.
  */
 export function applyItems<T>(
   draft: NamespaceDraft,
@@ -27,7 +26,8 @@ export function applyItems<T>(
       return draft.step(() => apply(item))
     } catch (error) {
       if (!isRefusal(error)) throw error
-      return refusedBy(error)
+      const refused = refusedBy(error, draft)
+      return draft.storesErrorKinds ? { ...refused, message: '', hint: '' } : refused
     }
   })
   return { items: changes }

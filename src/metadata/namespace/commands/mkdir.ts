@@ -1,8 +1,8 @@
 /** The `mkdir` command, which creates a directory and optionally its parents. Pure. */
 
-import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Mkdir } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { checkNames, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
@@ -29,8 +29,7 @@ export const mkdir = namespaceCommand({
 })
 
 function make(draft: NamespaceDraft, { place, attributes }: Pick<Mkdir, 'place' | 'attributes'>) {
-  // The recorded logs of released versions contain this wording, so it can't change.
-  const exists = () => new DpsError('ALREADY_EXISTS', `${pathOf(draft, place)} exists`)
+  const exists = () => stateError('exists', pathOf(draft, place))
   if (place.names.length === 0) {
     directoryAt(draft, place)
     throw exists()

@@ -1,8 +1,9 @@
 /** Turns replaced and removed entries into past versions, or deletes them. Pure. */
 
-import { DpsError, UPLOADS_FOLDER } from '../../../base/index.js'
+import { DpsError } from '../../../base/index.js'
 import type { NamespaceEntry, Origin, PastVersion } from '../../../wire/state/types.js'
 import { pastPolicy } from '../../contents/index.js'
+import { stateError } from '../../machine/index.js'
 import type { Span } from '../../seals/index.js'
 import { isUploadPath } from '../bucket-names.js'
 import { AUTHOR_BYTES_MAX, TARGET_BYTES_MAX } from '../limits.js'
@@ -219,12 +220,10 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
 export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
   const path = pathOf(draft, { directoryId, names: [name] })
   if (isUploadPath(path)) {
-    throw new DpsError('PERMISSION_DENIED', `/${UPLOADS_FOLDER} is only for uploads of S3`)
+    throw stateError('moveIntoUploads')
   }
   if (!hasObjectLock(draft, directoryId)) return
-  throw new DpsError('PERMISSION_DENIED', `${path} is in a bucket with object lock`, {
-    hint: 'copy the file there instead',
-  })
+  throw stateError('moveIntoLockedBucket', path)
 }
 
 /**

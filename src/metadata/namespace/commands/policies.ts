@@ -6,6 +6,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import { policiesOf } from '../../contents/index.js'
+import { stateError } from '../../machine/index.js'
 import { hasObjectLock } from '../object-lock.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../types.js'
 import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'
@@ -66,12 +67,7 @@ export function checkNotWeaker(draft: NamespaceDraft, before: string, after: str
     return shards - needed
   }
   if (draft.isAdmin || failuresTolerated(after) >= failuresTolerated(before)) return
-  throw new DpsError(
-    'PERMISSION_DENIED',
-    draft.isDevice
-      ? "a device can't give this path fewer copies"
-      : 'only an admin can give the top folder or a bucket with object lock fewer copies',
-  )
+  throw stateError(draft.isDevice ? 'fewerCopiesByDevice' : 'fewerCopiesNeedAdmin')
 }
 
 export const inheritPolicy = namespaceCommand({

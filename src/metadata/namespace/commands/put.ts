@@ -3,7 +3,7 @@
  * applied atomically. Pure.
  */
 
-import { assert, DpsError } from '../../../base/index.js'
+import { assert } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Attributes, EntryChange, Put, PutItem, PutResult } from '../../../wire/state/types.js'
@@ -15,6 +15,7 @@ import {
   type PlacedHolder,
   type WrittenExtent,
 } from '../../contents/index.js'
+import { stateError } from '../../machine/index.js'
 import { basisOf } from '../basis.js'
 import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
@@ -115,7 +116,7 @@ function checkBasis(
     known.set(key, basisOf(draft.ledger.view, folder))
   }
   if (Buffer.compare(known.get(key)!, basis) === 0) return
-  throw new DpsError('FAILED_PRECONDITION', 'the bucket or its policy has changed')
+  throw stateError('basisChanged')
 }
 
 /** The nodes on which the files of a put are placed. */
@@ -178,10 +179,10 @@ function putItem(
     const before = entry?.kind === 'file' ? entry : undefined
     const policy = content.policy === SAME_POLICY ? ownPolicy(before) : content.policy
     if (target === undefined) {
-      throw new DpsError('FAILED_PRECONDITION', 'a file is put under no transaction')
+      throw stateError('noTransaction')
     }
     if (fileId.length !== CID_BYTES || Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', 'no file id, or too long a name of a policy')
+      throw stateError('invalidFile')
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.
@@ -251,8 +252,7 @@ function writtenOf(
   { placements, bundles }: Target,
 ): NewReference['written'] {
   if (bundle !== undefined) {
-    if (bundles[bundle]?.coding === undefined)
-      throw new DpsError('INVALID_ARGUMENT', 'a file has no bundle')
+    if (bundles[bundle]?.coding === undefined) throw stateError('noBundle')
     return { ...bundles[bundle], isBundle: true }
   }
   if (written === 'nothing') return undefined
@@ -261,7 +261,7 @@ function writtenOf(
     return written
   }
   const holders = placements[written]
-  if (holders === undefined) throw new DpsError('INVALID_ARGUMENT', 'a file has no placement')
+  if (holders === undefined) throw stateError('noPlacement')
   return { holders }
 }
 

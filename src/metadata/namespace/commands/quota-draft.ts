@@ -1,16 +1,17 @@
 /** Buffers one command's changes to folder quotas, and enforces them. Pure. */
-import { DpsError, posixWord } from '../../../base/index.js'
+
 import type { RecordDraft } from '../../machine/index.js'
+import { stateError } from '../../machine/index.js'
 import { QUOTA, QUOTA_FOLDERS } from '../codec.js'
 import { FIXED_FOLDERS_KEY, QUOTA_FOLDERS_KEY, quotaKey } from '../keys.js'
 import { QUOTAS_MAX } from '../limits.js'
 import {
   BUDGETS,
-  folderFull,
   folderPath,
   foldersFrom,
   limitOf,
   NO_FOLDERS,
+  quotaExceeded,
   usedOf,
 } from '../quotas.js'
 import type { NamespaceTree } from '../records.js'
@@ -58,14 +59,7 @@ export class QuotaDraft {
     const { tree } = this.#init
     const limited = [...this.#folders].find((each) => [...foldersFrom(tree, each)].includes(id))!
     const path = folderPath(tree, limited)
-    const why = limited === id ? 'it has a quota' : `${path} has a quota`
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      `${folderPath(tree, id)} can't be moved or removed, because ${why}`,
-      {
-        hint: `an admin can remove the quota: dps-node quota rm ${posixWord(path)}`,
-      },
-    )
+    throw stateError('hasQuota', folderPath(tree, id), path)
   }
 
   /**
@@ -76,7 +70,7 @@ export class QuotaDraft {
     const { records, tree } = this.#init
     const others = [...this.#folders].filter((each) => each !== id)
     if (limitBytes > 0 && others.length >= QUOTAS_MAX) {
-      throw new DpsError('RESOURCE_EXHAUSTED', `${QUOTAS_MAX} folders have a quota already`)
+      throw stateError('tooManyQuotas', QUOTAS_MAX)
     }
     const folders = limitBytes === 0 ? others : [...others, id]
     const fixed = folders.flatMap((each) => [...foldersFrom(tree, each)])
@@ -107,7 +101,7 @@ export class QuotaDraft {
         ]
         for (const unit of ['bytes', 'entries'] as const) {
           if (used[unit] <= Math.max(limit[unit], was[unit])) continue
-          throw folderFull({ path: folderPath(tree, id), limitBytes }, budget, { unit, scope })
+          throw quotaExceeded({ path: folderPath(tree, id), limitBytes }, budget, { unit, scope })
         }
       }
     }

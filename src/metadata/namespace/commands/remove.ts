@@ -6,9 +6,9 @@
  * Later, `prune` commands delete the entries in batches.
  */
 
-import { DpsError, posixWord } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Prune, Remove, RemoveResult } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
@@ -42,9 +42,7 @@ export function applyRemove(
   const folder = entry.kind === 'directory' ? draft.directory(entry.directoryId) : undefined
   if (folder !== undefined && folder.entries > 0 && !recursive) {
     const path = pathOf(draft, place)
-    throw new DpsError('FAILED_PRECONDITION', `${path} is not empty`, {
-      hint: `remove it with all that is in it: dps-node rm -r ${posixWord(path)}`,
-    })
+    throw stateError('notEmpty', path)
   }
   const isEmptyBucket = folder?.entries === 0 && folder.ctimeNs === emptySinceNs
   draft.setEntry(directoryId, name, undefined)

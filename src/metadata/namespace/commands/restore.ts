@@ -1,6 +1,5 @@
 /** The `restore` command, which reverts paths to an earlier state. No file data is copied. Pure. */
 
-import { DpsError, posixWord } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type {
   EntryChange,
@@ -9,6 +8,7 @@ import type {
   Place,
   RestoreItem,
 } from '../../../wire/state/types.js'
+import { stateError } from '../../machine/index.js'
 import { namesInPath } from '../bucket-names.js'
 import { unsetAttributes } from '../inheritance.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
@@ -58,9 +58,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   if (item.past === undefined) return removeAdded(draft, item, by)
   const past = draft.pastVersion(item.past)
   if (past === undefined || past.isHistoryOnly) {
-    throw new DpsError('NOT_FOUND', 'this version is no longer kept', {
-      hint: 'list what can be restored: dps-node trash ls',
-    })
+    throw stateError('versionGone')
   }
   const place = item.place ?? placeOf(draft, past)
   checkNames(draft, place)
@@ -78,9 +76,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
   const isReplaced = spot.entry !== undefined
   if (isReplaced && past.entry.kind === 'directory') {
     const path = pathOf(draft, place)
-    throw new DpsError('ALREADY_EXISTS', `${path} exists`, {
-      hint: `move it away first: dps-node mv ${posixWord(path)} ${posixWord(`${path} (new)`)}`,
-    })
+    throw stateError('restoreOverEntry', path)
   }
   if (spot.entry?.kind === 'directory') throw isDirectoryError(draft, place)
   const { windows } = draft
@@ -114,7 +110,7 @@ export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author
 function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion): Place {
   if (isAttached(draft, directoryId)) return { directoryId, names: [name] }
   if (path !== '') return { directoryId: ROOT_DIRECTORY, names: namesInPath(path) }
-  throw new DpsError('FAILED_PRECONDITION', `the folder of '${name}' was removed`)
+  throw stateError('parentRemoved', name)
 }
 
 /**
@@ -137,7 +133,7 @@ function entryOf(
 
 function removeAdded(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
   const { place, expected } = item
-  if (place === undefined) throw new DpsError('INVALID_ARGUMENT', 'no path is given')
+  if (place === undefined) throw stateError('noPath')
   const spot = spotAt(draft, place)
   if (spot.entry === undefined) throw notFound(draft, place)
   checkExpected(draft, place, spot.entry, expected)

@@ -1,6 +1,6 @@
 /** Buffers one command's changes to the storage usage of folders. See `usage.ts`. Pure. */
 
-import { DpsError } from '../../../base/index.js'
+import type { DpsError } from '../../../base/index.js'
 import type {
   Amount,
   CountedAs,
@@ -10,6 +10,7 @@ import type {
   UsageRecord,
 } from '../../../wire/state/types.js'
 import type { RecordDraft, Slot } from '../../machine/index.js'
+import { stateError } from '../../machine/index.js'
 import { usageKey } from '../keys.js'
 import { DEPTH_MAX } from '../limits.js'
 import { DETACHED, type NamespaceTree } from '../records.js'
@@ -142,8 +143,7 @@ export class UsageDraft {
     to: Partial<Pick<UsageRecord, 'parentId' | 'countedAs' | 'reservedBytes'>>,
   ): void {
     for (let at = to.parentId ?? DETACHED; at !== DETACHED; at = this.get(at).parentId) {
-      if (at === id)
-        throw new DpsError('INVALID_ARGUMENT', "a folder can't be in an upload for itself")
+      if (at === id) throw stateError('uploadInItself')
     }
     const before = this.get(id)
     const now = { ...before, ...to }
@@ -189,17 +189,11 @@ export class UsageDraft {
 }
 
 function tooDeep(): DpsError {
-  return new DpsError(
-    'INVALID_ARGUMENT',
-    `folders can be nested at most ${DEPTH_MAX} levels deep`,
-    {
-      hint: 'choose a place nearer to the top; a moved folder counts with the most levels that it has had',
-    },
-  )
+  return stateError('tooDeep', DEPTH_MAX)
 }
 
 function folderInUpload(): DpsError {
-  return new DpsError('INVALID_ARGUMENT', "an unfinished upload can't contain folders")
+  return stateError('folderInUpload')
 }
 
 /** Returns the category under which a folder's usage of the given kind is charged to its parent. */
