@@ -8,6 +8,7 @@ import { reportOf } from '../../src/cli/output/errors.js'
 import {
   columns,
   count,
+  fittedColumns,
   humanBytes,
   humanTime,
   localDay,
@@ -149,6 +150,18 @@ test('format: counts and columns', () => {
       [1],
     ),
   ).toEqual(['a     1  x', 'bbb  22  y'])
+})
+
+test('format: columns line up and are truncated by display width', () => {
+  const rows = [
+    ['写真', 'x'],
+    ['Zoe\u0308', 'y'],
+    ['🎉', 'z'],
+  ]
+  expect(columns(rows)).toEqual(['写真  x', 'Zoe\u0308   y', '🎉    z'])
+  expect(fittedColumns([['写'.repeat(20), 'x']], { width: 12, elastic: 0 })).toEqual([
+    '写写写写…  x',
+  ])
 })
 
 test("format: untrusted names can't move the cursor or forge lines", () => {

@@ -102,7 +102,7 @@ function escaped(char: string): string {
 }
 
 /**
- * Formats rows as lines with aligned columns. `right` lists the indexes of the right-aligned
+ * Formats rows as lines with columns that are aligned by display width. `right` lists the indexes of the right-aligned
  * columns.
  */
 export function columns(
@@ -112,14 +112,14 @@ export function columns(
   const widths: number[] = []
   for (const row of rows) {
     row.forEach((cell, index) => {
-      widths[index] = Math.max(widths[index] ?? 0, cell.length)
+      widths[index] = Math.max(widths[index] ?? 0, widthOf(cell))
     })
   }
   return rows.map((row) =>
     row
       .map((cell, index) => {
-        if (right.includes(index)) return cell.padStart(widths[index]!)
-        return index === row.length - 1 ? cell : cell.padEnd(widths[index]!)
+        const padding = ' '.repeat(widths[index]! - widthOf(cell))
+        return right.includes(index) ? padding + cell : cell + padding
       })
       .join('  ')
       .trimEnd(),
@@ -146,12 +146,26 @@ export function fittedColumns(
   return columns(cells).map((line) => cut(line, width))
 }
 
-function longest(texts: readonly string[]): number {
-  return texts.reduce((most, { length }) => Math.max(most, length), 0)
+/** Returns the number of terminal columns that a text takes. */
+function widthOf(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length
+  // The library takes 20 ms to load, which most commands shouldn't have to wait for.
+  const library: typeof import('string-width') = require('string-width')
+  return library.default(text)
 }
 
-function cut(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length - 1)}…`
+function longest(texts: readonly string[]): number {
+  return texts.reduce((most, text) => Math.max(most, widthOf(text)), 0)
+}
+
+function cut(text: string, width: number): string {
+  if (widthOf(text) <= width) return text
+  let kept = ''
+  for (const { segment } of new Intl.Segmenter().segment(text)) {
+    if (widthOf(kept + segment) >= width) break
+    kept += segment
+  }
+  return `${kept}…`
 }
 
 /**
