@@ -1,4 +1,4 @@
-import type { Connection, Stream } from '@libp2p/interface'
+import type { Connection, DialOptions, Stream } from '@libp2p/interface'
 import { expect, test } from 'vitest'
 import { DpsError, protocolId } from '../../src/base/index.js'
 import type { DpsLibp2p } from '../../src/network/host/libp2p.js'
@@ -42,7 +42,9 @@ function fakeConnection(): FakeConnection {
 function world(...dialled: FakeConnection[]) {
   const open: FakeConnection[] = []
   const forced: unknown[] = []
-  const dial = async (_target: unknown, { force }: { force?: boolean } = {}) => {
+  const dial = async (_target: unknown, { force, signal }: DialOptions = {}) => {
+    await Promise.resolve()
+    signal?.throwIfAborted()
     forced.push(force)
     const next = dialled.shift()
     if (next === undefined) throw new DpsError('UNAVAILABLE', 'nobody there')
@@ -113,4 +115,19 @@ test('reserved connections: aborting a stream closes its connection, unless othe
   expect(protocols(crowded)).toEqual([CHUNK, '/ipfs/id/1.0.0'])
   // The connection is no longer reserved.
   await expect(raft()).rejects.toThrow('nobody there')
+})
+
+test('reserved: concurrent calls to a peer with only a reserved connection share one dial', async () => {
+  const { raft, shared, open } = world(fakeConnection(), fakeConnection(), fakeConnection())
+  await raft()
+  await Promise.all([shared(), shared(), shared()])
+  expect(open.map(({ streams }) => streams.length)).toEqual([1, 3])
+})
+
+test('reserved: a shared dial is repeated if its first caller gives up', async () => {
+  const { own, raft, shared } = world(fakeConnection(), fakeConnection())
+  await raft()
+  const first = own.openShared(PEER, CHUNK, AbortSignal.abort(new Error('gave up')))
+  const [gaveUp, waited] = await Promise.allSettled([first, shared()])
+  expect([gaveUp.status, waited.status]).toEqual(['rejected', 'fulfilled'])
 })

@@ -65,23 +65,24 @@ export function raceAddresses(
   { attemptMs, lanAddrsOf }: DialQueueInit,
 ): void {
   const { dialQueue: queue } = components.connectionManager as { dialQueue: Libp2pDialQueue }
-  /** For each peer with a running race, a function that adds the peer's current addresses to it. */
-  const refills = new Map<string, () => void>()
+  /** The running races. `refill` adds the peer's current addresses to one. */
+  const races = new Set<{ peer: string; refill(): void }>()
+  const racesOf = (peer: string | undefined) => [...races].filter((race) => race.peer === peer)
 
   const dial = queue.dial.bind(queue)
   queue.dial = (target, options) => {
     const peer = isPeerId(target) ? target.toString() : peerIdOf([target].flat()[0])
-    const refill = refills.get(peer ?? '')
+    const running = racesOf(peer)
     const connection = dial(target, options)
-    refill?.()
+    for (const race of running) race.refill()
     return connection
   }
 
   node.addEventListener('peer:update', ({ detail: { peer, previous } }) => {
-    if (refills.size === 0) return
+    if (races.size === 0) return
     const isNew = ({ multiaddr }: Address) =>
       !previous?.addresses.some((old) => old.multiaddr.equals(multiaddr))
-    if (peer.addresses.some(isNew)) refills.get(peer.id.toString())?.()
+    if (peer.addresses.some(isNew)) for (const race of racesOf(peer.id.toString())) race.refill()
   })
 
   queue.dialPeer = async ({ peerId, multiaddrs }, signal) => {
@@ -117,14 +118,15 @@ export function raceAddresses(
       race.add(pending)
     }
     race.add(lookUp(true))
-    if (peerId !== undefined) refills.set(peer, refill)
+    const running = { peer, refill }
+    races.add(running)
     try {
       const connection = await race.winner
       await remember(node, connection)
       return connection
     } finally {
       lookups.abort()
-      if (refills.get(peer) === refill) refills.delete(peer)
+      races.delete(running)
     }
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
+import { DpsError, raceSignal, toDpsError, withDeadline } from '../../base/index.js'
 import { openStreamOn } from '../peer-format.js'
 import { parseMultiaddr, parsePeerId, withoutPeer, withPeer } from './address.js'
 import type { DpsLibp2p } from './libp2p.js'
@@ -66,6 +66,8 @@ export class ReservedConnections {
   readonly #reserved = new WeakSet<Connection>()
   /** Connections on which this node has opened other protocols. */
   readonly #shared = new WeakSet<Connection>()
+  /** The running dial for a further shared connection, keyed by peer id. */
+  readonly #dials = new Map<string, { connection: Promise<Connection>; signal: AbortSignal }>()
 
   constructor(init: ReservedConnectionsInit) {
     this.#init = init
@@ -100,7 +102,9 @@ export class ReservedConnections {
       const open = this.#openOf(peerId)
       const free = open.find((connection) => !this.#reserved.has(connection))
       const dial = (signal: AbortSignal) =>
-        libp2p().dial(parsePeerId(peerId), { signal, force: open.length > 0 })
+        open.length > 0
+          ? this.#dialAnother(peerId, signal)
+          : libp2p().dial(parsePeerId(peerId), { signal, force: false })
       const connection = free ?? (await routes.connect(peerId, false, signal, dial))
       if (this.#reserved.has(connection)) continue
       this.#shared.add(connection)
@@ -160,6 +164,27 @@ export class ReservedConnections {
       }
     }
     throw new DpsError('UNAVAILABLE', `could not reserve a connection to ${peerId}`)
+  }
+
+  /**
+   * Dials a peer whose connections are all reserved. Concurrent callers share the dial, because
+   * libp2p would open a connection for each of them.
+   */
+  async #dialAnother(peerId: string, signal: AbortSignal): Promise<Connection> {
+    for (let running = this.#dials.get(peerId); running; running = this.#dials.get(peerId)) {
+      try {
+        return await raceSignal(running.connection, signal)
+      } catch (error) {
+        // If the caller that started the dial has given up, another one takes over.
+        if (signal.aborted || !running.signal.aborted) throw error
+      }
+    }
+    const connection = this.#init
+      .libp2p()
+      .dial(parsePeerId(peerId), { signal, force: true })
+      .finally(() => this.#dials.delete(peerId))
+    this.#dials.set(peerId, { connection, signal })
+    return connection
   }
 
   async #dialAnew(peerId: string, addrs: readonly string[], signal: AbortSignal) {
