@@ -69,7 +69,7 @@ export async function sink(): Promise<void> {
 }
 
 async function bare() {
-  await import('../src/network/host/polyfill.js')
+  await import('../src/network/workarounds/polyfill.js')
   const { createLibp2p } = await import('libp2p')
   const { tcp } = await import('@libp2p/tcp')
   const { noise } = await import('@chainsafe/libp2p-noise')

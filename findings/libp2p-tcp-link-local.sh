@@ -6,7 +6,7 @@
 # Behaviour: the dial drops the zone, so the kernel refuses it. The listener destroys the socket, because Node.js
 #            reports the remote address as fe80::1%lo, which is not valid in a multiaddr.
 # Seen:      dial=EINVAL accepted=::1
-# For us:    src/network/host/tcp.ts passes the zone on, and removes it from incoming sockets.
+# For us:    src/network/workarounds/tcp.ts passes the zone on, and removes it from incoming sockets.
 #
 # Needs Node.js, npm, ip and unshare (as root, or with user namespaces). Exits with 1 if the behaviour has changed.
 set -euo pipefail

@@ -2,21 +2,21 @@
  * Lets a program that is not a node connect to nodes. The dialer does not listen on any address or
  * join the DHT, and it uses a newly generated identity.
  */
-import './host/polyfill.js'
+import './workarounds/polyfill.js'
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { createLibp2p } from 'libp2p'
 import { DpsError } from '../base/index.js'
-import { parseMultiaddr, withPeer } from './host/address.js'
+import { parseMultiaddr, withPeer } from './addresses/multiaddrs.js'
 import { AddressRace, type RaceComponents } from './host/address-race.js'
 import { LanDiscovery } from './host/lan.js'
 import type { Liveness } from './host/liveness.js'
 import { NetworkMonitor } from './host/monitor.js'
-import { nodeNoise } from './host/noise.js'
 import { hangUp } from './host/reserved.js'
-import { nodeTcp } from './host/tcp.js'
-import { nodeYamux } from './host/yamux.js'
 import { openStreamOn } from './peer-format.js'
 import { dialThrough } from './relay/relay.js'
+import { nodeNoise } from './workarounds/noise.js'
+import { nodeTcp } from './workarounds/tcp.js'
+import { nodeYamux } from './workarounds/yamux.js'
 
 const STREAMS_MAX = 256
 /** Timeout for dialling a single address. Callers usually give up sooner. */

@@ -21,7 +21,7 @@
  * - `start` does not wait for any peer, so a node also starts while it is offline.
  * - `stop` waits for background work to finish before it closes the DHT database.
  */
-import './host/polyfill.js'
+import './workarounds/polyfill.js'
 import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import {
@@ -35,15 +35,21 @@ import {
 } from '../base/index.js'
 import type { Fact } from '../health/index.js'
 import type { Log } from '../observability/index.js'
+import { readInterfaces } from './addresses/interfaces.js'
+import {
+  parseMultiaddr,
+  parsePeerId,
+  peerIdOf,
+  withoutPeer,
+  withPeer,
+} from './addresses/multiaddrs.js'
 import type { StreamOpener } from './calls/types.js'
-import { parseMultiaddr, parsePeerId, peerIdOf, withoutPeer, withPeer } from './host/address.js'
 import { PeerAddresses } from './host/addresses.js'
 import { ConnectionAdmission } from './host/admission.js'
 import { agentOf, nameOfAgent } from './host/agent.js'
 import { BackgroundWork } from './host/background.js'
 import { listenError } from './host/errors.js'
 import type { HostComponents, HostInit, HostMembers } from './host/init.js'
-import { readInterfaces } from './host/interfaces.js'
 import { isolate } from './host/isolate.js'
 import { type KnownPeer, KnownPeers } from './host/known-peers.js'
 import { createLibp2pNode, type DpsLibp2p, kadProtocolOf, PING_PROTOCOL } from './host/libp2p.js'
@@ -52,7 +58,6 @@ import { libp2pLogger } from './host/log.js'
 import { NetworkMonitor } from './host/monitor.js'
 import { Neighbours } from './host/neighbours.js'
 import { listenAddrsOf, publishedAddrs } from './host/own-addresses.js'
-import { PEER_ADDRS_MAX } from './host/peer-store.js'
 import {
   type ConnectedPeer,
   describePeer,
@@ -71,6 +76,7 @@ import { isDialled } from './nat/hole-punch.js'
 import type { Reachability } from './nat/reachability.js'
 import { serveTraversal } from './nat/traversal.js'
 import { PeerStreams } from './peer-streams.js'
+import { PEER_ADDRS_MAX } from './workarounds/peer-store.js'
 
 type HandleOptions = Parameters<StreamOpener['handle']>[2]
 type StreamListener = Parameters<StreamOpener['handle']>[1]

@@ -2,11 +2,11 @@
  * The limits of a node that dials others on request. `home-routers.test.ts` shows the successful
  * case.
  */
-import '../../src/network/host/polyfill.js'
+import '../../src/network/workarounds/polyfill.js'
 import { lpStream, streamPair } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { afterEach, expect, test, vi } from 'vitest'
-import { parsePeerId } from '../../src/network/host/address.js'
+import { parsePeerId } from '../../src/network/addresses/multiaddrs.js'
 import { Guest } from '../../src/network/host/guest.js'
 import type { DpsLibp2p } from '../../src/network/host/libp2p.js'
 import { AutoNatServer } from '../../src/network/nat/autonat.js'

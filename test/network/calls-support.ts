@@ -1,5 +1,5 @@
 /** Plain libp2p nodes on loopback with the node's stream settings, and raw streams. */
-import '../../src/network/host/polyfill.js'
+import '../../src/network/workarounds/polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'
 import type { Libp2p, Stream } from '@libp2p/interface'

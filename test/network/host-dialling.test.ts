@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { expect, test } from 'vitest'
-import { parsePeerId } from '../../src/network/host/address.js'
+import { parsePeerId } from '../../src/network/addresses/multiaddrs.js'
 import { PING_PROTOCOL } from '../../src/network/host/libp2p.js'
 import type { Host } from '../../src/network/host.js'
 import { cleanUp, eventually, NEVER_MS } from '../support/temp.js'

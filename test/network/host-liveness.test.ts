@@ -1,6 +1,7 @@
+import { Socket } from 'node:net'
 import type { Connection } from '@libp2p/interface'
 import { expect, test } from 'vitest'
-import { announcedIpv6, type InterfaceAddress } from '../../src/network/host/interfaces.js'
+import { announcedIpv6, type InterfaceAddress } from '../../src/network/addresses/interfaces.js'
 import { Liveness } from '../../src/network/host/liveness.js'
 
 const PING = { request: 1, response: 2 }
@@ -14,7 +15,7 @@ function own(address: string, prefixBits = 24): InterfaceAddress {
 function watched({ direct = true, peerSendsHeartbeats = true } = {}) {
   const pings: number[] = []
   const maConn = {
-    socket: { localAddress: '192.168.1.10' },
+    socket: Object.defineProperty(new Socket(), 'localAddress', { value: '192.168.1.10' }),
     onData: (_: Uint8Array) => {},
     sendData: (_: Uint8Array) => {},
   }
@@ -25,7 +26,13 @@ function watched({ direct = true, peerSendsHeartbeats = true } = {}) {
       maConn.sendData(new Uint8Array(12))
     },
   }
-  const connection = Object.assign(new EventTarget(), { maConn, muxer, direct, status: 'open' })
+  const connection = Object.assign(new EventTarget(), {
+    maConn,
+    muxer,
+    multiplexer: '/yamux/1.0.0',
+    direct,
+    status: 'open',
+  })
   const abort = () => {
     connection.status = 'aborted'
     connection.dispatchEvent(new Event('close'))

@@ -4,8 +4,9 @@
  */
 import type { StreamMuxer } from '@libp2p/interface'
 import { expect, test, vi } from 'vitest'
-import { addSendWindow, SendWindow, sendWindowOf } from '../../src/network/frames/send-window.js'
 import { StreamSocket } from '../../src/network/index.js'
+import { SendWindow } from '../../src/network/workarounds/send-window.js'
+import { addSendWindow, sendWindowOf } from '../../src/network/workarounds/yamux-send-window.js'
 
 interface Line {
   bytesPerMs: number

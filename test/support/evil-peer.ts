@@ -7,7 +7,7 @@
  * const evil = await EvilPeer.start({ swarm: node.addrs, onRetrieve: lies.wrongBytes })
  * await evil.provide(cid)
  */
-import '../../src/network/host/polyfill.js'
+import '../../src/network/workarounds/polyfill.js'
 import { randomBytes as trueRandomBytes } from 'node:crypto'
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'

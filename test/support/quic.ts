@@ -1,4 +1,4 @@
-import '../../src/network/host/polyfill.js'
+import '../../src/network/workarounds/polyfill.js'
 
 export const QUIC_LOOPBACK = '/ip4/127.0.0.1/udp/0/quic-v1'
 

@@ -7,7 +7,7 @@
  * cleanUp(() => peer.stop())
  * peer.wire.send(yamuxFrame({ type: YAMUX.data, streamId: 1, body: Buffer.of(1) }))
  */
-import '../../src/network/host/polyfill.js'
+import '../../src/network/workarounds/polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'
 import type { Connection, Libp2p, MessageStream } from '@libp2p/interface'

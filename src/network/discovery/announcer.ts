@@ -7,8 +7,8 @@
 import { peerIdFromString } from '@libp2p/peer-id'
 import { type AbortOptions, Deadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { PEER_ADDRS_MAX } from '../host/peer-store.js'
 import type { Host } from '../host.js'
+import { PEER_ADDRS_MAX } from '../workarounds/peer-store.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 import { type KadPeer, kadIdOf, nearest, type ProvideKey, regionEnd } from './keys.js'
 

@@ -3,7 +3,7 @@
  * any address, so the hundreds of unknown peers that a query visits never end up in the node's own
  * connections, peer store or DHT.
  */
-import '../host/polyfill.js'
+import '../workarounds/polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import type { Libp2p, PeerId } from '@libp2p/interface'
@@ -14,10 +14,10 @@ import { isPrivate } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { type AbortOptions, DpsError, withDeadline } from '../../base/index.js'
-import { parseMultiaddr, withoutPeer } from '../host/address.js'
+import { parseMultiaddr, withoutPeer } from '../addresses/multiaddrs.js'
 import { peerError } from '../host/errors.js'
 import type { Identity } from '../host/identity.js'
-import { limitedYamux } from '../host/yamux.js'
+import { limitedYamux } from '../workarounds/yamux.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 
 const IPFS_KAD_PROTOCOL = '/ipfs/kad/1.0.0'

@@ -4,6 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, Deadline, delay } from '../../base/index.js'
 import { PROVIDERS_PER_RESPONSE } from '../host/store.js'
 import type { Host } from '../host.js'
+import { routingTableSize } from '../workarounds/routing-table.js'
 
 export interface Provider {
   peerId: string
@@ -94,7 +95,5 @@ async function* query(
 
 /** Checks whether the host's DHT routing table contains at least one peer. */
 export function hasDhtPeers(host: Host): boolean {
-  // Every DHT created by kadDHT() has a routing table, but the public type does not declare it.
-  const dht = host.libp2p.services.dht as unknown as { routingTable: { readonly size: number } }
-  return dht.routingTable.size > 0
+  return routingTableSize(host.libp2p.services.dht) > 0
 }

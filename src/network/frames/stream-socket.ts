@@ -6,7 +6,7 @@ import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, doneWith, handOver } from '../../base/index.js'
-import { sendWindowOf } from './send-window.js'
+import { sendWindowOf } from '../workarounds/yamux-send-window.js'
 
 /**
  * The socket's high-water mark. It is larger than one Noise packet, so that a reader that keeps up

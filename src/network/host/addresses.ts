@@ -5,7 +5,7 @@
 import type { PeerStore } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { type AbortOptions, DpsError } from '../../base/index.js'
-import { parseMultiaddr, parsePeerId } from './address.js'
+import { parseMultiaddr, parsePeerId } from '../addresses/multiaddrs.js'
 import type { KnownPeers } from './known-peers.js'
 
 export interface PeerAddressesInit {

@@ -10,7 +10,7 @@ import type { Connection, ConnectionGater, MultiaddrConnection } from '@libp2p/i
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import { networkOf } from '../../parsing/index.js'
-import { type InterfaceAddress, isNearby } from './interfaces.js'
+import { type InterfaceAddress, isNearby } from '../addresses/interfaces.js'
 import type { InboundLimiter } from './limits.js'
 import { hangUp, isDataStream } from './reserved.js'
 

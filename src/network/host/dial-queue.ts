@@ -3,45 +3,20 @@
  * All of a node's dials go through this queue, including those of the DHT. The queue still limits
  * the number of concurrent dials, and lets concurrent dials to the same peer share a connection.
  */
-import {
-  type Address,
-  type Connection,
-  isPeerId,
-  type Libp2p,
-  type PeerId,
-} from '@libp2p/interface'
+import { type Address, type Connection, isPeerId, type Libp2p } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { isLoopback } from '../../parsing/index.js'
-import { peerIdOf } from './address.js'
-import { AddressRace, type RaceComponents } from './address-race.js'
 import {
   type InterfaceAddress,
   ipOf,
   isInSubnet,
   isLinkLocal,
   readInterfaces,
-} from './interfaces.js'
+} from '../addresses/interfaces.js'
+import { peerIdOf } from '../addresses/multiaddrs.js'
+import { dialQueueOf } from '../workarounds/dial-queue.js'
+import { AddressRace, type RaceComponents } from './address-race.js'
 import { isQuic } from './quic.js'
-
-/** The private members of libp2p's `DialQueue` that are used or replaced here. */
-interface Libp2pDialQueue {
-  dial(target: PeerId | Multiaddr | Multiaddr[], options: unknown): Promise<Connection>
-  /** Runs one dial job. Another dial that joins the job adds its addresses to `multiaddrs`. */
-  dialPeer(
-    job: { peerId?: PeerId; multiaddrs: Set<string> },
-    signal: AbortSignal,
-  ): Promise<Connection>
-  /**
-   * Resolves DNS names, appends the peer id, and drops addresses that no transport supports or that
-   * the gater denies. If `addrs` is empty, it uses the addresses in the peer store, or else queries
-   * the DHT. Throws if no addresses remain.
-   */
-  calculateMultiaddrs(
-    peerId: PeerId | undefined,
-    addrs: Set<string>,
-    options: { signal: AbortSignal },
-  ): Promise<Address[]>
-}
 
 export interface DialQueueInit {
   /** Timeout for dialling a single address. */
@@ -64,7 +39,7 @@ export function raceAddresses(
   components: RaceComponents & { connectionManager: unknown },
   { attemptMs, lanAddrsOf }: DialQueueInit,
 ): void {
-  const { dialQueue: queue } = components.connectionManager as { dialQueue: Libp2pDialQueue }
+  const queue = dialQueueOf(components.connectionManager)
   /** The running races. `refill` adds the peer's current addresses to one. */
   const races = new Set<{ peer: string; refill(): void }>()
   const racesOf = (peer: string | undefined) => [...races].filter((race) => race.peer === peer)

@@ -2,16 +2,16 @@
  * Connects to a single peer of another libp2p-based system. The host does not listen on any address
  * or join a DHT, and it uses a newly generated identity.
  */
-import './polyfill.js'
+import '../workarounds/polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
 import { createLibp2p } from 'libp2p'
 import type { AbortOptions } from '../../base/index.js'
-import { parseMultiaddr } from './address.js'
+import { parseMultiaddr } from '../addresses/multiaddrs.js'
+import { nodeYamux } from '../workarounds/yamux.js'
 import { peerError } from './errors.js'
-import { nodeYamux } from './yamux.js'
 
 /** A temporary libp2p host with a single outgoing connection to a peer of another system. */
 export class Guest {

@@ -5,7 +5,7 @@
  */
 
 import { type Clock, confirmedNow, type Table, type TableOp } from '../../base/index.js'
-import { PEER_ADDRS_MAX } from './peer-store.js'
+import { PEER_ADDRS_MAX } from '../workarounds/peer-store.js'
 
 export interface KnownPeer {
   peerId: string

@@ -5,8 +5,8 @@
  */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import dnsPacket from 'dns-packet'
-import { isPeerId, peerIdOf, withoutPeer, withPeer } from './address.js'
-import { PEER_ADDRS_MAX } from './peer-store.js'
+import { isPeerId, peerIdOf, withoutPeer, withPeer } from '../addresses/multiaddrs.js'
+import { PEER_ADDRS_MAX } from '../workarounds/peer-store.js'
 
 /** The mDNS service name, which only nodes of this program use. */
 const MDNS_SERVICE = '_dps._udp.local'

@@ -9,7 +9,13 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { isLoopback } from '../../parsing/index.js'
-import { type InterfaceAddress, ipOf, isInSubnet, isLinkLocal, isNearby } from './interfaces.js'
+import {
+  type InterfaceAddress,
+  ipOf,
+  isInSubnet,
+  isLinkLocal,
+  isNearby,
+} from '../addresses/interfaces.js'
 import { decodeLanPacket, encodeLanQuery, encodeLanResponse } from './lan-packets.js'
 
 const MDNS_PORT = 5353

@@ -1,6 +1,6 @@
 /** Configures libp2p for this program, with the reason for each setting. */
 
-import './polyfill.js'
+import '../workarounds/polyfill.js'
 import { identify, identifyPush } from '@libp2p/identify'
 import type {
   ComponentLogger,
@@ -16,17 +16,17 @@ import type { KadDHT } from '@libp2p/kad-dht'
 import { type Ping, ping } from '@libp2p/ping'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
-import { withPeer } from './address.js'
+import { withPeer } from '../addresses/multiaddrs.js'
+import { nodeNoise } from '../workarounds/noise.js'
+import { limitPeerStore } from '../workarounds/peer-store.js'
+import { nodeTcp } from '../workarounds/tcp.js'
+import { nodeYamux } from '../workarounds/yamux.js'
 import type { RaceComponents } from './address-race.js'
 import { swarmDht } from './dht.js'
 import { type DialQueueInit, raceAddresses } from './dial-queue.js'
-import { nodeNoise } from './noise.js'
-import { limitPeerStore } from './peer-store.js'
 import { withMembers } from './proxy.js'
 import type { Transports } from './quic.js'
 import type { HostStore } from './store.js'
-import { nodeTcp } from './tcp.js'
-import { nodeYamux } from './yamux.js'
 
 /**
  * The protocol id of this program's own DHT. A separate id keeps peers of other systems out of its

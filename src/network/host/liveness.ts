@@ -8,11 +8,10 @@
  * been idle. During a slow transfer, the sender therefore receives the receiver's heartbeats, and
  * the receiver receives the data.
  */
-import type { Socket } from 'node:net'
 import type { Connection } from '@libp2p/interface'
-import type { AbstractMultiaddrConnection } from '@libp2p/utils'
 import { DpsError } from '../../base/index.js'
-import type { InterfaceAddress } from './interfaces.js'
+import type { InterfaceAddress } from '../addresses/interfaces.js'
+import { usesYamux, type WatchedTraffic, watchTraffic } from '../workarounds/connection-traffic.js'
 
 /**
  * Interval between calls to {@link Liveness.check}. Idle time is counted in checks rather than
@@ -43,17 +42,6 @@ const BACKLOG_BYTES = 32 * 1024
  * and from those of `SendWindow`, which use the next higher id. Every version echoes any id.
  */
 const HEARTBEAT_ID = 0x7fff_fffe
-/** The yamux flag that marks a ping as a request rather than a response. */
-const SYN = 1
-
-/** The private members of libp2p's connection and of its yamux muxer that are used here. */
-interface ConnectionInternals {
-  maConn: AbstractMultiaddrConnection & { socket?: Socket }
-  muxer?: {
-    sendPing?(id: number): void
-    handlePing(header: { flag: number; length: number }): void
-  }
-}
 
 /**
  * Monitors the connections of one libp2p instance and aborts dead ones. The owner must call
@@ -67,9 +55,8 @@ export class Liveness {
    * own idle timeout.
    */
   watch(connection: Connection): void {
-    const internals = connection as unknown as ConnectionInternals
-    if (internals.muxer?.sendPing === undefined || connection.status !== 'open') return
-    this.#watches.set(connection, new ConnectionWatch(internals))
+    if (!usesYamux(connection) || connection.status !== 'open') return
+    this.#watches.set(connection, new ConnectionWatch(connection))
     connection.addEventListener('close', () => this.#watches.delete(connection), { once: true })
   }
 
@@ -104,8 +91,7 @@ export class Liveness {
 
 class ConnectionWatch {
   receivedBytes = 0
-  readonly #muxer: NonNullable<ConnectionInternals['muxer']>
-  readonly #localAddress: string
+  readonly #traffic: WatchedTraffic
   /**
    * Whether the local address has ever appeared in the interface list. Some local addresses, such
    * as 127.0.0.2, work without being listed.
@@ -127,33 +113,23 @@ class ConnectionWatch {
   #sentBytesAtHeartbeat = 0
   #confirmedBytes = 0
 
-  constructor({ maConn, muxer }: ConnectionInternals) {
-    this.#muxer = muxer!
-    this.#localAddress = maConn.socket?.localAddress?.split('%')[0] ?? ''
-    const onData = maConn.onData.bind(maConn)
-    const sendData = maConn.sendData.bind(maConn)
-    const handlePing = this.#muxer.handlePing.bind(muxer)
-    maConn.onData = (data) => {
-      this.receivedBytes += data.byteLength
-      this.#silentChecks = -1
-      onData(data)
-    }
-    maConn.sendData = (data) => {
-      this.#sentBytes += data.byteLength
-      this.#idleChecks = -1
-      return sendData(data)
-    }
-    // Intercept heartbeats, because yamux allows only one ping at a time and treats other responses
-    // as protocol errors.
-    this.#muxer.handlePing = (header) => {
-      if (header.length !== HEARTBEAT_ID) return handlePing(header)
-      if (header.flag === SYN) {
-        this.#peerSendsHeartbeats = true
-        handlePing(header)
-      } else if (--this.#unansweredHeartbeats === 0) {
-        this.#confirmedBytes = this.#sentBytesAtHeartbeat
-      }
-    }
+  constructor(connection: Connection) {
+    this.#traffic = watchTraffic(connection, HEARTBEAT_ID, {
+      onReceived: (bytes) => {
+        this.receivedBytes += bytes
+        this.#silentChecks = -1
+      },
+      onSent: (bytes) => {
+        this.#sentBytes += bytes
+        this.#idleChecks = -1
+      },
+      onPing: (kind) => {
+        if (kind === 'request') this.#peerSendsHeartbeats = true
+        else if (--this.#unansweredHeartbeats === 0) {
+          this.#confirmedBytes = this.#sentBytesAtHeartbeat
+        }
+      },
+    })
     // The first heartbeat tells the peer that this side sends them.
     this.#sendHeartbeat()
   }
@@ -166,11 +142,11 @@ class ConnectionWatch {
   check(ownAddresses: ReadonlySet<string>): string | undefined {
     const silent = ++this.#silentChecks
     const idle = ++this.#idleChecks
-    const isListed = ownAddresses.has(this.#localAddress)
+    const isListed = ownAddresses.has(this.#traffic.localAddress)
     this.#wasAddressListed ||= isListed
     // Also require some idle time, because an address disappears briefly when a cable is loose.
     if (this.#wasAddressListed && !isListed && silent >= HEARTBEAT_CHECKS) {
-      return `this machine no longer has the address ${this.#localAddress}`
+      return `this machine no longer has the address ${this.#traffic.localAddress}`
     }
     const mayHaveBacklog =
       !this.#peerSendsHeartbeats && this.#sentBytes - this.#confirmedBytes > BACKLOG_BYTES
@@ -186,7 +162,7 @@ class ConnectionWatch {
     this.#unansweredHeartbeats++
     this.#sentBytesAtHeartbeat = this.#sentBytes
     try {
-      this.#muxer.sendPing?.(HEARTBEAT_ID)
+      this.#traffic.sendPing()
     } catch {
       // The connection is already closing. If that hangs, the idle timeout aborts it.
     }

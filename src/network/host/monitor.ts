@@ -4,7 +4,7 @@
  */
 import type { Libp2p } from '@libp2p/interface'
 import type { Log } from '../../observability/index.js'
-import { type InterfaceAddress, readInterfaces } from './interfaces.js'
+import { type InterfaceAddress, readInterfaces } from '../addresses/interfaces.js'
 import { LIVENESS_CHECK_MS, Liveness } from './liveness.js'
 
 export interface NetworkMonitorInit {

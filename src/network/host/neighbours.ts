@@ -2,12 +2,12 @@
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { LRUCache } from 'lru-cache'
 import type { Fact } from '../../health/index.js'
+import type { InterfaceAddress } from '../addresses/interfaces.js'
+import { PEER_ADDRS_MAX } from '../workarounds/peer-store.js'
 import type { BackgroundWork } from './background.js'
 import type { HostInit } from './init.js'
-import type { InterfaceAddress } from './interfaces.js'
 import { LanDiscovery } from './lan.js'
 import { addrsOnLink } from './own-addresses.js'
-import { PEER_ADDRS_MAX } from './peer-store.js'
 
 const QUERY_INTERVAL_MS = 10_000
 /**

@@ -1,16 +1,16 @@
 /** Chooses which addresses a node listens on, and which of them it advertises to other peers. */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { isLoopback } from '../../parsing/index.js'
-import { withoutPeer } from './address.js'
-import type { HostInit } from './init.js'
 import {
   announcedIpv6,
   type InterfaceAddress,
   ipOf,
   isLinkLocal,
   readInterfaces,
-} from './interfaces.js'
-import { PEER_ADDRS_MAX } from './peer-store.js'
+} from '../addresses/interfaces.js'
+import { withoutPeer } from '../addresses/multiaddrs.js'
+import { PEER_ADDRS_MAX } from '../workarounds/peer-store.js'
+import type { HostInit } from './init.js'
 
 /**
  * Returns the multiaddrs to listen on: `listen`, plus an IPv6 counterpart for each TCP listener on

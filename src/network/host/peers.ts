@@ -5,7 +5,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { isLoopback } from '../../parsing/index.js'
-import { isPeerId, withoutPeer, withPeer } from './address.js'
+import { isPeerId, withoutPeer, withPeer } from '../addresses/multiaddrs.js'
 import { nameOfAgent } from './agent.js'
 
 export interface ConnectedPeer {

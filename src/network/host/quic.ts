@@ -2,11 +2,10 @@
  * Adds QUIC as a second transport alongside TCP. Its native module is available only for common
  * platforms, and is loaded only if the node listens on a QUIC address.
  */
-import os from 'node:os'
 import type { quic } from '@chainsafe/libp2p-quic'
-import { multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
+import { withCurrentAddresses } from '../workarounds/quic-addresses.js'
 
 const MIB = 1024 * 1024
 
@@ -46,7 +45,11 @@ export async function loadTransports(
       // others.
       maxConnectionData: 64 * MIB,
     })
-    return { listen, announce, quic: withCurrentAddresses(transport) }
+    return {
+      listen,
+      announce,
+      quic: withCurrentAddresses((parts) => openSockets(() => transport(parts))),
+    }
   } catch (cause) {
     const cure = process.platform === 'win32' ? ' (it needs the Visual C++ runtime)' : ''
     const problem = `QUIC is not available: its native module for ${process.platform}-${process.arch} is missing or failed to load${cure}`
@@ -58,37 +61,6 @@ export async function loadTransports(
     log.warn(`${problem}. This node uses only TCP`)
     log.debug({ err: cause }, 'could not load QUIC')
     return { listen: tcp, announce: announce.filter((addr) => !isQuic(addr)) }
-  }
-}
-
-/**
- * Patches the QUIC transport so that a wildcard listener reports the machine's current addresses.
- * The library itself reads them only once, when it is loaded.
- */
-function withCurrentAddresses(create: ReturnType<typeof quic>): ReturnType<typeof quic> {
-  return (components) => {
-    const transport = openSockets(() => create(components))
-    const createListener = transport.createListener.bind(transport)
-    transport.createListener = (options) => {
-      const listener = createListener(options)
-      const listen = listener.listen.bind(listener)
-      const getAddrs = listener.getAddrs.bind(listener)
-      let version: string | undefined
-      listener.listen = (addr) => {
-        version = /^\/ip([46])\/(0\.0\.0\.0|::)\//.exec(addr.toString())?.[1]
-        return listen(addr)
-      }
-      listener.getAddrs = () => {
-        const addrs = getAddrs()
-        const port = addrs[0]?.getComponents().find(({ name }) => name === 'udp')?.value
-        if (version === undefined || port === undefined) return addrs
-        return Object.values(os.networkInterfaces())
-          .flatMap((own = []) => own.filter(({ family }) => family === `IPv${version}`))
-          .map(({ address }) => multiaddr(`/ip${version}/${address}/udp/${port}/quic-v1`))
-      }
-      return listener
-    }
-    return transport
   }
 }
 

@@ -6,8 +6,8 @@
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import { DpsError, raceSignal, toDpsError, withDeadline } from '../../base/index.js'
+import { parseMultiaddr, parsePeerId, withoutPeer, withPeer } from '../addresses/multiaddrs.js'
 import { openStreamOn } from '../peer-format.js'
-import { parseMultiaddr, parsePeerId, withoutPeer, withPeer } from './address.js'
 import type { DpsLibp2p } from './libp2p.js'
 
 /** A stream on a reserved connection. */

@@ -10,7 +10,7 @@ import { type Clock, Deadline, toDpsError } from '../../base/index.js'
 import { Guest } from '../host/guest.js'
 import type { DpsLibp2p } from '../host/libp2p.js'
 import { InboundLimiter } from '../host/limits.js'
-import { PEER_ADDRS_MAX } from '../host/peer-store.js'
+import { PEER_ADDRS_MAX } from '../workarounds/peer-store.js'
 import {
   DIAL_STATUS,
   type DialResult,

@@ -11,7 +11,7 @@ import { lpStream } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { Deadline, DpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { withoutPeer, withPeer } from '../host/address.js'
+import { withoutPeer, withPeer } from '../addresses/multiaddrs.js'
 import { isDialled } from '../nat/hole-punch.js'
 import {
   decodeHopRequest,

@@ -7,7 +7,6 @@
  * to the queueing delay, as in LEDBAT (RFC 6817). A yamux ping follows the data, and its response
  * acknowledges everything sent before it. See docs/internals/network.md#slow-links.
  */
-import type { Stream, StreamMuxer } from '@libp2p/interface'
 import { type MonotonicClock, systemClock } from '../../base/index.js'
 
 const TARGET_DELAY_MS = 100
@@ -25,8 +24,6 @@ const IDLE_MS = 2_000
  * be requests or responses.
  */
 const SMALL_BYTES = 2 * 1024
-/** The id of the send window's pings. It is far from yamux's own ping ids, which start at 0. */
-const PING_ID = 2 ** 31 - 1
 
 /**
  * Sends up to `maxBytes` of pending data.
@@ -151,53 +148,5 @@ export class SendWindow {
     this.#pings.push({ atMs: this.#clock.monotonicMs(), sentBytes, flyingBytes })
     this.#pingedBytes = sentBytes
     this.#sendPing()
-  }
-}
-
-/**
- * Internal methods of the yamux muxer that are not part of its public interface. They are needed
- * because the public `ping` allows only one ping at a time.
- */
-interface PingingMuxer extends StreamMuxer {
-  sendPing(id: number): void
-  handlePingResponse(id: number): void
-  onRemoteStream(stream: Stream): void
-}
-
-const windows = new WeakMap<Stream, SendWindow>()
-
-/**
- * Returns the send window of the stream's connection, or undefined if the connection does not use
- * yamux.
- */
-export function sendWindowOf(stream: Stream): SendWindow | undefined {
-  return windows.get(stream)
-}
-
-/**
- * Attaches a send window to a new yamux muxer. The window only limits streams that opt in to it.
- */
-export function addSendWindow(yamux: StreamMuxer): void {
-  const muxer = yamux as PingingMuxer
-  const window = new SendWindow(() => {
-    try {
-      muxer.sendPing(PING_ID)
-    } catch {
-      // The connection has closed, along with all of its streams.
-    }
-  })
-  const handlePingResponse = muxer.handlePingResponse.bind(muxer)
-  muxer.handlePingResponse = (id) =>
-    id === PING_ID ? window.onPingResponse() : handlePingResponse(id)
-  const createStream = muxer.createStream.bind(muxer)
-  muxer.createStream = async (options) => {
-    const stream = await createStream(options)
-    windows.set(stream, window)
-    return stream
-  }
-  const onRemoteStream = muxer.onRemoteStream.bind(muxer)
-  muxer.onRemoteStream = (stream) => {
-    windows.set(stream, window)
-    onRemoteStream(stream)
   }
 }

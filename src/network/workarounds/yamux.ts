@@ -3,8 +3,9 @@ import { yamux } from '@chainsafe/libp2p-yamux'
 import type { MessageStream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
-import { addSendWindow } from '../frames/send-window.js'
+import { internalsOf } from './internals.js'
 import { FrameChecker } from './yamux-frames.js'
+import { addSendWindow } from './yamux-send-window.js'
 
 export interface YamuxLimits {
   /**
@@ -81,10 +82,18 @@ export function nodeYamux(): () => YamuxFactory {
  * other implementations close the connection when their window is exceeded.
  */
 function negotiateWindows(muxer: YamuxMuxer): void {
-  const internals = muxer as unknown as { _newStream(...args: unknown[]): StreamWindows }
+  const internals = internalsOf<{ _newStream(...args: unknown[]): unknown }>(muxer, 'yamux', {
+    _newStream: 'function',
+  })
   const newStream = internals._newStream.bind(muxer)
+  const windowsOf = (stream: unknown) =>
+    internalsOf<StreamWindows>(stream, 'a yamux stream', {
+      sendWindowCapacity: 'number',
+      recvWindowCapacity: 'number',
+      recvWindow: 'number',
+    })
   internals._newStream = (...args) =>
-    Object.assign(newStream(...args), {
+    Object.assign(windowsOf(newStream(...args)), {
       sendWindowCapacity: STANDARD_WINDOW_BYTES,
       recvWindowCapacity: STANDARD_WINDOW_BYTES + TOLERATED_BYTES,
       recvWindow: FIRST_WINDOW_BYTES + TOLERATED_BYTES,
@@ -179,7 +188,10 @@ class Inbox {
   ) {
     this.#connection = connection
     this.#muxer = muxer
-    this.#handle = muxer.onData.bind(muxer)
+    const { onData } = internalsOf<Pick<YamuxMuxer, 'onData'>>(muxer, 'yamux', {
+      onData: 'function',
+    })
+    this.#handle = onData.bind(muxer)
     this.#checker = checker
     this.#limits = limits
   }

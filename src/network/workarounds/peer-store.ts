@@ -5,7 +5,7 @@
 
 import type { Address, Peer, PeerId, PeerStore } from '@libp2p/interface'
 import { LRUCache } from 'lru-cache'
-import { withoutPeer } from './address.js'
+import { withoutPeer } from '../addresses/multiaddrs.js'
 
 export const PEER_ADDRS_MAX = 16
 /**

@@ -3,20 +3,17 @@
  * through a new buffer both before and after the cipher, and V8 would otherwise start a full
  * garbage collection for every 30 MiB of such buffers. See docs/internals/memory.md#handing-buffers-over.
  */
-import { Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { noise } from '@chainsafe/libp2p-noise'
-import type { MessageStream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { copyOf, doneWith, handOver, isHandedOver } from '../../base/index.js'
+import { internalsOf, socketOf } from './internals.js'
 
 /** The Noise library decrypts packets smaller than this in place. */
 const IN_PLACE_BYTES = 1200
 
-/**
- * Exposes an internal method of the Noise library's connection that is not part of its public
- * interface.
- */
-interface DecryptingStream extends MessageStream {
+/** The private method of the Noise library's connection that is replaced here. */
+interface DecryptingStream {
   decrypt(packet: Uint8ArrayList): Uint8Array | Uint8ArrayList
 }
 
@@ -33,9 +30,10 @@ export function nodeNoise(): ReturnType<typeof noise> {
       encrypter[name] = async (connection, options) => {
         const secured = await secure(connection, options)
         // Skip relayed connections, because their buffers also contain bytes of other streams.
-        if ('socket' in connection && connection.socket instanceof Socket) {
-          freeSent(connection.socket)
-          freeReceived(connection.socket, secured.connection as DecryptingStream)
+        const socket = socketOf(connection)
+        if (socket !== undefined) {
+          freeSent(socket)
+          freeReceived(socket, internalsOf(secured.connection, 'Noise', { decrypt: 'function' }))
         }
         return secured
       }

@@ -4,7 +4,8 @@
  */
 import type { Server } from 'node:net'
 import { tcp } from '@libp2p/tcp'
-import { ipOf } from './interfaces.js'
+import { ipOf } from '../addresses/interfaces.js'
+import { internalsOf } from './internals.js'
 
 /**
  * Returns libp2p's TCP transport, patched to support link-local IPv6 addresses. Such an address is
@@ -26,7 +27,9 @@ export function nodeTcp(): ReturnType<typeof tcp> {
     }
     transport.createListener = (options) => {
       const listener = createListener(options)
-      const { server } = listener as unknown as { server: Server }
+      const { server } = internalsOf<{ server: Server }>(listener, 'a TCP listener', {
+        server: 'object',
+      })
       server.prependListener('connection', (socket) => {
         const [value, zone] = socket.remoteAddress?.split('%') ?? []
         if (zone !== undefined) Object.defineProperty(socket, 'remoteAddress', { value })
