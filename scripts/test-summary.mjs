@@ -1,6 +1,6 @@
 /**
- * A reporter for vitest. After a run it lists the skipped tests, and what this machine is missing
- * for them.
+ * A reporter for vitest. It shows the progress of `npm test`. After a run it lists the skipped
+ * tests, and what this machine is missing for them.
  *
  * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes
  * them into that file, after the line `passed failed skipped`. If `DPS_TEST_RECORD` is set, it
@@ -18,6 +18,19 @@ const MISPLACED =
 export default class TestSummary {
   onInit(vitest) {
     this.vitest = vitest
+  }
+
+  onTestRunStart(files) {
+    this.total = files.length
+    this.done = 0
+  }
+
+  /** Prints a line for each tenth of the files. The other tiers print one for each file. */
+  onTestModuleEnd() {
+    if (!this.vitest.config.tagsFilter?.includes(TIERS.quick)) return
+    const tenthOf = (done) => Math.floor((10 * done) / this.total)
+    if (tenthOf(this.done++) < tenthOf(this.done))
+      console.log(` ${this.done} of ${this.total} test files done`)
   }
 
   onTestRunEnd(files, unhandledErrors) {

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The commands `find` and `cp`, with a namespace behind the API. */
 import { expect, test } from 'vitest'
 import { bound, NamespaceWorld } from '../support/namespace.js'
@@ -15,7 +16,7 @@ async function drive() {
   return { cli, namespace, output: async (...args: string[]) => (await cli(args)).stdout }
 }
 
-test('find lists all matches below a folder', { tags: 'slow' }, async () => {
+test('find lists all matches below a folder', async () => {
   const { cli, output, namespace } = await drive()
   expect(await output('find', '*.pdf')).toBe('/a.pdf\n/docs/old/c.pdf\n')
   expect(await output('find', '*.pdf', '--limit', '1')).toBe('/a.pdf\n')

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** `get --force` of a folder over an older version of it. */
 import { randomBytes } from 'node:crypto'
 import {

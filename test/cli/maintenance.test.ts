@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Commands that change how a node or the cluster takes care of its data. */
 import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'

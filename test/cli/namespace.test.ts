@@ -1,3 +1,4 @@
+// @module-tag slow
 import syncFs from 'node:fs'
 import {
   chmod,

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * The commands of sync, with a real node in this process. Nothing syncs in the background: see
  * `integration/sync.test.ts`.
@@ -53,9 +54,7 @@ function start(tree: Tree = {}) {
   return { home, local, remote, run, sync, ok, json, put, drive }
 }
 
-test('a paused pair shows its plan, is resumed, synced, listed and removed', {
-  tags: 'slow',
-}, async () => {
+test('a paused pair shows its plan, is resumed, synced, listed and removed', async () => {
   const own = { 'in/own': 'own', 'plan.txt': 'own' }
   const { local, remote, run, sync, ok, json, put, drive } = start(own)
   await peer.client.namespace.mkdir({ path: remote })

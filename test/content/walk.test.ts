@@ -1,3 +1,4 @@
+// @module-tag slow
 import fc from 'fast-check'
 import type { CID } from 'multiformats/cid'
 import { beforeAll, expect, test } from 'vitest'
@@ -125,9 +126,7 @@ test('walk: three levels', async () => {
   expect(blocks.loads).toBe(5)
 })
 
-test('walk: a range returns its chunks and loads only its manifests', {
-  tags: 'slow',
-}, async () => {
+test('walk: a range returns its chunks and loads only its manifests', async () => {
   const total = (BIG_CHUNKS - 1) * SIZE + 7
   const range = fc.tuple(fc.nat({ max: total + 10 }), fc.nat({ max: 5 * SIZE }))
   await fc.assert(
@@ -266,9 +265,7 @@ async function wideDirectory(count: number, nameBytes: number, blocks: Blocks) {
   return { names, ...(await builder.finish()) }
 }
 
-test('walk: a wide directory is split, listed in order, and resumed after a name', {
-  tags: 'slow',
-}, async () => {
+test('walk: a wide directory is split, listed in order, and resumed after a name', async () => {
   for (const [count, nameBytes] of [
     [40_000, 8],
     [6_000, 1024],
@@ -436,9 +433,7 @@ test('tree: directories nested too deeply are rejected', async () => {
   expect(error.message).toMatch(/too deep/)
 })
 
-test('walk folder: nested directories with large manifests are rejected before they exhaust memory', {
-  tags: 'slow',
-}, async () => {
+test('walk folder: nested directories with large manifests are rejected before they exhaust memory', async () => {
   const blocks = new Blocks()
   const empty = await new DirectoryTreeBuilder(blocks.emit).finish()
   let below: { cid: CID; sizeBytes: number } = { cid: empty.cid, sizeBytes: 0 }

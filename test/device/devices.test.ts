@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Devices and whole nodes in this process. `integration/devices.test.ts` has the commands. */
 import { once } from 'node:events'
 import { expect, test, vi } from 'vitest'
@@ -180,7 +181,7 @@ test('only a device can reach the API over libp2p, never as a local caller, and 
   expect(await answerTo(second(), '/live')).toBe('')
 })
 
-test('each member shows what a device reports', { tags: 'slow' }, async () => {
+test('each member shows what a device reports', async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const dataDir = tempDir()
   await (await DataDir.open(dataDir, { create: true })).close()
@@ -220,9 +221,7 @@ async function syncProblems(client: ApiClient): Promise<string[]> {
   return problems.filter(({ serviceId }) => serviceId === 'sync').map(({ message }) => message)
 }
 
-test('device and node problems are shown only to admins, and persist across a restart', {
-  tags: 'slow',
-}, async () => {
+test('device and node problems are shown only to admins, and persist across a restart', async () => {
   const peer = await startPeer('a')
   const { client, node } = peer
   const miras = await userWithDevice(peer, 'mira', ['/mira'])

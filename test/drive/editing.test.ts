@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Files that are changed in place. */
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Files that clients read and change at any offset. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, FairLimit } from '../../src/base/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Small objects of S3: they are planned on a replica that may be behind, and share their
  * transactions.

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * What belongs to a person: stars, and earlier versions with their authors. A whole node in this
  * process.
@@ -107,9 +108,7 @@ test('stars are private, and are deleted with their user', async () => {
   expect(await starsOf((await person('bob')).client)).toEqual([])
 })
 
-test('a user can have 1000 stars, and stars on removed entries are evicted for new ones', {
-  tags: 'slow',
-}, async () => {
+test('a user can have 1000 stars, and stars on removed entries are evicted for new ones', async () => {
   const { client } = await person('cat')
   const { entry } = await owner.namespace.statPath({ path: '/cat' })
   const paths = Array.from({ length: 1000 }, (_, n) => `/cat/${`${n}`.padStart(99, 'x')}`)

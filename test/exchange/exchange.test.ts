@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOf, digestOf, sha256 } from '../../src/content/index.js'
@@ -181,9 +182,7 @@ test('exchange: a cancelled retrieve does not read from the disk', async () => {
   expect(peer!.store.reads).toBe(2)
 })
 
-test('exchange: two peers share an upload limit equally, with any number of requests', {
-  tags: 'slow',
-}, async () => {
+test('exchange: two peers share an upload limit equally, with any number of requests', async () => {
   const [node, many, few] = await bareNodes(3)
   // So low that the limit determines the speed, and not the load of the machine.
   const peer = await serve(node!, {}, { rateBytesPerSecondMax: 4 * MIB })

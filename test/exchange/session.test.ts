@@ -1,3 +1,4 @@
+// @module-tag slow
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { expect, onTestFinished, test, vi } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Fetchers that help each other, on real connections. */
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Data and peers of another format are refused as such, and stay as they are. Vaults:
  * `test/vault/other-format.test.ts`.

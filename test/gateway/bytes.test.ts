@@ -1,3 +1,4 @@
+// @module-tag slow
 import { once } from 'node:events'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { connect as connectHttp2, constants } from 'node:http2'

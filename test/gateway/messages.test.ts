@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The client's short codec and the node's mapping, against the complete descriptors. */
 import {
   create,

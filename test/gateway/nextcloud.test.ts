@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Nextcloud's protocol at whole nodes. `test/interop/nextcloud.test.ts` has a real client. */
 import { hash } from 'node:crypto'
 import { beforeAll, expect, test } from 'vitest'
@@ -173,7 +174,7 @@ test('the requests of the Android app: it checks the server, and resumes an uplo
   expect(trash.flatMap(({ versions }) => versions)).toEqual([])
 })
 
-test('corrupt, incomplete and stale uploads replace nothing', { tags: 'slow' }, async () => {
+test('corrupt, incomplete and stale uploads replace nothing', async () => {
   const app = await appFor('/checks')
   const destination = `${FILES}/checks/a`
   const sum = (text: string, type = 'SHA256') => ({ 'oc-checksum': `${type}:${hash(type, text)}` })

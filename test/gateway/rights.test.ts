@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Every method of the API, called by everybody, over the shared connection, Connect, gRPC and plain
  * HTTP. The file `golden/rights.txt` says who may call what. After a change on purpose:
@@ -498,9 +499,7 @@ test('removing a user revokes their open session and aborts their running calls'
   expect(await codeOf(() => client.access.whoAmI({}))).toBe('UNAUTHENTICATED')
 })
 
-test('1,000 failed logins cost the node only a few password checks', {
-  tags: 'slow',
-}, async () => {
+test('1,000 failed logins cost the node only a few password checks', async () => {
   const { people } = everybody()
   const { url } = await startApi({ people })
   const body = JSON.stringify({ user: 'admin', password: 'a wrong password' })

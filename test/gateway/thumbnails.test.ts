@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The cache of thumbnails, and decoder processes that fail. */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Members notify once when a problem begins and once when it ends, on a simulated clock. */
 import { expect, test } from 'vitest'
 import { type AlertMessage, AlertSender, AlertTurns, ProblemList } from '../../src/healing/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Collections on real LevelDB stores, while a database or a disk fails. */
 import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'

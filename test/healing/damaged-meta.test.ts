@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Collections on a `meta/` with one flipped bit. LevelDB checks no checksum, so it reports nothing.
  */

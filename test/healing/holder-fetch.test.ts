@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A node that must hold a file, and lacks all or a part of it, gets it from other members. */
 import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Random households with the real planner, balancer, health and commands: a server with one member
  * for each disk, spares that sleep, and sometimes a second full-time machine. Disks and machines

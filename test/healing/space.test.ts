@@ -1,3 +1,4 @@
+// @module-tag slow
 /** What takes the space of a node, what is freed by itself, and what may be dropped early. */
 import { describe, expect, test, vi } from 'vitest'
 import { DiskFullError, type Table } from '../../src/base/index.js'
@@ -183,9 +184,7 @@ test('space: new files are not garbage when a full disk prevents them from being
   expect(await chunksUsed()).toEqual({ filesBytes: 5, versionsBytes: 3, garbageBytes: 1 })
 })
 
-test('space: a large history is reread only after a large change, even after a restart', {
-  tags: 'slow',
-}, async () => {
+test('space: a large history is reread only after a large change, even after a restart', async () => {
   const { namespace, references, placementSync, ofMeter, put } = await setUp()
   const remove = async (folder: string, files: number) => {
     await namespace.mkdir(folder, {})

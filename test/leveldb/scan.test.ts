@@ -1,3 +1,4 @@
+// @module-tag slow
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Level } from 'level'
@@ -52,9 +53,7 @@ describe('level scan: log files', () => {
     }
   })
 
-  test('level scan: any flipped bit is corruption, even in the last record', {
-    tags: 'slow',
-  }, () => {
+  test('level scan: any flipped bit is corruption, even in the last record', () => {
     const last = log.length - 2000
     for (let at = 0; at < log.length; at += at < 100 || at > last ? 1 : 61) {
       const flipped = Buffer.from(log)

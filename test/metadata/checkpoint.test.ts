@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * A replica without other members, whose log has been compacted, and the second copy of its state.
  */

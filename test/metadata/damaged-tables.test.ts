@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A state and an index of pages with a damaged table that the start has not checked. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The index counts extents by their holders, however the state changes. */
 import { expect, test } from 'vitest'
 import { extentKey, extentOfKey } from '../../src/metadata/contents/keys.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { COMMANDS, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import {

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, test } from 'vitest'
 import { Lifecycle } from '../../src/base/lifecycle.js'
 import { isOnlyCopy, onlyCopiesOf } from '../../src/metadata/cluster/only-copies.js'
@@ -92,9 +93,7 @@ function fill(state: NamespaceState, path: string, files: number): void {
 }
 
 describe('janitor', () => {
-  test('a removed folder is pruned completely, with commands of limited size', {
-    tags: 'slow',
-  }, async () => {
+  test('a removed folder is pruned completely, with commands of limited size', async () => {
     const metadata = new FakeMetadata()
     const { state } = metadata
     const { janitor: worker } = janitor(metadata)
@@ -205,9 +204,7 @@ describe('import', () => {
     expect(attributes).toEqual(statEntry(from, place('/a/b')).attributes)
   })
 
-  test('an import with long paths and targets keeps its commands within the size limit', {
-    tags: 'slow',
-  }, async () => {
+  test('an import with long paths and targets keeps its commands within the size limit', async () => {
     const from = new NamespaceState()
     const content = { kind: 'symlink' as const, target: 'x'.repeat(1000) }
     const above = `/${'é'.repeat(100)}/${'é'.repeat(100)}`

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -174,9 +175,7 @@ test('page store: pages that no version needs are deleted', async () => {
   expect(await pagesIn(path)).toHaveLength(pages.length)
 })
 
-test('page store: versions can be inserted between others, and all stay intact', {
-  tags: 'slow',
-}, async () => {
+test('page store: versions can be inserted between others, and all stay intact', async () => {
   for (const seed of seeds(6)) {
     const random = generator(seed)
     const all: { root: PageName; pages: Map<PageName, Uint8Array>; state: State }[] = []

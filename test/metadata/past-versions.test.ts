@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Replaced and removed entries stay for a while, and can be restored. */
 import { describe, expect, test } from 'vitest'
 import {
@@ -140,7 +141,7 @@ describe('undo records', () => {
   const mkdir = (state: NamespaceState, path: string) =>
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
 
-  test('one command can add any number of entries', { tags: 'slow' }, () => {
+  test('one command can add any number of entries', () => {
     const state = new NamespaceState()
     mkdir(state, `/${'x'.repeat(255)}`.repeat(1000))
     expect(notes(state)).toBe(2)

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A node that follows the changes of its placements knows what is placed on it. */
 import { expect, test } from 'vitest'
 import { encodeCommand } from '../../src/metadata/commands/table.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** How a node finds out that it was restored, and what Nextcloud's clients see of it. */
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -83,9 +84,7 @@ test('a restored disk image is detected once by a client with full write access,
   })
 })
 
-test('a cloned follower changes nothing, and a recovery reports which versions are still valid', {
-  tags: 'slow',
-}, async () => {
+test('a cloned follower changes nothing, and a recovery reports which versions are still valid', async () => {
   const [leader, follower] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   await leader.client.cluster.demote({ peer: 'n1' })
   const before = await identityOf(leader)

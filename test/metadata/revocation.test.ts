@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The leader finishes the removal of a lost node, whatever fails meanwhile. */
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'

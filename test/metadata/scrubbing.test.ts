@@ -1,3 +1,4 @@
+// @module-tag slow
 /** What a replica does when the check of its tables finds damage while it runs. */
 import { sign } from 'node:crypto'
 import { existsSync } from 'node:fs'

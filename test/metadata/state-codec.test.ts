@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The codecs of all records and commands. `test/format/fingerprint.test.ts` holds their bytes. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

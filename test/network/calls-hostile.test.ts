@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Peers that break the protocol on raw streams. They are disconnected, and other peers are not
  * affected.

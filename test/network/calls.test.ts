@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test, vi } from 'vitest'
 import { DiskFullError, DpsError, delay } from '../../src/base/index.js'
 import { CallClient, type CallClientInit } from '../../src/network/calls/client.js'

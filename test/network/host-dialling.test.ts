@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Every way in which a node dials must race the peer's addresses. */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A whole node whose clock is wrong for a while. */
 import { afterEach, expect, test, vi } from 'vitest'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'

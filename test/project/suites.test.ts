@@ -51,6 +51,17 @@ test('suites: a test that needs root, a browser or many processes is not in npm 
   expect(wrong, 'these files need a tag: see docs/internals/hacking.md#tests').toEqual([])
 })
 
+test('suites: npm test has a file for every module', () => {
+  const foldersOf = (files: { path: string }[]) =>
+    new Set(files.map(({ path }) => path.split('/')[1]))
+  const covered = foldersOf(testFiles().filter(({ tag }) => tag === undefined))
+  const modules = new Set(readdirSync(join(ROOT, 'src')))
+  const missing = [...foldersOf(testFiles())].filter(
+    (name) => modules.has(name!) && !covered.has(name),
+  )
+  expect(missing).toEqual([])
+})
+
 test('suites: the frozen format and the rolling update are tested on every commit', () => {
   const guards = testFiles().filter(({ path }) => /\/(format\/|formats|rolling-update)/.test(path))
   expect(guards.length).toBeGreaterThan(5)

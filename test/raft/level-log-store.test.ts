@@ -1,3 +1,4 @@
+// @module-tag slow
 import { join } from 'node:path'
 import { LevelLogStore } from '../../src/raft/index.js'
 import { type LogPlace, logStoreSuite } from '../support/log-store-suite.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { randomBytes } from 'node:crypto'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Damages the files of a closed log, opens it again, and checks the recovered entries. */
 import {
   cpSync,

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands:
  * docs/internals/simulator.md.
@@ -23,7 +24,7 @@ test.for([
   { ...FILES, from: 27, count: 3 },
   { ...SYNC, from: 201, count: 20 },
   { ...VAULTS, from: 41, count: 4 },
-])('sim: $count seeds from $from uphold every guarantee', { tags: 'slow' }, simulate)
+])('sim: $count seeds from $from uphold every guarantee', simulate)
 
 async function simulate(run: typeof RAFT & { from: number; count: number }): Promise<void> {
   const { flags, bundle, from, count, happens } = run

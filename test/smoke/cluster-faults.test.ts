@@ -4,7 +4,9 @@ import { Registers } from '../support/registers.js'
 import { PATIENCE_MS } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-test('a cluster of three survives repeated kills of its leader under load', async () => {
+test('a cluster of three survives repeated kills of its leader under load', {
+  tags: 'slow',
+}, async () => {
   const cluster = await TestCluster.start(3)
   const load = new Load(cluster)
   await load.begin(cluster)

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Nodes with the mode `cluster_only` find each other's files, and strangers get nothing from them.
  */

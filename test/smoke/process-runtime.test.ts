@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * The memory limit and the signals of the built program. CI runs this on Node.js 20 and 24, which
  * restart in different ways.

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { randomBytes } from 'node:crypto'
 import { promises as fs } from 'node:fs'
 import { readdir } from 'node:fs/promises'
@@ -126,9 +127,7 @@ test('chunk log: keys, including markers, are written in sequence order', async 
   expect(sequences.size).toBe(200 + markers)
 })
 
-test("chunk log: a stream of chunks creates tables that don't overlap", {
-  tags: 'slow',
-}, async () => {
+test("chunk log: a stream of chunks creates tables that don't overlap", async () => {
   const { log, path } = await openLog()
   const bytes = randomBytes(256 * 1024)
   for (let i = 0; i < 800; i++) {

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** One fault in one file of a volume costs only the chunks whose own bytes it has destroyed. */
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -79,7 +80,7 @@ const FILES: [volume: number, name: RegExp][] = [
 ]
 const CASES = FILES.flatMap((file) => Object.keys(FAULTS).map((fault) => [...file, fault] as const))
 
-test.for(CASES)('corrupt volume %i, %s, %s', { tags: 'slow' }, async ([volume, name, fault]) => {
+test.for(CASES)('corrupt volume %i, %s, %s', async ([volume, name, fault]) => {
   const { path, chunks } = await filledDisk()
   inject(fileOf(volumesOf(path)[volume]!, name), fault)
   const left = Buffer.concat(

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A chunk index with a damaged table. LevelDB checks no checksum, so it reports nothing. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -134,7 +135,7 @@ test('disks: a disk that has just disappeared blocks neither puts nor disk listi
   expect((await disks.chunks.stats()).capacityBytes).toBeGreaterThan(0)
 })
 
-test("disks: a data directory's wiped disk is recreated", { tags: 'slow' }, async () => {
+test("disks: a data directory's wiped disk is recreated", async () => {
   const { disks, folders } = await several(1)
   let reports = 0
   disks.watch(async () => void reports++)

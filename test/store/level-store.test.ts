@@ -1,3 +1,4 @@
+// @module-tag slow
 import { appendFile, cp, readdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -136,7 +137,7 @@ test('level store: a log torn by a power cut opens with the preceding records', 
   expect((await again.get(chunk.digest))?.bytes.length).toBe(1000)
 })
 
-test('level store: freed space is returned to the disk', { tags: 'slow' }, async () => {
+test('level store: freed space is returned to the disk', async () => {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())
@@ -160,9 +161,7 @@ test('level store: freed space is returned to the disk', { tags: 'slow' }, async
   }
 })
 
-test('level store: supports partial chunk reads, even after a restart and a reclaim', {
-  tags: 'slow',
-}, async () => {
+test('level store: supports partial chunk reads, even after a restart and a reclaim', async () => {
   const path = tempDir()
   let store = await openStore(path)
   cleanUp(() => store.stop())
@@ -332,9 +331,7 @@ test('level store: is unavailable before startup and after shutdown', async () =
   await expect(store.put([randomChunk()])).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
-test('level store: many callers store twenty thousand small records', {
-  tags: 'slow',
-}, async () => {
+test('level store: many callers store twenty thousand small records', async () => {
   const store = await openStore(tempDir())
   cleanUp(() => store.stop())
   const bytes = randomChunk(4096).bytes

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { createHash } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
@@ -367,7 +368,7 @@ test('references: unpinning a root with a missing manifest leaves no counts', as
   expect((await garbage()).size).toBe(4)
 })
 
-test('references: counting a large folder resumes after restarts', { tags: 'slow' }, async () => {
+test('references: counting a large folder resumes after restarts', async () => {
   const it = await world()
   const entries: Record<string, { cid: CID; sizeBytes: number }> = {}
   for (let i = 0; i < 1500; i++) {

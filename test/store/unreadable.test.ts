@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A read that fails proves nothing about the bytes on the disk. */
 import { rename } from 'node:fs/promises'
 import { join } from 'node:path'

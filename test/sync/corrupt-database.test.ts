@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * The database of a pair is corrupt or rolled back in a way that LevelDB's checksums don't reveal.
  */

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** What passes carry, what they cost, and what they leave out, on a real disk with a real node. */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -131,9 +132,7 @@ describe('a large file', () => {
     }
   })
 
-  test('stored with `put` sends only the overwritten chunks, in both directions', {
-    tags: 'slow',
-  }, async () => {
+  test('stored with `put` sends only the overwritten chunks, in both directions', async () => {
     const drive = new Drive(peer)
     await drive.put({ film: original })
     const a = await drive.computer('a')

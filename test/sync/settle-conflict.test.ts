@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Settling a conflict in the drive, and how the computers follow. */
 import { beforeAll, expect, test } from 'vitest'
 import { parseConflictName } from '../../src/base/index.js'

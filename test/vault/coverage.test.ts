@@ -1,3 +1,4 @@
+// @module-tag slow
 /** What a vault has, and what people are told that it lacks. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'

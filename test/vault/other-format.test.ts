@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Vaults that a program of another format, or of a higher feature level, has written. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A put stores its files on several nodes at once. The other nodes are simulated. */
 
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
@@ -96,9 +97,7 @@ describe('put: copies on other nodes', () => {
     expect(await missingOf(cid, stores.get('n1')!, {})).toBeUndefined()
   })
 
-  test('an avoided node gets a small file if the other holder stops responding', {
-    tags: 'slow',
-  }, async () => {
+  test('an avoided node gets a small file if the other holder stops responding', async () => {
     let isFirst = true
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
       if (isFirst && peerId === 'n1') throw new DpsError('UNAVAILABLE', 'it is starting')
@@ -147,9 +146,7 @@ describe('put: copies on other nodes', () => {
     }
   })
 
-  test('an unresponsive holder is dropped, both during and at the end of the transfer', {
-    tags: 'slow',
-  }, async () => {
+  test('an unresponsive holder is dropped, both during and at the end of the transfer', async () => {
     for (const sizeMib of [1, 60]) {
       const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
         if (peerId === 'n2') await never(options)
@@ -248,9 +245,7 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, next)).toEqual({ [SELF]: 'confirmed', m1: 'confirmed', m2: 'confirmed' })
   })
 
-  test('a long-running large upload finishes soon after its last byte, even after an interruption', {
-    tags: 'slow',
-  }, async () => {
+  test('a long-running large upload finishes soon after its last byte, even after an interruption', async () => {
     let isSlow = false
     const sent = new Set<string>()
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, chunks, options) => {

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Names are labels: what one person or device has done never passes to a namesake. */
 import { expect, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Permissions and links belong to folders, not to their names. A whole node in this process. */
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The commands with which people, guests and programs get access, on a whole node. */
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,7 +24,7 @@ async function node() {
   return { run, json, client, url: node.api.url }
 }
 
-test('user: users with a role, a folder and a quota', { tags: 'slow' }, async () => {
+test('user: users with a role, a folder and a quota', async () => {
   const { run, json } = await node()
   expect((await run('user ls')).stderr).toContain('dps-node user add NAME')
   const added = await run('user add mira --role reader --path /photos/ --quota 50GB')
@@ -228,9 +229,7 @@ test('the folder of a user, device or token is created, and its loss is explaine
   )
 })
 
-test('commands list the buckets of S3 clients, and never mistake one for a folder', {
-  tags: 'slow',
-}, async () => {
+test('commands list the buckets of S3 clients, and never mistake one for a folder', async () => {
   const { run, client, url } = await node()
   const s3 = new S3Client(await client.s3.createKey({}))
   for (const bucket of ['/app', '/logs', '/old']) await s3.send('PUT', bucket)
@@ -387,9 +386,7 @@ test('token: is never silently ignored, and its errors mention tokens', async ()
   expect((await run(`s3 key create --node ${url}`, { env })).stderr).toContain('or S3 keys')
 })
 
-test('everyday commands work for a user with one folder, and none needs more access', {
-  tags: 'slow',
-}, async () => {
+test('everyday commands work for a user with one folder, and none needs more access', async () => {
   const { run, json, client, url } = await node()
   await run('quota set /photos 1GB')
   const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /photos')).stdout }

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Only admins make paths public, and `status` names them. On a single node. */
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Rights are checked at the commit, against where the entry is then. A whole node in this process.
  */

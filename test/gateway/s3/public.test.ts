@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Public buckets: policies, canned ACLs, and what callers without a key can and can't do. */
 import { once } from 'node:events'
 import { request } from 'node:http'
@@ -286,9 +287,7 @@ test('concurrent uploads and forms share the free space', async () => {
   expect(await post(600)).toBe(429)
 })
 
-test('a revocation applies on other nodes and aborts running calls, and a node without a quorum serves nobody', {
-  tags: 'slow',
-}, async () => {
+test('a revocation applies on other nodes and aborts running calls, and a node without a quorum serves nobody', async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const [first, second] = [await accessTo(a), await accessTo(b)]
   await first.admin.send('PUT', '/site')

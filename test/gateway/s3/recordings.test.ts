@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Replays requests of real S3 clients, with their own signatures. The answers must be those with
  * which the clients were satisfied. After a change on purpose, let the clients judge it:

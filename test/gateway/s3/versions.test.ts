@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Versions of objects in buckets of S3, their locks, and forms with which browsers store objects.
  */
