@@ -4,7 +4,7 @@ import { titleOf } from '../state/cluster'
 import { Icon } from '../ui/icons'
 import { Charts } from './charts'
 import { Latency } from './latency'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 import { Space } from './space'
 
 /** Links to the advanced pages, and shows the charts and a breakdown of the disk usage. */

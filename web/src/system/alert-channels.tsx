@@ -11,7 +11,7 @@ import { showToast } from '../state/toasts'
 import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
 import { Choice, Failure, Field, type FieldText, Submit, useAttempt } from './attempt'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 import { capitalised } from './sentence'
 
 const EVERY_MS = 10_000

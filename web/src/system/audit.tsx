@@ -5,7 +5,7 @@ import { nameOf, reportReadError } from '../state/actions'
 import { titleOf } from '../state/cluster'
 import { useQuery } from '../state/use-query'
 import { formatExactTime, formatTime, plural } from '../ui/format'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 
 /**
  * Shows the audit log of the cluster and of this node, with filters for the user and for denied

@@ -20,7 +20,7 @@ import { MessageBox } from '../ui/message-box'
 import { Alerts } from './alerts'
 import { Failure, Submit, useAttempt } from './attempt'
 import { LoginFields, loginIn, NewVault } from './new-vault'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 import { factsOf } from './vaults'
 
 const EVERY_MS = 2_000

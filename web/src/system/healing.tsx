@@ -13,7 +13,7 @@ import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { memberName } from '../ui/member-name'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 import { SkippedDisks } from './skipped-disks'
 
 /** Shows the progress of replication and of the scrub, and the state of Raft consensus. */

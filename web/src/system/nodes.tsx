@@ -11,7 +11,7 @@ import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { NodeTags, offlineTextOf } from './node-card'
 import { NodePage } from './node-page'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 
 /** Shows a table of all nodes or, if `subject` is a node's peer id, that node's page. */
 export function Nodes({ watched, subject }: PageProps) {

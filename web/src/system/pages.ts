@@ -1,6 +1,5 @@
 /** The settings pages, in navigation order. */
-import type { ComponentType } from 'react'
-import type { Watched } from '../state/cluster'
+
 import { Advanced } from './advanced'
 import { AlertChannels } from './alert-channels'
 import { Audit } from './audit'
@@ -9,37 +8,11 @@ import { Blocks } from './blocks'
 import { Healing } from './healing'
 import { Nodes } from './nodes'
 import { Overview } from './overview'
+import type { SystemPage } from './page'
 import { People } from './people'
 import { Policies } from './policies'
 import { RecoveryGuide } from './recovery'
 import { Workers } from './workers'
-
-export interface PageProps {
-  watched: Watched
-  /** The part of the URL after the page's name, such as a node's peer id. */
-  subject: string
-  /** The advanced pages that the user may open. */
-  advancedPages: readonly SystemPage[]
-}
-
-interface SystemPage {
-  /** The page's name in the URL: `#system/<name>`. */
-  name: string
-  title: string
-  icon: string
-  Content: ComponentType<PageProps>
-  /**
-   * Returns whether the page currently appears in the navigation.
-   *
-   * @default always
-   */
-  isShown?(watched: Watched): boolean
-  isForAdmins?: boolean
-  /** If set, the page is listed under Advanced with this description, and not in the navigation. */
-  advanced?: string
-  /** Returns the number to show beside the page's title in the navigation. */
-  count?(watched: Watched): number
-}
 
 export const PAGES: readonly SystemPage[] = [
   { name: '', title: 'Overview', icon: 'topology', Content: Overview },

@@ -7,7 +7,7 @@ import { useQuery } from '../state/use-query'
 import { ForAdmins } from '../ui/allowed'
 import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 
 /** Describes a policy's redundancy scheme, such as "3 copies" or "4 + 2 parts". */
 function schemeOf({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): string {

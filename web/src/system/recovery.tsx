@@ -8,7 +8,7 @@ import { titleOf } from '../state/cluster'
 import { showToast } from '../state/toasts'
 import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 
 /**
  * Shows which nodes to start to regain a quorum and, as a last resort, offers to continue without

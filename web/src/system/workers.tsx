@@ -5,7 +5,7 @@ import { listWorkers, type Worker } from '../api/monitor'
 import { titleOf } from '../state/cluster'
 import { useQuery } from '../state/use-query'
 import { formatDuration } from '../ui/format'
-import type { PageProps } from './pages'
+import type { PageProps } from './page'
 import { SkippedDisks } from './skipped-disks'
 
 const READ_EVERY_MS = 2_000
