@@ -121,7 +121,7 @@ test.each([
 })
 
 test('a node whose garbage collection has halted keeps running, with a health warning', async () => {
-  const { client, dataDir } = await startPeer('home')
+  const { client, dataDir } = await startPeer('home', { 'log.level': 'silent' })
   const run = (...args: string[]) => cli(args, { env: { DPS_PATH: dataDir } })
   const file = join(tempDir(), 'note')
   writeFileSync(file, 'text')
