@@ -15,7 +15,7 @@ import { realMs, skip, sleep } from './fast-clock.js'
 /** A step that takes longer waits for a timer, or hangs. The time then goes on without it. */
 const STEP_MS_MAX = 5_000
 /** Workers that follow each other look again within this time. */
-const LOOK_MS = 2_100
+const POLL_MS = 2_100
 const PATIENCE_MS = 60_000
 
 export interface Member {
@@ -61,7 +61,7 @@ async function startMember(at: number): Promise<Member> {
 
 /** Skips the time, and lets the workers do what has become due. */
 export async function pass(ms: number): Promise<void> {
-  for (const each of [ms, LOOK_MS]) {
+  for (const each of [ms, POLL_MS]) {
     await rest()
     skip(each)
   }

@@ -19,8 +19,8 @@ const NOTICE_BYTES_MAX = 512 * 1024
  * unresponsive. Checks are counted instead of measuring elapsed time, so that a device that was
  * busy or asleep can read pending data first.
  */
-const SILENT_LOOKS = 3
-const LOOK_MS = NOTICE_EVERY_MS
+const SILENT_CHECKS = 3
+const POLL_MS = NOTICE_EVERY_MS
 
 export interface SessionRoute {
   node: KnownNode
@@ -70,8 +70,8 @@ export class NodeSession {
     this.#watch = setInterval(() => {
       silentLooks = line.receivedBytes === receivedBytes ? silentLooks + 1 : 0
       receivedBytes = line.receivedBytes
-      if (silentLooks >= SILENT_LOOKS) void this.close(this.unreachableError('stopped responding'))
-    }, LOOK_MS)
+      if (silentLooks >= SILENT_CHECKS) void this.close(this.unreachableError('stopped responding'))
+    }, POLL_MS)
     void this.#follow(messages)
   }
 

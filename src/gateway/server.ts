@@ -524,7 +524,7 @@ export class ApiServer implements Part {
               ...dav,
               people,
               devices,
-              setBacks: components.setBacks,
+              rollbacks: components.rollbacks,
               appLogins,
               sendThumbnail: thumbnails[0]!.handler,
             }),

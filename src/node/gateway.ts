@@ -110,7 +110,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     node: control,
     problems: durability.problems,
     cluster,
-    setBacks: metadataParts.setBacks,
+    rollbacks: metadataParts.rollbacks,
     recovery: new RunningRecovery(
       {
         ...{ cluster, namespace, protectedDisks },

@@ -225,7 +225,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
     { isPassive: settings.offline },
   )
-  const setBacks = new RollbackDetector(
+  const rollbacks = new RollbackDetector(
     { metadata, clock, timers, log },
     { path: dir.paths.raft, lazy: settings.offline },
   )
@@ -233,7 +233,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const parts: Part[] = [
     new TimeKeeper({ clock, timers, log, metadata: direct, table: tableOf(environment, 'time') }),
     quorumContact,
-    setBacks,
+    rollbacks,
     sessionSweeper({ clock, timers, log, metadata }),
     tokenSweeper({ clock, timers, log, metadata }),
     grantBinder({ clock, timers, log, metadata }),
@@ -309,7 +309,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     members,
     quorumContact,
     s3Keys,
-    setBacks,
+    rollbacks,
     reportedLost,
     /** Reads and verifies all tables of this node's replica. */
     scrub: async (options: AbortOptions) => current.replica?.scrub(options),

@@ -32,7 +32,7 @@ const GIVEN_BYTES_MAX = 16 * 1024
  * Delay, in milliseconds, before starting the DHT lookup, which costs more than fetching a small
  * file.
  */
-const LOOK_AFTER_MS = 50
+const SEARCH_AFTER_MS = 50
 
 export interface ProvidersComponents {
   host: Pick<Host, 'peers' | 'onConnect'>
@@ -121,7 +121,7 @@ export async function* providersOf(
     })
   }
   askUpTo(ASKED_FIRST)
-  delay(LOOK_AFTER_MS, { signal }).then(
+  delay(SEARCH_AFTER_MS, { signal }).then(
     () => {
       // A consumer that has enough providers doesn't ask for more, so the DHT isn't needed.
       if (seen.size === 0) startLooking()

@@ -76,7 +76,7 @@ import {
 import { checkCopies } from './wanted-copies.js'
 import type { Write, WriteInit, Writes } from './write.js'
 
-const LOOK_MS = 2_000
+const POLL_MS = 2_000
 /**
  * Minimum interval between scans of edited and public large files. Scans run less often if they
  * would otherwise take more than `SCAN_SHARE` of the time.
@@ -209,7 +209,7 @@ export function rewriter(
       components.metadata.onApplied(() => void wideChanges++, [PREFIX.purges, PREFIX.policies]),
     ],
     slowsWhenIdle: true,
-    retryMinMs: LOOK_MS,
+    retryMinMs: POLL_MS,
     onError: (err) => log.debug({ err }, 'background rewrite failed; retrying'),
   })
   return paced
@@ -238,7 +238,7 @@ export function rewriter(
     const last = failure
     failure = undefined
     if (last !== undefined) throw last
-    return LOOK_MS
+    return POLL_MS
   }
 
   async function look(signal: AbortSignal): Promise<void> {

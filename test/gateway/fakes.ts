@@ -75,7 +75,7 @@ export interface Fakes {
   s3Keys?: Partial<S3KeyControl>
   people?: Partial<UserControl>
   devices?: Partial<DeviceControl>
-  setBacks?: Partial<RollbackControl>
+  rollbacks?: Partial<RollbackControl>
   audit?: AuditLog
   ipfs?: Partial<IpfsControl>
   log?: Log
@@ -159,7 +159,7 @@ export async function startApi(
       disks: scripted(fakes.disks, { list: async () => [], connections: async () => [] }),
       devices: scripted(fakes.devices),
       questions: scripted(undefined),
-      setBacks: scripted(fakes.setBacks),
+      rollbacks: scripted(fakes.rollbacks),
       recovery: scripted<RecoveryControl>({
         importNewer: async function* () {},
         kept: async () => [],

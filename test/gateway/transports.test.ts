@@ -260,7 +260,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
       'verifier',
       'node',
       'cluster',
-      'setBacks',
+      'rollbacks',
       'namespace',
       'history',
       'archive',

@@ -59,7 +59,7 @@ test('set back: a follower catches up automatically', () => {
   write(cluster, 'a', 'x', 'y')
   setBack()
   cluster.tick(3)
-  expect(cluster.raft('c').status()).toMatchObject({ setBacks: 1, healing: false })
+  expect(cluster.raft('c').status()).toMatchObject({ rollbacks: 1, healing: false })
   expect(cluster.get('c').disk).toMatchObject({ state: ['old', 'x', 'y'], damaged: false })
 })
 

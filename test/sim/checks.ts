@@ -16,7 +16,7 @@ import {
 } from '../../src/raft/index.js'
 import type { CheckName } from './check-names.js'
 import type { DurableLog } from './log-store.js'
-import { SetBacks } from './set-backs.js'
+import { Rollbacks } from './set-backs.js'
 import { SimFailure, type World } from './world.js'
 
 /** The last state of a running core that the checks have seen. */
@@ -77,7 +77,7 @@ export class Checks {
   sealed = 0
   /** Includes campaigns that were lost. */
   campaigns = 0
-  readonly setBacks = new SetBacks(this)
+  readonly rollbacks = new Rollbacks(this)
   /** True after something that Raft can't tolerate. Only `no-stop` is checked from then on. */
   isExcused = false
 
@@ -122,7 +122,7 @@ export class Checks {
   forget(id: NodeId): void {
     this.#seen.delete(id)
     this.#applied.delete(id)
-    this.setBacks.ended(id)
+    this.rollbacks.ended(id)
   }
 
   /** Called by every core at the end of a step. */
@@ -136,7 +136,7 @@ export class Checks {
       this.#onConfiguration(seen, state)
       for (let index = log.first; index <= log.last; index++) this.#examine(log, index, id)
     }
-    this.setBacks.stepped(state)
+    this.rollbacks.stepped(state)
     if (term !== seen.term || vote !== seen.vote) this.#onTerm(seen, state)
     if (role !== seen.role) {
       if (role === 'leader') this.#onLeader(state)
@@ -228,7 +228,7 @@ export class Checks {
       const disk = this.disks.get(voter)
       if (disk === undefined) continue
       // A damaged disk counts: it held the entry when it acknowledged it.
-      if (disk.damaged || this.setBacks.has(voter) || disk.holds(index, term)) held++
+      if (disk.damaged || this.rollbacks.has(voter) || disk.holds(index, term)) held++
     }
     return held > voters.length / 2
   }
@@ -291,7 +291,7 @@ export class Checks {
     const { from, term, type } = message
     const disk = this.disks.get(from)
     if (disk === undefined) return
-    this.setBacks.sending(message)
+    this.rollbacks.sending(message)
     const { hardState } = disk
     const tells = (what: string) => `${from} tells ${message.to} ${what}`
     // A pre-vote carries a term that no node has entered yet.
@@ -391,12 +391,12 @@ RaftState.prototype.check = function (this: RaftState) {
 }
 const ownStep = Raft.prototype.step
 Raft.prototype.step = function (this: Raft, message) {
-  watching?.setBacks.receiving(message)
+  watching?.rollbacks.receiving(message)
   return ownStep.call(this, message)
 }
 const ownSend = RaftState.prototype.send
 RaftState.prototype.send = function (this: RaftState, to, body, term) {
-  watching?.setBacks.deciding(this, body)
+  watching?.rollbacks.deciding(this, body)
   ownSend.call(this, to, body, term)
 }
 const ownAppend = RaftLog.prototype.append

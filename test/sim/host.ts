@@ -120,7 +120,7 @@ export class Host implements TransportEndpoint {
     const state = new Map([...this.#state].map(([number, rows]) => [number, rows.copy()]))
     return () => {
       this.crash(true)
-      this.#checks.setBacks.add(this.id!)
+      this.#checks.rollbacks.add(this.id!)
       this.log.restore(log)
       this.#state = state
       this.#roots = new Roots()

@@ -197,16 +197,16 @@ export class Nemesis {
     const { hosts, checks } = this.#simulation
     const several = this.#random.chance(0.15)
     const victims = hosts.filter((host) => host === victim || (several && this.#random.chance(0.6)))
-    const isBusy = () => hosts.some(({ id, log }) => log.damaged || checks.setBacks.has(id!))
+    const isBusy = () => hosts.some(({ id, log }) => log.damaged || checks.rollbacks.has(id!))
     if (isBusy()) return false
-    const setBacks = victims.map((host) => host.backUp())
+    const rollbacks = victims.map((host) => host.backUp())
     this.#later(() => {
       const hasAll = (host: Host) => host !== victim && checks.isComplete(host.id!)
       if (!several && (isBusy() || !hosts.some(hasAll))) return
       this.#simulation.world.log?.(`set back: ${victims.map(({ id }) => id)}`)
       if (victims.length > 1 || isBusy() || !hosts.some(hasAll))
         checks.excuse('several disks are set back')
-      for (const setBack of setBacks) setBack()
+      for (const setBack of rollbacks) setBack()
       for (const host of victims) host.start()
     })
     return true

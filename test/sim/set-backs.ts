@@ -17,7 +17,7 @@ interface SetBack {
   isShown: boolean
 }
 
-export class SetBacks {
+export class Rollbacks {
   readonly #checks: Checks
   readonly #members = new Map<NodeId, SetBack>()
   readonly #ever = new Set<NodeId>()
@@ -66,10 +66,10 @@ export class SetBacks {
   }
 
   /** Called after each step of a core. */
-  stepped({ id, role, setBacks, diverged }: RaftState): void {
+  stepped({ id, role, rollbacks, diverged }: RaftState): void {
     if (!this.#checks.isExcused) {
       this.#checks.must(!diverged, 'asserts', () => `${id} has fenced itself for no reason`)
-      const hasReason = setBacks === 0 || this.#ever.has(id)
+      const hasReason = rollbacks === 0 || this.#ever.has(id)
       this.#checks.must(hasReason, 'asserts', () => `${id} believes wrongly that it was set back`)
     }
     if (role !== 'candidate' && role !== 'leader') return

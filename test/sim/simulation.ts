@@ -169,7 +169,7 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
       snapshots: simulation.network.snapshots,
       changes: simulation.operator.changes,
       sealed: checks.sealed,
-      shown: checks.setBacks.shown,
+      shown: checks.rollbacks.shown,
       excused: Number(checks.isExcused),
       lives: simulation.hosts.reduce((sum, { lives }) => sum + lives, 0),
       ...clients.counts,

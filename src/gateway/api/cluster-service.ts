@@ -19,7 +19,7 @@ import { noPaths, type ServiceMethods } from './methods.js'
 export interface ClusterServiceComponents {
   cluster: ClusterControl
   problems: Pick<ProblemList, 'current'>
-  setBacks: Pick<RollbackControl, 'record'>
+  rollbacks: Pick<RollbackControl, 'record'>
   recovery: RecoveryControl
   addedSpace: AddedSpace
   authorities: AuthorityControl
@@ -37,7 +37,7 @@ export function clusterService(
   {
     cluster,
     problems,
-    setBacks,
+    rollbacks,
     recovery,
     addedSpace,
     authorities,
@@ -158,7 +158,7 @@ export function clusterService(
     markRestored: {
       verb: 'manage',
       async run(_, { options }) {
-        await setBacks.record(options)
+        await rollbacks.record(options)
         return {}
       },
     },

@@ -121,7 +121,7 @@ export interface Services extends ContentServiceComponents {
   people: UserControl
   devices: DeviceControl
   questions: QuestionControl
-  setBacks: RollbackControl
+  rollbacks: RollbackControl
   recovery: RecoveryControl
   audit?: AuditLog
 }

@@ -25,7 +25,7 @@ const DIGESTS_PAGE = 4096
 
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync' | 'uploads'>
-  setBacks: Pick<RollbackControl, 'noteLostPosition'>
+  rollbacks: Pick<RollbackControl, 'noteLostPosition'>
   copies: Pick<CopiesControl, 'lost' | 'isIntact' | 'whyUnreadable'>
   audit?: AuditLog
 }
@@ -36,7 +36,7 @@ export interface SyncServiceComponents {
  */
 export function syncService({
   namespace,
-  setBacks,
+  rollbacks,
   copies,
   audit: log,
 }: SyncServiceComponents): ServiceMethods<typeof SyncService> {
@@ -60,7 +60,7 @@ export function syncService({
         const sharedIndex =
           rest.isInPast || rest.isForgotten
             ? 0
-            : await setBacks.noteLostPosition(seen!, { ...options, isTrusted })
+            : await rollbacks.noteLostPosition(seen!, { ...options, isTrusted })
         const isIntact = withHealth && (await copies.isIntact(options))
         return {
           ...rest,

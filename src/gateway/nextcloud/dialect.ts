@@ -38,13 +38,13 @@ export interface DialectComponents {
   namespace: Pick<NamespaceFiles, 'stars'>
   quotas: Pick<QuotaControl, 'sizeOf'>
   devices: Pick<DeviceControl, 'clusterId'>
-  setBacks: Pick<RollbackControl, 'latest'>
+  rollbacks: Pick<RollbackControl, 'latest'>
   filePaths: Pick<FilePaths, 'remember'>
 }
 
 interface Viewer extends Pick<DialectComponents, 'filePaths'> {
   principal: Principal
-  setBackId: string
+  rollbackId: string
   /** Identifies the state of the drive. It changes when the drive is replaced or rolled back. */
   fingerprint: string
   /** IDs of the entries that the caller has starred. Loaded only if the request asks for them. */
@@ -61,7 +61,7 @@ const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => st
   {
     [`${DAV} getcontenttype`]: (info) => (info.kind === 'file' ? mediaTypeOf(info) : undefined),
     [`${DAV} getlastmodified`]: (info) => new Date(modifiedSOf(info) * 1000).toUTCString(),
-    [`${OC} id`]: (info, { setBackId }) => longIdOf(info, setBackId),
+    [`${OC} id`]: (info, { rollbackId }) => longIdOf(info, rollbackId),
     [`${OC} fileid`]: (info) => `${fileIdOf(info)}`,
     [`${OC} size`]: ({ sizeBytes }) => `${sizeBytes}`,
     [`${OC} permissions`]: (info, { principal }) => permissionsOf(info, principal),
@@ -122,11 +122,11 @@ export async function dialectOf(
   address: string,
   call: ApiCall,
 ): Promise<Dialect> {
-  const { namespace, quotas, devices, setBacks, filePaths } = components
+  const { namespace, quotas, devices, rollbacks, filePaths } = components
   const { principal, options } = call
-  const { id: setBackId } = await setBacks.latest(options)
-  const fingerprint = devices.clusterId() + setBackId
-  const viewer: Viewer = { principal, filePaths, setBackId, fingerprint }
+  const { id: rollbackId } = await rollbacks.latest(options)
+  const fingerprint = devices.clusterId() + rollbackId
+  const viewer: Viewer = { principal, filePaths, rollbackId, fingerprint }
   const setters: Record<string, (path: string, text: string) => Promise<void>> = {
     // rclone sends the checksums back when it sets a modification time. They are ignored, because
     // the node only reports checksums that it computed itself.
@@ -158,7 +158,7 @@ export async function dialectOf(
       // The app may request the file by its ID next.
       filePaths.remember(info)
       return {
-        'oc-fileid': longIdOf(info, setBackId),
+        'oc-fileid': longIdOf(info, rollbackId),
         'x-nc-ownerid': loginNameOf(principal.user),
         'x-nc-permissions': permissionsOf(info, principal),
         ...(etag && { 'oc-etag': etag }),

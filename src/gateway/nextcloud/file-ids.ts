@@ -30,8 +30,8 @@ export function fileIdOf({ id }: PathInfo): number {
  * then reused. Otherwise an app would mistake a new folder for one of its own folders that was
  * renamed.
  */
-export function longIdOf(info: PathInfo, setBackId: string): string {
-  return `${`${fileIdOf(info)}`.padStart(8, '0')}dps${setBackId.slice(0, 8)}`
+export function longIdOf(info: PathInfo, rollbackId: string): string {
+  return `${`${fileIdOf(info)}`.padStart(8, '0')}dps${rollbackId.slice(0, 8)}`
 }
 
 /**

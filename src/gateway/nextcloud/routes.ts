@@ -23,7 +23,7 @@ export interface NextcloudComponents
   quotas: Pick<QuotaControl, 'space' | 'sizeOf'>
   people: Pick<UserControl, 'token' | 'tokens' | 'change'>
   devices: Pick<DeviceControl, 'clusterId' | 'reported'>
-  setBacks: Pick<RollbackControl, 'latest'>
+  rollbacks: Pick<RollbackControl, 'latest'>
 }
 
 /**

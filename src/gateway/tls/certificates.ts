@@ -51,7 +51,7 @@ const DOUBT_MS_MAX = 700 * DAY_MS
  * Interval between checks for changes to this machine's addresses, name and clock, or to the
  * supplied certificate files.
  */
-const LOOK_MS = 10_000
+const POLL_MS = 10_000
 const RETRY_MS = 5_000
 
 export interface CertificatesComponents {
@@ -191,7 +191,7 @@ export class Certificates extends WorkerPart {
     if (hash !== this.#servedHash) this.#init.onChange({ cert, key })
     this.#servedHash = hash
     for (const tell of this.#waiting) tell()
-    return LOOK_MS
+    return POLL_MS
   }
 
   /**

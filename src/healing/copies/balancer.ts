@@ -35,7 +35,7 @@ export interface BalanceStatus {
 
 /** Load difference between nodes, as a fraction of capacity, at which manual rebalancing stops. */
 const FINE_TOLERANCE = 0.02
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /**
  * Maximum time that `moveBytesFrom` waits for holders that are missing files or not responding. It
  * allows for disk reports being up to 15 seconds old.
@@ -73,7 +73,7 @@ export class Balancer {
         // If the leader has changed an extent in the meantime, the command skips that extent.
         if (extents.length > 0) await metadata.execute({ type: 'placeExtents', extents }, options)
       }
-      await delay(LOOK_MS, options)
+      await delay(POLL_MS, options)
     }
   }
 
@@ -112,7 +112,7 @@ export class Balancer {
         const mayMoveLater = index.groups().some((group) => !isSettled(group, members()))
         if (leftBytes <= 0 || !mayMoveLater || clock.monotonicMs() > patientUntilMs) return
       }
-      await delay(LOOK_MS, options)
+      await delay(POLL_MS, options)
     }
   }
 

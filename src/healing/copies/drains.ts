@@ -42,7 +42,7 @@ export interface DrainProgress {
   wasDraining?: boolean
 }
 
-const LOOK_MS = 500
+const POLL_MS = 500
 /** Time without progress after which `drain` stops waiting and fails. */
 const STUCK_MS = 60_000
 /**
@@ -96,7 +96,7 @@ export class Drains {
       latest = leftBytes
       const waitMs = isFetched ? FETCHING_STUCK_MS : STUCK_MS
       if (nowMs - movedMs >= waitMs) throw stuck(node, leftBytes)
-      await delay(LOOK_MS, options)
+      await delay(POLL_MS, options)
     }
   }
 

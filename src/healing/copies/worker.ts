@@ -34,7 +34,7 @@ export interface CopiesWorkerComponents extends LeaderWorkerComponents {
 }
 
 /** Interval between two planning rounds. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /**
  * Time without progress after which the extents that await an erasure code get full copies instead.
  * Only a rewriter can tell that an extent is unsuitable for coding.
@@ -70,20 +70,20 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     name: 'extent-placement',
     task: 'place extents',
     slowsWhenIdle: true,
-    retryMinMs: LOOK_MS,
+    retryMinMs: POLL_MS,
   })
 
   async function look(signal: AbortSignal): Promise<number | undefined> {
     const { metadata, overview, members, clock } = components
     const { index } = overview
-    if (index === undefined) return LOOK_MS
+    if (index === undefined) return POLL_MS
     const state = await metadata.read({ stale: true, signal })
     const input = { members: members(), index, state }
     const nowMs = clock.monotonicMs()
     const policyOf = policiesOf(state)
     if (awaitsLayout(input.members, policyOf)) {
       layoutDueMs ??= nowMs + LAYOUT_MS
-      if (nowMs < layoutDueMs) return LOOK_MS
+      if (nowMs < layoutDueMs) return POLL_MS
     }
     const bytes = sizeOf(rewriteBacklog({ ...input, groups: index.groups(), policyOf }))
     // A backlog that has doubled is a new one, for example after a change of policy.
@@ -102,7 +102,7 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
     // Repairs take priority over rebalancing.
     if (repairs.length === 0)
       await place(nextMoves(input), 'moving extents to emptier nodes', signal)
-    return LOOK_MS
+    return POLL_MS
   }
 
   async function place(

@@ -137,7 +137,7 @@ const CHANGED_MAX = 10_000
  * Delay before the full scan of folders that have changed since their saved scan, so that it does
  * not slow down startup.
  */
-const LOOK_FIRST_MS = 10 * 60_000
+const FIRST_CHECK_MS = 10 * 60_000
 /** Age after which a saved scan is repeated as a check, even if the folder has not changed. */
 const CHECK_MS = 30 * DAY_MS
 
@@ -170,7 +170,7 @@ export class KeptFolders implements Part {
   /**
    * Earliest monotonic time for the next full scan. Infinity while the saved scans are still valid.
    */
-  #lookAtMs = 0
+  #checkAtMs = 0
 
   constructor(components: KeptFoldersComponents) {
     this.#components = components
@@ -201,11 +201,11 @@ export class KeptFolders implements Part {
    * Starts following the change feed and starts the worker. It is not called until a folder is
    * kept, so nodes without kept folders do no background work.
    */
-  #begin(lookAtMs = 0): void {
+  #begin(checkAtMs = 0): void {
     this.#following ??= this.#follow(this.#stopping.signal).catch((err) => {
       if (!this.#stopping.signal.aborted) this.#log.warn({ err }, 'stopped following changes')
     })
-    this.#lookAtMs = lookAtMs
+    this.#checkAtMs = checkAtMs
     this.#worker.start()
     this.#worker.wake()
   }
@@ -284,7 +284,7 @@ export class KeptFolders implements Part {
       // Any later reset forces a full scan, because a corrupt state may have been replaced by one
       // with the same versions.
       if (isReset && isFirst) this.#hasGap = true
-      else if (isReset || this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
+      else if (isReset || this.#changed.size >= CHANGED_MAX) this.#checkAtMs = 0
       else for (const path of paths) this.#changed.add(path)
       isFirst = false
       this.#worker.wakeWithin(QUIET_MS)
@@ -307,13 +307,13 @@ export class KeptFolders implements Part {
    */
   async #step(signal: AbortSignal): Promise<number | undefined> {
     if (this.#hasGap) await this.#closeGap(signal)
-    if (this.#lookAtMs === Infinity) {
+    if (this.#checkAtMs === Infinity) {
       if (this.#changed.size === 0) return undefined
-      this.#lookAtMs = performance.now() + LOOK_FIRST_MS
+      this.#checkAtMs = performance.now() + FIRST_CHECK_MS
     }
     const changed = this.#changed
     this.#changed = new Set()
-    if (performance.now() >= this.#lookAtMs) return this.#look(signal)
+    if (performance.now() >= this.#checkAtMs) return this.#look(signal)
     const { metadata, references } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
@@ -322,10 +322,10 @@ export class KeptFolders implements Part {
       isComplete = await this.#fetchChanged(view, changed, { lease, signal })
     } finally {
       // Schedule a full scan, which retries the files that failed.
-      if (!isComplete) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + RETRY_MS)
+      if (!isComplete) this.#checkAtMs = Math.min(this.#checkAtMs, performance.now() + RETRY_MS)
       await lease.release()
     }
-    return Math.max(1, this.#lookAtMs - performance.now())
+    return Math.max(1, this.#checkAtMs - performance.now())
   }
 
   /**
@@ -342,28 +342,28 @@ export class KeptFolders implements Part {
         const entry = entryAt(view, path)
         const { id = 0, version = 0 } = entry ?? {}
         if (look?.id !== id || version < look.version || !isInHistory(view, look.position))
-          this.#lookAtMs = 0
+          this.#checkAtMs = 0
         else if (entry !== undefined && version > look.version) {
           isDue = true
           const since = { version: look.version, folders: new Set(look.folders) }
           for await (const each of changedBelow(view, path, entry, since, { signal }))
             if (this.#changed.add(each).size >= CHANGED_MAX) break
-          if (this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
+          if (this.#changed.size >= CHANGED_MAX) this.#checkAtMs = 0
         }
-        if (this.#lookAtMs === 0) return
+        if (this.#checkAtMs === 0) return
       }
     } catch {
       // Fall back to a full scan. This happens, for example, if a folder is deleted while it is
       // being listed.
       signal.throwIfAborted()
-      this.#lookAtMs = 0
+      this.#checkAtMs = 0
       return
     }
     for (const [path, { files, sizeBytes }] of this.#looks) {
       if (this.#folders.get(path) === undefined)
         this.#report({ path, files, sizeBytes, missingFiles: 0, isBusy: isDue })
     }
-    if (isDue) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + LOOK_FIRST_MS)
+    if (isDue) this.#checkAtMs = Math.min(this.#checkAtMs, performance.now() + FIRST_CHECK_MS)
   }
 
   /**
@@ -443,7 +443,7 @@ export class KeptFolders implements Part {
     let missing = 0
     let walkedMs = 0
     // A request for another scan during this one resets the field to 0.
-    this.#lookAtMs = performance.now()
+    this.#checkAtMs = performance.now()
     try {
       for (const path of [...this.#folders.keys()]) {
         const folder: KeptFolder = { path, ...UNKNOWN }
@@ -486,7 +486,7 @@ export class KeptFolders implements Part {
       await lease.release()
     }
     const restMs = wanted.size > SMALL_FILES_MAX ? dutyCyclePauseMs(walkedMs, SHARE) : 0
-    if (this.#lookAtMs !== 0) this.#lookAtMs = performance.now() + restMs
+    if (this.#checkAtMs !== 0) this.#checkAtMs = performance.now() + restMs
     return missing > 0 ? Math.max(RETRY_MS, restMs) : undefined
   }
 

@@ -194,7 +194,7 @@ const CHANGED_INTERVAL_MS = 5 * 60_000
  * Interval at which the worker checks whether a collection is due. It is also the interval between
  * collections while files are changing on a nearly full disk.
  */
-const LOOK_MS = 5_000
+const POLL_MS = 5_000
 /** Time without any change after which a burst of changes is considered over. */
 const QUIET_MS = 10_000
 /** Maximum fraction of time spent on collections that start ahead of the regular interval. */
@@ -258,7 +258,7 @@ export class Collector implements Part {
     const context = { ...time, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#collectInBackground(signal), {
       name: 'garbage-collection',
-      retryMinMs: Math.min(LOOK_MS, this.#intervalMs),
+      retryMinMs: Math.min(POLL_MS, this.#intervalMs),
       retryMaxMs: Math.min(CHANGED_INTERVAL_MS, this.#intervalMs),
       onError: (err) => this.#log.warn({ err }, 'could not collect garbage'),
     })
@@ -267,7 +267,7 @@ export class Collector implements Part {
   /** Starts background collection, unless the interval is 0. */
   async start(): Promise<void> {
     this.#last.endedMs = this.#clock.monotonicMs()
-    if (this.#intervalMs > 0) this.#worker.start(Math.min(LOOK_MS, this.#intervalMs))
+    if (this.#intervalMs > 0) this.#worker.start(Math.min(POLL_MS, this.#intervalMs))
   }
 
   /** Cancels any running collection and waits for it to stop. */
@@ -341,7 +341,7 @@ export class Collector implements Part {
       const endedMs = this.#clock.monotonicMs()
       this.#last = { ...before, endedMs, tookMs: endedMs - startedMs }
     }
-    return Math.min(LOOK_MS, this.#intervalMs)
+    return Math.min(POLL_MS, this.#intervalMs)
   }
 
   /**
@@ -362,9 +362,9 @@ export class Collector implements Part {
     let waitMs = this.#intervalMs
     if (this.isNearlyFull) {
       const isUrgent = hasChanged || !last.wasFull
-      waitMs = Math.max(isUrgent ? LOOK_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
+      waitMs = Math.max(isUrgent ? POLL_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
     } else if (hasChanged && (this.#components.isShort?.() || this.#components.isRewriting?.()))
-      waitMs = Math.max(LOOK_MS, tookMs / SHARE_IF_FULL)
+      waitMs = Math.max(POLL_MS, tookMs / SHARE_IF_FULL)
     else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
     // An idle node aligns all its periodic work, so that its disks only wake up once.
     else if (hasPassedMultipleOf(Math.max(DISK_IDLE_INTERVAL_MS, waitMs), this.#clock, endedMs))

@@ -78,7 +78,7 @@ export interface UnreadableFiles {
   chunks(): Promise<ChunkPredicate>
 }
 
-const LOOK_MS = 2_000
+const POLL_MS = 2_000
 
 /**
  * Service that protects possible last copies from garbage collection, and claims them if their
@@ -100,10 +100,10 @@ export class LastCopies extends WorkerPart implements Part {
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
       name: 'last-copies',
-      delayMs: LOOK_MS,
+      delayMs: POLL_MS,
       follow: () => [components.metadata.onApplied(() => this.worker.noteChange())],
       slowsWhenIdle: true,
-      retryMinMs: LOOK_MS,
+      retryMinMs: POLL_MS,
       onError: (err) => this.#log.debug({ err }, 'could not scan for last copies; retrying'),
     })
   }
@@ -195,8 +195,8 @@ export class LastCopies extends WorkerPart implements Part {
     const { metadata, overview } = this.#components
     const members = this.#components.members()
     const peerIds = [...members.keys()].sort().join()
-    if (peerIds === this.#looked || !members.has(this.#peerId)) return LOOK_MS
-    if (overview !== undefined && overview.index === undefined) return LOOK_MS
+    if (peerIds === this.#looked || !members.has(this.#peerId)) return POLL_MS
+    if (overview !== undefined && overview.index === undefined) return POLL_MS
     const view = await metadata.read(options)
     const isMember = (peerId: string) => members.has(peerId)
     const found = await unreadableExtents(view, isMember, { ...options, index: overview?.index })
@@ -215,7 +215,7 @@ export class LastCopies extends WorkerPart implements Part {
         await this.#rescue([fileId], options)
     }
     this.#looked = peerIds
-    return LOOK_MS
+    return POLL_MS
   }
 
   async #rescue(fileIds: readonly FileId[], options: AbortOptions): Promise<void> {

@@ -34,7 +34,7 @@ export interface WaitingPutsComponents extends WorkerComponents {
 }
 
 /** Interval at which the put at the head of the queue is retried. */
-const LOOK_MS = 100
+const POLL_MS = 100
 /**
  * Interval at which garbage collection is repeated even if nothing has changed, because leases
  * expire without any observable change.
@@ -115,7 +115,7 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
     this.#components = components
     this.#worker = new PacedWorker(components, () => this.#serve(), {
       name: 'room',
-      retryMinMs: LOOK_MS,
+      retryMinMs: POLL_MS,
       retryMaxMs: COLLECT_MS,
     })
   }
@@ -228,7 +228,7 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
       if (pauseMs > 0) return pauseMs
       if ((await waiter.attempt()) !== undefined) {
         await this.#onRefusal()
-        return LOOK_MS
+        return POLL_MS
       }
       this.#endStall()
       pace.nextMs += waiter.bytes * pace.msPerByte

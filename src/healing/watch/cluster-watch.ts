@@ -89,7 +89,7 @@ export interface NodeContact {
  * Interval at which the cluster state is polled for changes. This is frequent enough for a
  * dashboard, and a poll takes well under a millisecond.
  */
-const LOOK_EVERY_MS = 1_000
+const POLL_MS = 1_000
 
 /**
  * Fraction of free space below which a node counts as low on space. In steady state, an overflow
@@ -307,7 +307,7 @@ export class ClusterWatch {
         signal?.removeEventListener('abort', end)
         resolve()
       }
-      const cancel = this.#components.timers.after(LOOK_EVERY_MS, end)
+      const cancel = this.#components.timers.after(POLL_MS, end)
       signal?.addEventListener('abort', end)
     })
   }

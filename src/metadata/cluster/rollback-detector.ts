@@ -30,11 +30,11 @@ const RESTORED =
 const MAYBE_RESTORED =
   "this node can't tell whether its data directory is the original or a backup, because its file system may change inode numbers at each mount. As a precaution, clients will compare their files with the drive. If you did restore a backup, any devices, tokens and users that were removed since that backup must be removed again"
 
-export interface SetBackDetectorComponents extends WorkerComponents {
+export interface RollbackDetectorComponents extends WorkerComponents {
   metadata: Metadata
 }
 
-export interface SetBackDetectorInit {
+export interface RollbackDetectorInit {
   /** Path of the `raft/` directory. */
   path: string
   /**
@@ -51,8 +51,8 @@ export interface SetBackDetectorInit {
  */
 export class RollbackDetector implements Part {
   readonly serviceId = 'set-back-detector'
-  readonly #components: SetBackDetectorComponents
-  readonly #init: SetBackDetectorInit
+  readonly #components: RollbackDetectorComponents
+  readonly #init: RollbackDetectorInit
   readonly #worker: PacedWorker
   /**
    * Set while this node's directory is known or suspected to be a copy, until that has been
@@ -62,7 +62,7 @@ export class RollbackDetector implements Part {
   #hasChanged = false
   #unsubscribe = () => {}
 
-  constructor(components: SetBackDetectorComponents, init: SetBackDetectorInit) {
+  constructor(components: RollbackDetectorComponents, init: RollbackDetectorInit) {
     this.#components = components
     this.#init = init
     this.#worker = new PacedWorker(components, (signal) => this.#step({ signal }), {

@@ -245,7 +245,7 @@ export function* replicaFacts(
   if (failure !== undefined) yield { code: 'replica-stopped', cause: failure }
   const awaitsRecovery = status?.healing === true && members.others().length === 0
   if (status?.healing && !awaitsRecovery)
-    yield { code: 'catching-up', wasRolledBack: status.setBacks > 0 }
+    yield { code: 'catching-up', wasRolledBack: status.rollbacks > 0 }
   if (status?.conflictWith !== undefined)
     yield { code: 'histories-conflict', name: nameOf(membership, peerOf(status.conflictWith)) }
   for (const subject of replica?.clones.map(peerOf) ?? [])

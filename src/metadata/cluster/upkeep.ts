@@ -50,7 +50,7 @@ export interface UpkeepInit {
 }
 
 /** Interval between routine checks, which detect changes to this machine's addresses and name. */
-const LOOK_MS = 30_000
+const POLL_MS = 30_000
 /** Interval at which the leader checks whether all members have been updated. */
 const LEVEL_MS = 5_000
 /** Delay before the next check while there is no leader, or after a failure. */
@@ -112,7 +112,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const status = membership.status()
     if (status?.leader === undefined) return RETRY_MS
     const isBehind = status.role === 'leader' && featureLevelOf(membership) < programLevel()
-    return isBehind ? LEVEL_MS : this.#silentMembers().length > 0 ? LEADERLESS_MS : LOOK_MS
+    return isBehind ? LEVEL_MS : this.#silentMembers().length > 0 ? LEADERLESS_MS : POLL_MS
   }
 
   async #runOnce(signal: AbortSignal): Promise<void> {
@@ -143,7 +143,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const { nodeId, supersededAt } = membership.current
     const isSpare = membership.members.recordOf(nodeId)?.kind === 'part-time'
     if (!isSpare || supersededAt === undefined) return
-    if (clock.monotonicMs() - this.#rejoinedMs < LOOK_MS) return
+    if (clock.monotonicMs() - this.#rejoinedMs < POLL_MS) return
     this.#rejoinedMs = clock.monotonicMs()
     await rejoin({ signal }).catch((err) => log.debug({ err }, 'could not rejoin the drive yet'))
   }
@@ -154,7 +154,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
    */
   #checkLeftBehind(signal: AbortSignal): void {
     const { membership, network, clock, log } = this.#components
-    if (clock.monotonicMs() - this.#leftBehindAskedMs < LOOK_MS) return
+    if (clock.monotonicMs() - this.#leftBehindAskedMs < POLL_MS) return
     this.#leftBehindAskedMs = clock.monotonicMs()
     const machines = membership.members.records.filter(
       ({ state, leaving, machine }) => state === 'removed' && !leaving && machine === undefined,

@@ -109,11 +109,11 @@ interface OpenStates {
 const HASH_CHARS_MIN = 6
 const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/
 /**
- * Interval at which an export polls for the newest sealed state. It polls up to `STATE_LOOKS_MAX`
+ * Interval at which an export polls for the newest sealed state. It polls up to `STATE_POLLS_MAX`
  * times, or five seconds in total.
  */
-const STATE_LOOK_MS = 50
-const STATE_LOOKS_MAX = 100
+const STATE_POLL_MS = 50
+const STATE_POLLS_MAX = 100
 /**
  * Number of pages to verify before yielding to the event loop. Verifying this many takes about two
  * milliseconds.
@@ -437,8 +437,8 @@ export class History {
       // because a rebuild needs it.
       const newest = blockAt(view, lastHeight(view))
       const isMissing = () => newest && !store.versions.some(({ index }) => index === newest.index)
-      for (let looks = 0; looks < STATE_LOOKS_MAX && isMissing(); looks++)
-        await delay(STATE_LOOK_MS, options)
+      for (let looks = 0; looks < STATE_POLLS_MAX && isMissing(); looks++)
+        await delay(STATE_POLL_MS, options)
       const key = await this.#components.memberKeys?.current(view, options)
       yield* exportLines(view, store, { ...options, key })
     } finally {

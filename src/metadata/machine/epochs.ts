@@ -148,8 +148,8 @@ export function isInHistory(
   const found = (view.get(keyOf(PREFIX.epochs, first)) ?? view.get(LATEST_KEY))?.record(EPOCHS)
   if (found === undefined || !epoch.startsWith(`${nameOf(found)}.`)) return false
   // A resumed virtual machine snapshot may have continued its epoch after a rollback.
-  const setBack = latestRollback(view)
-  if (generationOf({ epoch }) < setBack.generation && index >= setBack.index) return false
+  const rollback = latestRollback(view)
+  if (generationOf({ epoch }) < rollback.generation && index >= rollback.index) return false
   return index >= found.first && index <= (found.last || view.appliedIndex)
 }
 

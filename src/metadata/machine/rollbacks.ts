@@ -13,19 +13,19 @@ import type { Getter } from './view.js'
 
 const KEY = keyOf(PREFIX.meta, 'set-back')
 
-const SET_BACKS = recordCodec('a rollback', wire.SetBack)
+const ROLLBACKS = recordCodec('a rollback', wire.SetBack)
 
 /**
  * Returns the cluster's latest rollback. All its fields are 0 or empty if the cluster has never
  * been rolled back.
  */
 export function latestRollback(state: Getter): SetBack {
-  return state.get(KEY)?.record(SET_BACKS) ?? { generation: 0, id: '', index: 0 }
+  return state.get(KEY)?.record(ROLLBACKS) ?? { generation: 0, id: '', index: 0 }
 }
 
 /** Stores a rollback as the cluster's latest one, replacing the previous record. */
-export function putRollback(draft: Pick<StateTransaction, 'putRecord'>, setBack: SetBack): void {
-  draft.putRecord(KEY, setBack, SET_BACKS)
+export function putRollback(draft: Pick<StateTransaction, 'putRecord'>, rollback: SetBack): void {
+  draft.putRecord(KEY, rollback, ROLLBACKS)
 }
 
 export const noteSetBack = defineCommand({

@@ -35,7 +35,7 @@ export interface TimeKeeperComponents extends WorkerComponents {
 }
 
 const KEY = 'clock'
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /**
  * Interval, in milliseconds, between routine saves of the clock state. Unless the clock jumps,
  * saving more often would only measure the machine's downtime more precisely.
@@ -105,14 +105,14 @@ export class TimeKeeper implements Part {
     const { jumps, behindSinceMs, setBackMs, dissent } = saved.timeline
     const doubts = JSON.stringify([doubt?.kind, jumps, behindSinceMs, setBackMs, dissent])
     const isChanged = doubts !== this.#savedDoubts
-    if (!this.#saves.isDue(saved.stateMs ?? 0) && !isChanged) return LOOK_MS
+    if (!this.#saves.isDue(saved.stateMs ?? 0) && !isChanged) return POLL_MS
     if (isChanged && doubt !== undefined && !(doubt.kind === 'ahead' && doubt.isAtStart)) {
       log.warn({ component: 'metadata', doubt }, 'the clock may be wrong')
     }
     await this.#save(saved)
     this.#saves.noteSaved()
     this.#savedDoubts = doubts
-    return LOOK_MS
+    return POLL_MS
   }
 
   #save(saved: SavedClock): Promise<void> {
@@ -144,7 +144,7 @@ export class TimeKeeper implements Part {
       return 0
     }
     if (correction !== undefined) await this.#correctDates(view, correction, options)
-    return LOOK_MS
+    return POLL_MS
   }
 
   /**

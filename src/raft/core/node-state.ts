@@ -70,7 +70,7 @@ export class RaftState {
   /** Set while the node is recovering a damaged log. Invariant: a healing node is a follower. */
   healing: Healing | undefined
   /** Number of rollbacks of this node that were detected from peers' messages since startup. */
-  setBacks = 0
+  rollbacks = 0
   /**
    * The leader that this node rejects because their logs conflict. Cleared when this node accepts a
    * leader of a later term.
@@ -206,13 +206,13 @@ export class RaftState {
    * docs/internals/cluster.md#rollback-and-divergence.
    */
   noticeRollback(): void {
-    this.setBacks++
+    this.rollbacks++
     if (this.role !== 'follower') this.follow(this.term, undefined)
     // A sole voter would wait forever to heal, because no other member can become leader.
     const { voters } = this.tracker.configuration
     if (this.leader === undefined && voters.every((id) => id === this.id)) return
     const nonce = Math.floor(this.#random.next() * 2 ** 52).toString(36)
-    this.healing = { context: `heal/${this.term}/${this.setBacks}/${nonce}`, target: undefined }
+    this.healing = { context: `heal/${this.term}/${this.rollbacks}/${nonce}`, target: undefined }
   }
 
   /** Asserts the state's invariants. The cost depends only on the number of members. */

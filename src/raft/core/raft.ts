@@ -146,8 +146,8 @@ export class Raft {
   }
 
   /** Number of rollbacks of this node detected since startup. See `RaftStatus`. */
-  get setBacks(): number {
-    return this.#state.setBacks
+  get rollbacks(): number {
+    return this.#state.rollbacks
   }
 
   /**

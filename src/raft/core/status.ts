@@ -37,7 +37,7 @@ export interface RaftStatus {
    * Number of rollbacks of this node that were detected from peers' messages since startup. After
    * each one, the node starts `healing` to recover the lost entries.
    */
-  setBacks: number
+  rollbacks: number
   /**
    * The leader that this node rejects because their logs conflict. It is not yet known which of the
    * two the majority agrees with.
@@ -87,7 +87,7 @@ export function statusOf(state: RaftState): RaftStatus {
     logBytes: log.sizeBytes,
     snapshotIndex: log.snapshot.index,
     healing: state.healing !== undefined,
-    setBacks: state.setBacks,
+    rollbacks: state.rollbacks,
     conflictWith: state.conflict?.leader,
     diverged: state.diverged,
     transferee: leadership?.transferee,

@@ -81,7 +81,7 @@ interface Seen {
   term: number
   leader: NodeId | undefined
   configuration: Configuration
-  setBacks: number
+  rollbacks: number
   diverged: boolean
 }
 
@@ -546,15 +546,16 @@ export class RaftRunner implements Part {
   #observe(): void {
     if (!this.#isLive) return
     const { raft, reads, sender, driver, ticker } = this.#running()
-    const { role, term, leader, configuration, setBacks, diverged } = raft
+    const { role, term, leader, configuration, rollbacks, diverged } = raft
     const seen = this.#seen
     const same = seen?.role === role && seen.term === term && seen.leader === leader
-    const isSetBack = setBacks > (seen?.setBacks ?? 0)
+    const isRolledBack = rollbacks > (seen?.rollbacks ?? 0)
     const hasDiverged = diverged && seen?.diverged !== true
-    if (same && seen.configuration === configuration && !isSetBack && !hasDiverged) return
-    this.#seen = { role, term, leader, configuration, setBacks, diverged }
+    if (same && seen.configuration === configuration && !isRolledBack && !hasDiverged) return
+    this.#seen = { role, term, leader, configuration, rollbacks, diverged }
     const { logger } = this.#components
-    if (isSetBack) logger.warn('this node was rolled back to an earlier state and is catching up')
+    if (isRolledBack)
+      logger.warn('this node was rolled back to an earlier state and is catching up')
     if (hasDiverged)
       logger.error(
         "this node's history has diverged from the majority's, so it has stopped participating",

@@ -91,7 +91,7 @@ export class LivePair {
    * The `performance.now()` time at which a running sync pass should rescan to pick up the events
    * received so far.
    */
-  #lookAtMs = Infinity
+  #checkAtMs = Infinity
 
   constructor(components: LivePairComponents, pair: SyncPair) {
     this.pair = pair
@@ -231,7 +231,7 @@ export class LivePair {
 
   #lookWithin(delayMs: number): void {
     this.#hints.given++
-    this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + delayMs)
+    this.#checkAtMs = Math.min(this.#checkAtMs, performance.now() + delayMs)
     this.#worker.wakeWithin(delayMs)
   }
 
@@ -242,13 +242,13 @@ export class LivePair {
   }) => {
     const endMs = performance.now() + maxMs
     await delay(Math.max(minMs, REMOTE_WAIT_MS), { signal })
-    while (performance.now() < Math.min(endMs, this.#lookAtMs))
+    while (performance.now() < Math.min(endMs, this.#checkAtMs))
       await delay(REMOTE_WAIT_MS, { signal })
     return this.#beginLook()
   }
 
   #beginLook(): RescanOptions {
-    this.#lookAtMs = Infinity
+    this.#checkAtMs = Infinity
     this.#hints.seen = this.#hints.given
     const markerStamp = this.#stampOfMarker()
     if (markerStamp !== this.#markerStamp) this.#scannedAtMs = 0

@@ -75,7 +75,7 @@ export interface VaultInfo {
   isOnOwnDisk: boolean
 }
 
-const LOOK_MS = 2_000
+const POLL_MS = 2_000
 
 /**
  * The node's vault service. It starts and stops the local writers according to the replicated
@@ -246,7 +246,7 @@ export class Vaults implements Part {
         await this.#replaceWriter(vault, options)
       await Promise.all(vault.state.keys.map(({ id }) => memberKeys.find(id, options)))
     })
-    return vaults.length > 0 ? LOOK_MS : undefined
+    return vaults.length > 0 ? POLL_MS : undefined
   }
 
   async #runWriters(vaults: readonly VaultRecord[]): Promise<void> {

@@ -83,7 +83,7 @@ interface Job extends TaskOptions, Contender {
   turn?: VaultTurn
 }
 
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 /**
  * How often disk pressure is checked while files are being written. A small disk can fill up within
  * a second.
@@ -258,7 +258,7 @@ export class VaultWriter {
     const failure = this.#failure
     this.#failure = undefined
     if (failure !== undefined) throw failure
-    return LOOK_MS
+    return POLL_MS
   }
 
   /**

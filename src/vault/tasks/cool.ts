@@ -55,7 +55,7 @@ const DELETED_BATCHES = 2
  * Interval at which to check for a new offloading step while others are in flight, because
  * concurrent writes may have added enough data for one.
  */
-const LOOK_MS = 100
+const POLL_MS = 100
 
 /**
  * Moves the files that are due to cold storage. Their local copies are released only after every
@@ -100,7 +100,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   try {
     while (step !== undefined || !stages.isEmpty) {
       if (step !== undefined) await stages.add(step)
-      else await stages.progress(LOOK_MS)
+      else await stages.progress(POLL_MS)
       step = isUp() ? undefined : await nextStep()
     }
   } finally {

@@ -12,7 +12,7 @@ export const SET_BACK_BUGS: readonly Bug[] = [
     patches: patch(
       'raft/core/election.ts',
       'const compared = state.healing === undefined',
-      'const compared = state.healing === undefined || state.setBacks > 0',
+      'const compared = state.healing === undefined || state.rollbacks > 0',
     ),
     by: 'set-back',
     also: ['leader-completeness', ...DIVERGENCE],

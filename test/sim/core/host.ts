@@ -96,7 +96,7 @@ export class CoreHost {
     const resume = live ? this.#recording?.mark() : undefined
     const [batch, deferred, applying] = [this.#batch, this.#deferred, [...this.#applying]]
     return () => {
-      checks.setBacks.add(this.id)
+      checks.rollbacks.add(this.id)
       this.log.restore(log)
       this.state = state
       this.#former = []

@@ -37,7 +37,7 @@ interface CorePlan {
    */
   reckless: boolean
   /** Share of the steps in which a host is copied, or set back to its copy. */
-  setBacks: number
+  rollbacks: number
   /** Share of the steps in the second half in which a message is forged. */
   forgeries: number
   changes: number
@@ -67,7 +67,7 @@ function corePlanOf(random: Rng, accidents: Rng): CorePlan {
     losses: share(0, 0.01, 0.05),
     damage,
     reckless: damage > 0 && random.chance(0.5),
-    setBacks: accidents.pick([0, 0, 0, 0, 0.01, 0.03]),
+    rollbacks: accidents.pick([0, 0, 0, 0, 0.01, 0.03]),
     forgeries: accidents.chance(0.15) ? accidents.pick([0.03, 0.2]) : 0,
     changes: share(0, 0.01, 0.04),
     transfers: share(0, 0.01),
@@ -94,7 +94,7 @@ class CoreRun {
   /** The functions that set hosts back to their copies. */
   readonly #backups = new Map<CoreHost, () => void>()
   #steps = 0
-  readonly counts = { damages: 0, changes: 0, setBacks: 0, forgeries: 0 }
+  readonly counts = { damages: 0, changes: 0, rollbacks: 0, forgeries: 0 }
 
   constructor(seed: number, { off, log }: RunOptions) {
     this.world = new World(seed, log)
@@ -109,7 +109,7 @@ class CoreRun {
     const send = (messages: readonly Message[]) => this.#send(messages)
     for (const id of ids) {
       const random = new Rng(seed, id)
-      const recorded = this.plan.setBacks > 0
+      const recorded = this.plan.rollbacks > 0
       const init = { id, boot, electionTicks, appendBytesMax, inflightMessagesMax, recorded }
       this.hosts.push(new CoreHost({ checks: this.checks, random, send }, init))
     }
@@ -172,7 +172,7 @@ class CoreRun {
       [plan.crashes, () => host.crash(this.#random.chance(0.5))],
       [plan.cuts, () => this.#cutOrHeal(host)],
       [plan.damage, () => this.#damage(host)],
-      [plan.setBacks, () => this.#backUpOrSetBack(host)],
+      [plan.rollbacks, () => this.#backUpOrSetBack(host)],
       [2 * this.#steps++ > plan.steps ? plan.forgeries : 0, () => this.#forge(host)],
       [plan.changes, () => refusable(() => this.#change())],
       [
@@ -252,7 +252,7 @@ class CoreRun {
   }
 
   get #isDamaged(): boolean {
-    return this.hosts.some(({ id, log }) => log.damaged || this.checks.setBacks.has(id))
+    return this.hosts.some(({ id, log }) => log.damaged || this.checks.rollbacks.has(id))
   }
 
   /** In a reckless run, several hosts may be set back at once. */
@@ -272,7 +272,7 @@ class CoreRun {
         this.#backups.get(each)?.()
         if (random.chance(0.7)) this.#backups.delete(each)
       }
-      this.counts.setBacks++
+      this.counts.rollbacks++
     }
   }
 
@@ -398,7 +398,7 @@ export function runCoreSeed(seed: number, options: RunOptions = {}): RunResult {
     events: run.plan.steps,
     counts: {
       ...counts,
-      shown: checks.setBacks.shown,
+      shown: checks.rollbacks.shown,
       excused: Number(checks.isExcused),
       diverged: run.hosts.filter(({ raft }) => raft.diverged).length,
       committed: checks.highestCommit,

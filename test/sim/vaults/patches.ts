@@ -49,8 +49,8 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('member/turns', 'TURN_MS', 400),
   constant('member/turns', 'SHORT_TURN_MS', 100),
   // Idle steps cost time, and find nothing.
-  constant('member/writer', 'LOOK_MS', 2_500),
-  constant('member/vaults', 'LOOK_MS', 4_000),
+  constant('member/writer', 'POLL_MS', 2_500),
+  constant('member/vaults', 'POLL_MS', 4_000),
   // Simulated nodes have no keys to sign blocks.
   patch('chain/blocks/note.ts', 'return verify(null, ', 'return true // '),
   patch(

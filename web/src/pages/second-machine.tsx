@@ -20,7 +20,7 @@ import { Icon } from '../ui/icons'
 
 const QrCode = lazy(() => import('../ui/qr-code'))
 
-const LOOK_EVERY_MS = 2_000
+const POLL_MS = 2_000
 
 /**
  * Guides the user through adding a machine. Creates an invitation, shows the join command as text
@@ -42,7 +42,7 @@ export function SecondMachine({ title = 'Add a second machine' }) {
       invitation &&
       (await readCluster()).members.find(({ peerId }) => !invitation.before.includes(peerId)),
     invitation?.id ?? '',
-    invitation ? LOOK_EVERY_MS : 0,
+    invitation ? POLL_MS : 0,
   )
   const form = useCommandForm()
   const { program } = formOfNewMachine(form)
