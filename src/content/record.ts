@@ -67,11 +67,11 @@ export function encodeRecordHeader(
  */
 export function decodeRecordHeader(header: Uint8Array): RecordHeader {
   if (header.length < RECORD_HEADER_BYTES) {
-    throw damaged(`the header is truncated (${header.length} bytes)`)
+    throw corrupt(`the header is truncated (${header.length} bytes)`)
   }
   const view = new DataView(header.buffer, header.byteOffset, RECORD_HEADER_BYTES)
   if (view.getUint32(AT_HEADER_CRC) !== crc32c(header.subarray(0, AT_HEADER_CRC))) {
-    throw damaged('the header does not match its CRC')
+    throw corrupt('the header does not match its CRC')
   }
   if (header[0] !== RECORD_VERSION || view.getUint16(AT_FLAGS) !== 0) {
     throw new DpsError(
@@ -82,7 +82,7 @@ export function decodeRecordHeader(header: Uint8Array): RecordHeader {
   }
   const kind = header[AT_KIND]
   if (kind !== KIND_BYTE.chunk && kind !== KIND_BYTE.manifest) {
-    throw damaged(`kind ${kind} is unknown`)
+    throw corrupt(`kind ${kind} is unknown`)
   }
   return {
     kind: kind === KIND_BYTE.chunk ? 'chunk' : 'manifest',
@@ -92,6 +92,6 @@ export function decodeRecordHeader(header: Uint8Array): RecordHeader {
   }
 }
 
-function damaged(why: string): DpsError {
+function corrupt(why: string): DpsError {
   return new DpsError('DATA_LOSS', `chunk record damaged: ${why}`)
 }

@@ -109,13 +109,13 @@ export interface ScrubbedInit {
 /**
  * Verifies the files of a database and opens it.
  *
- * @param onDamage called at most once, if a corrupt table is found while the database is open
+ * @param onCorruption called at most once, if a corrupt table is found while the database is open
  * @throws DATA_LOSS, and the other errors described at `levelError`
  */
 export type OpenChecked = (
   path: string,
   init: LevelDbInit,
-  onDamage: (error: DpsError) => void,
+  onCorruption: (error: DpsError) => void,
   options?: ScrubbedInit,
 ) => Promise<ScrubbedDb>
 
@@ -192,12 +192,15 @@ export async function openScrubbed<DB extends Closable>(
   path: string,
   {
     log = {},
-    onDamage,
+    onCorruption,
     ...init
-  }: TableScrubberInit & { log?: PacedWorkerComponents['log']; onDamage(error: DpsError): void },
+  }: TableScrubberInit & {
+    log?: PacedWorkerComponents['log']
+    onCorruption(error: DpsError): void
+  },
 ): Promise<DB & Scrubbed> {
   const scrubber = new TableScrubber({ ...systemTime, log }, init)
-  const db = await scrubber.openWith(make, path, onDamage)
+  const db = await scrubber.openWith(make, path, onCorruption)
   const close = () => scrubber.stop()
   db.attachResource({ close, [Symbol.asyncDispose]: close })
   scrubber.start()
@@ -251,8 +254,8 @@ export class TableScrubber {
    * Verifies the logs, MANIFEST and the next few tables, and opens the database. See
    * {@link OpenChecked}.
    */
-  open(...[path, init, onDamage, options]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
-    return this.openWith(() => levelDb(path, init), path, onDamage, options)
+  open(...[path, init, onCorruption, options]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
+    return this.openWith(() => levelDb(path, init), path, onCorruption, options)
   }
 
   /**
@@ -262,7 +265,7 @@ export class TableScrubber {
   async openWith<DB extends Closable>(
     make: () => DB,
     path: string,
-    onDamage: (error: DpsError) => void,
+    onCorruption: (error: DpsError) => void,
     { checksMerges = false }: ScrubbedInit = {},
   ): Promise<DB & Scrubbed> {
     const progress = await loadProgress(path)
@@ -285,8 +288,8 @@ export class TableScrubber {
       return scrub.end()
     }
     db.attachResource({ close, [Symbol.asyncDispose]: close })
-    scrub.onDamage = (error) => {
-      if (this.#scrubs.delete(scrub)) onDamage(error)
+    scrub.onCorruption = (error) => {
+      if (this.#scrubs.delete(scrub)) onCorruption(error)
     }
     this.#scrubs.add(scrub)
     return Object.assign(db, {
@@ -397,8 +400,8 @@ class Scrub implements Scrubbed {
    * share its result.
    */
   #nextNote: Promise<void> | undefined
-  #damage: DpsError | undefined
-  onDamage: (error: DpsError) => void = () => {}
+  #corruption: DpsError | undefined
+  onCorruption: (error: DpsError) => void = () => {}
   /** A background scrub error that has not been reported yet. */
   failure: unknown
 
@@ -442,7 +445,7 @@ class Scrub implements Scrubbed {
       // Verify any table now that can't be hard-linked, for example on exFAT.
       for (const table of await this.#link(this.#unchecked.values()))
         await this.#tryTable(table, read)
-      if (this.#damage !== undefined) throw this.#damage
+      if (this.#corruption !== undefined) throw this.#corruption
     }
     await this.#save()
   }
@@ -461,7 +464,7 @@ class Scrub implements Scrubbed {
     if (!this.#hasBegun) return
     // After corruption, leave `isOpen` set so that the next startup verifies all tables instead of
     // a sample.
-    if (this.#damage === undefined) this.#progress.isOpen = false
+    if (this.#corruption === undefined) this.#progress.isOpen = false
     await this.#save()
   }
 
@@ -488,7 +491,7 @@ class Scrub implements Scrubbed {
     const names = new Set(await readdir(this.#path).catch((): string[] => []))
     const failed: Table[] = []
     for (const table of tables) {
-      if (this.#damage !== undefined || names.has(table.name + UNCHECKED)) continue
+      if (this.#corruption !== undefined || names.has(table.name + UNCHECKED)) continue
       const path = join(this.#path, table.name)
       await link(path, path + UNCHECKED).catch(() => failed.push(table))
     }
@@ -553,7 +556,7 @@ class Scrub implements Scrubbed {
         const isUnknown = this.#unchecked.has(table.number) && !this.#corrupt.has(table.number)
         if (isUnknown) await this.#checkTable(table, read)
       })
-      if (this.#corrupt.has(table.number)) throw this.#damage
+      if (this.#corrupt.has(table.number)) throw this.#corruption
     }
   }
 
@@ -571,7 +574,7 @@ class Scrub implements Scrubbed {
       const path = join(this.#path, table.name)
       if (!this.#corrupt.has(table.number))
         void this.#judge(table, readIfThere(path) ?? readIfThere(path + UNCHECKED))
-      if (this.#corrupt.has(table.number)) throw this.#damage
+      if (this.#corrupt.has(table.number)) throw this.#corruption
     }
   }
 
@@ -606,7 +609,7 @@ class Scrub implements Scrubbed {
         failure ??= error
       })
     }
-    if ((this.#damage ?? failure) !== undefined) throw this.#damage ?? failure
+    if ((this.#corruption ?? failure) !== undefined) throw this.#corruption ?? failure
   }
 
   noteLogEnd(): Promise<void> {
@@ -663,9 +666,9 @@ class Scrub implements Scrubbed {
     }
     this.#unchecked.set(number, table)
     this.#corrupt.add(number)
-    this.#damage ??= corruptDatabase(this.#path, name)
+    this.#corruption ??= corruptDatabase(this.#path, name)
     this.#progress.crashes = CRASHES_SUSPECT
-    this.onDamage(this.#damage)
+    this.onCorruption(this.#corruption)
   }
 
   /**
@@ -690,7 +693,7 @@ class Scrub implements Scrubbed {
       if (!isDue(dueMs)) break
       if (bytes >= this.#init.stepBytes) return true
       await this.#tryTable(table, read)
-      if (this.#damage !== undefined) break
+      if (this.#corruption !== undefined) break
       bytes += table.bytes
       progress.below = table.number
       progress.doneUntilMs = Math.min(nowMs, dueMs)

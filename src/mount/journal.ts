@@ -120,7 +120,7 @@ interface KeptLine {
  * Records that writes to a file were lost. Handles that were opened before the loss must fail from
  * then on.
  */
-export interface JournalDamage {
+export interface JournalCorruption {
   node: number
   /** Handles below this number are invalid. Later handles are not affected. */
   before: number
@@ -147,7 +147,7 @@ type Line =
   | { closed: number }
   | { writing: JournalWriting }
   | { written: number }
-  | { damage: JournalDamage }
+  | { damage: JournalCorruption }
   | { lock: JournalLock }
   | { unlocked: Pick<JournalLock, 'node' | 'owner'> }
 
@@ -169,12 +169,12 @@ export class MountJournal {
   readonly #inodes = new Map<number, JournalInode>()
   readonly #opened = new Map<number, JournalOpen>()
   readonly #writing = new Map<number, JournalWriting>()
-  readonly #damages = new Map<number, JournalDamage>()
+  readonly #corruptions = new Map<number, JournalCorruption>()
   readonly #locks = new Map<string, JournalLock>()
   readonly #kept = new Map<number, KeptLine[]>()
   readonly #stranded = new Map<string, StrandedLine>()
   /** Number of lines that could not be parsed, not counting an incomplete last line. */
-  damagedLines = 0
+  corruptLines = 0
   #client = ''
   #root: string
   #superfluousData = 0
@@ -217,14 +217,14 @@ export class MountJournal {
     )
     for (const node of this.#kept.keys()) {
       // A corrupt line may have held part of the content, or a rename.
-      if (this.damagedLines > 0) this.strand(node, { hasPlace: false })
+      if (this.corruptLines > 0) this.strand(node, { hasPlace: false })
       else if (whole.has(node)) this.strand(node)
     }
     const known = [
       this.#inodes,
       this.#opened,
       this.#writing,
-      this.#damages,
+      this.#corruptions,
       this.#locks,
       this.#kept,
     ]
@@ -264,12 +264,12 @@ export class MountJournal {
   }
 
   /** Returns the records of files that have lost writes. */
-  damages(): JournalDamage[] {
-    return [...this.#damages.values()]
+  damages(): JournalCorruption[] {
+    return [...this.#corruptions.values()]
   }
 
   /** Records that a file has lost writes, so that its older handles also fail after a crash. */
-  addDamage(damage: JournalDamage): void {
+  addCorruption(damage: JournalCorruption): void {
     this.#add({ damage })
   }
 
@@ -434,7 +434,7 @@ export class MountJournal {
     if ('inode' in line) this.#inodes.set(line.inode.node, line.inode)
     else if ('forgotten' in line) {
       this.#inodes.delete(line.forgotten)
-      this.#damages.delete(line.forgotten)
+      this.#corruptions.delete(line.forgotten)
     } else if ('client' in line) {
       this.#client = line.client
       this.#root = line.root
@@ -450,7 +450,7 @@ export class MountJournal {
     } else if ('stored' in line) this.#stranded.delete(line.stored)
     else if ('open' in line) this.#opened.set(line.open.handle, line.open)
     else if ('closed' in line) this.#opened.delete(line.closed)
-    else if ('damage' in line) this.#damages.set(line.damage.node, line.damage)
+    else if ('damage' in line) this.#corruptions.set(line.damage.node, line.damage)
     else if ('writing' in line) this.#writing.set(line.writing.handle, line.writing)
     else if ('written' in line) this.#writing.delete(line.written)
     else if ('lock' in line) this.#locks.set(`${line.lock.node}/${line.lock.owner}`, line.lock)
@@ -470,7 +470,7 @@ export class MountJournal {
       try {
         this.#apply(JSON.parse(text))
       } catch {
-        this.damagedLines++
+        this.corruptLines++
       }
     }
   }
@@ -484,7 +484,7 @@ export class MountJournal {
     for (const inode of this.#inodes.values()) lines.push({ inode })
     for (const open of this.#opened.values()) lines.push({ open })
     for (const writing of this.#writing.values()) lines.push({ writing })
-    for (const damage of this.#damages.values()) lines.push({ damage })
+    for (const damage of this.#corruptions.values()) lines.push({ damage })
     for (const lock of this.#locks.values()) lines.push({ lock })
     // Stranded files go first, because replaying one drops any kept content under its former node
     // ID.

@@ -139,8 +139,8 @@ export class MountedFiles {
    * before requests are handled.
    */
   async recover(): Promise<void> {
-    const damaged = await Promise.all(this.#journal.writings().map((each) => this.#recover(each)))
-    this.#forgotten = Promise.all(damaged.map((inode) => inode && this.#forget(inode)))
+    const corrupt = await Promise.all(this.#journal.writings().map((each) => this.#recover(each)))
+    this.#forgotten = Promise.all(corrupt.map((inode) => inode && this.#forget(inode)))
   }
 
   /**
@@ -290,7 +290,7 @@ export class MountedFiles {
       const edited = await this.edit(inode, { truncatesWith: truncates ? handle : undefined })
       isDirect = mayBeShared(flags) && !(await this.#claimMapping(inode, edited))
       // A commit that was in progress has failed in the meantime.
-      if (this.#handles.isDamaged({ node: inode.node, handle })) throw new ErrnoError('ESTALE')
+      if (this.#handles.isCorrupt({ node: inode.node, handle })) throw new ErrnoError('ESTALE')
     } catch (error) {
       this.release(handle)
       throw error

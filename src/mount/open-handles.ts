@@ -42,12 +42,12 @@ export class OpenHandles {
   /**
    * The lowest valid handle number for each inode that has lost writes. Older handles must fail.
    */
-  readonly #damaged: Map<number, number>
+  readonly #corrupt: Map<number, number>
   #next = firstHandle()
 
   constructor(tree: Tree, journal: MountJournal) {
     this.#journal = journal
-    this.#damaged = new Map(journal.damages().map(({ node, before }) => [node, before]))
+    this.#corrupt = new Map(journal.damages().map(({ node, before }) => [node, before]))
     for (const { node, handle, writes, appends, content } of journal.opened()) {
       const inode = tree.inodes.get(node)
       if (inode === undefined) continue
@@ -90,8 +90,8 @@ export class OpenHandles {
   }
 
   /** Checks whether a handle was opened before its file lost writes. */
-  isDamaged({ node, handle }: FileReference): boolean {
-    return handle < (this.#damaged.get(node) ?? 0)
+  isCorrupt({ node, handle }: FileReference): boolean {
+    return handle < (this.#corrupt.get(node) ?? 0)
   }
 
   /**
@@ -101,7 +101,7 @@ export class OpenHandles {
    */
   get(open: FileReference): MountedFile {
     const { handle } = open
-    if (this.isDamaged(open)) throw new ErrnoError('EIO')
+    if (this.isCorrupt(open)) throw new ErrnoError('EIO')
     const file = this.#files.get(handle)
     if (file === undefined) throw new ErrnoError('ESTALE')
     return file
@@ -123,8 +123,8 @@ export class OpenHandles {
    * lost.
    */
   damage({ node }: Pick<Inode, 'node'>): void {
-    this.#damaged.set(node, this.#next)
-    this.#journal.addDamage({ node, before: this.#next })
+    this.#corrupt.set(node, this.#next)
+    this.#journal.addCorruption({ node, before: this.#next })
   }
 
   /** Returns the handles that have the inode open for writing. */

@@ -64,7 +64,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const { fd, isSuccessor, onFailure } = init
   const link = new NodeLink(init)
   const journal = new MountJournal(init.journalPath, isSuccessor, init.path, init.client)
-  if (journal.damagedLines > 0) {
+  if (journal.corruptLines > 0) {
     onFailure(
       new DpsError(
         'DATA_LOSS',

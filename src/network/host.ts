@@ -212,13 +212,13 @@ export class Host implements Part, StreamOpener {
         'the identity key was readable by other users; its permissions have been fixed',
       )
     }
-    const onDamage = (movedTo: string, err: unknown) =>
+    const onCorruption = (movedTo: string, err: unknown) =>
       this.#log.warn(
         { err },
         `the DHT database was damaged; it was moved to ${movedTo} and a new one was created`,
       )
     if (dhtPath !== undefined)
-      this.#store = await openHostStore(dhtPath, onDamage, this.#init.providerRecords)
+      this.#store = await openHostStore(dhtPath, onCorruption, this.#init.providerRecords)
     try {
       const addrs = { listen: listenAddrsOf(this.#init), announce }
       this.#node = await createLibp2pNode({

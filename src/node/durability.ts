@@ -123,13 +123,13 @@ export function durabilityPlane(
         })
   // If `meta/` is corrupt, placements may never settle, which would be mistaken for an unresponsive
   // cluster.
-  const refuseDamagedMeta = () => {
-    const damage = environment.meta.damage()
-    if (damage !== undefined) throw damage
+  const refuseCorruptMeta = () => {
+    const corruption = environment.meta.damage()
+    if (corruption !== undefined) throw corruption
   }
   const settled = async (options: AbortOptions) => {
     await paths.settled(options).catch(async (cause) => {
-      refuseDamagedMeta()
+      refuseCorruptMeta()
       // A replica that cannot write because the disk is full looks like an unresponsive cluster.
       const isSilent = cause instanceof DpsError && cause.code === 'UNAVAILABLE'
       if (!isSilent || (await store.stats()).freeBytes >= TIGHT_BYTES) throw cause
@@ -196,12 +196,12 @@ export function durabilityPlane(
       references,
       log,
       settled: async (options) => {
-        refuseDamagedMeta()
+        refuseCorruptMeta()
         await settled(options)
       },
       // Unlike `settled`, this resolves even while the state keeps changing.
       caughtUp: async (options) => {
-        refuseDamagedMeta()
+        refuseCorruptMeta()
         paths.writes.endSharedTransaction()
         await Promise.all([paths.caughtUp(options), peerLeases.releaseEnded(options)])
       },
@@ -316,7 +316,7 @@ export function durabilityPlane(
     reportOf,
     isRestoring: () => paths.restoring().isRestoring === true,
     recheckLosses: (options) => reports.recheckLosses(options),
-    damagedHere: (options) => verifier.damagedRoots(options),
+    corruptHere: (options) => verifier.corruptRoots(options),
     metrics,
   })
   if (data.swarm !== undefined) {

@@ -16,7 +16,7 @@ import type { Metrics } from '../observability/index.js'
 import type { Disks } from '../store/index.js'
 
 export interface MachineReporterComponents {
-  storage: { disks: Pick<Disks, 'list' | 'damagedIds'> }
+  storage: { disks: Pick<Disks, 'list' | 'corruptIds'> }
   /** The network host. Undefined if this node runs without a network. */
   host: Pick<Host, 'peers'> | undefined
   cluster: Pick<Cluster, 'writeMs'>
@@ -45,7 +45,7 @@ export class MachineReporter {
   async report(): Promise<MachineReport> {
     const { storage, cluster } = this.#components
     const disks = [...(await storage.disks.list()), ...(this.protectedDisks?.withoutMember() ?? [])]
-    const damaged = storage.disks.damagedIds()
+    const corrupt = storage.disks.corruptIds()
     const space = this.space()
     return {
       ...(space && { space }),
@@ -54,7 +54,7 @@ export class MachineReporter {
       disks: disks.slice(0, REPORTED_DISKS_MAX).map(({ path, ...disk }) => {
         // A disk with a corrupt volume is reported as failing, so that the other members know that
         // a repair may bring files back.
-        const state = damaged.includes(disk.id) ? 'failing' : disk.state
+        const state = corrupt.includes(disk.id) ? 'failing' : disk.state
         // In a report, a capacity of 0 means that the disk is not ready.
         const capacityBytes = disk.capacityBytes || disk.usedBytes
         return { ...disk, state, capacityBytes, path: path.slice(-REPORTED_PATH_CHARS_MAX) }

@@ -86,7 +86,7 @@ export class SlicedExtent {
    * The digests of all data chunks in stripes that are missing a data chunk. They are needed to
    * reconstruct the missing one.
    */
-  #inDamagedStripes = new Set<string>()
+  #inCorruptStripes = new Set<string>()
   #finding: Promise<void> | undefined
   readonly #recent: SharedChunks
   /**
@@ -230,7 +230,7 @@ export class SlicedExtent {
     options: AbortOptions & RequestIds,
   ): Promise<Uint8Array> {
     const key = digestKey(digest)
-    if (!this.#inDamagedStripes.has(key) && !this.#recent.has(key)) {
+    if (!this.#inCorruptStripes.has(key) && !this.#recent.has(key)) {
       const fetched = await this.#fetchFromHolders(digest, into, options)
       if (fetched !== undefined) return fetched
     }
@@ -330,7 +330,7 @@ export class SlicedExtent {
     })
     this.#holders = holders
     this.#missing = missing
-    this.#inDamagedStripes = new Set(
+    this.#inCorruptStripes = new Set(
       stripes.filter((keys) => keys.some((key) => missing.has(key))).flat(),
     )
   }

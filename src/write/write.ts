@@ -216,12 +216,12 @@ async function isIntact(components: WriteComponents, view: View, { bytes }: CID)
   return (
     (coldVaultOf(view, bytes) !== undefined || components.holderChoice.isIntact(view, bytes)) &&
     coldParts(view, bytes).every(({ vault, fault }) => !fault && isVaultHealthy(view, vault)) &&
-    !(components.hasQuarantined?.() && (await isDamagedHere(components, view, bytes)))
+    !(components.hasQuarantined?.() && (await isCorruptHere(components, view, bytes)))
   )
 }
 
 /** Checks whether this node is missing chunks of a full copy that no other node can supply. */
-async function isDamagedHere(
+async function isCorruptHere(
   { holderChoice, store, peerId }: WriteComponents,
   view: View,
   fileId: Uint8Array,

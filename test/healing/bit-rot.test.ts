@@ -79,7 +79,7 @@ test('corruption on a node that is not a holder, as in a kept folder, is not dat
   const [other, holder] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   await putOn(holder)
   const { entry } = await other.client.namespace.statPath({ path: '/f' })
-  const damaged = vi.spyOn(Verifier.prototype, 'damagedRoots')
+  const damaged = vi.spyOn(Verifier.prototype, 'corruptRoots')
   cleanUp(() => damaged.mockRestore())
   damaged.mockResolvedValue([parseCid(entry!.cid)])
   expect(await run(holder, 'repair', 'ls')).toMatchObject({ code: 3 })

@@ -24,7 +24,7 @@ test('the daily check covers a hundred versions of an image in a month, once it 
   const time = new ManualTime()
   const rows = new Map<string, Uint8Array>()
   const components = {
-    verifier: { repairDamaged: async () => found, repairNext },
+    verifier: { repairCorrupt: async () => found, repairNext },
     store: { stats: async () => ({ chunks: stored }) },
     members: { others: () => [] },
     table: {

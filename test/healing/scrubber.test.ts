@@ -26,7 +26,7 @@ async function world() {
   const repairs: object[] = []
   const verifier = {
     async *verify(): AsyncGenerator<VerifyEvent> {},
-    async repairDamaged(options: object) {
+    async repairCorrupt(options: object) {
       repairs.push(options)
       return { checked: 0, damaged: 1, repaired: 1 }
     },

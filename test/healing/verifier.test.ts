@@ -177,14 +177,14 @@ test('verify: corruption is repaired without scanning all roots; only a failed r
   })
   const verifier = new Verifier({ store, references, refetch: fetch })
   await store.quarantine(chunks[0]!.digest, 'a test')
-  expect(await verifier.repairDamaged()).toMatchObject({ damaged: 1, repaired: 1 })
+  expect(await verifier.repairCorrupt()).toMatchObject({ damaged: 1, repaired: 1 })
   expect(allRoots).not.toHaveBeenCalled()
   // Stored again far from its manifest.
   await store.quarantine(chunks[1]!.digest, 'a test')
   store.nextSequence += 2 ** 30
   await store.put([chunks[1]!])
   await store.quarantine(chunks[1]!.digest, 'a test')
-  expect(await verifier.repairDamaged()).toMatchObject({ damaged: 1, repaired: 1 })
+  expect(await verifier.repairCorrupt()).toMatchObject({ damaged: 1, repaired: 1 })
   expect(allRoots).toHaveBeenCalledTimes(1)
 })
 

@@ -112,7 +112,7 @@ for (const [name, read] of Object.entries(READS)) {
   test.each(['footer', 'sectors'] as const)(`damaged tables: ${name} fails, %s`, async (damage) => {
     const { machine } = await stateWith(damage)
     await expect(read(machine)).rejects.toMatchObject(LOST)
-    expect(machine.isDamaged).toBe(true)
+    expect(machine.isCorrupt).toBe(true)
   })
 }
 
@@ -125,7 +125,7 @@ test('damaged tables: a page truncated by its size limit has no gaps either', as
 test('damaged tables: a failed read of one key counts as corruption', async () => {
   const { machine } = await stateWith('footer')
   expect(() => machine.get(textOf(1500))).toThrow(expect.objectContaining(LOST))
-  expect(machine.isDamaged).toBe(true)
+  expect(machine.isCorrupt).toBe(true)
 })
 
 test('damaged tables: a full page is read only once', async () => {
@@ -142,7 +142,7 @@ test('damaged tables: a zeroed filter does not make a record look absent', async
   const { machine } = await stateWith('filter')
   for (const row of [999, 2000]) expect(machine.get(textOf(row))).toBeDefined()
   expect(() => machine.get(textOf(1500))).toThrow(/is corrupt/)
-  expect(machine.isDamaged).toBe(true)
+  expect(machine.isCorrupt).toBe(true)
 })
 
 test.each(['footer', 'sectors', 'filter'] as const)(
@@ -164,7 +164,7 @@ test.each(['footer', 'sectors', 'filter'] as const)(
       for (let piece = 0; piece < 100; piece++) await sendOnePiece()
     }
     await expect(send()).rejects.toMatchObject(LOST)
-    expect(machine.isDamaged).toBe(true)
+    expect(machine.isCorrupt).toBe(true)
     await expect(install.finish()).rejects.toThrow('truncated after')
   },
 )

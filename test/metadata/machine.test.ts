@@ -343,7 +343,7 @@ describe('machine: fatal errors', () => {
     await state.close()
     const machine = machineOn(store)
     await expect(machine.open(0)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
-    expect(machine.isDamaged).toBe(false)
+    expect(machine.isCorrupt).toBe(false)
   })
 
   const stores: [string, () => StateStore][] = [
@@ -366,7 +366,7 @@ describe('machine: fatal errors', () => {
       await expect(again.apply([entryOf(3, open, { session: 2, seq: 1 })])).rejects.toMatchObject(
         damage,
       )
-      expect(again.isDamaged).toBe(true)
+      expect(again.isCorrupt).toBe(true)
       await expect(again.apply([entryOf(3, open)])).rejects.toMatchObject(damage)
       await again.close()
     },
@@ -395,7 +395,7 @@ describe('machine: fatal errors', () => {
     await flip(store, MARK_KEY)
     const flipped = machineOn(store)
     await expect(flipped.open(0)).rejects.toMatchObject({ code: 'DATA_LOSS' })
-    expect(flipped.isDamaged).toBe(true)
+    expect(flipped.isCorrupt).toBe(true)
     const state = await store.open(0)
     await state.write([{ key: MARK_KEY, value: undefined }])
     await state.close()

@@ -40,10 +40,10 @@ test.each([
     await eventually('it has sealed', hasAll)
     await eventually('all vote', () => c!.current.replica!.machine.mark.configuration.voters[2])
     const raft = join(c!.root, 'raft')
-    const [, , onDamage] = open.mock.calls.findLast(([path]) => path === join(raft, name))!
-    onDamage(new DpsError('DATA_LOSS', 'a table is damaged'))
+    const [, , onCorruption] = open.mock.calls.findLast(([path]) => path === join(raft, name))!
+    onCorruption(new DpsError('DATA_LOSS', 'a table is damaged'))
     await eventually('it is set aside', () => existsSync(join(raft, aside)))
     await eventually('it has everything again', hasAll)
-    expect(c!.current.replica!.machine.isDamaged).toBe(false)
+    expect(c!.current.replica!.machine.isCorrupt).toBe(false)
   },
 )

@@ -1,7 +1,7 @@
 /** Which tasks a node with a damaged log may perform until its log is complete again. */
 import { expect, test } from 'vitest'
 import { type Entry, Raft, type SnapshotMeta } from '../../src/raft/index.js'
-import { damagedStartOf } from '../../src/raft/runner/start.js'
+import { corruptStartOf } from '../../src/raft/runner/start.js'
 import { bytes, Cluster } from './cluster.js'
 
 /** Voters that have committed some commands. */
@@ -101,7 +101,7 @@ test('damaged log: starts with two membership changes beyond the durable state',
   const snapshot: SnapshotMeta = { index: 0, term: 0, configuration }
   const state: SnapshotMeta = { index: 1, term: 1, configuration }
   const hardState = { term: 1, vote: 'a', commit: 3 }
-  const start = damagedStartOf({ hardState, snapshot, entries }, state, 'nonce')
+  const start = corruptStartOf({ hardState, snapshot, entries }, state, 'nonce')
   // The second change could only be proposed once the first one was in effect.
   expect(start.hardState.commit).toBe(2)
   const init = { electionTicks: 10, heartbeatTicks: 1, random: { next: () => 0 } }

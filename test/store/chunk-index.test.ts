@@ -9,7 +9,7 @@ test('chunk index: a chunk can be found at all times while it leaves quarantine'
   const index = new ChunkIndex(tempDir(), {
     bufferBytes: 2 ** 20,
     verifiesAll: false,
-    onDamage() {},
+    onCorruption() {},
   })
   await index.open()
   cleanUp(() => index.close())

@@ -99,7 +99,7 @@ test.for(CASES)('corrupt volume %i, %s, %s', async ([volume, name, fault]) => {
     await listAll(store)
     await store.put([randomChunk()])
     expect(await unreadable(store, chunks)).toEqual(destroyed)
-    expect(store.damagedVolumes()).toEqual([])
+    expect(store.corruptVolumes()).toEqual([])
     await store.stop()
   }
 })

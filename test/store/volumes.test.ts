@@ -171,7 +171,7 @@ for (const [which, at] of [
 
     // The damage is remembered, and also a new index doesn't make the volume look empty.
     store = await open(path)
-    expect(store.damagedVolumes()).toMatchObject([{ message: expect.stringContaining(volume) }])
+    expect(store.corruptVolumes()).toMatchObject([{ message: expect.stringContaining(volume) }])
     expect(await store.has([lost[0]!.digest])).toEqual([false])
     expect(await store.put([lost[0]!])).toEqual([{ stored: true }])
     await store.stop()
@@ -191,7 +191,7 @@ for (const [which, at] of [
 
     allowRepair()
     store = await open(path)
-    expect(store.damagedVolumes()).toEqual([])
+    expect(store.corruptVolumes()).toEqual([])
     expect(await unreadable(store, chunks)).toEqual([])
   })
 }
@@ -257,7 +257,7 @@ test('volumes: the chunks of an abandoned volume are absent', async () => {
   await rm(volumesOf(path)[1]!, { recursive: true })
   const store = await open(path, { repair: true })
   const has = await store.has(chunks.map(({ digest }) => digest))
-  expect([store.damagedVolumes(), has.includes(false)]).toEqual([[], true])
+  expect([store.corruptVolumes(), has.includes(false)]).toEqual([[], true])
   expect(await unreadable(store, chunks)).toEqual(chunks.filter((_, i) => !has[i]))
 })
 
@@ -278,7 +278,7 @@ test('volumes: a missing volume is detected, and an offline disk is not reported
   const [volume, aside] = [volumesOf(path)[1]!, join(tempDir(), 'aside')]
   await rename(volume, aside)
   let store = await open(path)
-  expect(store.damagedVolumes()).toMatchObject([{ message: `${volume} is missing` }])
+  expect(store.corruptVolumes()).toMatchObject([{ message: `${volume} is missing` }])
   expect(await store.has(chunks.map(({ digest }) => digest))).toContain(false)
   await store.stop()
   await rename(aside, volume)
@@ -286,7 +286,7 @@ test('volumes: a missing volume is detected, and an offline disk is not reported
   await rename(path, aside)
   await expect(store.get(chunks[1]!.digest)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   await rename(aside, path)
-  expect([await unreadable(store, chunks), store.damagedVolumes()]).toEqual([[], []])
+  expect([await unreadable(store, chunks), store.corruptVolumes()]).toEqual([[], []])
 })
 
 test('volumes: a disk with a corrupt volume is not erased, even if its index is missing those chunks', async () => {
@@ -452,7 +452,7 @@ test('erasing: does not wait for a corrupt volume that precedes the deleted one'
   const lost = await unreadable(store, chunks)
   await free(store, [chunks.find((chunk) => !lost.includes(chunk))!], true)
   await store.reclaim()
-  expect([store.damagedVolumes().length, store.unerased()]).toEqual([1, undefined])
+  expect([store.corruptVolumes().length, store.unerased()]).toEqual([1, undefined])
 })
 
 test.for([0, -1])('erasing: is incomplete if the compaction of volume %i fails', async (at) => {

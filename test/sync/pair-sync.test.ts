@@ -252,7 +252,7 @@ test.each([
   ['has no manifest', (name: string) => name.startsWith('MANIFEST')],
   ['has a damaged log', (name: string) => name.endsWith('.log')],
   ['has damaged tables', (name: string) => name.endsWith('.ldb')],
-])('a database that %s is replaced, and nothing is deleted or duplicated', async (_, isDamaged) => {
+])('a database that %s is replaced, and nothing is deleted or duplicated', async (_, isCorrupt) => {
   const files = manyFiles(5, 'in/')
   const drive = new Drive(peer)
   const a = await drive.computer('a')
@@ -260,7 +260,7 @@ test.each([
   await a.sync()
   await drive.put({ second: 'second' })
   await a.sync()
-  const damaged = fs.readdirSync(a.database).filter(isDamaged)
+  const damaged = fs.readdirSync(a.database).filter(isCorrupt)
   expect(damaged).not.toEqual([])
   for (const path of damaged.map((name) => join(a.database, name)))
     fs.writeFileSync(path, Buffer.alloc(fs.statSync(path).size, 'damaged'))

@@ -4,7 +4,7 @@ import { HistoryKey } from '../../src/chain/index.js'
 import { sha256 } from '../../src/content/index.js'
 import { PART_BYTES, SEALED_PART_BYTES, sealObject } from '../../src/vault/format/envelope.js'
 import { encodeFrame, encodePack, positionsIn } from '../../src/vault/format/pack.js'
-import { PackReader, unlessDamaged } from '../../src/vault/repository/pack-reader.js'
+import { PackReader, unlessCorrupt } from '../../src/vault/repository/pack-reader.js'
 import { randomBytes } from '../support/data.js'
 
 const KEY = new HistoryKey(Buffer.alloc(32, 7))
@@ -49,15 +49,15 @@ async function readAll(name: string, stored: Buffer) {
     versionsOf: () => [{ name, sizeBytes: stored.length, storedAtMs: 0 }],
   })
   try {
-    const found = await reader.table(name, {}).catch(unlessDamaged)
+    const found = await reader.table(name, {}).catch(unlessCorrupt)
     if (found === undefined) return undefined
     const tableRequests = requests
     const readable: boolean[] = []
     for (const [digest, position] of positionsIn(found.table)) {
       const args = [found.envelope, position, digest, {}] as const
       const bytes =
-        (await reader.blob(...args).catch(unlessDamaged)) ??
-        (await reader.salvageBlob(...args).catch(unlessDamaged))
+        (await reader.blob(...args).catch(unlessCorrupt)) ??
+        (await reader.salvageBlob(...args).catch(unlessCorrupt))
       if (bytes !== undefined) expect(Buffer.compare(sha256(bytes), digest)).toBe(0)
       readable.push(bytes !== undefined)
     }

@@ -248,19 +248,19 @@ test.each([
 test('a prune retires nothing after a reader has found its new pack corrupt', async () => {
   const home = await coldHome()
   const { readWhole } = Repository.prototype
-  let isDamaged = false
+  let isCorrupt = false
   const spy = vi.spyOn(Repository.prototype, 'readWhole')
   spy.mockImplementation(async function (this: Repository, name, options) {
     const bytes = await readWhole.call(this, name, options)
-    if (isDamaged || bytes === undefined || bytes.length < MIB) return bytes
+    if (isCorrupt || bytes === undefined || bytes.length < MIB) return bytes
     flipByte(join(home.place.location, name), MIB / 2)
     await home.ok('cat /files/kept')
     await home.ok('gc --all')
-    isDamaged = true
+    isCorrupt = true
     return bytes
   })
   await home.ok('purge /files/purged --force')
-  await eventually('the damage', () => isDamaged)
+  await eventually('the damage', () => isCorrupt)
   await home.run('vault prune')
   await expectMended(home)
 })

@@ -152,14 +152,14 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
     try {
       return key === undefined ? bytes : keys!.decrypt(bytes)
     } catch (error) {
-      throw damaged(line, toDpsError(error).message)
+      throw corrupt(line, toDpsError(error).message)
     }
   }
   for await (const { text, offset, length } of linesOf(path)) {
     number++
     const item = parsed(text, number)
     if ('format' in item !== (number === 1) || isComplete)
-      throw damaged(number, 'it is out of order')
+      throw corrupt(number, 'it is out of order')
     if ('format' in item) refuseNewerData('this exported history', item.level)
     else if ('block' in item) {
       notes.push(item.block)
@@ -171,10 +171,10 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
     } else if ('end' in item) {
       const { end } = item
       isComplete = end.blocks === notes.length && end.pages === pages
-      if (!isComplete) throw damaged(number, 'some earlier lines are missing')
+      if (!isComplete) throw corrupt(number, 'some earlier lines are missing')
     }
   }
-  if (!isComplete) throw damaged(number + 1, 'the end of the file is missing')
+  if (!isComplete) throw corrupt(number + 1, 'the end of the file is missing')
   return { notes, states, places, keyId, unknownKey }
 }
 
@@ -182,7 +182,7 @@ function parsed(line: string, number: number) {
   try {
     return parseExportItem(line)
   } catch (error) {
-    if (number > 1) throw damaged(number, toDpsError(error).message)
+    if (number > 1) throw corrupt(number, toDpsError(error).message)
     const format = formatOfExport(line) ?? FORMAT
     if (format !== FORMAT) {
       const wayOut = { goal: 'read it', args: 'history verify FILE' }
@@ -194,7 +194,7 @@ function parsed(line: string, number: number) {
   }
 }
 
-function damaged(line: number, what: string): DpsError {
+function corrupt(line: number, what: string): DpsError {
   return new DpsError('DATA_LOSS', `line ${line} is damaged: ${what}`)
 }
 

@@ -45,14 +45,14 @@ export function* checkChain(
 ): Generator<ChainFault | undefined, ChainSummary, undefined> {
   const chain = new ChainCheck()
   const checked = new Set<PageName>()
-  const damaged = new Set<number>()
+  const corrupt = new Set<number>()
   let blocks = 0
   let states = 0
   for (const note of notes) {
     const height = heights?.[blocks] ?? blocks + 1
     blocks++
     for (const what of blockProblems()) {
-      if (what !== undefined) damaged.add(height)
+      if (what !== undefined) corrupt.add(height)
       yield what === undefined ? undefined : { height, what }
     }
 
@@ -66,7 +66,7 @@ export function* checkChain(
       else yield `the locally computed state has a different root: ${state.root}`
     }
   }
-  return { blocks, damaged: damaged.size, states }
+  return { blocks, damaged: corrupt.size, states }
 }
 
 /** Verifies the blocks of a chain one at a time, without verifying their states. */

@@ -104,7 +104,7 @@ export class Page {
    */
   constructor(name: PageName, bytes: Uint8Array) {
     if (bytes.length < HEAD_BYTES || bytes.length > PAGE_BYTES_MAX) {
-      throw damaged(name, `its size of ${bytes.length} bytes is invalid`)
+      throw corrupt(name, `its size of ${bytes.length} bytes is invalid`)
     }
     this.name = name
     // Use a plain `Uint8Array`, because `Buffer` methods are several times slower and are called
@@ -113,13 +113,13 @@ export class Page {
     this.level = bytes[0]!
     this.rows = readU16(bytes, 1)
     this.#prefix = readU16(bytes, 3)
-    if (this.level > LEVEL_MAX) throw damaged(name, `its level ${this.level} is too high`)
+    if (this.level > LEVEL_MAX) throw corrupt(name, `its level ${this.level} is too high`)
     if (this.rows === 0 && (this.level > 0 || bytes.length > HEAD_BYTES)) {
-      throw damaged(name, 'it has no rows')
+      throw corrupt(name, 'it has no rows')
     }
     // Every row has a minimum size, so this check also bounds the memory allocated for `#starts`.
     if (this.rows * ROW_HEAD_BYTES > bytes.length - HEAD_BYTES - this.#prefix) {
-      throw damaged(name, 'it is truncated')
+      throw corrupt(name, 'it is truncated')
     }
     this.#starts = new Uint16Array(this.rows + 1)
     this.#readRows()
@@ -136,20 +136,20 @@ export class Page {
       // check below fails.
       const valueBytes = readU16(bytes, at)
       at += 2 + valueBytes
-      if (!(at <= bytes.length)) throw damaged(name, 'it is truncated')
+      if (!(at <= bytes.length)) throw corrupt(name, 'it is truncated')
       if (level > 0 && valueBytes !== PAGE_NAME_BYTES)
-        throw damaged(name, `row ${row} does not refer to a page`)
+        throw corrupt(name, `row ${row} does not refer to a page`)
       if (row > 0 && !this.#isBefore(row - 1, row)) {
-        throw damaged(name, `row ${row} is out of order`)
+        throw corrupt(name, `row ${row} is out of order`)
       }
     }
     this.#starts[rows] = at
-    if (at !== bytes.length) throw damaged(name, `it has ${bytes.length - at} trailing bytes`)
+    if (at !== bytes.length) throw corrupt(name, `it has ${bytes.length - at} trailing bytes`)
     if (rows === 0) return
     const first = this.#suffix(0)
     const last = this.#suffix(rows - 1)
     const isLongest = rows === 1 ? first.length === 0 : first[0] !== last[0]
-    if (!isLongest) throw damaged(name, 'its keys share a longer prefix than the stored one')
+    if (!isLongest) throw corrupt(name, 'its keys share a longer prefix than the stored one')
   }
 
   #suffix(row: number): Uint8Array {
@@ -245,7 +245,7 @@ function isSameRange(
   return true
 }
 
-function damaged(name: PageName, why: string): DpsError {
+function corrupt(name: PageName, why: string): DpsError {
   return new DpsError('DATA_LOSS', `page ${name} is damaged: ${why}`)
 }
 

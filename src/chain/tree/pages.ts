@@ -11,7 +11,7 @@ export interface PageSource {
    */
   get(name: PageName): Uint8Array | undefined
   /** Called when a page is missing or corrupt, so that the source can replace it. */
-  reportDamage?(name: PageName): void
+  reportCorruption?(name: PageName): void
 }
 
 export interface NewPage {
@@ -27,7 +27,7 @@ export interface NewPage {
 export function readPage(pages: PageSource, name: PageName): Page {
   const bytes = pages.get(name)
   const isIntact = bytes !== undefined && pageName(bytes) === name
-  if (!isIntact) pages.reportDamage?.(name)
+  if (!isIntact) pages.reportCorruption?.(name)
   if (bytes === undefined) throw new DpsError('DATA_LOSS', `page ${name} is missing`)
   if (!isIntact) {
     throw new DpsError('DATA_LOSS', `page ${name} is damaged: its hash does not match`)

@@ -339,12 +339,12 @@ export class CommandContext {
    * uses only the data directory. The options apply to that in-process node:
    *
    * - `repair` first rebuilds chunk volumes that are too corrupt to open.
-   * - `reportsDamage` keeps corrupt chunks out of the log, because the command reports them itself.
+   * - `reportsCorruption` keeps corrupt chunks out of the log, because the command reports them itself.
    * - `acceptsLoss` opens folders even if a disk of their pool is missing.
    */
   async node({
     repair = false,
-    reportsDamage = false,
+    reportsCorruption = false,
     acceptsLoss = false,
   } = {}): Promise<Connection> {
     if (this.#connection !== undefined) return this.#connection
@@ -359,7 +359,12 @@ export class CommandContext {
     const { createNode } = await import('../../node/index.js')
     const { diskMemberSpawner } = await import('./disk-member-spawner.js')
     const spawnDiskMember = diskMemberSpawner(this)
-    const settings: Settings = { ...this.settings, offline: true, reportsDamage, spawnDiskMember }
+    const settings: Settings = {
+      ...this.settings,
+      offline: true,
+      reportsCorruption,
+      spawnDiskMember,
+    }
     // The command prints its own messages, so the in-process node logs only warnings and errors.
     if (!['flag', 'env'].includes(this.sources.get('log.level') ?? '')) {
       settings.log = { ...settings.log, level: 'warn' }
@@ -376,7 +381,7 @@ export class CommandContext {
         return undefined
       throw error
     })
-    if (node === undefined) return await this.node({ repair, reportsDamage, acceptsLoss })
+    if (node === undefined) return await this.node({ repair, reportsCorruption, acceptsLoss })
     return await this.#connect(node.api, true)
   }
 

@@ -49,7 +49,7 @@ const DURABILITY_PROTOCOL = protocolId('durability')
 const METHOD = { check: 'check', prove: 'prove', readBack: 'read-back' } as const
 
 export interface CopiesCheckComponents extends WorkerComponents {
-  verifier: Pick<Verifier, 'verify' | 'repairDamaged' | 'repairNext'>
+  verifier: Pick<Verifier, 'verify' | 'repairCorrupt' | 'repairNext'>
   store: Pick<ChunkStore, 'get' | 'quarantine' | 'stats'>
   metadata: StateClient
   overview: Pick<ExtentOverview, 'index'>
@@ -118,7 +118,7 @@ export class CopiesCheck implements Part {
    * chunks since.
    */
   #hasFailed = false
-  #hasNewDamage = false
+  #hasNewCorruption = false
 
   constructor(components: CopiesCheckComponents, { peerId }: { peerId: string }) {
     const { streams, members } = components
@@ -226,7 +226,7 @@ export class CopiesCheck implements Part {
    * Anything that cannot be repaired is reported as lost.
    */
   repairSoon(): void {
-    this.#hasNewDamage = true
+    this.#hasNewCorruption = true
     this.#worker.wake()
   }
 
@@ -236,9 +236,9 @@ export class CopiesCheck implements Part {
       this.#hasFailed = false
       this.#logRepairs(await repairMissing(this.#components.verifier, { signal }))
     }
-    if (this.#hasNewDamage) {
-      this.#hasNewDamage = false
-      this.#logRepairs(await this.#components.verifier.repairDamaged({ signal }))
+    if (this.#hasNewCorruption) {
+      this.#hasNewCorruption = false
+      this.#logRepairs(await this.#components.verifier.repairCorrupt({ signal }))
     }
     const stored = await table.get(KEY)
     const lastMs = stored === undefined ? clock.now() : Number(Buffer.from(stored).toString())
@@ -260,7 +260,7 @@ export class CopiesCheck implements Part {
 
   async #repairPart(signal: AbortSignal): Promise<void> {
     const { verifier, store, table } = this.#components
-    this.#logRepairs(await verifier.repairDamaged({ signal }))
+    this.#logRepairs(await verifier.repairCorrupt({ signal }))
     const words = async (key: string) =>
       Buffer.from((await table.get(key)) ?? '')
         .toString()

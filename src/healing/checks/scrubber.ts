@@ -27,7 +27,7 @@ import type { Verifier, VerifyEvent } from './verifier.js'
 
 export interface ScrubberComponents extends WorkerComponents {
   store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'>
-  verifier: Pick<Verifier, 'verify' | 'repairDamaged'>
+  verifier: Pick<Verifier, 'verify' | 'repairCorrupt'>
   /** Checks whether any of the given chunks, which the scrubber has just read, are garbage. */
   findGarbage?(digests: readonly Digest[]): Promise<void>
   /** Recomputes the store's counters at the end of each scrub pass. */
@@ -216,7 +216,7 @@ export class Scrubber implements Part {
   }
 
   async #repair(found: number, signal: AbortSignal): Promise<void> {
-    const { repaired } = await this.#components.verifier.repairDamaged({ signal })
+    const { repaired } = await this.#components.verifier.repairCorrupt({ signal })
     this.#log.warn({ damaged: found, repaired }, 'found damaged chunks')
   }
 

@@ -18,7 +18,7 @@
  *   counting those copies.
  *
  * A repair needs the root of a chunk, because usually only roots are announced, but there is no
- * index from chunks to roots. To avoid reading every manifest, {@link Verifier.repairDamaged} first
+ * index from chunks to roots. To avoid reading every manifest, {@link Verifier.repairCorrupt} first
  * tries the roots that are stored near the chunk in the chunk log.
  */
 import type { CID } from 'multiformats/cid'
@@ -199,25 +199,25 @@ export class Verifier {
    * Returns the roots that reference chunks known to be corrupt. The result is cached, so the
    * manifests are scanned again only when another referenced chunk becomes corrupt.
    */
-  async damagedRoots(options: AbortOptions = {}): Promise<CID[]> {
-    const keys = (await this.#neededDamage(options)).map(({ digest }) => digestKey(digest))
+  async corruptRoots(options: AbortOptions = {}): Promise<CID[]> {
+    const keys = (await this.#neededCorruption(options)).map(({ digest }) => digestKey(digest))
     if (keys.some((key) => !this.#needing.has(key)))
       this.#needing = await new VerifyRun(this.#components, { ...options, quick: true }).findRoots()
     return keys.flatMap((key) => this.#needing.get(key) ?? [])
   }
 
-  async #neededDamage(options: AbortOptions): Promise<ChunkInfo[]> {
+  async #neededCorruption(options: AbortOptions): Promise<ChunkInfo[]> {
     const { store, references } = this.#components
-    const damaged: ChunkInfo[] = []
-    for await (const chunk of store.damaged(options)) damaged.push(chunk)
-    if (damaged.length === 0) return []
+    const corrupt: ChunkInfo[] = []
+    for await (const chunk of store.damaged(options)) corrupt.push(chunk)
+    if (corrupt.length === 0) return []
     // If the reference counts are incomplete, any chunk might be needed.
     const isCounted = await references.settle(options).then(
       (unreadable) => unreadable.length === 0,
       () => false,
     )
-    const isReferenced = await references.areReferenced(damaged.map(({ digest }) => digest))
-    return damaged.filter((_, i) => !isCounted || isReferenced[i])
+    const isReferenced = await references.areReferenced(corrupt.map(({ digest }) => digest))
+    return corrupt.filter((_, i) => !isCounted || isReferenced[i])
   }
 
   /**
@@ -225,14 +225,14 @@ export class Verifier {
    * searches the files that were stored at about the same time, and scans all files only if that
    * repair fails.
    */
-  async repairDamaged(options: AbortOptions = {}): Promise<VerifySummary> {
+  async repairCorrupt(options: AbortOptions = {}): Promise<VerifySummary> {
     const { references } = this.#components
     const repair = (roots: Roots) => summaryOf(this.#quickRepair(options).run(roots))
     const likely = await this.#likelyRoots(options)
     const first = await repair(likely)
     if (first.damaged === first.repaired) return first
     const tried = new Set(likely.map(({ cid }) => formatCid(cid)))
-    const needing = await this.damagedRoots(options)
+    const needing = await this.corruptRoots(options)
     if (needing.every((cid) => tried.has(formatCid(cid)))) return first
     const second = await repair(await references.keptAmong(needing))
     return {
@@ -250,7 +250,7 @@ export class Verifier {
     const { store, references } = this.#components
     const known = new Map<string, CID>()
     const steps = new Set<number>()
-    for (const { digest, kind, sequence } of await this.#neededDamage(options)) {
+    for (const { digest, kind, sequence } of await this.#neededCorruption(options)) {
       const needing = this.#needing.get(digestKey(digest))
       const step = Math.floor(sequence / NEAR_BYTES)
       if (needing === undefined)
@@ -298,7 +298,7 @@ export class Verifier {
         return
       }
     }
-    const summary = await summaryOf(run.run(next(), { withKnownDamage: false }))
+    const summary = await summaryOf(run.run(next(), { withKnownCorruption: false }))
     return { ...summary, last, followed: run.followed }
   }
 
@@ -316,7 +316,7 @@ class VerifyRun {
   readonly #asked: CID | undefined
   /** Whether only the kept parts of that CID are verified. */
   #isSpread = false
-  readonly #damages = new Map<string, Damage>()
+  readonly #corruptions = new Map<string, Damage>()
   /** Number of blocks visited under the roots so far. */
   followed = 0
   #checked = 0
@@ -335,51 +335,53 @@ class VerifyRun {
    * Performs the verification and yields its events, ending with a summary.
    * @param roots the roots to walk. Defaults to all kept roots.
    */
-  async *run(roots?: Roots, { withKnownDamage = true } = {}): AsyncGenerator<VerifyEvent> {
+  async *run(roots?: Roots, { withKnownCorruption = true } = {}): AsyncGenerator<VerifyEvent> {
     if (this.#asked !== undefined) yield* this.#checkTree(this.#asked)
-    else if (withKnownDamage) yield* this.#checkStored()
+    else if (withKnownCorruption) yield* this.#checkStored()
     // An object that is missing entirely does not appear in the index, so it can only be found by
     // walking the kept roots.
-    if (this.#asked === undefined || this.#damages.size > 0) await this.#followKept(roots)
+    if (this.#asked === undefined || this.#corruptions.size > 0) await this.#followKept(roots)
     const names = await this.#namesOfRoots()
     let repaired = 0
-    const repair = async (damage: Damage) => {
-      if (this.#repair) await this.#refetch(damage, damage.roots)
+    const repair = async (corruption: Damage) => {
+      if (this.#repair) await this.#refetch(corruption, corruption.roots)
       // Frees memory, because a lost disk produces millions of these records.
-      damage.failed = undefined
-      return damage
+      corruption.failed = undefined
+      return corruption
     }
-    for await (const damage of readAhead(this.#damages.values(), repair, REPAIRS_AT_ONCE)) {
-      const { ref, reason, roots } = damage
-      if (damage.repaired) repaired++
+    for await (const corruption of readAhead(this.#corruptions.values(), repair, REPAIRS_AT_ONCE)) {
+      const { ref, reason, roots } = corruption
+      if (corruption.repaired) repaired++
       const cid = formatCid(cidOf(ref.kind, ref.digest))
       const files = [...new Set(roots.flatMap((root) => names(root)))].slice(0, FILES_MAX)
-      yield { type: 'damaged', cid, reason, repaired: damage.repaired, files }
+      yield { type: 'damaged', cid, reason, repaired: corruption.repaired, files }
     }
     if (this.#repair) await this.#reportLost()
     // A repaired manifest may reference chunks that could not be counted before.
     if (repaired > 0) await this.#components.references.settle(this.#options)
-    yield { type: 'summary', checked: this.#checked, damaged: this.#damages.size, repaired }
+    yield { type: 'summary', checked: this.#checked, damaged: this.#corruptions.size, repaired }
   }
 
   /**
    * Returns the roots that reference each corrupt or missing chunk, keyed by the chunk's digest.
    */
   async findRoots(): Promise<Map<string, CID[]>> {
-    await this.#addKnownDamage()
+    await this.#addKnownCorruption()
     await this.#followKept()
-    return new Map([...this.#damages].map(([key, { roots }]) => [key, roots.map(({ cid }) => cid)]))
+    return new Map(
+      [...this.#corruptions].map(([key, { roots }]) => [key, roots.map(({ cid }) => cid)]),
+    )
   }
 
   /**
    * Records the chunks that earlier reads found to be corrupt. Each one is read again first,
    * because a retry may succeed.
    */
-  async #addKnownDamage(): Promise<void> {
+  async #addKnownCorruption(): Promise<void> {
     const known = this.#components.store.damaged(this.#options)
     for await (const { digest, kind, reason } of known) {
       if ((await this.#check({ digest, kind })) !== undefined)
-        this.#addDamage({ digest, kind }, reason)
+        this.#addCorruption({ digest, kind }, reason)
     }
   }
 
@@ -388,7 +390,7 @@ class VerifyRun {
    * copies and this node keeps trying to complete them.
    */
   async #reportLost(): Promise<void> {
-    const lost = [...this.#damages.values()].filter(({ repaired }) => !repaired)
+    const lost = [...this.#corruptions.values()].filter(({ repaired }) => !repaired)
     const roots = lost.flatMap(({ roots }) => roots.filter(({ reason }) => reason === 'placed'))
     const cids = new Map(roots.map(({ cid }) => [formatCid(cid), cid]))
     if (cids.size > 0) await this.#components.onLost?.([...cids.values()], this.#options)
@@ -397,7 +399,7 @@ class VerifyRun {
   async *#checkStored(): AsyncGenerator<VerifyEvent> {
     const { store } = this.#components
     const total = (await store.stats(this.#options)).chunks
-    await this.#addKnownDamage()
+    await this.#addKnownCorruption()
     if (!this.#isQuick) yield* this.#checkEach(store.list(this.#options), () => total)
   }
 
@@ -434,7 +436,7 @@ class VerifyRun {
       const { ref, reason } = running.shift()!
       const found = await reason
       this.#checked++
-      if (found !== undefined) this.#addDamage(ref, found)
+      if (found !== undefined) this.#addCorruption(ref, found)
     }
     const progress = (): VerifyEvent => {
       this.#reportedAtMs = performance.now()
@@ -455,11 +457,11 @@ class VerifyRun {
     yield progress()
   }
 
-  #addDamage(ref: Ref, reason: string): Damage {
+  #addCorruption(ref: Ref, reason: string): Damage {
     const key = digestKey(ref.digest)
-    const damage = this.#damages.get(key) ?? { ref, reason, roots: [], repaired: false }
-    this.#damages.set(key, damage)
-    return damage
+    const corruption = this.#corruptions.get(key) ?? { ref, reason, roots: [], repaired: false }
+    this.#corruptions.set(key, corruption)
+    return corruption
   }
 
   /**
@@ -473,10 +475,12 @@ class VerifyRun {
       const here = await this.#components.store.has(digests, this.#options)
       if (this.#isQuick) this.#checked += batch.length
       for (const [i, { ref, root }] of batch.entries()) {
-        let damage = this.#damages.get(digestKey(ref.digest))
-        const isMissing = !here[i] && damage === undefined && this.#asked === undefined
-        if (isMissing && (await this.#isStillKept(root))) damage = this.#addDamage(ref, MISSING)
-        if (damage !== undefined && damage.roots.length < FILES_MAX) damage.roots.push(root)
+        let corruption = this.#corruptions.get(digestKey(ref.digest))
+        const isMissing = !here[i] && corruption === undefined && this.#asked === undefined
+        if (isMissing && (await this.#isStillKept(root)))
+          corruption = this.#addCorruption(ref, MISSING)
+        if (corruption !== undefined && corruption.roots.length < FILES_MAX)
+          corruption.roots.push(root)
       }
       batch = []
     }
@@ -539,9 +543,9 @@ class VerifyRun {
       if (bytes === MISSING && this.#asked === undefined && !(await this.#isStillKept(root)))
         return []
       // The manifest is repaired immediately, so that its children can be checked too.
-      const damage = this.#addDamage(ref, bytes)
-      await this.#refetch(damage, [root])
-      if (damage.repaired) bytes = await this.#readable(ref.digest)
+      const corruption = this.#addCorruption(ref, bytes)
+      await this.#refetch(corruption, [root])
+      if (corruption.repaired) bytes = await this.#readable(ref.digest)
     }
     if (!(bytes instanceof Uint8Array)) return []
     try {
@@ -576,7 +580,7 @@ class VerifyRun {
   async #namesOfRoots(): Promise<(root: KeptRoot) => string[]> {
     const { pathsOf } = this.#components
     const placed = new Map<string, CID>()
-    for (const { roots } of this.#damages.values()) {
+    for (const { roots } of this.#corruptions.values()) {
       for (const { reason, cid } of roots) if (reason === 'placed') placed.set(formatCid(cid), cid)
     }
     const paths =
@@ -588,26 +592,26 @@ class VerifyRun {
   }
 
   /** Tries to fetch an intact copy of a chunk, and sets `damage.repaired` on success. */
-  async #refetch(damage: Damage, roots: readonly KeptRoot[]): Promise<void> {
-    const { ref } = damage
+  async #refetch(corruption: Damage, roots: readonly KeptRoot[]): Promise<void> {
+    const { ref } = corruption
     const { refetch, store } = this.#components
-    if (refetch === undefined || damage.repaired) return
+    if (refetch === undefined || corruption.repaired) return
     const cid = cidOf(ref.kind, ref.digest)
     const membersOnly = !(await this.#isPublic(ref, roots))
     const given = this.#asked === undefined || this.#isSpread ? [] : [this.#asked]
     const parts = [...given, ...roots.map((root) => root.cid)]
     for (const root of parts.length === 0 ? [cid] : parts.slice(0, ROOTS_MAX)) {
       const attempt = `${formatCid(root)} ${membersOnly}`
-      if (damage.failed?.includes(attempt)) continue
+      if (corruption.failed?.includes(attempt)) continue
       try {
         await refetch(cid, { ...this.#options, root, membersOnly })
         await store.barrier(this.#options)
-        if ((await this.#check(ref)) === undefined) damage.repaired = true
+        if ((await this.#check(ref)) === undefined) corruption.repaired = true
       } catch {
         this.#options.signal?.throwIfAborted()
       }
-      if (damage.repaired) return
-      damage.failed = [...(damage.failed ?? []).slice(0, FILES_MAX), attempt]
+      if (corruption.repaired) return
+      corruption.failed = [...(corruption.failed ?? []).slice(0, FILES_MAX), attempt]
     }
   }
 

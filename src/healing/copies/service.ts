@@ -60,7 +60,7 @@ export interface CopiesServiceComponents {
   /** Whether this node is the member of a protected disk. */
   isDiskMember?: boolean
   /** Returns the objects in which a read on this node has found a corrupt chunk. */
-  damagedHere(options: AbortOptions): Promise<CID[]>
+  corruptHere(options: AbortOptions): Promise<CID[]>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   /** Returns the state of the local replica, or undefined while this node has no replica. */
   state(): Getter | undefined
@@ -187,8 +187,8 @@ export class CopiesService {
    * after a scrub or repair has failed.
    */
   async #unreportedLosses(view: View, options: AbortOptions): Promise<Uint8Array[]> {
-    const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)
-    return damaged.filter((fileId) => copiesCount(view, fileId) === 1)
+    const corrupt = (await this.#components.corruptHere(options)).map(({ bytes }) => bytes)
+    return corrupt.filter((fileId) => copiesCount(view, fileId) === 1)
   }
 
   /**

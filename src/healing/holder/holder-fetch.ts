@@ -180,7 +180,7 @@ export class HolderFetch implements Part {
   readonly #confirmations: Confirmations
   readonly #sliceCheck: SliceCheck
   /** Monotonic time of the next check for corrupt chunks. */
-  #damagedAtMs = Number.NEGATIVE_INFINITY
+  #corruptAtMs = Number.NEGATIVE_INFINITY
   /**
    * Number of consecutive checks in which no member had a replacement for a corrupt chunk, keyed by
    * the chunk's digest.
@@ -340,10 +340,10 @@ export class HolderFetch implements Part {
 
   async #step(signal: AbortSignal): Promise<number> {
     const startedMs = systemTime.clock.monotonicMs()
-    if (startedMs >= this.#damagedAtMs) {
+    if (startedMs >= this.#corruptAtMs) {
       this.#confirmations.requeueIncomplete()
-      await this.#replaceDamaged(signal)
-      this.#damagedAtMs = startedMs + CHECK_MS
+      await this.#replaceCorrupt(signal)
+      this.#corruptAtMs = startedMs + CHECK_MS
     }
     const { references } = this.#components
     /** Keys of the failed objects that are still listed as incomplete on this node. */
@@ -358,7 +358,7 @@ export class HolderFetch implements Part {
       for (const key of cids.map(keyOf)) if (this.#failures.has(key)) left.add(key)
     }
     await this.#confirmations.send({ signal })
-    let nextAtMs = this.#damagedAtMs
+    let nextAtMs = this.#corruptAtMs
     for (const [key, { againAtMs }] of this.#failures) {
       if (!left.has(key)) this.#failures.delete(key)
       else nextAtMs = Math.min(nextAtMs, againAtMs)
@@ -524,7 +524,7 @@ export class HolderFetch implements Part {
   }
 
   /** Fetches replacements from other members for the chunks that reads have found to be corrupt. */
-  async #replaceDamaged(signal: AbortSignal): Promise<void> {
+  async #replaceCorrupt(signal: AbortSignal): Promise<void> {
     const { store, network } = this.#components
     const unreplaced = new Map<string, number>()
     let isReplaced = false
@@ -555,14 +555,14 @@ export class HolderFetch implements Part {
     // The listener waits for the second check, because the members may not have been connected yet
     // during the first.
     if ([...unreplaced.values()].includes(2)) this.#onUnreplaced()
-    if (unreplaced.size > 0) await this.#noteDamagedSlices(signal)
+    if (unreplaced.size > 0) await this.#noteCorruptSlices(signal)
   }
 
   /**
    * Marks corrupt slices as incomplete, so that this node reconstructs them. They cannot be
    * fetched, because no other node has their chunks.
    */
-  async #noteDamagedSlices(signal: AbortSignal): Promise<void> {
+  async #noteCorruptSlices(signal: AbortSignal): Promise<void> {
     const { metadata, placementSync } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const slices = await this.#sliceCheck.next(view, { signal })

@@ -639,9 +639,9 @@ export class Collector implements Part {
    * the regular garbage search does not find them.
    */
   async #quarantined(search: GarbageSearch, signal: AbortSignal): Promise<ChunkInfo[]> {
-    const damaged: ChunkInfo[] = []
-    for await (const chunk of this.#components.store.damaged({ signal })) damaged.push(chunk)
-    return search.garbageAmong(damaged)
+    const corrupt: ChunkInfo[] = []
+    for await (const chunk of this.#components.store.damaged({ signal })) corrupt.push(chunk)
+    return search.garbageAmong(corrupt)
   }
 
   async #sweep<T>(work: (sweep: Sweep) => Promise<T>): Promise<T> {

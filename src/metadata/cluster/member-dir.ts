@@ -274,7 +274,7 @@ export async function readMember(
     const names = await readdir(path).catch(() => [])
     if (found.failure !== undefined) throw found.failure
     if (names.length === 0 || path.endsWith('.new')) return undefined
-    throw damaged(join(path, MEMBER_FILE), 'it is missing')
+    throw corrupt(join(path, MEMBER_FILE), 'it is missing')
   }
   for (const [name, { membership }] of [
     [MEMBER_FILE, found],
@@ -307,16 +307,16 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
     text = await readFile(file, 'utf8')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw isCorruptionError(error) ? damaged(file, "it can't be read", error) : error
+    throw isCorruptionError(error) ? corrupt(file, "it can't be read", error) : error
   }
   let value: Partial<Membership> & { format?: unknown; check?: unknown }
   try {
     value = JSON.parse(text) ?? {}
   } catch (cause) {
-    throw damaged(file, 'it is not valid JSON', cause)
+    throw corrupt(file, 'it is not valid JSON', cause)
   }
   const { check, ...checked } = value
-  if (check !== checkOf(checked)) throw damaged(file, 'its checksum does not match')
+  if (check !== checkOf(checked)) throw corrupt(file, 'its checksum does not match')
   if (Number.isSafeInteger(value.format) && (value.format as number) > MEMBER_FORMAT) {
     throw new DpsError(
       'FAILED_PRECONDITION',
@@ -338,7 +338,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
     typeof started === 'boolean' &&
     Array.isArray(boot?.voters) &&
     Array.isArray(members)
-  if (!isWhole) throw damaged(file, 'required fields are missing')
+  if (!isWhole) throw corrupt(file, 'required fields are missing')
   return {
     clusterId,
     nodeId,
@@ -355,7 +355,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
   }
 }
 
-function damaged(file: string, why: string, cause?: unknown): DpsError {
+function corrupt(file: string, why: string, cause?: unknown): DpsError {
   return new DpsError('DATA_LOSS', `${file} is corrupt: ${why}`, {
     cause,
     hint: RECOVER_HINT,

@@ -157,7 +157,7 @@ export class ClusterMembership {
   get lineage(): string[] {
     const { replica, current } = this
     const isReadable =
-      replica !== undefined && replica.runner.failure === undefined && !replica.machine.isDamaged
+      replica !== undefined && replica.runner.failure === undefined && !replica.machine.isCorrupt
     const { formerIds = [] } = (isReadable && readCluster(replica.machine)) || {}
     return [...formerIds, current.clusterId]
   }

@@ -251,7 +251,7 @@ export function* replicaFacts(
   for (const subject of replica?.clones.map(peerOf) ?? [])
     yield { code: 'cloned', subject, name: nameOf(membership, subject) }
   const { divergence, refusal, checkpointProblem } = replica ?? {}
-  if (divergence !== undefined || (failure === undefined && replica?.machine.isDamaged))
+  if (divergence !== undefined || (failure === undefined && replica?.machine.isCorrupt))
     yield { code: 'metadata-corrupt', divergence }
   if (checkpointProblem !== undefined)
     yield { code: 'checkpoint-missing', subject: 'checkpoint', cause: checkpointProblem }

@@ -72,7 +72,7 @@ export {
   showKey,
   textOfKey,
 } from './keys.js'
-export { DAMAGED_STATE_DIRECTORY, LevelStateStore } from './level-state-store.js'
+export { CORRUPT_STATE_DIRECTORY, LevelStateStore } from './level-state-store.js'
 export { type AppliedListener, AppliedListeners } from './listeners.js'
 export * from './machine.js'
 export { bootMark, MARK_KEY } from './mark.js'

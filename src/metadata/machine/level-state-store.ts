@@ -29,7 +29,7 @@ import { CORRUPT_STATE_HINT } from './values.js'
 
 const NAME = /^state-(\d{1,15})$/
 /** Name of the directory to which {@link LevelStateStore.setAside} moves a corrupt state. */
-export const DAMAGED_STATE_DIRECTORY = 'state.damaged'
+export const CORRUPT_STATE_DIRECTORY = 'state.damaged'
 
 const levelInit = () => ({
   // The write buffer coalesces a second or two of batches in memory, which mostly benefits session
@@ -70,7 +70,10 @@ export class LevelStateStore implements StateStore {
   }
 
   /** Opens the database of a generation, creating it if it doesn't exist. */
-  async open(generation: number, { onDamage }: GenerationOptions = {}): Promise<StateGeneration> {
+  async open(
+    generation: number,
+    { onCorruption }: GenerationOptions = {},
+  ): Promise<StateGeneration> {
     const path = this.pathOf(generation)
     await mkdir(path, { recursive: true })
     // Leftovers of deleted databases only waste space, so failing to remove them must not prevent
@@ -79,7 +82,7 @@ export class LevelStateStore implements StateStore {
     const fail = (error: DpsError) => opened.fail(error)
     // Verify compactions, because nothing else would reveal that one has dropped rows.
     const db = await this.#openChecked(path, levelInit(), fail, { checksMerges: true })
-    const opened: LevelGeneration = new LevelGeneration(generation, path, db, onDamage)
+    const opened: LevelGeneration = new LevelGeneration(generation, path, db, onCorruption)
     return opened
   }
 
@@ -93,7 +96,7 @@ export class LevelStateStore implements StateStore {
    * of that directory.
    */
   async setAside(generation: number): Promise<void> {
-    const aside = join(this.#directory, DAMAGED_STATE_DIRECTORY)
+    const aside = join(this.#directory, CORRUPT_STATE_DIRECTORY)
     await rm(aside, { recursive: true, force: true })
     await renamePath(this.pathOf(generation), aside).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
@@ -110,25 +113,25 @@ class LevelGeneration implements StateGeneration {
   readonly generation: number
   readonly #path: string
   readonly #db: ScrubbedDb
-  readonly #onDamage: GenerationOptions['onDamage']
+  readonly #onCorruption: GenerationOptions['onCorruption']
   #failure: DpsError | undefined
 
   constructor(
     generation: number,
     path: string,
     db: ScrubbedDb,
-    onDamage: GenerationOptions['onDamage'],
+    onCorruption: GenerationOptions['onCorruption'],
   ) {
     this.generation = generation
     this.#path = path
     this.#db = db
-    this.#onDamage = onDamage
+    this.#onCorruption = onCorruption
   }
 
   /** Reports corruption. All later writes reject with this error. */
   fail(error: DpsError): void {
     this.#failure ??= error
-    this.#onDamage?.(error)
+    this.#onCorruption?.(error)
   }
 
   #readError(cause: unknown): DpsError {

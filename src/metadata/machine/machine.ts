@@ -212,7 +212,7 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   /** True if corruption was detected, which means that the state on disk can no longer be used. */
-  get isDamaged(): boolean {
+  get isCorrupt(): boolean {
     return this.#failure?.code === 'DATA_LOSS'
   }
 
@@ -272,10 +272,10 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   #openGeneration(generation: number, options: AbortOptions): Promise<StateGeneration> {
-    const onDamage = (error: DpsError) => {
+    const onCorruption = (error: DpsError) => {
       if (this.#current?.generation === generation) this.#fail(error)
     }
-    return this.#components.store.open(generation, { ...options, onDamage })
+    return this.#components.store.open(generation, { ...options, onCorruption })
   }
 
   async #readMark(store: StateGeneration): Promise<StateMark> {
@@ -330,7 +330,7 @@ export class MetadataMachine implements StateMachine, View {
    */
   async scrub(options?: ScrubOptions): Promise<void> {
     await this.#generation().scrub?.(options)
-    if (this.isDamaged) throw this.#failure
+    if (this.isCorrupt) throw this.#failure
   }
 
   /** Returns the size of the state on disk, in bytes. */

@@ -32,7 +32,7 @@ export interface StateStore {
 
 export interface GenerationOptions extends AbortOptions {
   /** Called if corruption is detected while the generation is open. All later writes reject. */
-  onDamage?(error: DpsError): void
+  onCorruption?(error: DpsError): void
 }
 
 export interface StoreWrite {

@@ -103,7 +103,7 @@ interface PageStoreStart {
 }
 
 /** Returns the path that a pages directory is moved to when it is corrupt. */
-export function damagedPathOf(path: string): string {
+export function corruptPathOf(path: string): string {
   return `${path}.damaged`
 }
 
@@ -126,11 +126,11 @@ export class PageStore implements PageSource {
   readonly #files: PageFiles
   #versions: SealedVersion[]
   #readers = 0
-  readonly #damaged = new Set<PageName>()
+  readonly #corrupt = new Set<PageName>()
   /** The numbers of the pages that {@link stage} has written, by page name. */
   readonly #staged = new Map<PageName, number>()
   /** Called when a reader finds a corrupt page. */
-  onDamage: () => void = () => {}
+  onCorruption: () => void = () => {}
 
   readonly #keys: HistoryKeys | undefined
   /** The key used to encrypt new pages. */
@@ -216,7 +216,7 @@ export class PageStore implements PageSource {
       return stored && unpackPage(stored, this.#keys)
     } catch (cause) {
       if (cause instanceof DpsError && cause.code !== 'DATA_LOSS') throw cause
-      this.reportDamage(name)
+      this.reportCorruption(name)
       throw new DpsError('DATA_LOSS', `page ${name} is damaged`, { cause })
     }
   }
@@ -226,7 +226,7 @@ export class PageStore implements PageSource {
     try {
       const bytes = this.get(name)
       if (bytes === undefined || pageName(bytes) === name) return bytes
-      this.reportDamage(name)
+      this.reportCorruption(name)
     } catch (error) {
       if (toDpsError(error).code !== 'DATA_LOSS') throw error
     }
@@ -238,13 +238,13 @@ export class PageStore implements PageSource {
    * yet.
    */
   get damaged(): ReadonlySet<PageName> {
-    return this.#damaged
+    return this.#corrupt
   }
 
-  /** Records that a page is corrupt or missing, and calls `onDamage` so that it can be repaired. */
-  reportDamage(name: PageName): void {
-    this.#damaged.add(name)
-    this.onDamage()
+  /** Records that a page is corrupt or missing, and calls `onCorruption` so that it can be repaired. */
+  reportCorruption(name: PageName): void {
+    this.#corrupt.add(name)
+    this.onCorruption()
   }
 
   /**
@@ -275,7 +275,7 @@ export class PageStore implements PageSource {
     await this.#files.compactPages()
     // An empty store has only just replaced the corrupt one, and still needs to salvage its pages.
     if (this.#versions.length > 0)
-      await rm(damagedPathOf(this.#path), { recursive: true, force: true })
+      await rm(corruptPathOf(this.#path), { recursive: true, force: true })
     await this.#files.write(async (batch) => put(batch, [KEY.key], Buffer.from(key.id, 'hex')))
   }
 
@@ -393,7 +393,7 @@ export class PageStore implements PageSource {
         await turn()
         const known = this.#useOf(name)
         const number = known?.number ?? batch.addPage(this.#pack(bytes))
-        if (known !== undefined && this.#damaged.has(name)) {
+        if (known !== undefined && this.#corrupt.has(name)) {
           batch.replacePage(number, this.#pack(bytes))
         }
         // The new use ends just before the next version. An existing use that ends there may
@@ -405,7 +405,7 @@ export class PageStore implements PageSource {
         putUse(batch, name, { number, since: known?.since ?? index, uses })
       }
     })
-    for (const { name } of pages) this.#damaged.delete(name)
+    for (const { name } of pages) this.#corrupt.delete(name)
   }
 
   /** Registers an older version after `addOlderPages` has stored all of its pages. */
@@ -426,7 +426,7 @@ export class PageStore implements PageSource {
         else putUse(batch, name, { number: batch.addPage(this.#pack(bytes)), since, uses: 1 })
       }
     })
-    for (const { name } of pages) this.#damaged.delete(name)
+    for (const { name } of pages) this.#corrupt.delete(name)
   }
 
   async #putPages(batch: PageBatch, since: number, pages: Iterable<NewPage>): Promise<void> {
@@ -480,8 +480,8 @@ export class PageStore implements PageSource {
     this.#staged.clear()
     await this.#files.deleteFree(left.size)
     // Corrupt pages that only this version contained no longer need to be repaired.
-    for (const name of this.#damaged)
-      if (this.#useOf(name) === undefined) this.#damaged.delete(name)
+    for (const name of this.#corrupt)
+      if (this.#useOf(name) === undefined) this.#corrupt.delete(name)
   }
 
   /** Returns the page uses that ended just before any version from `from` to `to`, inclusive. */

@@ -51,8 +51,8 @@ import { handlerOf } from '../commands/index.js'
 import {
   type AppliedListener,
   type ChangeFeed,
+  CORRUPT_STATE_DIRECTORY,
   CORRUPT_STATE_HINT,
-  DAMAGED_STATE_DIRECTORY,
   LevelStateStore,
   type MachineComponents,
   MetadataMachine,
@@ -106,7 +106,7 @@ export interface ReplicaInit extends Omit<RunnerInit, 'id' | 'boot'> {
 }
 
 /** Name of the marker file that flags the state in the same directory as corrupt. */
-const DAMAGED_FILE = 'state-damaged'
+const CORRUPT_FILE = 'state-damaged'
 /**
  * Content of the marker file when the state has diverged from that of the other members. The
  * checkpoint is then unusable too, because it was created from the same state.
@@ -128,7 +128,7 @@ export class Replica implements Part {
   readonly #init: ReplicaInit
   /** Resolves when the state is found to be corrupt. The next start repairs it. */
   readonly damaged: Promise<void>
-  #reportDamage!: () => void
+  #reportCorruption!: () => void
   /** Resolves once the corruption has been recorded on disk for the next start. */
   #noted: Promise<void> | undefined
   /** The pages of this replica's sealed states. */
@@ -157,7 +157,7 @@ export class Replica implements Part {
     this.#init = init
     this.clusterId = init.clusterId
     this.damaged = new Promise((resolve) => {
-      this.#reportDamage = resolve
+      this.#reportCorruption = resolve
     })
     const { sealing, clock, timers, log } = components
     this.#scrubber = new TableScrubber(components, {
@@ -194,10 +194,10 @@ export class Replica implements Part {
           // Without another voter, no member could replace the state, and the next start would
           // refuse to use it.
           const { voters } = this.#machine.mark.configuration
-          if (voters.some((id) => id !== init.id)) this.#noteDamage(DIVERGED)
+          if (voters.some((id) => id !== init.id)) this.#noteCorruption(DIVERGED)
         },
       })
-      pages.onDamage = () => this.#sealer?.wake()
+      pages.onCorruption = () => this.#sealer?.wake()
     }
     this.#machine = this.#makeMachine()
     this.#runner = this.#makeRunner()
@@ -316,7 +316,7 @@ export class Replica implements Part {
    *   usable copy here or on another member
    */
   async start(): Promise<void> {
-    const mark = await readFile(this.#damagedPath, 'utf8').catch(() => undefined)
+    const mark = await readFile(this.#corruptPath, 'utf8').catch(() => undefined)
     if (mark === DIVERGED) await this.#checkpoint.discard()
     if (mark !== undefined) await this.#replaceState()
     for (let repairs = 0; ; repairs++) {
@@ -325,8 +325,8 @@ export class Replica implements Part {
         break
       } catch (error) {
         const behind = error instanceof MismatchError ? error.behind : undefined
-        if (repairs === REPAIRS_MAX || (!this.#machine.isDamaged && !behind)) throw error
-        if (behind === 'log') await this.#markLogDamaged(error)
+        if (repairs === REPAIRS_MAX || (!this.#machine.isCorrupt && !behind)) throw error
+        if (behind === 'log') await this.#markLogCorrupt(error)
         else await this.#replaceState(error)
         this.#machine = this.#makeMachine()
         this.#runner = this.#makeRunner()
@@ -363,19 +363,19 @@ export class Replica implements Part {
    */
   #dropOldCopies(): void {
     this.#checkpoint.renew()
-    for (const name of [DAMAGED_STATE_DIRECTORY, 'log.damaged'])
+    for (const name of [CORRUPT_STATE_DIRECTORY, 'log.damaged'])
       rm(join(this.#init.path, name), { recursive: true, force: true }).catch(() => {})
   }
 
   #checkState(): void {
-    if (this.#machine.isDamaged) this.#noteDamage('')
+    if (this.#machine.isCorrupt) this.#noteCorruption('')
   }
 
-  #noteDamage(mark: string): void {
+  #noteCorruption(mark: string): void {
     if (this.#noted !== undefined) return
     // Record the corruption on disk, because the next start might not read the corrupt record.
-    this.#noted = writeFileDurably(this.#damagedPath, mark).catch(() => {})
-    this.#reportDamage()
+    this.#noted = writeFileDurably(this.#corruptPath, mark).catch(() => {})
+    this.#reportCorruption()
   }
 
   /** Stops the background work and the Raft runner, and closes all databases. */
@@ -391,8 +391,8 @@ export class Replica implements Part {
     await this.#noted
   }
 
-  get #damagedPath(): string {
-    return join(this.#init.path, DAMAGED_FILE)
+  get #corruptPath(): string {
+    return join(this.#init.path, CORRUPT_FILE)
   }
 
   async #withLog<T>(work: (log: LevelLogStore, contents: LogContents) => Promise<T>): Promise<T> {
@@ -405,7 +405,7 @@ export class Replica implements Part {
    * Marks the log as corrupt, for the case where it has lost entries without any other sign of
    * corruption. The replica then starts to repair it.
    */
-  async #markLogDamaged(err: unknown): Promise<void> {
+  async #markLogCorrupt(err: unknown): Promise<void> {
     this.#components.log.error({ component: 'metadata', err }, 'the log is corrupt')
     await this.#withLog((log) => log.save({ entries: [], sync: true, damaged: true }))
   }
@@ -432,7 +432,7 @@ export class Replica implements Part {
           // Delete the corrupt state to free up space, but only if the checkpoint is intact.
           await verifyChain(from, await readChain(from))
           await store.setAside(contents.generation)
-          await rm(join(path, DAMAGED_STATE_DIRECTORY), { recursive: true, force: true })
+          await rm(join(path, CORRUPT_STATE_DIRECTORY), { recursive: true, force: true })
           return restore()
         })
         await store.setAside(contents.generation)
@@ -453,7 +453,7 @@ export class Replica implements Part {
       }
     })
     await syncFolder(path)
-    await rm(this.#damagedPath, { force: true })
+    await rm(this.#corruptPath, { force: true })
   }
 
   /**

@@ -94,7 +94,7 @@ export interface StateSealerComponents {
    * same block.
    */
   onDiverged(message: string): void
-  pages: Pick<StoredPages, 'open' | 'reopen' | 'fileDamage' | 'salvaged'>
+  pages: Pick<StoredPages, 'open' | 'reopen' | 'fileCorruption' | 'salvaged'>
   journal: Pick<ChangeJournal, 'noteStored'>
   clock: Clock
   timers: Timers
@@ -209,7 +209,7 @@ export class StateSealer implements Part {
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
     const { pages } = this.#components
-    if (pages.fileDamage !== undefined) await pages.reopen(pages.fileDamage)
+    if (pages.fileCorruption !== undefined) await pages.reopen(pages.fileCorruption)
     await this.#encrypt(signal)
     const sealed = this.#waiting
     this.#waiting = undefined

@@ -7,7 +7,7 @@ import { type DpsError, renamePath, toDpsError } from '../../base/index.js'
 import type { HistoryKeys } from '../../chain/index.js'
 import type { OpenChecked } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
-import { damagedPathOf, PageStore } from './page-store.js'
+import { corruptPathOf, PageStore } from './page-store.js'
 import { SalvagedPages } from './salvaged-pages.js'
 
 /**
@@ -35,9 +35,9 @@ export class StoredPages {
   readonly salvaged: SalvagedPages
   #opened: Promise<PageStore> | undefined
   /** The corruption that scrubbing found in the open files, if any. {@link reopen} clears it. */
-  fileDamage: DpsError | undefined
-  /** Called when a reader finds a corrupt page, and when `fileDamage` is set. */
-  onDamage: () => void = () => {}
+  fileCorruption: DpsError | undefined
+  /** Called when a reader finds a corrupt page, and when `fileCorruption` is set. */
+  onCorruption: () => void = () => {}
 
   /**
    * Creates the manager without opening the store.
@@ -49,7 +49,7 @@ export class StoredPages {
     this.#keys = keys
     this.#openChecked = openChecked
     this.#path = path
-    this.salvaged = new SalvagedPages(damagedPathOf(path), keys)
+    this.salvaged = new SalvagedPages(corruptPathOf(path), keys)
   }
 
   /**
@@ -70,9 +70,9 @@ export class StoredPages {
     const failed = this.#opened
     const reopen = async () => {
       await (await failed?.catch(() => undefined))?.close()
-      const reason = this.fileDamage ?? failure
-      this.fileDamage = undefined
-      if (isDamage(reason)) await this.#moveAside(reason)
+      const reason = this.fileCorruption ?? failure
+      this.fileCorruption = undefined
+      if (isCorruption(reason)) await this.#moveAside(reason)
       return this.#open()
     }
     return this.#keep(reopen())
@@ -80,7 +80,7 @@ export class StoredPages {
 
   #keep(opening: Promise<PageStore>): Promise<PageStore> {
     const opened = opening.then((store) => {
-      store.onDamage = () => this.onDamage()
+      store.onCorruption = () => this.onCorruption()
       return store
     })
     this.#opened = opened
@@ -91,25 +91,25 @@ export class StoredPages {
   }
 
   async #open(): Promise<PageStore> {
-    const onDamage = (error: DpsError) => {
-      this.fileDamage = error
-      this.onDamage()
+    const onCorruption = (error: DpsError) => {
+      this.fileCorruption = error
+      this.onCorruption()
     }
     const open = () =>
       PageStore.open(this.#path, this.#keys, (path, init) =>
-        this.#openChecked(path, init, onDamage),
+        this.#openChecked(path, init, onCorruption),
       )
     try {
       return await open()
     } catch (error) {
-      if (!isDamage(error)) throw error
+      if (!isCorruption(error)) throw error
       await this.#moveAside(error)
       return open()
     }
   }
 
   async #moveAside(err: unknown): Promise<void> {
-    const movedTo = damagedPathOf(this.#path)
+    const movedTo = corruptPathOf(this.#path)
     await this.salvaged.close()
     await rm(movedTo, { recursive: true, force: true })
     await renamePath(this.#path, movedTo)
@@ -128,6 +128,6 @@ export class StoredPages {
   }
 }
 
-function isDamage(error: unknown): boolean {
+function isCorruption(error: unknown): boolean {
   return toDpsError(error).code === 'DATA_LOSS'
 }

@@ -359,7 +359,7 @@ function shuffle(pairs: Pair[]): void {
  */
 export async function openHostStore(
   path: string,
-  onDamage: (movedTo: string, error: unknown) => void,
+  onCorruption: (movedTo: string, error: unknown) => void,
   limits: ProviderLimitsInit = {},
 ): Promise<HostStore> {
   const open = async () => {
@@ -367,7 +367,7 @@ export async function openHostStore(
     const make = () => reopeningLevel<string, Uint8Array>(path, encodings)
     // Corruption found by the scrub is ignored, because the next start replaces the database. Until
     // then, bad records only cause a few failed dials.
-    const db = await openScrubbed(make, path, { name: 'dht-scrub', onDamage: () => {} })
+    const db = await openScrubbed(make, path, { name: 'dht-scrub', onCorruption: () => {} })
     const store = new HostStore(db, limits)
     await store.open()
     return store
@@ -378,7 +378,7 @@ export async function openHostStore(
     if (!(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
     const movedTo = `${path}.damaged-${Date.now()}`
     await renamePath(path, movedTo)
-    onDamage(movedTo, error)
+    onCorruption(movedTo, error)
     return open()
   }
 }

@@ -55,7 +55,7 @@ export class LogDatabase {
    * Opens the database and reads every record.
    *
    * @param replaceable whether a corrupt database may be replaced by a copy of its readable records
-   * @param reportDamage durably records that corruption was found. It is called before the database
+   * @param reportCorruption durably records that corruption was found. It is called before the database
    *   is replaced, because a crash right after the replacement would otherwise leave no trace of it
    * @throws FAILED_PRECONDITION if another process is using the database, or a newer version wrote
    *   it
@@ -64,7 +64,7 @@ export class LogDatabase {
    */
   async open(
     replaceable: boolean,
-    reportDamage: () => Promise<void>,
+    reportCorruption: () => Promise<void>,
     options: AbortOptions = {},
   ): Promise<FoundOnDisk> {
     const [path, salvaged] = [this.#path, `${this.#path}.salvaged`]
@@ -73,17 +73,17 @@ export class LogDatabase {
     try {
       return await this.#openAndRead([], options)
     } catch (error) {
-      const known = unreadableAsDamage(levelError(error, path))
+      const known = unreadableAsCorruption(levelError(error, path))
       await this.close()
       if (known.code !== 'DATA_LOSS' || !replaceable) throw known
-      await reportDamage()
+      await reportCorruption()
       await salvageLevel(path, salvaged)
       await replaceLevel(path, salvaged, `${path}.damaged`)
       return this.#openAndRead([`data, because ${known.message}`], options)
     }
   }
 
-  async #openAndRead(damage: string[], options: AbortOptions): Promise<FoundOnDisk> {
+  async #openAndRead(corruption: string[], options: AbortOptions): Promise<FoundOnDisk> {
     this.#opened = await openLevel(
       () =>
         levelDb(this.#path, {
@@ -99,7 +99,7 @@ export class LogDatabase {
       packs: [],
       hardState: 'missing',
       snapshot: 'missing',
-      damage: [...damage],
+      damage: [...corruption],
       unknownKeys: [],
     }
     const iterator = this.#db.iterator({ fillCache: false })
@@ -150,7 +150,7 @@ export class LogDatabase {
 }
 
 /** Converts errors caused by truncated files or unreadable sectors to DATA_LOSS. */
-function unreadableAsDamage(error: DpsError): DpsError {
+function unreadableAsCorruption(error: DpsError): DpsError {
   const { code, message, cause } = error
   const unreadable = code === 'UNAVAILABLE' && isUnreadable(cause)
   return unreadable ? new DpsError('DATA_LOSS', message, { cause }) : error
@@ -159,12 +159,12 @@ function unreadableAsDamage(error: DpsError): DpsError {
 function addRecord(found: FoundOnDisk, key: Uint8Array, value: Uint8Array): void {
   const first = firstOfPackKey(key)
   if (first !== undefined) {
-    const pack = unlessDamaged(() => decodePack(key, value))
+    const pack = unlessCorrupt(() => decodePack(key, value))
     found.packs.push({ first, bytes: value.byteLength, pack })
   } else if (Buffer.compare(key, HARD_STATE_KEY) === 0) {
-    found.hardState = unlessDamaged(() => decodeHardState(value)) ?? 'damaged'
+    found.hardState = unlessCorrupt(() => decodeHardState(value)) ?? 'damaged'
   } else if (Buffer.compare(key, SNAPSHOT_KEY) === 0) {
-    found.snapshot = unlessDamaged(() => decodeSnapshot(value)) ?? 'damaged'
+    found.snapshot = unlessCorrupt(() => decodeSnapshot(value)) ?? 'damaged'
   } else {
     found.unknownKeys.push(key)
     found.damage.push(`a record with an unknown key: ${Buffer.from(key).toString('hex')}`)
@@ -175,7 +175,7 @@ function addRecord(found: FoundOnDisk, key: Uint8Array, value: Uint8Array): void
  * Decodes a record, or returns undefined if it is corrupt. Throws if a newer version wrote the
  * record, because it must not be modified in that case.
  */
-function unlessDamaged<T>(decode: () => T): T | undefined {
+function unlessCorrupt<T>(decode: () => T): T | undefined {
   try {
     return decode()
   } catch (error) {

@@ -140,11 +140,11 @@ export class LevelLogStore implements LogStore {
     try {
       await mkdir(dirname(this.#path), { recursive: true })
       const promises = await this.#promisesFile.open()
-      const reportDamage = async () => {
+      const reportCorruption = async () => {
         if (promises !== undefined)
           await this.#promisesFile.write({ ...promises, isClosed: false, damaged: true })
       }
-      const found = await this.#database.open(promises !== undefined, reportDamage, options)
+      const found = await this.#database.open(promises !== undefined, reportCorruption, options)
       const trusted = trustedOf({ ...found, promises }, boot) ?? emptyLog(boot)
       const { hardState, snapshot, packs, entries } = trusted
       if (trusted.losses.length > 0) {

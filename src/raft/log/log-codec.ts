@@ -32,7 +32,7 @@ const ENTRIES_PREFIX = 0x65
 const ENTRIES_KEY_BYTES = 9
 const CRC_BYTES = 4
 const PACK_HEADER_BYTES = 17
-const FLAG_DAMAGED = 1
+const FLAG_CORRUPT = 1
 
 export const HARD_STATE_KEY = Buffer.from('h')
 export const SNAPSHOT_KEY = Buffer.from('s')
@@ -130,7 +130,7 @@ export function encodeHardState({ term, vote, commit, damaged }: StoredHardState
   const id = Buffer.from(vote ?? '')
   const value = Buffer.allocUnsafe(18 + id.length + CRC_BYTES)
   value[0] = LOG_VERSION
-  value[1] = damaged ? FLAG_DAMAGED : 0
+  value[1] = damaged ? FLAG_CORRUPT : 0
   writeUint64(value, term, 2)
   writeUint64(value, commit, 10)
   value.set(id, 18)
@@ -144,12 +144,12 @@ export function encodeHardState({ term, vote, commit, damaged }: StoredHardState
 export function decodeHardState(value: Uint8Array): StoredHardState {
   const body = bodyOf(HARD_STATE_KEY, value, 18)
   const flags = body[1]!
-  if (flags > FLAG_DAMAGED) throw newer(`flags ${flags}`)
+  if (flags > FLAG_CORRUPT) throw newer(`flags ${flags}`)
   return parsed(() => ({
     term: readUint64(body, 2),
     commit: readUint64(body, 10),
     vote: body.length === 18 ? undefined : nodeIdFrom(body.toString('utf8', 18)),
-    damaged: flags === FLAG_DAMAGED,
+    damaged: flags === FLAG_CORRUPT,
   }))
 }
 

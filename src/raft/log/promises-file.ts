@@ -47,7 +47,7 @@ const AT_CRC = SLOT_BYTES - 4
 const MAGIC = 0x44505350
 const VERSION = 1
 const VOTE_BYTES_MAX = 255
-const FLAG_DAMAGED = 1
+const FLAG_CORRUPT = 1
 const FLAG_CLOSED = 2
 
 export interface Promises {
@@ -192,7 +192,7 @@ export function encodePromises(sequence: number, promises: Promises): Buffer {
   slot.writeUInt32BE(MAGIC)
   slot[4] = VERSION
   slot[5] = id.length
-  slot[6] = damaged ? FLAG_DAMAGED : isClosed ? FLAG_CLOSED : 0
+  slot[6] = damaged ? FLAG_CORRUPT : isClosed ? FLAG_CLOSED : 0
   writeUint64(slot, sequence, 8)
   writeUint64(slot, term, 16)
   writeUint64(slot, kept.index, 24)
@@ -231,7 +231,7 @@ export function decodePromises(slot: Buffer): { sequence: number; promises: Prom
             : nodeIdFrom(slot.toString('utf8', AT_VOTE, AT_VOTE + voteBytes)),
         kept: { index: readUint64(slot, 24), term: readUint64(slot, 32) },
         generation: readUint64(slot, 40),
-        ...(slot[6] === FLAG_DAMAGED && { damaged: true }),
+        ...(slot[6] === FLAG_CORRUPT && { damaged: true }),
         ...(slot[6] === FLAG_CLOSED && { isClosed: true }),
       },
     }

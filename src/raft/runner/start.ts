@@ -40,7 +40,7 @@ export async function raftStart(
   const applied = machine.appliedIndex
   if (!contents.damaged) return startOf(contents, applied)
   const state = await metaOf(machine)
-  const start = damagedStartOf(contents, state, nonce)
+  const start = corruptStartOf(contents, state, nonce)
   if (start.snapshot !== contents.snapshot) {
     const { generation } = contents
     const entries = entriesAfter(state, log.remains?.tail ?? [])
@@ -108,7 +108,7 @@ export function startOf({ hardState, snapshot, entries }: Found, applied: number
  * @returns the starting state. Its snapshot is `state` if the log doesn't contain the applied
  *   entries
  */
-export function damagedStartOf(
+export function corruptStartOf(
   { hardState, snapshot, entries }: Found,
   state: SnapshotMeta,
   nonce: string,

@@ -137,7 +137,7 @@ export interface ChunkIndexInit {
    */
   verifiesAll?: boolean
   /** Called when corruption is detected in the index. The next `open` then fails. */
-  onDamage?(error: DpsError): void
+  onCorruption?(error: DpsError): void
 }
 
 /**
@@ -186,8 +186,13 @@ export class ChunkIndex {
         maxFileSize: 2 * 1024 * 1024,
         cacheSize: memoryFor('indexBlocks'),
       })
-    const { verifiesAll = false, onDamage = () => {} } = this.#init
-    const scrubbing = { name: 'index-scrub', stepBytes: SCRUB_STEP_BYTES, verifiesAll, onDamage }
+    const { verifiesAll = false, onCorruption = () => {} } = this.#init
+    const scrubbing = {
+      name: 'index-scrub',
+      stepBytes: SCRUB_STEP_BYTES,
+      verifiesAll,
+      onCorruption,
+    }
     this.#opened = await openScrubbed(make, this.#path, scrubbing)
     await this.#db.verify([OTHER_ROWS])
     const [value, totals] = await this.#guard(this.#db.getMany([STATE_KEY, TOTALS_KEY]))
@@ -683,7 +688,7 @@ export class ChunkIndex {
       if (isHere) {
         // Ignore errors, because the disk may be full or read-only.
         await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '').catch(() => {})
-        this.#init.onDamage?.(failure)
+        this.#init.onCorruption?.(failure)
       }
       throw failure
     }

@@ -140,7 +140,7 @@ export class Databases {
       bufferBytes: memoryFor('indexWrites', this.#diskBytes),
       verifiesAll: this.#init.repair,
       // Reporting a failure reopens the store, which rebuilds the index.
-      onDamage: (error) => this.#opened && this.reportFailure(error),
+      onCorruption: (error) => this.#opened && this.reportFailure(error),
     })
   }
 
@@ -505,9 +505,9 @@ export class Databases {
     }
     let found = 0
     for (const { volume, ...range } of volumes.within({ from: 0, to: this.nextSequence })) {
-      const wasDamaged = damaged.includes(volume.first)
+      const wasCorrupt = damaged.includes(volume.first)
       // The caller indexes everything after the checkpoint.
-      if (!wasDamaged && (known.has(volume.first) || volume.first >= this.#checkpoint)) continue
+      if (!wasCorrupt && (known.has(volume.first) || volume.first >= this.#checkpoint)) continue
       if (this.#init.repair && !(await exists(volume.path))) {
         this.#components.log.warn({ path: volume.path }, 'giving up on a missing volume')
         await this.#forgetRecords(range)

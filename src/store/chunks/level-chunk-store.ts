@@ -70,7 +70,7 @@ export interface LevelChunkStoreComponents {
   /**
    * Called for every corrupt record that is found. If omitted, the corruption is logged instead.
    */
-  onDamage?(damage: Damage): void
+  onCorruption?(damage: Damage): void
   /** Tracks all reads and writes to detect a hung disk. */
   stalls?: StallWatch
 }
@@ -156,7 +156,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly serviceId = 'store'
   readonly #init: LevelChunkStoreInit
   readonly #log: Log
-  readonly #onDamage: ((damage: Damage) => void) | undefined
+  readonly #onCorruption: ((damage: Damage) => void) | undefined
   readonly #space: DiskSpace
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
@@ -187,7 +187,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       component: 'store',
       service_id: this.serviceId,
     })
-    this.#onDamage = components.onDamage
+    this.#onCorruption = components.onCorruption
     this.#stalls = components.stalls ?? new StallWatch({ path: init.path })
     this.#space = new DiskSpace({
       path: init.path,
@@ -200,8 +200,8 @@ export class LevelChunkStore implements ChunkStore, Part {
         log: this.#log,
         space: this.#space,
         onRepaired: (err, lostChunks) => {
-          // If there is an `onDamage` handler, it reports the lost chunks instead.
-          if (lostChunks > 0 && this.#onDamage !== undefined) return
+          // If there is an `onCorruption` handler, it reports the lost chunks instead.
+          if (lostChunks > 0 && this.#onCorruption !== undefined) return
           this.#log.warn({ err, lostChunks }, 'repaired a corrupt volume; check this disk')
         },
         reopened: () => {
@@ -243,7 +243,7 @@ export class LevelChunkStore implements ChunkStore, Part {
    * count as absent so that they are stored again, but {@link get} still tries to read them.
    * Nothing in these volumes is deleted.
    */
-  damagedVolumes(): DpsError[] {
+  corruptVolumes(): DpsError[] {
     return this.#databases.log.volumes.damaged.map(
       ({ damage }) => new DpsError('DATA_LOSS', damage!.message, { hint: REPAIR_HINT }),
     )
@@ -281,7 +281,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#reclaimProblem ?? new DpsError('UNAVAILABLE', waiting)
   }
 
-  #isInDamagedVolume({ sequence }: Location): boolean {
+  #isInCorruptVolume({ sequence }: Location): boolean {
     return this.#databases.log.volumes.of(sequence)?.damage !== undefined
   }
 
@@ -345,7 +345,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const found = this.#locateNow(digests) ?? (await this.#lookUp(digests))
     const checks = chunks.map(({ digest }, i) => {
       const at = found[i]
-      if (at === undefined || isDeleting[i] || this.#isInDamagedVolume(at)) return false
+      if (at === undefined || isDeleting[i] || this.#isInCorruptVolume(at)) return false
       if (this.#recent.has(keys[i]!)) return true
       return this.#ownWrites.has(at.sequence, this.nextSequence) || this.#isIntact(digest, at)
     })
@@ -388,7 +388,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async #isIntact(digest: Digest, at: Location): Promise<boolean> {
     const reason = await this.#reads.check(digest, at)
-    if (reason !== undefined) this.#reportDamage(digest, at, reason)
+    if (reason !== undefined) this.#reportCorruption(digest, at, reason)
     return reason === undefined
   }
 
@@ -505,7 +505,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const isDeleting = digests.map((digest) => this.#deleting.has(digestKey(digest)))
     const found = this.#locateNow(digests) ?? (await this.#lookUp(digests))
     const present = found.map(
-      (at, i) => at !== undefined && !isDeleting[i] && !this.#isInDamagedVolume(at),
+      (at, i) => at !== undefined && !isDeleting[i] && !this.#isInCorruptVolume(at),
     )
     if (lease !== undefined) lease.markNew(digests.filter((_, i) => !present[i]))
     return present
@@ -546,11 +546,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
     // A volume can hold millions of chunks, so those in a corrupt volume are not quarantined
     // individually.
-    const isOfVolume = this.#isInDamagedVolume(read.at)
+    const isOfVolume = this.#isInCorruptVolume(read.at)
     if (!isOfVolume) {
       await this.#indexDurable()
       await this.#databases.index.quarantine(digest, read.at, read.reason)
-      this.#reportDamage(digest, read.at, read.reason)
+      this.#reportCorruption(digest, read.at, read.reason)
     }
     throw new DpsError('DATA_LOSS', `chunk ${digestHex(digest)} is damaged: ${read.reason}`, {
       hint: isOfVolume ? REPAIR_HINT : 'run: dps-node verify --repair',
@@ -625,7 +625,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const [at] = await this.#lookUp([digest])
     if (at === undefined) return
     const done = await this.#databases.index.quarantine(digest, at, reason)
-    if (done) this.#reportDamage(digest, at, reason)
+    if (done) this.#reportCorruption(digest, at, reason)
   }
 
   /** Waits until all earlier puts are durable and indexed. */
@@ -718,7 +718,7 @@ export class LevelChunkStore implements ChunkStore, Part {
             settle: () => this.#settle(options),
             damaged: async (digest, { at, reason }) => {
               await this.#databases.index.quarantine(digest, at, reason)
-              this.#reportDamage(digest, at, reason)
+              this.#reportCorruption(digest, at, reason)
             },
           },
           options,
@@ -864,8 +864,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     }
   }
 
-  #reportDamage(digest: Digest, at: Location, reason: string): void {
-    if (this.#onDamage !== undefined) this.#onDamage({ ...infoOf({ digest, at }), reason })
+  #reportCorruption(digest: Digest, at: Location, reason: string): void {
+    if (this.#onCorruption !== undefined) this.#onCorruption({ ...infoOf({ digest, at }), reason })
     else this.#log.error({ digest: digestHex(digest), reason }, 'found a damaged chunk')
   }
 }

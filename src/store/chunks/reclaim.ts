@@ -168,7 +168,7 @@ async function sparseRanges(
   const erased = new Set(erasable.map(regionOf))
   const sparse = await index.reclaimCandidates(isAlmostFull ? GRADE.holey : GRADE.sparse)
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
-  for (const region of sparse.keys()) if (isDamaged(log, region)) sparse.delete(region)
+  for (const region of sparse.keys()) if (isCorrupt(log, region)) sparse.delete(region)
   const uses = await index.regionUsage([...erased])
   for (const [i, region] of [...erased].entries()) sparse.set(region, uses[i]!)
   const open = regionOf(log.nextSequence)
@@ -211,7 +211,7 @@ async function clearRange(
   const listed = new RegionChanges()
   let movedBytes = await copyLive(components, { from, to }, { ...options, listed })
   for (const region of regions) {
-    if (isDamaged(log, region)) continue
+    if (isCorrupt(log, region)) continue
     if (await index.isEmptied(region, listed.get(region)?.liveBytes ?? 0)) continue
     await components.reindex(region)
     const again = { from: region * REGION_BYTES, to: (region + 1) * REGION_BYTES }
@@ -234,7 +234,7 @@ async function clearRange(
   // has moved since.
   if (places.length > 0) await log.volumes.deleteLostFiles()
   const deadBytes = await index.cleared(
-    regions.filter((region) => !isDamaged(log, region)),
+    regions.filter((region) => !isCorrupt(log, region)),
     // A volume may have been found to be corrupt in the meantime.
     places.filter(({ volume }) => volume?.damage === undefined).map(({ place }) => place),
   )
@@ -242,9 +242,9 @@ async function clearRange(
   return Math.max(0, deadBytes - movedBytes)
 }
 
-function isDamaged(log: ChunkLog, region: number): boolean {
+function isCorrupt(log: ChunkLog, region: number): boolean {
   const from = region * REGION_BYTES
-  return log.volumes.damagedWithin({ from, to: from + REGION_BYTES }).length > 0
+  return log.volumes.corruptWithin({ from, to: from + REGION_BYTES }).length > 0
 }
 
 /**
@@ -255,7 +255,7 @@ function clearableParts({ log, index }: Databases, range: SequenceRange): Sequen
   const quarantined = index
     .quarantinedRecords()
     .map(({ sequence, sizeBytes }) => ({ from: sequence, to: sequence + recordBytes(sizeBytes) }))
-  return [...gapsBetween([...log.volumes.damagedWithin(range), ...quarantined], range)]
+  return [...gapsBetween([...log.volumes.corruptWithin(range), ...quarantined], range)]
 }
 
 /** Yields the parts of `range` that don't overlap any range in `kept`. */

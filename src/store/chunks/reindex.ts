@@ -47,7 +47,7 @@ export async function reindex(
     signal?.throwIfAborted()
     records.push(...keys.flatMap((key) => recordOfKey(key) ?? []))
   }
-  if (log.volumes.damagedWithin({ from, to }).length > 0) return
+  if (log.volumes.corruptWithin({ from, to }).length > 0) return
   const isReadable = async ({ digest, at }: IndexEntry) => {
     const read = await reads.read(digest, at)
     return read !== undefined && 'bytes' in read && read.at === at

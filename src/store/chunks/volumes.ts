@@ -296,7 +296,7 @@ export class Volumes {
     const from = sequenceOfKey(key)
     // If a full disk prevents the open, let that error propagate, because the record's state is
     // then unknown.
-    await this.#unlessDamaged(volume, async () => {}, { from, to: from + 1 })
+    await this.#unlessCorrupt(volume, async () => {}, { from, to: from + 1 })
     return volume.read(key, sizeBytes)
   }
 
@@ -376,7 +376,7 @@ export class Volumes {
   }
 
   /** Returns the parts of a sequence range that lie in damaged volumes. */
-  damagedWithin(range: SequenceRange): SequenceRange[] {
+  corruptWithin(range: SequenceRange): SequenceRange[] {
     return this.within(range).filter(({ volume }) => volume.damage !== undefined)
   }
 
@@ -413,7 +413,7 @@ export class Volumes {
       const range = { ...ONLY_KEYS, gte: sequenceKey(step.from), lt: sequenceKey(step.to) }
       const list = (db: LevelDb) =>
         wholePage<Uint8Array, Uint8Array>(db, { ...range, limit: KEYS_AT_ONCE })
-      const rows = await this.#unlessDamaged(volume, list, isTrusted ? undefined : step)
+      const rows = await this.#unlessCorrupt(volume, list, isTrusted ? undefined : step)
       if (rows === undefined) return
       const records = rows.map(([key]) => key).filter((key) => key.length === CHUNK_KEY_BYTES)
       if (records.length > 0) yield records
@@ -463,10 +463,10 @@ export class Volumes {
   }
 
   async #check(volume: Volume): Promise<void> {
-    if (volume.damage === undefined) await this.#unlessDamaged(volume, async () => {})
+    if (volume.damage === undefined) await this.#unlessCorrupt(volume, async () => {})
   }
 
-  #unlessDamaged<T>(
+  #unlessCorrupt<T>(
     volume: Volume,
     work: (db: LevelDb) => Promise<T>,
     range?: SequenceRange,

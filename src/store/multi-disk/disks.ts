@@ -74,7 +74,7 @@ import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
 export interface DisksComponents {
   log: Log
   metrics?: Metrics
-  onDamage?(damage: Damage): void
+  onCorruption?(corruption: Damage): void
 }
 
 export interface DisksInit {
@@ -324,7 +324,7 @@ export class Disks implements Part {
     return this.#disks.every(({ listed, opened }) =>
       opened === undefined
         ? listed.isLost === true
-        : opened.id === listed.id && !hasNewDamage(opened),
+        : opened.id === listed.id && !hasNewCorruption(opened),
     )
   }
 
@@ -353,8 +353,8 @@ export class Disks implements Part {
     else if (disk.isReadOnly) yield { code: 'disk-read-only', ...about }
     else if (cause?.code === 'RESOURCE_EXHAUSTED') yield { code: 'disk-full', ...about, cause }
     else if (cause !== undefined) yield { code: 'disk-failing', ...about, cause }
-    const [damage] = opened?.store.damagedVolumes() ?? []
-    if (damage !== undefined) yield { code: 'volume-corrupt', ...about, cause: damage }
+    const [corruption] = opened?.store.corruptVolumes() ?? []
+    if (corruption !== undefined) yield { code: 'volume-corrupt', ...about, cause: corruption }
     if (opened?.exposure) yield { code: 'disk-exposed', ...about, cause: opened.exposure }
     const unknown = this.#unknownSizeOf(disk)
     if (unknown !== undefined) yield { code: 'disk-size-unknown', ...about, cause: unknown }
@@ -387,9 +387,9 @@ export class Disks implements Part {
   }
 
   /** Returns the ids of the disks that have a corrupt volume. */
-  damagedIds(): string[] {
+  corruptIds(): string[] {
     return this.#disks.flatMap(({ opened }) =>
-      opened?.store.damagedVolumes().length ? opened.id : [],
+      opened?.store.corruptVolumes().length ? opened.id : [],
     )
   }
 
@@ -651,10 +651,10 @@ export class Disks implements Part {
     const path = this.#list.pathOf(disk.listed)
     // The chunks of a corrupt volume may be missing from the index, and so may not have been
     // copied.
-    const [damage] = store.damagedVolumes()
-    if (damage !== undefined) {
-      const what = `${path} was not erased: ${damage.message}`
-      throw new DpsError('FAILED_PRECONDITION', what, { hint: damage.hint! })
+    const [corruption] = store.corruptVolumes()
+    if (corruption !== undefined) {
+      const what = `${path} was not erased: ${corruption.message}`
+      throw new DpsError('FAILED_PRECONDITION', what, { hint: corruption.hint! })
     }
     await this.#lookAtAll(path)
     if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
@@ -794,7 +794,7 @@ export class Disks implements Part {
 
   async #open(disk: Disk, acceptsLoss = false): Promise<void> {
     const { listed } = disk
-    const { log, onDamage } = this.#components
+    const { log, onCorruption } = this.#components
     const { reserveBytes, repair, capacityBytes, layout, peerId } = this.#init
     const path = this.#list.pathOf(listed)
     let pool: PoolGuard | undefined
@@ -818,7 +818,7 @@ export class Disks implements Part {
         })
       const { exposure } = await this.#probe(listed)
       const store = new LevelChunkStore(
-        { log, stalls: disk.stalls, ...(onDamage && { onDamage }) },
+        { log, stalls: disk.stalls, ...(onCorruption && { onCorruption }) },
         {
           path,
           reserveBytes,
@@ -987,9 +987,9 @@ export class Disks implements Part {
       listed.id = opened.id
     } else if (listed.isLost) {
       delete listed.isLost
-    } else if (hasNewDamage(opened)) {
+    } else if (hasNewCorruption(opened)) {
       const { losses } = opened.store
-      const err = opened.store.damagedVolumes().at(-1)
+      const err = opened.store.corruptVolumes().at(-1)
       if (err !== undefined) this.#components.log.error({ err }, 'a volume is damaged')
       await this.#onLost()
       opened.reportedLosses = losses
@@ -1043,7 +1043,7 @@ function lateAnswer({ looking, stalls }: Disk) {
   return withDeadline(stalls.hangAfterMs, 'a disk', async () => looking).catch(() => undefined)
 }
 
-function hasNewDamage({ store, reportedLosses }: Opened): boolean {
+function hasNewCorruption({ store, reportedLosses }: Opened): boolean {
   return store.losses > reportedLosses
 }
 

@@ -379,7 +379,7 @@ export class JoinedChunkStore implements ChunkStore {
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     const only = this.#only
     if (only !== undefined) return only.get(digest, options)
-    let damage: DpsError | undefined
+    let corruption: DpsError | undefined
     for (const { store } of this.#members) {
       try {
         const chunk = await store.get(digest, options)
@@ -389,11 +389,11 @@ export class JoinedChunkStore implements ChunkStore {
         const failure = toDpsError(error)
         // Treat a failing disk as if it didn't have the chunk, so that the chunk is fetched from
         // other nodes.
-        if (failure.code === 'DATA_LOSS') damage = failure
+        if (failure.code === 'DATA_LOSS') corruption = failure
         else if (!isOfDisk(failure)) throw error
       }
     }
-    if (damage !== undefined) throw damage
+    if (corruption !== undefined) throw corruption
     return undefined
   }
 
@@ -466,10 +466,10 @@ export class JoinedChunkStore implements ChunkStore {
     const only = this.#only
     for (const { store } of this.#members) {
       if (only === undefined && store.problem() !== undefined) continue
-      for await (const damage of store.damaged(options)) {
+      for await (const corruption of store.damaged(options)) {
         // The chunk may have been stored again on another disk.
-        const [isWhole] = only === undefined ? await this.has([damage.digest]) : []
-        if (!isWhole) yield damage
+        const [isWhole] = only === undefined ? await this.has([corruption.digest]) : []
+        if (!isWhole) yield corruption
       }
     }
   }
@@ -553,16 +553,16 @@ export class JoinedChunkStore implements ChunkStore {
    * @throws DATA_LOSS if a disk is corrupt, after the other disks have been processed
    */
   async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
-    let damage: unknown
+    let corruption: unknown
     // Corruption on one disk must not prevent the others from being reclaimed.
     const all = await this.#onEach((store) =>
       store.reclaim(options).catch((error) => {
-        unlessDamaged(error)
-        damage ??= error
+        unlessCorrupt(error)
+        corruption ??= error
         return { reclaimedBytes: 0 }
       }),
     )
-    if (damage !== undefined) throw damage
+    if (corruption !== undefined) throw corruption
     return { reclaimedBytes: all.reduce((sum, each) => sum + each.reclaimedBytes, 0) }
   }
 
@@ -629,7 +629,7 @@ export class JoinedChunkStore implements ChunkStore {
     const copy = async (infos: readonly ChunkInfo[]): Promise<number> => {
       const chunks: NewChunk[] = []
       for (const { digest } of infos) {
-        const read = ({ store }: JoinedDisk) => store.get(digest).catch(unlessDamaged)
+        const read = ({ store }: JoinedDisk) => store.get(digest).catch(unlessCorrupt)
         // Check `has` too, because chunks in a corrupt volume may be readable but count as absent.
         const has = async (other: JoinedDisk) =>
           (await read(other)) && (await other.store.has([digest]))[0]
@@ -732,7 +732,7 @@ function isOfDisk(error: unknown): boolean {
   return code === 'RESOURCE_EXHAUSTED' || code === 'UNAVAILABLE'
 }
 
-function unlessDamaged(error: unknown): undefined {
+function unlessCorrupt(error: unknown): undefined {
   if (toDpsError(error).code !== 'DATA_LOSS') throw error
 }
 

@@ -33,7 +33,7 @@ export const IRREPLACEABLE = ['pins', 'former']
  * Name of the file, in the database folder, that records detected corruption. It is needed because
  * LevelDB may delete the corrupt file itself.
  */
-export const DAMAGED_FILE = 'DAMAGED'
+export const CORRUPT_FILE = 'DAMAGED'
 /**
  * Name of the flag file that marks a rebuilt database as possibly missing irreplaceable rows, until
  * the user accepts the loss.
@@ -106,7 +106,7 @@ export async function openMeta(
   { log = silentLog, freeUpSpace, verifiesAll = false }: MetaComponents = {},
 ): Promise<MetaDb> {
   await finishReplacing(path, path + REPAIRED)
-  const mark = new DamageMark(path, log)
+  const mark = new CorruptionMark(path, log)
   await mark.load()
   const onMismatch = (sublevel: string) =>
     mark.note(`${path} is corrupt: a row in "${sublevel}" differs from its copy`)
@@ -128,7 +128,7 @@ export async function openMeta(
     stepBytes: SCRUB_STEP_BYTES,
     verifiesAll,
     onError: (err) => log.warn({ component: 'store', err }, 'could not verify the meta/ database'),
-    onDamage: ({ message }) => mark.note(message),
+    onCorruption: ({ message }) => mark.note(message),
   })
   async function* rootRows(): AsyncGenerator<RootRow> {
     const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64')
@@ -153,7 +153,7 @@ export async function openMeta(
 }
 
 /** Records the first corruption that is detected, and persists it across restarts. */
-class DamageMark {
+class CorruptionMark {
   readonly #path: string
   readonly #log: Log
   damage: DpsError | undefined
@@ -165,14 +165,14 @@ class DamageMark {
   }
 
   async load(): Promise<void> {
-    const file = join(this.#path, DAMAGED_FILE)
+    const file = join(this.#path, CORRUPT_FILE)
     if (existsSync(file)) this.#set(unrepaired(await readFile(file, 'utf8')))
     else if (existsSync(join(this.#path, UNCONFIRMED_FILE))) this.#set(unconfirmed(this.#path))
   }
 
   note(message: string): DpsError {
     if (this.saved !== undefined) return this.damage!
-    this.saved = writeFileDurably(join(this.#path, DAMAGED_FILE), message)
+    this.saved = writeFileDurably(join(this.#path, CORRUPT_FILE), message)
     this.saved.catch((err) =>
       this.#log.warn({ component: 'store', err }, 'could not record that meta/ is corrupt'),
     )
@@ -190,10 +190,10 @@ class DamageMark {
     })
   }
 
-  #set(damage: DpsError): DpsError {
-    this.#log.error({ component: 'store', hint: damage.hint }, damage.message)
-    this.damage = damage
-    return damage
+  #set(corruption: DpsError): DpsError {
+    this.#log.error({ component: 'store', hint: corruption.hint }, corruption.message)
+    this.damage = corruption
+    return corruption
   }
 }
 

@@ -21,7 +21,7 @@ import { silentLog } from '../../observability/index.js'
 import {
   bothCopies,
   bytesTable,
-  DAMAGED_FILE,
+  CORRUPT_FILE,
   IRREPLACEABLE,
   type MetaComponents,
   type MetaDb,
@@ -68,7 +68,7 @@ export async function openOrRepairMeta(
 ): Promise<MetaDb> {
   const { log = silentLog, freeUpSpace } = components
   if (isAsked) await rm(join(path, UNCONFIRMED_FILE), { force: true })
-  const isMarked = existsSync(join(path, DAMAGED_FILE))
+  const isMarked = existsSync(join(path, CORRUPT_FILE))
   let cause: unknown
   try {
     if (!isMarked) return await openMeta(path, { ...components, verifiesAll: isAsked })

@@ -55,7 +55,7 @@ interface OpenOptions extends AbortOptions {
 export class PairDatabase implements RecordStore {
   readonly #db: Level<string, string>
   readonly #journalPath: string
-  #isDamaged = false
+  #isCorrupt = false
   /**
    * Set while a write may be only partly applied. If the write fails, all calls fail with this
    * error until the database is reopened.
@@ -123,7 +123,7 @@ export class PairDatabase implements RecordStore {
   /** Closes the database, and deletes it if corruption was detected while it was open. */
   async close(): Promise<void> {
     await this.#db.close()
-    if (this.#isDamaged) await destroy(this.#db.location)
+    if (this.#isCorrupt) await destroy(this.#db.location)
   }
 
   /** Returns the value stored under a key, or undefined if there is none. */
@@ -208,7 +208,7 @@ export class PairDatabase implements RecordStore {
     try {
       return await work()
     } catch (error) {
-      this.#isDamaged ||= levelError(error, NAME).code === 'DATA_LOSS'
+      this.#isCorrupt ||= levelError(error, NAME).code === 'DATA_LOSS'
       throw failureOf(error)
     }
   }

@@ -164,10 +164,10 @@ export class PairState {
       state.#generation = generation
       return tree.size === items && isConnected(tree) ? state : undefined
     } catch (error) {
-      const isDamage = [SyntaxError, TypeError, AssertionError].some(
+      const isCorruption = [SyntaxError, TypeError, AssertionError].some(
         (type) => error instanceof type,
       )
-      if (isDamage) return undefined
+      if (isCorruption) return undefined
       throw error
     }
   }

@@ -31,7 +31,7 @@ export class SyncDaemon implements Part {
   /** All pairs, keyed by id. A paused pair has no `live` process. */
   readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: PairProcess }>()
   /** Ids of pairs whose settings can't be read. */
-  readonly #damaged = new Set<string>()
+  readonly #corrupt = new Set<string>()
   /** The last warning about the settings of each pair, so that it isn't logged at every check. */
   readonly #warnings = new Map<string, string>()
   /** Pending shutdowns of processes whose settings have changed. */
@@ -143,12 +143,12 @@ export class SyncDaemon implements Part {
     try {
       return this.#components.files.read(id)
     } catch (err) {
-      if (!this.#damaged.has(id))
+      if (!this.#corrupt.has(id))
         this.#components.log.error(
           { err },
           'a folder is not being synced because its settings could not be read',
         )
-      this.#damaged.add(id)
+      this.#corrupt.add(id)
       return undefined
     }
   }

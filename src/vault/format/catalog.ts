@@ -6,7 +6,7 @@
 import * as z from 'zod/mini'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
 import type { FileId } from '../../metadata/index.js'
-import { damagedObject } from './envelope.js'
+import { corruptObject } from './envelope.js'
 
 /** The average number of CIDs in a hold list. */
 const LIST_CIDS = 1024
@@ -45,7 +45,7 @@ export function decodeCatalog(name: string, bytes: Buffer): Catalog {
   try {
     return { ...FIELDS.parse(JSON.parse(bytes.toString())), name }
   } catch (cause) {
-    throw damagedObject(name, cause)
+    throw corruptObject(name, cause)
   }
 }
 
@@ -80,6 +80,6 @@ export function decodeHoldList(bytes: Buffer): FileId[] {
   try {
     return TEXTS.parse(JSON.parse(bytes.toString())).map((cid) => parseCid(cid).bytes)
   } catch (cause) {
-    throw damagedObject('a list of cold files', cause)
+    throw corruptObject('a list of cold files', cause)
   }
 }

@@ -172,7 +172,7 @@ export function isObjectSize(sizeBytes: number): boolean {
  * @throws DATA_LOSS if the size is not valid for an object
  */
 export function partsIn({ name, sizeBytes }: { name: string; sizeBytes: number }): number {
-  if (!isObjectSize(sizeBytes)) throw damagedObject(name)
+  if (!isObjectSize(sizeBytes)) throw corruptObject(name)
   return (sizeBytes - TRAILER_BYTES) / SEALED_PART_BYTES
 }
 
@@ -195,7 +195,7 @@ export function keyIdInTrailer(end: Buffer): string | undefined {
  */
 export function envelopeOf(name: string, parts: number, trailer: Buffer): ObjectEnvelope {
   const keyId = keyIdInTrailer(trailer)
-  if (keyId === undefined) throw damagedObject(name)
+  if (keyId === undefined) throw corruptObject(name)
   return { name, parts, keyId, salt: trailer.toString('hex', MARK.length + KEY_ID_BYTES) }
 }
 
@@ -205,7 +205,7 @@ export function envelopeOf(name: string, parts: number, trailer: Buffer): Object
  * @throws DATA_LOSS if the bytes are not a valid header
  */
 export function envelopeInHeader(name: string, beginning: Buffer): ObjectEnvelope {
-  if (beginning.length < HEADER_BYTES) throw damagedObject(name)
+  if (beginning.length < HEADER_BYTES) throw corruptObject(name)
   return envelopeOf(
     name,
     beginning.readUInt32BE(TRAILER_BYTES),
@@ -280,7 +280,7 @@ export function sealedBytesFor(plainBytes: number): number {
 }
 
 /** Creates the DATA_LOSS error for a corrupt object. */
-export function damagedObject(name: string, cause?: unknown): DpsError {
+export function corruptObject(name: string, cause?: unknown): DpsError {
   return new DpsError('DATA_LOSS', `${name} is damaged`, { cause })
 }
 

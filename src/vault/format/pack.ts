@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import type { HistoryKey } from '../../chain/index.js'
 import { DIGEST_BYTES, type Digest } from '../../content/index.js'
-import { damagedObject, HEADER_BYTES, paddedBytes, TAG_BYTES, tableTag } from './envelope.js'
+import { corruptObject, HEADER_BYTES, paddedBytes, TAG_BYTES, tableTag } from './envelope.js'
 
 /**
  * The kind of a pack. `data` packs contain file chunks, and `tree` packs contain all other blobs.
@@ -167,12 +167,12 @@ function encodeTable(table: BlobTable): Buffer {
  */
 export function decodeTable(name: string, table: Buffer, roomBytes: number): BlobTable {
   const kind = PACK_KINDS[table[0]!]
-  if (kind === undefined) throw damagedObject(name)
+  if (kind === undefined) throw corruptObject(name)
   const frames: PackFrame[] = []
   let leftBytes = Math.min(roomBytes, DECODED_BYTES_MAX)
   for (let at = 1; at < table.length; ) {
     const first = at + FRAME_HEAD_BYTES
-    if (first > table.length || table[at]! > 1) throw damagedObject(name)
+    if (first > table.length || table[at]! > 1) throw corruptObject(name)
     const frame: PackFrame = {
       isCompressed: table[at] === 1,
       storedBytes: table.readUInt32BE(at + 1),
@@ -180,12 +180,12 @@ export function decodeTable(name: string, table: Buffer, roomBytes: number): Blo
     }
     const end = first + table.readUInt32BE(at + 5) * BLOB_ROW_BYTES
     leftBytes -= frame.storedBytes
-    if (end > table.length || leftBytes < 0) throw damagedObject(name)
+    if (end > table.length || leftBytes < 0) throw corruptObject(name)
     for (at = first; at < end; at += BLOB_ROW_BYTES) {
       const digest = table.subarray(at, at + DIGEST_BYTES)
       frame.blobs.push({ digest, sizeBytes: table.readUInt32BE(at + DIGEST_BYTES) })
     }
-    if (plainBytesOf(frame) > DECODED_BYTES_MAX) throw damagedObject(name)
+    if (plainBytesOf(frame) > DECODED_BYTES_MAX) throw corruptObject(name)
     frames.push(frame)
   }
   return { kind, frames }

@@ -5,7 +5,7 @@
 import * as z from 'zod/mini'
 import { newerDataError } from '../../base/index.js'
 import { type Block, parseBlock, parseNote } from '../../chain/index.js'
-import { damagedObject, hashInName } from './envelope.js'
+import { corruptObject, hashInName } from './envelope.js'
 
 /** Number of history blocks in each blob of the stored chain. Snapshots share these blobs. */
 export const BLOCKS_PER_BLOB = 64
@@ -99,7 +99,7 @@ export function decodeSnapshot(
       block: parseBlock(parseNote(fields.blocks.at(-1)!).text),
     }
   } catch (cause) {
-    throw newerDataError('the vault', level) ?? damagedObject(name, cause)
+    throw newerDataError('the vault', level) ?? corruptObject(name, cause)
   }
 }
 
@@ -112,7 +112,7 @@ export function decodeBlocks(bytes: Buffer): string[] {
   try {
     return NOTES.parse(JSON.parse(bytes.toString()))
   } catch (cause) {
-    throw damagedObject('a list of history blocks', cause)
+    throw corruptObject('a list of history blocks', cause)
   }
 }
 

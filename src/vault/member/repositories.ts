@@ -16,7 +16,7 @@ import { keyObject } from '../format/keys.js'
 import { compareSnapshots, decodeSnapshot, type VaultSnapshot } from '../format/snapshot.js'
 import { BlobIndex } from '../repository/blob-index.js'
 import { REQUESTS_AT_ONCE, VaultObjects } from '../repository/objects.js'
-import { PackReader, unlessDamaged } from '../repository/pack-reader.js'
+import { PackReader, unlessCorrupt } from '../repository/pack-reader.js'
 import { Repository } from '../repository/repository.js'
 import { openStore } from '../stores/open-store.js'
 import type { VaultLogin } from '../stores/store.js'
@@ -137,7 +137,7 @@ export class Repositories {
         reader
           .onlyBlob(object.name, options)
           .then((bytes) => decodeSnapshot(object, bytes))
-          .catch(unlessDamaged)
+          .catch(unlessCorrupt)
       const found: VaultSnapshot[] = []
       for await (const snapshot of readAhead(newest, read, REQUESTS_AT_ONCE))
         if (snapshot !== undefined) found.push(snapshot)

@@ -77,7 +77,7 @@ import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { lockEnd } from '../plan/lock-times.js'
 import { notKept, VaultObjects } from '../repository/objects.js'
-import { PackReader, unlessDamaged } from '../repository/pack-reader.js'
+import { PackReader, unlessCorrupt } from '../repository/pack-reader.js'
 import { sealBlob } from '../repository/packer.js'
 import {
   type SnapshotChoice,
@@ -377,7 +377,7 @@ export class VaultSetup {
     return reader
       .onlyBlob(catalog, options)
       .then((bytes) => decodeCatalog(catalog, bytes).objects)
-      .then((names) => names.filter((name) => isObjectName('packs', name)), unlessDamaged)
+      .then((names) => names.filter((name) => isObjectName('packs', name)), unlessCorrupt)
       .finally(() => reader.close())
   }
 
@@ -809,7 +809,7 @@ async function tryStore(
     const reader = new PackReader({ store, keyOf: async () => key, versionsOf: () => listed })
     const bytes = await reader
       .onlyBlob(object.name, options)
-      .catch(unlessDamaged)
+      .catch(unlessCorrupt)
       .finally(() => reader.close())
     if (bytes === undefined) throw notKept(location, 'a test object')
     if (isLocked) await lockKey(store, stored.name, store.now() + MINUTE_MS, options)

@@ -172,8 +172,8 @@ function doubtsAbout(
   if (rollback !== undefined)
     doubts.push({ loss: { kind: 'rollback', description: rollback }, option: 'force' })
   for (const object of unreadable) {
-    const isDamage = object.kind === 'snapshot' && object.condition === 'corrupt'
-    const option = isDamage ? 'force' : 'abandoned'
+    const isCorruption = object.kind === 'snapshot' && object.condition === 'corrupt'
+    const option = isCorruption ? 'force' : 'abandoned'
     const isNewer = object.condition === 'unknown-format'
     doubts.push({ loss: { kind: 'object', object }, option: isNewer ? undefined : option })
   }
@@ -267,12 +267,12 @@ function* lossesOf(
   const { length: count } = droppedAs('abandoned')
   if (count > 0) yield { kind: 'abandoned-snapshots', count }
   if (rules.abandoned && usage.holds.files > 0) yield { kind: 'holds', count: usage.holds.files }
-  if (rules.force) yield* damageIn(usage, snapshots)
+  if (rules.force) yield* corruptionIn(usage, snapshots)
   if (orphans.count + orphans.nameless > 0 || orphans.hidesFiles)
     yield { kind: 'orphans', files: orphans }
 }
 
-function* damageIn(usage: PackUsage, snapshots: readonly SnapshotFact[]): Generator<Loss> {
+function* corruptionIn(usage: PackUsage, snapshots: readonly SnapshotFact[]): Generator<Loss> {
   for (const snapshot of snapshots)
     if (usage.brokenSnapshots.includes(snapshot.name)) yield { kind: 'broken-snapshot', snapshot }
   for (const name of usage.lostPaths) yield { kind: 'file', name }

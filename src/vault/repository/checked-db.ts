@@ -40,7 +40,7 @@ export class CheckedDb {
     const open = async () => {
       await mkdir(path, { recursive: true, mode: 0o700 })
       // No handler is needed, because the next read fails if the scrubber finds corruption.
-      const scrubbing = { name: 'vault-index-scrub', onDamage: () => {} }
+      const scrubbing = { name: 'vault-index-scrub', onCorruption: () => {} }
       return new CheckedDb(path, await openScrubbed(() => levelDb(path, sizes()), path, scrubbing))
     }
     try {

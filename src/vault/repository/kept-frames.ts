@@ -6,7 +6,7 @@
 import type { AbortOptions } from '../../base/index.js'
 import { type Digest, sha256 } from '../../content/index.js'
 import type { BlobCopy } from './blob-index.js'
-import { type PackReader, unlessDamaged } from './pack-reader.js'
+import { type PackReader, unlessCorrupt } from './pack-reader.js'
 import type { ScratchTable } from './scratch.js'
 
 /**
@@ -63,7 +63,7 @@ export class KeptFrames {
   }
 
   async #load(frame: string, copy: BlobCopy, options: AbortOptions): Promise<void> {
-    const plain = await this.#reader.frame(copy.pack, copy, options).catch(unlessDamaged)
+    const plain = await this.#reader.frame(copy.pack, copy, options).catch(unlessCorrupt)
     for (let at = 0; plain !== undefined && at < plain.length; at += SLICE_BYTES)
       await this.#slices.set(`${frame} ${at}`, plain.subarray(at, at + SLICE_BYTES))
     // Mark the frame as downloaded, even if it is corrupt.

@@ -24,7 +24,7 @@ import {
   type StoredVersion,
 } from '../stores/store.js'
 import type { BlobIndex } from './blob-index.js'
-import { unlessDamaged } from './pack-reader.js'
+import { unlessCorrupt } from './pack-reader.js'
 
 export interface VaultObjectsComponents {
   store: ObjectStore
@@ -284,7 +284,7 @@ export class VaultObjects {
     const landmarks = await this.#components.landmarks()
     for (const name of landmarks) {
       const version = await this.store.find(name, options)
-      if (version && (await this.store.read(version, 0, 1, options).catch(unlessDamaged))) return
+      if (version && (await this.store.read(version, 0, 1, options).catch(unlessCorrupt))) return
     }
     if (landmarks.length === 0) return
     const name = (await this.#components.name?.()) ?? 'NAME'
@@ -305,7 +305,7 @@ export class VaultObjects {
           this.refused = name
         throw error
       })
-    const bytes = await read().catch(unlessDamaged)
+    const bytes = await read().catch(unlessCorrupt)
     if (bytes !== undefined) return bytes
     await this.checkInPlace(options)
     return read()
@@ -319,7 +319,7 @@ export class VaultObjects {
     const [version] = this.versionsOf(name)
     if (version === undefined) return true
     try {
-      return (await this.readRange(version, 0, 1, options).catch(unlessDamaged)) === undefined
+      return (await this.readRange(version, 0, 1, options).catch(unlessCorrupt)) === undefined
     } catch (error) {
       if (isRefusal(error)) return false
       throw error
@@ -346,7 +346,7 @@ export class VaultObjects {
     const end = pieces.at(-1)!
     const sent = await this.store
       .read(version, sizeBytes - end.length, sizeBytes, options)
-      .catch(unlessDamaged)
+      .catch(unlessCorrupt)
     if (sent?.equals(end)) return version
     throw notKept(this.#components.location, name)
   }
@@ -378,7 +378,7 @@ export class VaultObjects {
       const bytes = await this.store.read({ name }, 0, POINTER_BYTES, options)
       return objectName(folder, bytes.toString('latin1'))
     } catch (error) {
-      if (!isRefusal(error) || (await this.store.find(name, options))) unlessDamaged(error)
+      if (!isRefusal(error) || (await this.store.find(name, options))) unlessCorrupt(error)
       await this.checkInPlace(options)
       return undefined
     }

@@ -35,7 +35,7 @@ import {
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, sha256 } from '../../content/index.js'
 import {
-  damagedObject,
+  corruptObject,
   envelopeOf,
   hashInName,
   type ObjectEnvelope,
@@ -57,7 +57,7 @@ import {
 } from '../format/pack.js'
 import type { SealedRun } from '../format/run.js'
 import { isRefusal, type ObjectStore, type StoredVersion } from '../stores/store.js'
-import { DamagedPack } from './damaged-pack.js'
+import { CorruptPack } from './corrupt-pack.js'
 
 export interface PackReaderComponents {
   store: Pick<ObjectStore, 'read'>
@@ -153,9 +153,9 @@ export class PackReader {
     try {
       return { ...(await this.#table(name, options, { keepsEnd: false })), isSalvaged: false }
     } catch (error) {
-      unlessDamaged(error)
-      const salvage = (version: StoredVersion) => this.#damaged(version, options).table()
-      const salvaged = await this.#fromAnyVersion(name, salvage).catch(unlessDamaged)
+      unlessCorrupt(error)
+      const salvage = (version: StoredVersion) => this.#corrupt(version, options).table()
+      const salvaged = await this.#fromAnyVersion(name, salvage).catch(unlessCorrupt)
       if (salvaged === undefined) throw error
       return { ...salvaged, isSalvaged: true }
     }
@@ -176,7 +176,7 @@ export class PackReader {
       if (keepsEnd) void this.#cached.get(partKey(version, parts - 1), 1, async () => last)
       const tableBytes = last.readUInt32BE(PART_BYTES - TABLE_LENGTH_BYTES)
       const start = parts * PART_BYTES - TABLE_LENGTH_BYTES - tableBytes
-      if (start < 0 || tableBytes > DECODED_BYTES_MAX) throw damagedObject(name)
+      if (start < 0 || tableBytes > DECODED_BYTES_MAX) throw corruptObject(name)
       const before = await this.#parts(
         envelope,
         version,
@@ -225,9 +225,9 @@ export class PackReader {
     const { start, length } = storedRangeOf(position)
     const { from, to } = partsAround(start, length)
     const salvage = async (version: StoredVersion) => {
-      if (isCutOff(position, version)) throw damagedObject(pack.name)
+      if (isCutOff(position, version)) throw corruptObject(pack.name)
       // Small blobs in the same part share one request.
-      const read = () => this.#damaged(version, this.#closing).parts(pack, from, to)
+      const read = () => this.#corrupt(version, this.#closing).parts(pack, from, to)
       const key = `${partKey(version, from)} ${to} unverified`
       const cachedBytes = Math.max(1, to - from) * PART_BYTES
       const parts = await this.#frames.get(key, cachedBytes, () => this.#small.run(read))
@@ -236,15 +236,15 @@ export class PackReader {
         framePlainBytes === 0
           ? stored
           : decompressFrame(stored, framePlainBytes)?.subarray(offset, offset + sizeBytes)
-      if (bytes === undefined) throw damagedObject(pack.name)
+      if (bytes === undefined) throw corruptObject(pack.name)
       return verified(pack, bytes, digest)
     }
     return raceSignal(this.#fromAnyVersion(pack.name, salvage), signal)
   }
 
-  #damaged(version: StoredVersion, { signal }: AbortOptions): DamagedPack {
+  #corrupt(version: StoredVersion, { signal }: AbortOptions): CorruptPack {
     const keyOf = (envelope: ObjectEnvelope) => this.#keyOf(envelope)
-    return new DamagedPack({ store: this.#components.store, keyOf }, version, { signal })
+    return new CorruptPack({ store: this.#components.store, keyOf }, version, { signal })
   }
 
   /** Returns the decrypted and decompressed frame that contains a blob. */
@@ -253,7 +253,7 @@ export class PackReader {
     const stored = () => this.#range(pack, frameOffset, frameStoredBytes, sizeBytes)
     const decompress = async () => {
       const plain = decompressFrame(await stored(), framePlainBytes)
-      if (plain === undefined) throw damagedObject(pack.name)
+      if (plain === undefined) throw corruptObject(pack.name)
       return plain
     }
     return raceSignal(
@@ -284,16 +284,16 @@ export class PackReader {
   async onlyBlob(name: string, options: AbortOptions): Promise<Buffer> {
     const { envelope, table } = await this.#table(name, options, { keepsEnd: true })
     const [[digest, position] = []] = positionsIn(table)
-    if (!digest || !position) throw damagedObject(name)
+    if (!digest || !position) throw corruptObject(name)
     return this.blob(envelope, position, digest, options)
   }
 
   /** Downloads a whole object, and verifies it against the hash in its name. */
   whole(name: string, bytesMax: number, options: AbortOptions): Promise<Buffer> {
     return this.#fromAnyVersion(name, async (version) => {
-      if (version.sizeBytes === 0 || version.sizeBytes > bytesMax) throw damagedObject(name)
+      if (version.sizeBytes === 0 || version.sizeBytes > bytesMax) throw corruptObject(name)
       const bytes = await this.#components.store.read(version, 0, version.sizeBytes, options)
-      if (hash('sha256', bytes, 'hex') !== hashInName(name)) throw damagedObject(name)
+      if (hash('sha256', bytes, 'hex') !== hashInName(name)) throw corruptObject(name)
       return bytes
     })
   }
@@ -449,16 +449,16 @@ export class PackReader {
   }
 
   async #fromAnyVersion<T>(name: string, read: (version: StoredVersion) => Promise<T>): Promise<T> {
-    let damage: unknown
+    let corruption: unknown
     for (const version of this.#components.versionsOf(name)) {
       try {
         return await read(version)
       } catch (error) {
-        unlessDamaged(error)
-        damage ??= error
+        unlessCorrupt(error)
+        corruption ??= error
       }
     }
-    throw damage ?? new DpsError('DATA_LOSS', `${name} is missing`)
+    throw corruption ?? new DpsError('DATA_LOSS', `${name} is missing`)
   }
 }
 
@@ -466,7 +466,7 @@ export class PackReader {
  * Ignores DATA_LOSS and rethrows any other error, so that an unreachable vault is never mistaken
  * for a corrupt one.
  */
-export function unlessDamaged(error: unknown): undefined {
+export function unlessCorrupt(error: unknown): undefined {
   if (toDpsError(error).code !== 'DATA_LOSS') throw error
 }
 
@@ -475,7 +475,7 @@ export function unlessDamaged(error: unknown): undefined {
  * others. It is meant for callers that have a fallback.
  */
 export function unlessUnreadable(error: unknown): undefined {
-  if (!isRefusal(error)) unlessDamaged(error)
+  if (!isRefusal(error)) unlessCorrupt(error)
 }
 
 /** Returns the range of encrypted parts that must be downloaded to read a blob. */
@@ -510,20 +510,20 @@ function partKey({ name, versionId }: StoredVersion, number: number): string {
 }
 
 function verified({ name }: ObjectEnvelope, bytes: Buffer, digest: Digest): Buffer {
-  if (Buffer.compare(sha256(bytes), digest) !== 0) throw damagedObject(name)
+  if (Buffer.compare(sha256(bytes), digest) !== 0) throw corruptObject(name)
   return bytes
 }
 
 /** Extracts a byte range of a pack from the parts that cover it. */
 function cut(name: string, parts: Parts, start: number, length: number): Buffer {
-  if (parts.includes(undefined)) throw damagedObject(name)
+  if (parts.includes(undefined)) throw corruptObject(name)
   const [first = Buffer.alloc(0), ...others] = parts as Buffer[]
   const head = first.subarray(start % PART_BYTES)
   return others.length === 0 ? head.subarray(0, length) : Buffer.concat([head, ...others], length)
 }
 
 function joined(name: string, parts: Parts): Buffer {
-  if (parts.includes(undefined)) throw damagedObject(name)
+  if (parts.includes(undefined)) throw corruptObject(name)
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts as Buffer[])
 }
 

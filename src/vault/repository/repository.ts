@@ -47,7 +47,7 @@ import { REQUESTS_AT_ONCE, VaultObjects, type VaultObjectsComponents } from './o
 import {
   PackReader,
   type PackReaderComponents,
-  unlessDamaged,
+  unlessCorrupt,
   unlessUnreadable,
 } from './pack-reader.js'
 import { type RunOptions, readRuns, type WantedBlob } from './read-runs.js'
@@ -163,7 +163,7 @@ export class Repository extends VaultObjects {
         (name) => isFull || !this.catalogs.has(name) || this.blindSpots.has(name),
       )
       const read = async (name: string) => {
-        if (await this.#isDamaged(name, this.readCatalog(name, options))) this.catalogs.delete(name)
+        if (await this.#isCorrupt(name, this.readCatalog(name, options))) this.catalogs.delete(name)
       }
       await forEach(unread, read)
       // Catalogs also refer to each other, so list them again after reading new ones.
@@ -188,7 +188,7 @@ export class Repository extends VaultObjects {
     const names = this.names('catalogs').sort((a, b) => storedAtMs(b) - storedAtMs(a))
     const unread = names.slice(0, REQUESTS_AT_ONCE).filter((name) => !this.catalogs.has(name))
     await forEach(unread, async (name) => {
-      await this.#isDamaged(name, this.readCatalog(name, options))
+      await this.#isCorrupt(name, this.readCatalog(name, options))
     })
   }
 
@@ -209,11 +209,11 @@ export class Repository extends VaultObjects {
    * Waits for the read of an object, and returns whether the object is corrupt or missing. A
    * refused read is recorded as a blind spot instead.
    */
-  async #isDamaged(name: string, reading: Promise<unknown>): Promise<boolean> {
+  async #isCorrupt(name: string, reading: Promise<unknown>): Promise<boolean> {
     try {
-      const isDamaged = (await reading.then(() => false, unlessDamaged)) ?? true
+      const isCorrupt = (await reading.then(() => false, unlessCorrupt)) ?? true
       this.blindSpots.delete(name)
-      return isDamaged
+      return isCorrupt
     } catch (error) {
       if (!isRefusal(error)) throw error
       this.blindSpots.set(name, error)
@@ -316,12 +316,12 @@ export class Repository extends VaultObjects {
     )
     const read = async (name: string) => {
       const reading = reader.table(name, options)
-      return { name, reading, isDamaged: await this.#isDamaged(name, reading) }
+      return { name, reading, isCorrupt: await this.#isCorrupt(name, reading) }
     }
-    for await (const { name, reading, isDamaged } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
-      if (isDamaged) {
+    for await (const { name, reading, isCorrupt } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
+      if (isCorrupt) {
         this.tableless.add(name)
-        await this.noteDamaged(name)
+        await this.noteCorrupt(name)
       } else if (this.blindSpots.has(name)) {
         // Abort if the store is refusing all objects.
         await this.checkInPlace(options)
@@ -329,7 +329,7 @@ export class Repository extends VaultObjects {
         const { envelope, table, isSalvaged } = await reading
         // Record the corruption before indexing the pack, so that no backup relies on it in
         // between.
-        if (isSalvaged) await this.noteDamaged(name)
+        if (isSalvaged) await this.noteCorrupt(name)
         this.tableless.delete(name)
         await index.add({ ...envelope, ...(isSalvaged && { isSalvaged }) }, table)
       }
@@ -353,7 +353,7 @@ export class Repository extends VaultObjects {
   }
 
   /** Marks a pack as corrupt. This counts as a new loss unless the pack was already marked. */
-  async noteDamaged(name: string): Promise<void> {
+  async noteCorrupt(name: string): Promise<void> {
     if (this.damaged.has(name)) return
     this.damaged.add(name)
     await this.noteLoss()
@@ -478,12 +478,12 @@ export class Repository extends VaultObjects {
       const kept = await this.#kept.blob(copy, digest, options)
       if (kept !== undefined) return kept
     }
-    const bytes = await this.reader.blob(pack, copy, digest, options).catch(unlessDamaged)
+    const bytes = await this.reader.blob(pack, copy, digest, options).catch(unlessCorrupt)
     // Don't report corruption if the index may be stale, or if a prune deleted the pack during the
     // read.
     if (bytes !== undefined || !this.#isRefreshed || !this.index.pack(pack.name)) return bytes
-    await this.noteDamaged(pack.name)
-    return this.reader.salvageBlob(pack, copy, digest, options).catch(unlessDamaged)
+    await this.noteCorrupt(pack.name)
+    return this.reader.salvageBlob(pack, copy, digest, options).catch(unlessCorrupt)
   }
 
   /**
@@ -503,7 +503,7 @@ export class Repository extends VaultObjects {
    */
   readWhole(name: string, options: AbortOptions): Promise<Buffer | undefined> {
     const bytesMax = isObjectName('keys', name) ? KEY_OBJECT_BYTES_MAX : DECODED_BYTES_MAX
-    return this.reader.whole(name, bytesMax, options).catch(unlessDamaged)
+    return this.reader.whole(name, bytesMax, options).catch(unlessCorrupt)
   }
 
   /**
@@ -536,7 +536,7 @@ export class Repository extends VaultObjects {
       } catch (error) {
         if (onRefusal && isRefusal(error)) return onRefusal(name, error)
         if (toDpsError(error).reason === 'OTHER_FORMAT') onNewer(toDpsError(error))
-        else unlessDamaged(error)
+        else unlessCorrupt(error)
         unreadable.push(name)
       }
     })

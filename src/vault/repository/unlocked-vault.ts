@@ -18,7 +18,7 @@ import { openStore } from '../stores/open-store.js'
 import type { LongJob } from '../stores/retry-policy.js'
 import { isRefusal, refusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
 import { BlobIndex } from './blob-index.js'
-import { unlessDamaged, unlessUnreadable } from './pack-reader.js'
+import { unlessCorrupt, unlessUnreadable } from './pack-reader.js'
 import {
   type BlobReadOptions,
   Repository,
@@ -259,7 +259,7 @@ export class UnlockedVault {
     const { index } = repository
     await repository.refresh(options)
     const load = (name: string) =>
-      this.read(Buffer.from(name, 'hex'), { ...options, keeps: true }).catch(unlessDamaged)
+      this.read(Buffer.from(name, 'hex'), { ...options, keeps: true }).catch(unlessCorrupt)
     for (const [at, { block }] of snapshots.entries()) {
       const isKnown = ({ name }: { name: string }) => at > 0 && index.pages.get(name) !== undefined
       for await (const pages of treePages(block.root, load, isKnown)) await index.keepPages(pages)

@@ -49,12 +49,12 @@ import {
 import { locationOf } from '../../store/index.js'
 import { PART_BYTES } from '../format/envelope.js'
 import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../format/snapshot.js'
-import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
+import { unlessCorrupt, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
 import { hasUnreviewedBranch, isOfChain, reviewBranches } from './branches.js'
 import { writeCatalog } from './catalog.js'
-import { checkRestorable, damageOf, findingsOf } from './check.js'
+import { checkRestorable, corruptionOf, findingsOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles, readAllBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
@@ -195,12 +195,12 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
     const isKnown = sequence === newest?.sequence && snapshots.length === turn.vault.state.snapshots
     return { base: isKnown ? newest : undefined, sequence, snapshots }
   }
-  await turn.commit({ damage: damageOf(report.findings, before, false) })
+  await turn.commit({ damage: corruptionOf(report.findings, before, false) })
   await copyChain(turn, view, lastHeight(view), [])
   for (const digest of [...before.weakBlobs].map(digestOfKey)) {
     const bytes =
       local(digestHex(digest)) ??
-      (await repository.read(digest, { ...options, keeps: true }).catch(unlessDamaged))
+      (await repository.read(digest, { ...options, keeps: true }).catch(unlessCorrupt))
     if (bytes !== undefined) await packer.add('tree', { digest, bytes })
   }
   await copyFiles(turn, before.lostFiles.values())
@@ -209,7 +209,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   for (const { path } of after.lostFiles.values())
     addProblem(report, path, "it is missing from the vault, and the cluster can't upload it again")
   // Make a prune due, so that it removes the corrupt packs.
-  await turn.commit({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
+  await turn.commit({ damage: corruptionOf(report.findings, after, isTreated()), prunedAtMs: 0 })
   return { base: undefined, sequence, snapshots }
 }
 
@@ -462,7 +462,7 @@ async function copyPages(
   const load = async (name: string) => {
     const bytes = states.intact(name)
     if (bytes !== undefined) return bytes
-    states.reportDamage(name)
+    states.reportCorruption(name)
     throw new DpsError(
       'UNAVAILABLE',
       `the metadata of history block ${block.height} is damaged on this node`,

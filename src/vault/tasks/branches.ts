@@ -16,7 +16,7 @@ import {
 import type { Catalog } from '../format/catalog.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import type { OrphanedFiles } from '../plan/facts.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessCorrupt } from '../repository/pack-reader.js'
 import { foreignCatalogs } from './catalog.js'
 import { readHoldList } from './holds.js'
 import { NAMED_MAX, summarizeNames } from './report.js'
@@ -247,7 +247,7 @@ export async function historyEnds(
       isOwn ? notes === undefined : notes?.[block.height - 1]?.startsWith(formatBlock(block)),
     )
     if (later.some(({ end }) => end.missing.length === 0 || missing.length > 0)) continue
-    const read = () => repository.chainOf(snapshot, options).catch(unlessDamaged)
+    const read = () => repository.chainOf(snapshot, options).catch(unlessCorrupt)
     ends.push({ end: snapshot, notes: isOwn ? undefined : ((await read()) ?? []) })
   }
   return ends.map(({ end }) => end)

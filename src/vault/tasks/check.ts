@@ -9,7 +9,7 @@ import { CoveredFiles, type FileId, type VaultState } from '../../metadata/index
 import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { notKept } from '../repository/objects.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessCorrupt } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
 import { foreignCatalogs } from './catalog.js'
 import { reviewColdFiles } from './cold-faults.js'
@@ -51,15 +51,15 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await checkPacks(turn, all)
   await reinstateIfNeeded(turn)
   const { snapshots, unreadable } = await repository.snapshots(options)
-  const damage = turn.vault.state.damage?.message
+  const corruption = turn.vault.state.damage?.message
   let survey = await Survey.of(turn, snapshots)
   const losses = repository.losses
   const newest = snapshots.at(-1)
   if (newest !== undefined)
-    report.files = (await restoreSample(turn, newest, SAMPLE_FILE_BYTES).catch(unlessDamaged)) ?? 0
+    report.files = (await restoreSample(turn, newest, SAMPLE_FILE_BYTES).catch(unlessCorrupt)) ?? 0
   // Survey again, because a backup in between may have found a loss among the files that the survey
   // had already checked.
-  if (repository.losses > losses || turn.vault.state.damage?.message !== damage)
+  if (repository.losses > losses || turn.vault.state.damage?.message !== corruption)
     survey = await Survey.of(turn, snapshots)
   report.findings.unshift(...findingsOf(turn, survey, unreadable))
   const { keys, catalog } = turn.vault.state
@@ -78,7 +78,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
     // This makes the next offloading task scan all content records, and set any missing last-use
     // times.
     datedPolicies: [],
-    damage: damageOf(report.findings, survey, false) ?? newer,
+    damage: corruptionOf(report.findings, survey, false) ?? newer,
   })
 }
 
@@ -96,7 +96,7 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
     if (!repository.isListed(name)) continue
     const bytes = await repository.readWhole(name, options)
     if (bytes && repository.index.pack(name)) repository.damaged.delete(name)
-    else await repository.noteDamaged(name)
+    else await repository.noteCorrupt(name)
     turn.doneBytes += bytes?.length ?? 0
     report.checkedPacks++
   }
@@ -144,8 +144,8 @@ export async function checkRestorable(
   repository.checkAllSeen()
   try {
     for (const name of await sampleOf(await repository.packNames(), SAMPLE_FILES)) {
-      const read = await repository.reader.table(name, options).catch(unlessDamaged)
-      if (read === undefined || read.isSalvaged) await repository.noteDamaged(name)
+      const read = await repository.reader.table(name, options).catch(unlessCorrupt)
+      if (read === undefined || read.isSalvaged) await repository.noteCorrupt(name)
     }
     const load = (name: string) =>
       repository.read(Buffer.from(name, 'hex'), { ...options, keeps: true })
@@ -156,7 +156,7 @@ export async function checkRestorable(
     if (readsFiles) await restoreSample(turn, snapshot, FIRST_FILE_BYTES)
     if (repository.losses === losses) return
   } catch (error) {
-    unlessDamaged(error)
+    unlessCorrupt(error)
   }
   throw notKept(turn.vault.settings.location, 'the backup')
 }
@@ -191,14 +191,14 @@ export function findingsOf(
   // is not reported again.
   const isTreated = turn.vault.state.damage?.isTreated !== false
   const known = isTreated ? turn.vault.state.damagedPacks : []
-  const damaged = [...turn.repository.damaged].filter((name) => !known.includes(name))
+  const corrupt = [...turn.repository.damaged].filter((name) => !known.includes(name))
   const lostCatalogs = foreignCatalogs(turn).unreadable.filter(
     (name) =>
       turn.vault.state.foreignCatalogs.includes(name) && !turn.repository.blindSpots.has(name),
   )
   return [
     rollbackOf(turn),
-    damaged.length > 0 && `damaged data in ${summarizeNames(damaged)}`,
+    corrupt.length > 0 && `damaged data in ${summarizeNames(corrupt)}`,
     unreadable.length > 0 && `${summarizeNames(unreadable)} can't be read`,
     lostCatalogs.length > 0 &&
       `the list of cold files from before a rebuild or rollback is missing or damaged (${summarizeNames(lostCatalogs)})`,
@@ -213,7 +213,7 @@ export function findingsOf(
  * Combines findings into the `damage` record of the vault's state. Returns undefined if there are
  * no findings.
  */
-export function damageOf(
+export function corruptionOf(
   findings: readonly string[],
   survey: Survey,
   isTreated: boolean,

@@ -24,7 +24,7 @@ import {
   pathsOf,
   type View,
 } from '../../metadata/index.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessCorrupt } from '../repository/pack-reader.js'
 import { readBack } from './copy-files.js'
 import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 
@@ -143,7 +143,7 @@ async function firstMissing(
       await pass()
     }
   } catch (error) {
-    unlessDamaged(error)
+    unlessCorrupt(error)
   }
   return missing
 }

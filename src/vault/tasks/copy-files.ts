@@ -27,7 +27,7 @@ import {
 } from '../../metadata/index.js'
 import { getIfIntact } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
-import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
+import { unlessCorrupt, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { keyOf } from './overflow.js'
 import type { VaultTurn } from './turn.js'
@@ -154,7 +154,7 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
     if (hasOtherSource() || isCold()) {
       return member.writes.loader(root, options.signal)(cid, where)
     }
-    const copied = await repository.read(digestOf(cid), options).catch(unlessDamaged)
+    const copied = await repository.read(digestOf(cid), options).catch(unlessCorrupt)
     if (copied !== undefined) return copied
     throw contentOf(view, root.bytes) === undefined
       ? new DpsError('NOT_FOUND', 'it was permanently deleted before it could be backed up')
@@ -194,7 +194,7 @@ export async function readBack(
     }
     return true
   } catch (error) {
-    return unlessDamaged(error) ?? false
+    return unlessCorrupt(error) ?? false
   }
 }
 
@@ -229,13 +229,13 @@ export async function readAllBack<T extends File>(
         if (offset === undefined || !isCold(offset))
           await blobs.push({ digest, number }, repository.sortKeyOf(digest))
     } catch (error) {
-      unlessDamaged(error)
+      unlessCorrupt(error)
       failed.add(file)
     }
   }
   const reads = repository.readSorted(blobs.values(), { ...options, freesBytes: true })
   for await (const [{ digest, number }, read] of reads) {
-    const bytes = read ?? (await repository.read(digest, options).catch(unlessDamaged))
+    const bytes = read ?? (await repository.read(digest, options).catch(unlessCorrupt))
     if (bytes === undefined) failed.add(files[number]!)
     turn.doneBytes += bytes?.length ?? 0
   }
@@ -295,7 +295,7 @@ export async function isListed(
     }
     return true
   } catch (error) {
-    return unlessDamaged(error) ?? false
+    return unlessCorrupt(error) ?? false
   }
 }
 

@@ -42,7 +42,7 @@ import {
 } from './catalog.js'
 import { isListed, soundColdSegments } from './copy-files.js'
 import { keyOf } from './overflow.js'
-import { confirmationOf, damagedMeanwhile } from './prune-report.js'
+import { confirmationOf, corruptMeanwhile } from './prune-report.js'
 import type { PruneSurvey } from './prune-survey.js'
 import { hasData, isReviewedUpTo, lastRetired, noteReviewed } from './queue-review.js'
 import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
@@ -97,7 +97,7 @@ export async function dropRoots(
     'V6: a plan gives something up without a confirmation',
   )
   for await (const steps of batches(plan.drops, RETIRED_AT_ONCE)) {
-    if (turn.hasNewLosses) throw damagedMeanwhile(turn)
+    if (turn.hasNewLosses) throw corruptMeanwhile(turn)
     const { newest, complete, catalog, snapshots, foreignCatalogs } = turn.vault.state
     for (const { name, reason } of steps) {
       const isCurrent = name === newest?.name || name === complete?.name || name === catalog
@@ -159,7 +159,7 @@ export async function retireCopied(
 function checkSurvey(turn: VaultTurn, survey: PruneSurvey | undefined): void {
   // After a loss, the survey may have chosen the lost copy of a blob instead of the one in these
   // packs.
-  if (turn.hasNewLosses) throw damagedMeanwhile(turn)
+  if (turn.hasNewLosses) throw corruptMeanwhile(turn)
   if (survey === undefined) return
   assert(survey.isCurrent, 'V2: other tasks have run since the survey')
   for (const name of turn.repository.names('snapshots'))

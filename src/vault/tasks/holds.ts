@@ -3,7 +3,7 @@ import { cidOfBytes, digestOf } from '../../content/index.js'
 import { contentOf, type FileId, listVaults, purgeOf } from '../../metadata/index.js'
 import { type Catalog, decodeHoldList } from '../format/catalog.js'
 import type { HoldFacts } from '../plan/facts.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessCorrupt } from '../repository/pack-reader.js'
 import { coldContents } from './catalog.js'
 import type { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
@@ -58,5 +58,5 @@ export function readHoldList(
   return repository
     .read(Buffer.from(digest, 'hex'), options)
     .then(decodeHoldList)
-    .catch(unlessDamaged)
+    .catch(unlessCorrupt)
 }

@@ -167,7 +167,7 @@ export function uncertainUsageError(turn: VaultTurn, why: string): DpsError {
  * Creates the DATA_LOSS error for a prune that stopped because corruption was found while it was
  * running.
  */
-export function damagedMeanwhile({ vault: { name } }: VaultTurn): DpsError {
+export function corruptMeanwhile({ vault: { name } }: VaultTurn): DpsError {
   return new DpsError('DATA_LOSS', `damaged data was found while pruning the vault '${name}'`, {
     hint: `the prune will be retried automatically. To repair as much as possible, run a backup: dps-node vault run ${name}`,
   })

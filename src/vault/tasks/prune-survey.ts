@@ -21,7 +21,7 @@ import type { ScratchTable } from '../repository/scratch.js'
 import { findBranchFiles, historyEnds, isOfChain } from './branches.js'
 import { foreignCatalogs } from './catalog.js'
 import { keepColdFiles } from './holds.js'
-import { damagedMeanwhile, obstacleError } from './prune-report.js'
+import { corruptMeanwhile, obstacleError } from './prune-report.js'
 import { type LocalPages, Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
@@ -46,7 +46,7 @@ export class PruneSurvey {
   /** The snapshots that the plan drops, but that have not been retired yet. */
   readonly #dropped = new Set<string>()
   readonly #roots = new Set<string>()
-  readonly #damage: string | undefined
+  readonly #corruption: string | undefined
   readonly #unsubscribe: () => void
   /** The files that other tasks have made cold since the last {@link catchUp}. */
   #released: ScratchTable<FileId>
@@ -66,7 +66,7 @@ export class PruneSurvey {
     const { repository } = turn
     this.#turn = turn
     this.#init = init
-    this.#damage = turn.vault.state.damage?.message
+    this.#corruption = turn.vault.state.damage?.message
     this.#pauses = turn.pauses
     this.#released = repository.index.scratch.table()
     this.#unsubscribe = repository.onRelease((fileId) => this.#released.push(fileId))
@@ -219,9 +219,13 @@ export class PruneSurvey {
       await marks.addColdFiles(released.values())
       await released.drop()
       await marks.keep([...repository.catalogs.values()], [])
-      const { message = this.#damage } = turn.vault.state.damage ?? {}
-      if (!marks.isExhaustive || marks.doubtfulPacks.size > doubtful || message !== this.#damage)
-        throw damagedMeanwhile(turn)
+      const { message = this.#corruption } = turn.vault.state.damage ?? {}
+      if (
+        !marks.isExhaustive ||
+        marks.doubtfulPacks.size > doubtful ||
+        message !== this.#corruption
+      )
+        throw corruptMeanwhile(turn)
     }
   }
 }

@@ -14,7 +14,7 @@ import { auditPlan, deleteFormerPointers, dropRoots, retireUnused } from './exec
 import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
 import {
   confirmationOf,
-  damagedMeanwhile,
+  corruptMeanwhile,
   describeSnapshot,
   lossLines,
   neededByOthers,
@@ -148,7 +148,7 @@ async function carryOut(
  */
 async function emptyQueue(turn: VaultTurn): Promise<void> {
   await deleteRetired(turn)
-  if (turn.hasNewLosses) throw damagedMeanwhile(turn)
+  if (turn.hasNewLosses) throw corruptMeanwhile(turn)
 }
 
 function reportLosses(

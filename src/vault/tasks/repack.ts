@@ -9,13 +9,13 @@ import { PACK_COPIES, type PackKind, positionsIn } from '../format/pack.js'
 import { planMerge, type RepackStep } from '../plan/prune.js'
 import type { IndexedPack } from '../repository/blob-index.js'
 import { notKept } from '../repository/objects.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessCorrupt } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { StoreFullError } from '../stores/store.js'
 import { unlessFull, writeCatalog } from './catalog.js'
 import { type CopiedPack, retireCopied } from './executor.js'
 import { renewLocks } from './locks.js'
-import { damagedMeanwhile } from './prune-report.js'
+import { corruptMeanwhile } from './prune-report.js'
 import { type PruneSurvey, tableFactOf } from './prune-survey.js'
 import { deleteRetired } from './retired.js'
 import type { PackUse } from './survey.js'
@@ -112,7 +112,7 @@ async function repackOneByOne(
   for (const each of repacks) {
     const { pack, use } = each
     if (!turn.repository.index.pack(pack.name)) continue
-    const blobs = (await uncopiedBlobs(turn, each).catch(unlessDamaged))?.length ?? 0
+    const blobs = (await uncopiedBlobs(turn, each).catch(unlessCorrupt))?.length ?? 0
     const share = blobs / Math.max(1, use.neededBlobs)
     left.push({ each, bytes: share * use.neededBytes * PACK_COPIES[pack.kind] })
   }
@@ -150,7 +150,7 @@ async function repack(
   await confirmCopies(turn)
   await retireCopied(turn, [...copied.values()], survey)
   await deleteRetired(turn)
-  if (turn.hasNewLosses) throw damagedMeanwhile(turn)
+  if (turn.hasNewLosses) throw corruptMeanwhile(turn)
   await renewLocks(turn)
 }
 
@@ -206,8 +206,8 @@ async function copyNeeded(
       }
       copied.push({ name, reason, copiedBlobs: use.neededBlobs })
     } catch (error) {
-      unlessDamaged(error)
-      await repository.noteDamaged(name)
+      unlessCorrupt(error)
+      await repository.noteCorrupt(name)
     }
     // Each pack is read only once, so caching its parts would just waste memory.
     repository.reader.clearCache()
@@ -217,7 +217,7 @@ async function copyNeeded(
   for (const name of [...packer.uploaded].filter((each) => !checked.has(each))) {
     const bytes = await repository.readWhole(name, options)
     if (bytes === undefined) {
-      await repository.noteDamaged(name)
+      await repository.noteCorrupt(name)
       throw notKept(turn.vault.settings.location, name)
     }
     freeMemory(bytes)

@@ -8,7 +8,7 @@ import { isObjectName } from '../format/envelope.js'
 import { positionsIn } from '../format/pack.js'
 import { planQueue, type QueuedObject, type QueueFacts, type QueuePlan } from '../plan/queue.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
-import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
+import { unlessCorrupt, unlessUnreadable } from '../repository/pack-reader.js'
 import { foreignCatalogs } from './catalog.js'
 import { deleteQueued, dequeue, reinstate } from './executor.js'
 import { keepColdFiles } from './holds.js'
@@ -145,10 +145,10 @@ async function readReplacements(
     const name = repository.copiesOf(digest)[0]?.pack.name
     if (name === undefined || proven.has(name)) continue
     if (repository.damaged.has(name)) {
-      if (await repository.read(digest, options).catch(unlessDamaged)) continue
+      if (await repository.read(digest, options).catch(unlessCorrupt)) continue
       // The corruption may have spread. Only a survey can tell whether it affects needed data.
       if ((await reviewQueue(turn)) !== 'whole') await repository.noteLoss()
-    } else if (!(await repository.readWhole(name, options))) await repository.noteDamaged(name)
+    } else if (!(await repository.readWhole(name, options))) await repository.noteCorrupt(name)
     proven.add(name)
     await turn.yield()
   }

@@ -44,7 +44,7 @@ import { PACK_COPIES, type PackKind, storedShare } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import type { BlobCopy, IndexedPack } from '../repository/blob-index.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessCorrupt } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
 import { coldContents } from './catalog.js'
 import { blobsInVault } from './copy-files.js'
@@ -214,7 +214,7 @@ export class Survey {
             if (repository.isReliable(pack.name)) this.heldPacks.add(pack.name)
         }
       } catch (error) {
-        unlessDamaged(error)
+        unlessCorrupt(error)
       }
     }
   }
@@ -242,7 +242,7 @@ export class Survey {
         }
         base = files
       } catch (error) {
-        unlessDamaged(error)
+        unlessCorrupt(error)
         this.hidesFiles = true
       }
     }
@@ -262,7 +262,7 @@ export class Survey {
         if (isStored && !this.#has(digest, ANY_CLAIM)) return false
       }
     } catch (error) {
-      unlessDamaged(error)
+      unlessCorrupt(error)
     }
     return true
   }
@@ -293,7 +293,7 @@ export class Survey {
       }
       return missing.size === 0 ? files : undefined
     } catch (error) {
-      unlessDamaged(error)
+      unlessCorrupt(error)
       this.brokenSnapshots.add(snapshot)
       this.isExhaustive = false
       return undefined
@@ -307,7 +307,7 @@ export class Survey {
       const digest = Buffer.from(name, 'hex')
       const own = this.#local?.(name)
       const bytes =
-        own ?? (await repository.read(digest, { ...options, keeps: true }).catch(unlessDamaged))
+        own ?? (await repository.read(digest, { ...options, keeps: true }).catch(unlessCorrupt))
       if (own === undefined) fetched.add(name)
       if (bytes === undefined) this.isExhaustive = false
       if (!(await this.#mark('tree', digest, CLAIMS[claim] | FOLLOWED_AS_PAGE)))
@@ -364,7 +364,7 @@ export class Survey {
         await this.#turn.yield()
       }
     } catch (error) {
-      return unlessDamaged(error) ?? 'unknown'
+      return unlessCorrupt(error) ?? 'unknown'
     }
     if (isWhole && kindOf(cid) === 'manifest')
       await this.#mark('tree', digestOf(cid), CLAIMS[claim] | FOLLOWED_AS_FILE)

@@ -109,7 +109,7 @@ const PASS_EVERY_MS = 500
  * Maximum number of corrupt packs that are stored in the vault's record. Any others are
  * rediscovered by the next check.
  */
-const DAMAGED_PACKS_MAX = 200
+const CORRUPT_PACKS_MAX = 200
 
 /**
  * The state of one running vault task: its fencing token, its report, its packers, and its access
@@ -440,7 +440,7 @@ export class VaultTurn {
   }
 
   async #note(changes: Partial<VaultState>, retired: string[], isDeleted: boolean): Promise<void> {
-    const damagedPacks = [...this.repository.damaged].slice(0, DAMAGED_PACKS_MAX)
+    const damagedPacks = [...this.repository.damaged].slice(0, CORRUPT_PACKS_MAX)
     const state = {
       ...this.#vault.state,
       damagedPacks,

@@ -13,7 +13,7 @@ import type {
   Ready,
   SnapshotMeta,
 } from '../../../src/raft/index.js'
-import { damagedStartOf, startOf } from '../../../src/raft/runner/start.js'
+import { corruptStartOf, startOf } from '../../../src/raft/runner/start.js'
 import { type Checks, watch } from '../checks.js'
 import { DurableLog } from '../log-store.js'
 import type { Rng } from '../random.js'
@@ -124,7 +124,7 @@ export class CoreHost {
     const snapshot = log.snapshot ?? { index: 0, term: 0, configuration: boot }
     const contents = { hardState, snapshot, entries: [...log.entries] }
     if (!damaged) return startOf(contents, state.index)
-    const start = damagedStartOf(contents, state, `${this.id}/${this.lives}`)
+    const start = corruptStartOf(contents, state, `${this.id}/${this.lives}`)
     if (start.snapshot !== snapshot) {
       log.apply({ entries: [], snapshot: { meta: state, generation: 0 }, sync: true })
     }

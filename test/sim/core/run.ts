@@ -246,12 +246,12 @@ class CoreRun {
       'addLearner',
       'remove',
     ])
-    if (!this.plan.reckless && this.#isDamaged) return
+    if (!this.plan.reckless && this.#isCorrupt) return
     leader.raft.proposeConfChange({ kind, id, context: new Uint8Array(0) })
     this.counts.changes++
   }
 
-  get #isDamaged(): boolean {
+  get #isCorrupt(): boolean {
     return this.hosts.some(({ id, log }) => log.damaged || this.checks.rollbacks.has(id))
   }
 
@@ -264,7 +264,7 @@ class CoreRun {
       : [host]
     if (!this.#backups.has(host)) {
       // A copy with the mark of damage would be a second fault.
-      if (!reckless && this.#isDamaged) return
+      if (!reckless && this.#isCorrupt) return
       for (const each of hosts) this.#backups.set(each, each.backUp(random.chance(0.4)))
     } else if (reckless || this.#canSpare(host)) {
       for (const each of hosts) {
@@ -298,7 +298,7 @@ class CoreRun {
    * After a change, a single voter may hold what the previous majority committed.
    */
   #canSpare(victim: CoreHost): boolean {
-    if (this.#isDamaged) return false
+    if (this.#isCorrupt) return false
     const [first, ...others] = this.hosts.map(({ id }) => this.checks.coreOf(id))
     const voters = `${first!.tracker.configuration.voters}`
     const settled = [first!, ...others].every(

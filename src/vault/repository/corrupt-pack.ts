@@ -8,7 +8,7 @@ import { timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import {
-  damagedObject,
+  corruptObject,
   decryptUnverified,
   envelopeInHeader,
   envelopeOf,
@@ -30,7 +30,7 @@ import {
 } from '../format/pack.js'
 import type { ObjectStore, StoredVersion } from '../stores/store.js'
 
-interface DamagedPackComponents {
+interface CorruptPackComponents {
   store: Pick<ObjectStore, 'read'>
   /**
    * Returns the key that encrypts an object.
@@ -44,14 +44,14 @@ interface DamagedPackComponents {
  * Salvages data from one version of a corrupt pack. An instance serves a single read attempt. Its
  * methods throw DATA_LOSS, or any error from the store.
  */
-export class DamagedPack {
-  readonly #components: DamagedPackComponents
+export class CorruptPack {
+  readonly #components: CorruptPackComponents
   readonly #version: StoredVersion
   readonly #options: AbortOptions
   /** The store's responses, keyed by byte range, so that no range is requested twice. */
   readonly #ranges = new Map<string, Promise<Buffer>>()
 
-  constructor(components: DamagedPackComponents, version: StoredVersion, options: AbortOptions) {
+  constructor(components: CorruptPackComponents, version: StoredVersion, options: AbortOptions) {
     this.#components = components
     this.#version = version
     this.#options = options
@@ -73,7 +73,7 @@ export class DamagedPack {
         }
       }
     }
-    throw damagedObject(this.#version.name)
+    throw corruptObject(this.#version.name)
   }
 
   /**
@@ -104,7 +104,7 @@ export class DamagedPack {
     const length = await this.#plain(envelope, lengthAt, TABLE_LENGTH_BYTES)
     const verify = async (bytes: Buffer, tagAt: number) => {
       const tag = await this.#plain(envelope, tagAt, TAG_BYTES)
-      if (!timingSafeEqual(tag, tableTag(key, bytes))) throw damagedObject(envelope.name)
+      if (!timingSafeEqual(tag, tableTag(key, bytes))) throw corruptObject(envelope.name)
     }
     const tableBytes = length.readUInt32BE()
     const tagsAt =
@@ -112,17 +112,17 @@ export class DamagedPack {
     // Verify the length first. In a pack without a head, these bytes are user data, and the range
     // of the next request would leak them.
     await verify(length, tagsAt)
-    if (tableBytes > DECODED_BYTES_MAX) throw damagedObject(envelope.name)
+    if (tableBytes > DECODED_BYTES_MAX) throw corruptObject(envelope.name)
     const table = await this.#plain(envelope, tagsAt + TABLE_TAGS_BYTES, tableBytes)
     await verify(table, tagsAt + TAG_BYTES)
     return decodeTable(envelope.name, table, tableEnd - tableBytes)
   }
 
   async #plain(envelope: ObjectEnvelope, start: number, length: number): Promise<Buffer> {
-    if (start < 0) throw damagedObject(envelope.name)
+    if (start < 0) throw corruptObject(envelope.name)
     const [from, to] = [Math.floor(start / PART_BYTES), Math.ceil((start + length) / PART_BYTES)]
     const bytes = (await this.parts(envelope, from, to)).subarray(start % PART_BYTES)
-    if (bytes.length < length) throw damagedObject(envelope.name)
+    if (bytes.length < length) throw corruptObject(envelope.name)
     return bytes.subarray(0, length)
   }
 
