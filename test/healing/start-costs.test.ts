@@ -22,7 +22,7 @@ import {
   type Row,
 } from '../../src/metadata/index.js'
 import { epochWrites } from '../../src/metadata/machine/epochs.js'
-import { bytesOfKey, RecordDraft } from '../../src/metadata/machine/index.js'
+import { bytesOfKey, RecordTransaction } from '../../src/metadata/machine/index.js'
 import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import { PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
 import { pastVersionKey } from '../../src/metadata/namespace/keys.js'
@@ -246,7 +246,7 @@ test('changes: the state keeps a limited number, and reports when some are missi
   putText(state, '/a', 'a')
   expect(ledgerKeysSince(state, start)).toHaveLength(3)
   const draft = new StateTransaction(state)
-  const changing = new RecordDraft(draft)
+  const changing = new RecordTransaction(draft)
   for (let index = 0; index < 70_000; index++) noteChange(changing, { key: 'x', index, timeMs: 0 })
   changing.save()
   expect(draft.writes.size).toBe(2_049)

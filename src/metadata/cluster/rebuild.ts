@@ -26,7 +26,7 @@ import {
   isNamed,
   isPublicPolicy,
   joinedPages,
-  LedgerDraft,
+  LedgerTransaction,
   pastPolicy,
   refer,
   referCopy,
@@ -48,7 +48,7 @@ import {
   PREFIX,
   programLevel,
   putRollback,
-  RecordDraft,
+  RecordTransaction,
   rangeOf,
   StateBuilder,
   type StateTransaction,
@@ -85,7 +85,7 @@ import {
   readTotals,
   TOTALS,
   TOTALS_KEY,
-  UsageDraft,
+  UsageTransaction,
   versioningOf,
 } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.js'
@@ -129,9 +129,9 @@ export async function buildFromHistory(
     const state = new StateBuilder(store)
     const sealedState = new TreeCursor(history.pages, sealed.root)
     // Copy the policies before the entries, because each policy counts the entries that use it.
-    await state.write((draft) => {
+    await state.write((tx) => {
       for (const [key, value] of rowsOf(sealedState, rangeOf(PREFIX.policies))) {
-        draft.put(textOfKey(key), value)
+        tx.put(textOfKey(key), value)
       }
     })
     // Use a separate cursor for segment lookups, so that its pages stay cached from one file to the
@@ -144,25 +144,25 @@ export async function buildFromHistory(
       options,
     })
     await copyBlocks(state, history.notes)
-    await state.write((draft) => {
+    await state.write((tx) => {
       const formerIds = lineageOfNotes(history.notes)
       const cluster = { clusterId, mode, createdAtMs: timeMs, formerIds, nextIncarnation: 2 }
-      draft.put(CLUSTER_KEY, CLUSTER_RECORD.encode(cluster))
-      putRollback(draft, { generation: 1, id: clusterId, index })
+      tx.put(CLUSTER_KEY, CLUSTER_RECORD.encode(cluster))
+      putRollback(tx, { generation: 1, id: clusterId, index })
       const node = newNode({ peerId, incarnation: 1, name, zone, addrs: [] }, timeMs)
-      draft.put(nodeKey(peerId), NODE_RECORDS.encode(node))
+      tx.put(nodeKey(peerId), NODE_RECORDS.encode(node))
       const { signatures } = parseNote(history.notes.at(-1)!)
       const seal = {
         secret: new Uint8Array(randomBytes(SECRET_BYTES)),
         block: last,
         signatures: signatures.map((each) => ({ ...each, root: last.root })),
       }
-      draft.putRecord(SEAL_KEY, seal, SEALS)
+      tx.putRecord(SEAL_KEY, seal, SEALS)
       if (history.keyId !== undefined) {
-        draft.put(HISTORY_KEY_KEY, new Uint8Array(Buffer.from(history.keyId, 'hex')))
+        tx.put(HISTORY_KEY_KEY, new Uint8Array(Buffer.from(history.keyId, 'hex')))
       }
       const mark = { level: programLevel(), index, term, timeMs, configuration: boot }
-      draft.put(textOfKey(MARK_KEY), encodeMark(mark))
+      tx.put(textOfKey(MARK_KEY), encodeMark(mark))
     })
   } finally {
     await store.close()
@@ -224,10 +224,10 @@ async function copyRows(
   let contents = 0
   let sizeBytes = 0
   let users = 0
-  const copy = (draft: StateTransaction, batch: readonly TreeRow[]) => {
-    const records = new RecordDraft(draft)
-    const ledger = new LedgerDraft(records, { view: draft, index })
-    const usage = new UsageDraft(records, { directory: (id) => readDirectory(draft, id) })
+  const copy = (tx: StateTransaction, batch: readonly TreeRow[]) => {
+    const records = new RecordTransaction(tx)
+    const ledger = new LedgerTransaction(records, { view: tx, index })
+    const usage = new UsageTransaction(records, { directory: (id) => readDirectory(tx, id) })
     const add = (file: SizedContent, policy: string, segments?: readonly Segment[]) => {
       const written = segments === undefined ? { holders: [] } : { segments }
       refer(ledger, file.fileId, { ...file, policy, written, putter: peerId, copies: 0 })
@@ -248,13 +248,13 @@ async function copyRows(
     }
     const addPast = (number: number, past: PastVersion) => {
       const { entry, directoryId, name, heirId } = past
-      const path = pathAt(draft, { directoryId, names: [name] })
-      const isKept = path !== undefined && isKeptVersion(versioningOf(draft, directoryId), past)
+      const path = pathAt(tx, { directoryId, names: [name] })
+      const isKept = path !== undefined && isKeptVersion(versioningOf(tx, directoryId), past)
       // The versions that are skipped here were in the trash.
       if (!isKept || entry.kind === 'directory') return
-      draft.putRecord(pastVersionKey(number), { ...past, path: past.path || path }, PAST_VERSIONS)
-      draft.put(pastNameKey(directoryId, name, number), NOTHING)
-      draft.put(pastIdKey(heirId ?? entry.id, number), NOTHING)
+      tx.putRecord(pastVersionKey(number), { ...past, path: past.path || path }, PAST_VERSIONS)
+      tx.put(pastNameKey(directoryId, name, number), NOTHING)
+      tx.put(pastIdKey(heirId ?? entry.id, number), NOTHING)
       usage.pastChanged(undefined, past)
       if (entry.kind === 'file') addFile({ ...entry, policy: pastPolicy(entry.policy) })
     }
@@ -266,33 +266,33 @@ async function copyRows(
         addPast(numberOfKey(bytes), PAST_VERSIONS.decode(value))
         continue
       }
-      draft.put(key, value)
+      tx.put(key, value)
       if (key.startsWith(PREFIX.entries)) {
         const entry = ENTRIES.decode(value)
         const { expiresAtMs } = entry
         if (expiresAtMs !== undefined) {
-          draft.put(expiryKey(expiresAtMs, entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
+          tx.put(expiryKey(expiresAtMs, entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
         }
         if (entry.kind !== 'directory' && entry.hasMoved) {
           const position = { directoryId: entryDirectoryOf(bytes), name: entryNameOf(bytes) }
-          draft.putRecord(positionKey(entry.id), position, POSITIONS)
+          tx.putRecord(positionKey(entry.id), position, POSITIONS)
         }
         if (entry.kind === 'file') addFile(entry)
         // Mark the file as public even if it inherited the policy, because the history doesn't
         // include folder policies.
-        if (entry.kind === 'file' && isPublicPolicy(draft, entry.policy)) {
-          draft.put(publicFileKey(entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
+        if (entry.kind === 'file' && isPublicPolicy(tx, entry.policy)) {
+          tx.put(publicFileKey(entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
         }
         // All directories have been copied by the time the first entry is.
         usage.entryChanged(entryDirectoryOf(bytes), undefined, entry)
         if (entry.kind === 'directory') {
           const id = entry.directoryId
-          usage.attributesChanged(id, undefined, readDirectory(draft, id))
+          usage.attributesChanged(id, undefined, readDirectory(tx, id))
         }
       } else if (key.startsWith(PREFIX.directories) && key !== TOTALS_KEY) {
         // The trash is not restored, so removed folders are no longer needed.
         const isRemoved = DIRECTORIES.decode(value).parentId === DETACHED
-        if (isRemoved) draft.put(detachedKey(numberOfKey(bytes)), NOTHING)
+        if (isRemoved) tx.put(detachedKey(numberOfKey(bytes)), NOTHING)
       } else if (key.startsWith(PREFIX.users)) {
         users++
       }
@@ -301,21 +301,20 @@ async function copyRows(
   }
   for (const batch of batchesOf(rows)) {
     options.signal?.throwIfAborted()
-    await state.write((draft) => copy(draft, batch))
+    await state.write((tx) => copy(tx, batch))
   }
   const totals = readTotals(state)
-  await state.write((draft) => {
-    draft.putRecord(TOTALS_KEY, { ...totals, contents, sizeBytes }, TOTALS)
-    if (users > 0)
-      draft.put(ACCESS_TOTALS_KEY, ACCESS_TOTALS.encode({ users, tokens: 0, shares: 0 }))
+  await state.write((tx) => {
+    tx.putRecord(TOTALS_KEY, { ...totals, contents, sizeBytes }, TOTALS)
+    if (users > 0) tx.put(ACCESS_TOTALS_KEY, ACCESS_TOTALS.encode({ users, tokens: 0, shares: 0 }))
   })
 }
 
 async function copyBlocks(state: StateBuilder, notes: readonly string[]): Promise<void> {
   let height = 1
   for (const batch of batchesOf(notes)) {
-    await state.write((draft) => {
-      for (const note of batch) draft.put(keyOf(PREFIX.blocks, height++), Buffer.from(note))
+    await state.write((tx) => {
+      for (const note of batch) tx.put(keyOf(PREFIX.blocks, height++), Buffer.from(note))
     })
   }
 }

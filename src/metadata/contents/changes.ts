@@ -17,7 +17,7 @@ import {
   type KeyText,
   keyOf,
   PREFIX,
-  type RecordDraft,
+  type RecordTransaction,
   recordCodec,
 } from '../machine/index.js'
 
@@ -42,7 +42,7 @@ export interface LedgerPosition {
  * Appends an entry to the ledger's change log. Call it when a command writes an extent record, an
  * extent's link to a content record, or a placement.
  */
-export function noteChange(records: RecordDraft, change: LedgerChange): void {
+export function noteChange(records: RecordTransaction, change: LedgerChange): void {
   const open = records.slot(OPEN_KEY, LEDGER_PAGES, FIRST_PAGE)
   const page = open.now!
   if (page.changes.some(({ key, index }) => index === change.index && key === change.key)) return

@@ -48,7 +48,6 @@ export {
   VAULTS_KEY,
 } from './cold.js'
 export { contentCommand } from './commands/define.js'
-export { LedgerDraft } from './commands/draft.js'
 export { checkWritten } from './commands/holders.js'
 export { markIfIncomplete, markPurged, markSlices, replaceHolders } from './commands/placement.js'
 export { checkPolicy } from './commands/policies.js'
@@ -62,6 +61,7 @@ export {
   unrefer,
 } from './commands/refer.js'
 export { CONTENT_COMMANDS } from './commands/table.js'
+export { LedgerTransaction } from './commands/transaction.js'
 export * from './extent-index.js'
 export {
   copiesOn,

@@ -27,7 +27,7 @@ export interface LoggedProposal {
 }
 
 export interface Applied {
-  /** The writes of the command, indexed by key. See `Draft`. */
+  /** The writes of the command, indexed by key. See `StateTransaction`. */
   writes: Map<string, RowWrite>
   /** The namespace changes to publish on the change feed. */
   changes: readonly Change[]
@@ -48,15 +48,15 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
   // Look up the handler even for a duplicate, because a replica that doesn't know the command must
   // stop.
   const handler = handlerOf(proposal)
-  const draft = new StateTransaction(view)
-  const earlier = claim(draft, proposal, timeMs)
-  if (earlier !== undefined) return { writes: draft.writes, changes: [], result: earlier }
+  const tx = new StateTransaction(view)
+  const earlier = claim(tx, proposal, timeMs)
+  if (earlier !== undefined) return { writes: tx.writes, changes: [], result: earlier }
   try {
     const command = handler.decode(proposal.body)
     const caller = proposal.caller && decodeState(wire.Caller, proposal.caller)
     const result = handler.apply(
       {
-        view: draft,
+        view: tx,
         ...position,
         commandVersion: proposal.version,
         storesErrorKinds: proposal.storesErrorKinds,
@@ -65,7 +65,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
       },
       command,
     )
-    return answer(draft, proposal, { status: 'done', result: handler.encodeResult(result) })
+    return answer(tx, proposal, { status: 'done', result: handler.encodeResult(result) })
   } catch (error) {
     if (!isRefusal(error)) throw error
     // Discard the writes of the rejected command, and record only that the session was used.
@@ -75,10 +75,10 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
   }
 }
 
-function answer(draft: StateTransaction, proposal: Proposal, outcome: Outcome): Applied {
+function answer(tx: StateTransaction, proposal: Proposal, outcome: Outcome): Applied {
   const result = encodeOutcome(outcome)
-  if (proposal.session !== 0) remember(draft, proposal, result)
-  return { writes: draft.writes, changes: draft.changes, result }
+  if (proposal.session !== 0) remember(tx, proposal, result)
+  return { writes: tx.writes, changes: tx.changes, result }
 }
 
 /**

@@ -70,14 +70,14 @@ export function epochWrites(
   const isOpen = latest?.last === 0
   const isOld = isOpen && Math.abs((leaderMs ?? latest.beganMs) - latest.beganMs) >= EPOCH_MS_MAX
   if (isOpen ? latest.term === term && !isOld : leaderMs === undefined) return undefined
-  const draft = new StateTransaction(state)
+  const tx = new StateTransaction(state)
   const ended = isOpen ? { ...latest, last: index - 1 } : latest
-  if (leaderMs === undefined) draft.putRecord(LATEST_KEY, ended!, EPOCHS)
+  if (leaderMs === undefined) tx.putRecord(LATEST_KEY, ended!, EPOCHS)
   else {
     const begun = { first: index, last: 0, term, beganMs: leaderMs }
-    draft.putRecord(LATEST_KEY, { ...begun, ...(ended && keepEpoch(draft, ended, begun)) }, EPOCHS)
+    tx.putRecord(LATEST_KEY, { ...begun, ...(ended && keepEpoch(tx, ended, begun)) }, EPOCHS)
   }
-  return draft.writes
+  return tx.writes
 }
 
 /**
@@ -86,21 +86,21 @@ export function epochWrites(
  * @returns the fields that the new epoch, `begun`, needs to find the list
  */
 function keepEpoch(
-  draft: StateTransaction,
+  tx: StateTransaction,
   latest: Epoch,
   begun: Epoch,
 ): Pick<Epoch, 'kept' | 'oldest'> {
   let { kept = 0, oldest = latest.first, ...ended } = latest
   const linked: Epoch = { ...ended, next: begun.first, nextBeganMs: begun.beganMs }
-  draft.putRecord(keyOf(PREFIX.epochs, ended.first), linked, EPOCHS)
+  tx.putRecord(keyOf(PREFIX.epochs, ended.first), linked, EPOCHS)
   kept++
   for (let left = DROPPED_MAX; left > 0 && kept > KEPT_MIN; left--) {
     const key = keyOf(PREFIX.epochs, oldest)
-    const { next = 0, nextBeganMs = 0 } = draft.get(key)!.record(EPOCHS)
+    const { next = 0, nextBeganMs = 0 } = tx.get(key)!.record(EPOCHS)
     // A timestamp far in the future comes from a wrong clock, and must not keep later epochs from
     // being dropped.
     if (Math.abs(begun.beganMs - nextBeganMs) < KEPT_MS) break
-    draft.delete(key)
+    tx.delete(key)
     kept--
     oldest = next
   }

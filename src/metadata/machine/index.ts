@@ -1,5 +1,5 @@
 /**
- * The replicated state machine: keys, drafts, sessions, stores and snapshots. It does not depend on
+ * The replicated state machine: keys, transactions, sessions, stores and snapshots. It does not depend on
  * the application's commands; the command table is passed in.
  */
 export type {
@@ -76,7 +76,7 @@ export { CORRUPT_STATE_DIRECTORY, LevelStateStore } from './level-state-store.js
 export { type AppliedListener, AppliedListeners } from './listeners.js'
 export * from './machine.js'
 export { bootMark, MARK_KEY } from './mark.js'
-export { RecordDraft, type Slot } from './record-draft.js'
+export { RecordTransaction, type Slot } from './record-transaction.js'
 export { latestRollback, noteSetBack, putRollback } from './rollbacks.js'
 export { outcomeKey, SESSION_TTL_MS, SESSION_WINDOW, sessionKey } from './session-rules.js'
 export { StoredSnapshot } from './snapshot.js'

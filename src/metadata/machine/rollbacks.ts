@@ -24,8 +24,8 @@ export function latestRollback(state: Getter): SetBack {
 }
 
 /** Stores a rollback as the cluster's latest one, replacing the previous record. */
-export function putRollback(draft: Pick<StateTransaction, 'putRecord'>, rollback: SetBack): void {
-  draft.putRecord(KEY, rollback, ROLLBACKS)
+export function putRollback(tx: Pick<StateTransaction, 'putRecord'>, rollback: SetBack): void {
+  tx.putRecord(KEY, rollback, ROLLBACKS)
 }
 
 export const noteSetBack = defineCommand({

@@ -28,14 +28,14 @@ export class StateBuilder implements Getter {
   }
 
   /**
-   * Calls `change` with a new draft, writes the draft to the store as one batch, and returns the
+   * Calls `change` with a new transaction, writes the transaction to the store as one batch, and returns the
    * callback's result.
    */
-  async write<T>(change: (draft: StateTransaction) => T): Promise<T> {
-    const draft = new StateTransaction(this)
-    const result = change(draft)
+  async write<T>(change: (tx: StateTransaction) => T): Promise<T> {
+    const tx = new StateTransaction(this)
+    const result = change(tx)
     const batch: StoreWrite[] = []
-    for (const { key, value } of draft.writes.values()) batch.push(storeWrite(key, value))
+    for (const { key, value } of tx.writes.values()) batch.push(storeWrite(key, value))
     await this.#store.write(batch)
     return result
   }

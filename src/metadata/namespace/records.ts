@@ -31,7 +31,7 @@ import {
  */
 export const DETACHED: DirectoryId = Number.MAX_SAFE_INTEGER
 
-/** The lookups needed to resolve a path. Both the state and a command's draft provide them. */
+/** The lookups needed to resolve a path. Both the state and a command's transaction provide them. */
 export interface NamespaceTree {
   directory(id: DirectoryId): DirectoryRecord | undefined
   entry(directory: DirectoryId, name: string): NamespaceEntry | undefined

@@ -1,5 +1,5 @@
 /**
- * Validates and resolves paths to directories and entries, in either a draft or the state itself.
+ * Validates and resolves paths to directories and entries, in either a transaction or the state itself.
  * Pure.
  */
 
@@ -166,7 +166,7 @@ export function versionOf(tree: NamespaceTree, entry: NamespaceEntry | undefined
   if (entry === undefined) return 0
   if (entry.kind !== 'directory') return entry.version
   const { version = 0, treeVersion = 0 } = tree.directory(entry.directoryId) ?? {}
-  // A command updates `treeVersion` only when its draft is saved.
+  // A command updates `treeVersion` only when its transaction is saved.
   return Math.max(version, treeVersion)
 }
 

@@ -201,25 +201,24 @@ const coolContents = contentCommand({
   version: 2,
   leastVersion: ({ checkedIndex }) => (checkedIndex === undefined ? 1 : 2),
   audit: null,
-  apply: (draft, command, { timeMs, confirmedMs = timeMs }) => {
-    const { name, settings } = vaultInTurn(draft.view, command)
+  apply: (tx, command, { timeMs, confirmedMs = timeMs }) => {
+    const { name, settings } = vaultInTurn(tx.view, command)
     const isForRoom = command.isForRoom && settings.isOverflow
     const { checkedIndex = Number.POSITIVE_INFINITY } = command
     // Compute this first, because releasing holders also changes extents.
     const changed = command.fileIds.filter((fileId) =>
-      hasNewerSegment(draft.view, fileId, checkedIndex),
+      hasNewerSegment(tx.view, fileId, checkedIndex),
     )
     let looked = 0
     for (const fileId of command.fileIds) {
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+      if (tx.extentChanges >= COMMAND_EXTENTS_MAX) break
       looked++
       if (changed.includes(fileId)) continue
-      const content = draft.content(fileId)
-      const rule = content && coldRuleOf(draft.view, content, name)
+      const content = tx.content(fileId)
+      const rule = content && coldRuleOf(tx.view, content, name)
       if (content === undefined || content.vault !== undefined || rule?.vault !== name) continue
       const isUnused = (content.usedAtMs || confirmedMs) + rule.afterMs <= confirmedMs
-      if (isForRoom || isUnused || copiesCount(draft.view, fileId) === 0)
-        markCold(draft, fileId, name)
+      if (isForRoom || isUnused || copiesCount(tx.view, fileId) === 0) markCold(tx, fileId, name)
     }
     return { looked }
   },
@@ -243,14 +242,14 @@ const noteUse = contentCommand({
   tag: 225,
   request: wire.NoteUse,
   audit: null,
-  apply: (draft, { fileIds }, { timeMs }) => {
+  apply: (tx, { fileIds }, { timeMs }) => {
     for (const fileId of fileIds) {
-      const content = draft.content(fileId)
+      const content = tx.content(fileId)
       if (content === undefined || content.vault !== undefined) continue
-      const hasDeadline = Number.isFinite(coldRuleOf(draft.view, content)?.afterMs)
+      const hasDeadline = Number.isFinite(coldRuleOf(tx.view, content)?.afterMs)
       const isKnown = hasDeadline || content.usedAtMs !== undefined
       const usedAtMs = isKnown ? timeMs : assumedUseMs(content, timeMs)
-      draft.setContent(fileId, { ...content, usedAtMs })
+      tx.setContent(fileId, { ...content, usedAtMs })
     }
     return {}
   },
@@ -273,14 +272,14 @@ const noteColdFault = contentCommand({
   tag: 240,
   request: wire.NoteColdFault,
   audit: null,
-  apply: (draft, command) => {
-    const { name } = vaultInTurn(draft.view, command)
+  apply: (tx, command) => {
+    const { name } = vaultInTurn(tx.view, command)
     const { fault } = command
     for (const fileId of command.fileIds) {
-      const content = draft.content(fileId)
+      const content = tx.content(fileId)
       if (content?.vault !== name) continue
       const { fault: _, ...sound } = content
-      draft.setContent(fileId, { ...sound, ...(fault && { fault }) })
+      tx.setContent(fileId, { ...sound, ...(fault && { fault }) })
     }
     return {}
   },

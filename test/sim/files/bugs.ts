@@ -109,8 +109,8 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'a rewrite swaps an extent that has changed since',
     patches: patch(
       'metadata/namespace/commands/written.ts',
-      'draft.ledger.findExtent(extent)?.version !== version',
-      'draft.ledger.findExtent(extent) === undefined',
+      'tx.ledger.findExtent(extent)?.version !== version',
+      'tx.ledger.findExtent(extent) === undefined',
     ),
   },
   {
@@ -184,7 +184,7 @@ export const FILES_BUGS: readonly Mutation[] = [
   {
     name: 'new holders are not told what they must hold',
     patches: patch(
-      'metadata/contents/commands/draft.ts',
+      'metadata/contents/commands/transaction.ts',
       'if (before !== record.holders) this.#notify(extent, before, record.holders)',
       'if (before === record.holders) this.#notify(extent, before, record.holders)',
     ),
@@ -252,6 +252,6 @@ export const FILES_BUGS: readonly Mutation[] = [
   {
     name: 'a date that was counted on without a clock is trusted',
     firstSeed: 200,
-    patches: patch('metadata/namespace/commands/past.ts', 'draft.isTimeEstimated &&', 'false &&'),
+    patches: patch('metadata/namespace/commands/past.ts', 'tx.isTimeEstimated &&', 'false &&'),
   },
 ]

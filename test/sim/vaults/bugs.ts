@@ -69,8 +69,8 @@ export const VAULTS_BUGS: readonly Mutation[] = [
     name: 'a file that has moved to the second vault is recorded as cold in the first one',
     patches: patch(
       'metadata/vaults/commands.ts',
-      'markCold(draft, fileId, name)',
-      'markCold(draft, fileId, listVaults(draft.view)[0]!.name)',
+      'markCold(tx, fileId, name)',
+      'markCold(tx, fileId, listVaults(tx.view)[0]!.name)',
     ),
   },
 ]

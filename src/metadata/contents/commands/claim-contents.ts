@@ -17,20 +17,20 @@ export const claimContents = contentCommand({
   request: wire.ClaimContents,
   result: wire.ClaimContentsResult,
   audit: null,
-  apply: (draft, { peerId, fileIds }) => {
-    checkHolders(draft.view, [peerId])
+  apply: (tx, { peerId, fileIds }) => {
+    checkHolders(tx.view, [peerId])
     let looked = 0
     for (const fileId of fileIds) {
       // The node will claim the remaining files in its next command.
-      if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
+      if (tx.extentChanges >= COMMAND_EXTENTS_MAX) break
       looked++
-      const content = draft.content(fileId)
-      if (content === undefined || isSlice(draft.view, fileId)) continue
-      addWritten(draft, fileId, content, {
+      const content = tx.content(fileId)
+      if (content === undefined || isSlice(tx.view, fileId)) continue
+      addWritten(tx, fileId, content, {
         written: { holders: [{ peerId, state: 'confirmed' }] },
         putter: peerId,
         isRescue: true,
-        copies: copiesWanted(storagePolicies(content), policiesOf(draft.view)),
+        copies: copiesWanted(storagePolicies(content), policiesOf(tx.view)),
       })
     }
     return { looked }

@@ -17,15 +17,15 @@ export const claimSlices = contentCommand({
   tag: 102,
   request: wire.ClaimSlices,
   audit: null,
-  apply: (draft, { fileId, written }) => {
+  apply: (tx, { fileId, written }) => {
     const { holders, coding } = written
-    checkHolders(draft.view, [...new Set(holders.map(({ peerId }) => peerId))])
+    checkHolders(tx.view, [...new Set(holders.map(({ peerId }) => peerId))])
     const isCoded = coding?.slices.length === holders.length && coding.needed > 0
     if (!isCoded || !isReadableFrom(written, newHolders(holders, { isCoded }))) {
       throw new DpsError('INVALID_ARGUMENT', 'too few slices of the file have a holder')
     }
-    if (draft.content(fileId) !== undefined && copiesCount(draft.view, fileId) === 0)
-      replaceStorage(draft, fileId, written, holders[0]!.peerId)
+    if (tx.content(fileId) !== undefined && copiesCount(tx.view, fileId) === 0)
+      replaceStorage(tx, fileId, written, holders[0]!.peerId)
     return {}
   },
 })

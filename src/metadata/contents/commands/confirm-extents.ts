@@ -10,13 +10,13 @@ export const confirmExtents = contentCommand({
   request: wire.ConfirmExtents,
   result: wire.ConfirmExtentsResult,
   audit: null,
-  apply: (draft, { peerId, extents }) => {
+  apply: (tx, { peerId, extents }) => {
     let confirmed = 0
     for (const { extent, version } of extents) {
-      const record = draft.findExtent(extent)
+      const record = tx.findExtent(extent)
       const own = record && holderOn(record, peerId)
       if (record?.version !== version || own === undefined || own.state === 'leaving') continue
-      draft.setConfirmed(extent, afterConfirming(record.holders, peerId))
+      tx.setConfirmed(extent, afterConfirming(record.holders, peerId))
       confirmed++
     }
     return { confirmed }

@@ -4,16 +4,16 @@ import {
   type CommandDefinition,
   type CommandHandler,
   defineCommand,
-  RecordDraft,
+  RecordTransaction,
 } from '../../machine/index.js'
-import { LedgerDraft } from './draft.js'
+import { LedgerTransaction } from './transaction.js'
 
 interface ContentCommand<T extends string, C, R> extends Omit<CommandDefinition<T, C, R>, 'apply'> {
-  apply(draft: LedgerDraft, command: NoInfer<C>, context: ApplyContext): NoInfer<R>
+  apply(tx: LedgerTransaction, command: NoInfer<C>, context: ApplyContext): NoInfer<R>
 }
 
 /**
- * Defines a command that operates on a `LedgerDraft`. The draft is written to the state unless
+ * Defines a command that operates on a `LedgerTransaction`. The transaction is written to the state unless
  * `apply` throws.
  */
 export function contentCommand<const T extends string, C extends object, R = Nothing>(
@@ -22,8 +22,8 @@ export function contentCommand<const T extends string, C extends object, R = Not
   return defineCommand<T, C, R>({
     ...definition,
     apply: (context, command) => {
-      const records = new RecordDraft(context.view)
-      const result = definition.apply(new LedgerDraft(records, context), command, context)
+      const records = new RecordTransaction(context.view)
+      const result = definition.apply(new LedgerTransaction(records, context), command, context)
       records.save()
       return result
     },

@@ -5,20 +5,20 @@ import { areSamePolicies } from '../extents.js'
 import { openExtentsKey } from '../keys.js'
 import { EXTENT_BYTES, EXTENT_CONTENTS_MAX, MISSING_MAX, OPEN_EXTENTS_MAX } from '../limits.js'
 import type { ExtentNumber } from '../types.js'
-import type { LedgerDraft } from './draft.js'
+import type { LedgerTransaction } from './transaction.js'
 
 /**
  * Returns the writing node's newest open extent that has the same policies and holders and enough
  * space for the file, or undefined if there is none.
  */
 export function findOpenExtent(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   { sizeBytes, policies }: { sizeBytes: number; policies: readonly PolicyReferences[] },
   placed: readonly PlacedHolder[],
   putter: string,
 ): ExtentNumber | undefined {
-  return openExtents(draft, putter).now?.findLast((extent) => {
-    const record = draft.findExtent(extent)
+  return openExtents(tx, putter).now?.findLast((extent) => {
+    const record = tx.findExtent(extent)
     return (
       record !== undefined &&
       hasCapacity(record, sizeBytes) &&
@@ -29,16 +29,16 @@ export function findOpenExtent(
 }
 
 /** Records a new extent as open, so that subsequent small files can be added to it. */
-export function rememberOpen(draft: LedgerDraft, putter: string, extent: ExtentNumber): void {
-  const slot = openExtents(draft, putter)
+export function rememberOpen(tx: LedgerTransaction, putter: string, extent: ExtentNumber): void {
+  const slot = openExtents(tx, putter)
   const others = (slot.now ?? []).filter((each) => {
-    const record = draft.findExtent(each)
+    const record = tx.findExtent(each)
     return each !== extent && record !== undefined && hasCapacity(record, 0)
   })
-  draft.records.set(slot, [...others, extent].slice(-OPEN_EXTENTS_MAX))
+  tx.records.set(slot, [...others, extent].slice(-OPEN_EXTENTS_MAX))
 }
 
-function openExtents({ records }: LedgerDraft, putter: string) {
+function openExtents({ records }: LedgerTransaction, putter: string) {
   return records.slot(openExtentsKey(putter), OPEN_EXTENTS)
 }
 

@@ -18,16 +18,16 @@ export const placeExtents = contentCommand({
   version: 2,
   leastVersion: ({ extents }) => (extents.some(({ spares }) => spares?.length) ? 2 : 1),
   audit: null,
-  apply: (draft, { extents }) => {
+  apply: (tx, { extents }) => {
     let placed = 0
     for (const { extent, version, holders, spares = [] } of extents) {
-      const record = draft.findExtent(extent)
+      const record = tx.findExtent(extent)
       // A slice keeps its holder until another node is available, even if that holder is no longer
       // a member.
       const kept = holders.filter((node) =>
         holders.every((each, at) => each !== node || hasSlice(record, node, at)),
       )
-      checkHolders(draft.view, [...new Set(holders)], kept)
+      checkHolders(tx.view, [...new Set(holders)], kept)
       if (record?.version !== version) continue
       if (record.coding === undefined && hasRepeatedNode(holders)) continue
       if (record.coding !== undefined && record.coding.slices.length !== holders.length) continue
@@ -36,7 +36,7 @@ export const placeExtents = contentCommand({
         record.coding === undefined
           ? afterPlacing(record.holders, holders)
           : afterPlacingSlices(record.holders, holders, { spares, needed: record.coding.needed })
-      draft.setExtent(extent, { ...record, holders: after })
+      tx.setExtent(extent, { ...record, holders: after })
       placed++
     }
     return { placed }

@@ -15,8 +15,8 @@ import { isSameFile, newHolders, storagePolicies, withReferenceCount } from '../
 import { NEXT_EXTENT_KEY } from '../keys.js'
 import { PURGES, purgeKey } from '../purges.js'
 import type { ExtentNumber, FileId } from '../types.js'
-import type { LedgerDraft } from './draft.js'
 import { findOpenExtent, rememberOpen } from './open-extents.js'
+import type { LedgerTransaction } from './transaction.js'
 
 /** An erasure coded extent whose slices contain several files of one command. */
 export type WrittenBundle = WrittenExtent & { isBundle: true }
@@ -28,7 +28,7 @@ export type WrittenBundle = WrittenExtent & { isBundle: true }
  * created.
  */
 export function placeContent(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   fileId: FileId,
   content: Pick<ContentRecord, 'sizeBytes' | 'policies'>,
   written: WrittenExtent | WrittenBundle,
@@ -38,29 +38,32 @@ export function placeContent(
   const policies = countContent([], content, 1)
   const isWhole = written.coding === undefined
   const room = isWhole
-    ? findOpenExtent(draft, { sizeBytes, policies }, written.holders, putter)
+    ? findOpenExtent(tx, { sizeBytes, policies }, written.holders, putter)
     : 'isBundle' in written
-      ? extentOfBundle(draft, written)
+      ? extentOfBundle(tx, written)
       : undefined
   if (room !== undefined) {
-    join(draft, room, fileId, content, written.holders)
+    join(tx, room, fileId, content, written.holders)
     return room
   }
-  const next = draft.records.slot(NEXT_EXTENT_KEY, NEXT_EXTENT, 1)
+  const next = tx.records.slot(NEXT_EXTENT_KEY, NEXT_EXTENT, 1)
   const extent = next.now!
-  draft.records.set(next, extent + 1)
-  const stored = storedAsWritten(draft, extent, sizeBytes, written)
-  draft.addExtent(extent, { contents: 1, sizeBytes, policies, ...stored })
-  draft.setExtentContent(extent, fileId, true)
-  if (isWhole) rememberOpen(draft, putter, extent)
+  tx.records.set(next, extent + 1)
+  const stored = storedAsWritten(tx, extent, sizeBytes, written)
+  tx.addExtent(extent, { contents: 1, sizeBytes, policies, ...stored })
+  tx.setExtentContent(extent, fileId, true)
+  if (isWhole) rememberOpen(tx, putter, extent)
   return extent
 }
 
 /** Returns the extent that an earlier file of the bundle has created, if there is one. */
-function extentOfBundle(draft: LedgerDraft, { coding }: WrittenExtent): ExtentNumber | undefined {
+function extentOfBundle(
+  tx: LedgerTransaction,
+  { coding }: WrittenExtent,
+): ExtentNumber | undefined {
   const slice = coding?.slices[0]?.fileId
-  const extent = slice && draft.content(slice)?.extent
-  const first = extent === undefined ? undefined : draft.extent(extent).coding?.slices[0]
+  const extent = slice && tx.content(slice)?.extent
+  const first = extent === undefined ? undefined : tx.extent(extent).coding?.slices[0]
   return first && isSameFile(first, slice!) ? extent : undefined
 }
 
@@ -69,14 +72,14 @@ function extentOfBundle(draft: LedgerDraft, { coding }: WrittenExtent): ExtentNu
  * the bytes of a rejected or duplicate file, where a purge can't find them.
  */
 export function markIfIncomplete(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   bundle: WrittenExtent,
   fileIds: readonly FileId[],
 ): void {
-  const extent = extentOfBundle(draft, bundle)
-  if (extent === undefined || fileIds.every((id) => draft.content(id)?.extent === extent)) return
-  const record = draft.extent(extent)
-  draft.setExtent(extent, { ...record, coding: { ...record.coding!, isStale: true } })
+  const extent = extentOfBundle(tx, bundle)
+  if (extent === undefined || fileIds.every((id) => tx.content(id)?.extent === extent)) return
+  const record = tx.extent(extent)
+  tx.setExtent(extent, { ...record, coding: { ...record.coding!, isStale: true } })
 }
 
 /**
@@ -84,15 +87,15 @@ export function markIfIncomplete(
  * are released immediately.
  */
 export function replaceHolders(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   extent: ExtentNumber,
   written: WrittenExtent,
 ): void {
-  const { coding, ...record } = draft.extent(extent)
-  draft.removeSlices(extent, coding)
-  draft.setExtent(extent, {
+  const { coding, ...record } = tx.extent(extent)
+  tx.removeSlices(extent, coding)
+  tx.setExtent(extent, {
     ...record,
-    ...storedAsWritten(draft, extent, record.sizeBytes, written),
+    ...storedAsWritten(tx, extent, record.sizeBytes, written),
   })
 }
 
@@ -100,17 +103,17 @@ export function replaceHolders(
  * Returns the holders and coding for a newly written extent, and creates the records of its slices.
  */
 function storedAsWritten(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   extent: ExtentNumber,
   sizeBytes: number,
   { holders, coding }: WrittenExtent,
 ): Pick<ExtentRecord, 'holders' | 'coding'> {
   if (coding === undefined) return { holders: newHolders(holders) }
   for (const slice of coding.slices) {
-    if (draft.content(slice.fileId) !== undefined) {
+    if (tx.content(slice.fileId) !== undefined) {
       throw stateError('sliceOfOtherExtent')
     }
-    draft.addSlice(extent, slice.fileId, slice.sizeBytes)
+    tx.addSlice(extent, slice.fileId, slice.sizeBytes)
   }
   const slices = coding.slices.map(({ fileId }) => fileId)
   return {
@@ -120,13 +123,13 @@ function storedAsWritten(
 }
 
 function join(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   extent: ExtentNumber,
   fileId: FileId,
   content: Pick<ContentRecord, 'sizeBytes' | 'policies'>,
   placed: readonly PlacedHolder[],
 ): void {
-  const record = draft.extent(extent)
+  const record = tx.extent(extent)
   const isLacking = ({ state }: Holder, i: number) =>
     state === 'confirmed' && placed[i]!.state === 'pending'
   const holders = record.holders.some(isLacking)
@@ -135,32 +138,32 @@ function join(
       )
     : record.holders
   const { coding } = record
-  draft.setExtent(extent, {
+  tx.setExtent(extent, {
     ...(coding && { coding: { ...coding, sizeBytes: coding.sizeBytes + content.sizeBytes } }),
     contents: record.contents + 1,
     sizeBytes: record.sizeBytes + content.sizeBytes,
     policies: countContent(record.policies, content, 1),
     holders,
   })
-  draft.setExtentContent(extent, fileId, true)
+  tx.setExtentContent(extent, fileId, true)
 }
 
 /** Removes a file from its extent, and deletes the extent if it is now empty. */
 export function removeFromExtent(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   extent: ExtentNumber,
   fileId: FileId,
   content: ContentRecord,
 ): void {
-  const record = draft.extent(extent)
-  draft.setExtentContent(extent, fileId, false)
+  const record = tx.extent(extent)
+  tx.setExtentContent(extent, fileId, false)
   if (record.contents === 1) {
-    draft.removeExtent(extent)
+    tx.removeExtent(extent)
     return
   }
   const { coding } = record
   const sizeBytes = record.sizeBytes - content.sizeBytes
-  draft.setExtent(extent, {
+  tx.setExtent(extent, {
     ...record,
     ...(coding && 2 * sizeBytes < coding.sizeBytes && { coding: { ...coding, isStale: true } }),
     contents: record.contents - 1,
@@ -168,15 +171,19 @@ export function removeFromExtent(
     policies: countContent(record.policies, content, -1),
     holders: withoutMissing(record.holders, fileId),
   })
-  const purge = coding && draft.records.slot(purgeKey(fileId), PURGES).now
-  if (purge !== undefined) markSlices(draft, extent, purge)
+  const purge = coding && tx.records.slot(purgeKey(fileId), PURGES).now
+  if (purge !== undefined) markSlices(tx, extent, purge)
 }
 
 /**
  * Records that a segment or slice contains purged data, so that it is rewritten and then erased
  * once it is no longer referenced.
  */
-export function markPurged({ records }: LedgerDraft, fileId: FileId, purge: PurgeRecord): void {
+export function markPurged(
+  { records }: LedgerTransaction,
+  fileId: FileId,
+  purge: PurgeRecord,
+): void {
   const slot = records.slot(purgeKey(fileId), PURGES)
   if (slot.now === undefined) records.set(slot, { ...purge, isPart: true })
 }
@@ -185,11 +192,11 @@ export function markPurged({ records }: LedgerDraft, fileId: FileId, purge: Purg
  * Applies {@link markPurged} to all slices of an extent and marks the extent for rewriting. Does
  * nothing if the extent is not erasure coded.
  */
-export function markSlices(draft: LedgerDraft, extent: ExtentNumber, purge: PurgeRecord): void {
-  const record = draft.findExtent(extent)
+export function markSlices(tx: LedgerTransaction, extent: ExtentNumber, purge: PurgeRecord): void {
+  const record = tx.findExtent(extent)
   if (record?.coding === undefined) return
-  for (const fileId of record.coding.slices) markPurged(draft, fileId, purge)
-  draft.setExtent(extent, { ...record, coding: { ...record.coding, isStale: true } })
+  for (const fileId of record.coding.slices) markPurged(tx, fileId, purge)
+  tx.setExtent(extent, { ...record, coding: { ...record.coding, isStale: true } })
 }
 
 /** Returns the holders with `fileId` removed from their lists of missing files. */

@@ -14,7 +14,7 @@ import {
   SLICE_POLICY,
 } from '../policies.js'
 import { contentCommand } from './define.js'
-import type { LedgerDraft } from './draft.js'
+import type { LedgerTransaction } from './transaction.js'
 
 export const setPolicy = contentCommand({
   type: 'setPolicy',
@@ -27,11 +27,11 @@ export const setPolicy = contentCommand({
       keepLocal && 'kept local',
     ]),
   }),
-  apply: (draft, { name, policy }) => {
+  apply: (tx, { name, policy }) => {
     checkName(name)
     checkPolicy(policy)
-    checkAnnouncing(draft, name, policy)
-    draft.setPolicy(name, policy)
+    checkAnnouncing(tx, name, policy)
+    tx.setPolicy(name, policy)
     return {}
   },
 })
@@ -41,8 +41,8 @@ export const removePolicy = contentCommand({
   tag: 98,
   request: wire.RemovePolicy,
   audit: ({ name }) => ({ subject: name }),
-  apply: (draft, { name }) => {
-    if (draft.policy(name) === undefined) {
+  apply: (tx, { name }) => {
+    if (tx.policy(name) === undefined) {
       const isBuiltIn = builtInPolicy(name) !== undefined
       throw isBuiltIn
         ? new DpsError(
@@ -51,10 +51,10 @@ export const removePolicy = contentCommand({
           )
         : new DpsError('NOT_FOUND', `there is no policy '${name}'`)
     }
-    if (draft.usesOf(name) > 0) {
+    if (tx.usesOf(name) > 0) {
       throw new DpsError('FAILED_PRECONDITION', `the policy '${name}' is in use`)
     }
-    draft.setPolicy(name, undefined)
+    tx.setPolicy(name, undefined)
     return {}
   },
 })
@@ -134,8 +134,8 @@ export function checkPolicy({
  * Rejects changing `announce` on a policy that is built in or in use, because nodes announce a file
  * when its policy is assigned.
  */
-function checkAnnouncing(draft: LedgerDraft, name: string, { announce }: Policy): void {
-  const before = CHANGEABLE.get(name) ?? (draft.usesOf(name) > 0 ? draft.policy(name) : undefined)
+function checkAnnouncing(tx: LedgerTransaction, name: string, { announce }: Policy): void {
+  const before = CHANGEABLE.get(name) ?? (tx.usesOf(name) > 0 ? tx.policy(name) : undefined)
   if (before === undefined || before.announce === announce) return
   const now = before.announce ? 'are announced to the swarm' : 'are private'
   throw new DpsError('FAILED_PRECONDITION', `files with the policy '${name}' ${now}`, {

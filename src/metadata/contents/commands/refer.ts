@@ -25,7 +25,6 @@ import {
 import { HOLDERS_MAX } from '../limits.js'
 import { SLICE_POLICY } from '../policies.js'
 import type { ExtentNumber, FileId } from '../types.js'
-import { checkSize, type LedgerDraft } from './draft.js'
 import {
   countContent,
   placeContent,
@@ -33,6 +32,7 @@ import {
   type WrittenBundle,
   withoutMissing,
 } from './placement.js'
+import { checkSize, type LedgerTransaction } from './transaction.js'
 
 export interface NewReference {
   sizeBytes: number
@@ -59,14 +59,14 @@ export interface NewReference {
  * @throws UNAVAILABLE (CONTENT_GONE) if the reference depends on content that no longer exists
  * @throws FAILED_PRECONDITION if the written data can't replace the data that a vault has lost
  */
-export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
+export function refer(tx: LedgerTransaction, fileId: FileId, reference: NewReference): void {
   const { sizeBytes, policy, written, putter } = reference
-  const found = draft.content(fileId)
+  const found = tx.content(fileId)
   if (found === undefined) {
     if (written === undefined) throw isGone()
-    draft.countUse(policy, 1)
+    tx.countUse(policy, 1)
     const content = { sizeBytes, policies: [{ policy, references: 1 }], extent: undefined }
-    store(draft, fileId, content, written, putter)
+    store(tx, fileId, content, written, putter)
     return
   }
   checkSize(found, sizeBytes)
@@ -79,9 +79,9 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
     throw stateError('lostInVault')
   }
   const isNeededAsSegment = isSegmentPolicy(policy) && found.extent === undefined
-  if (isNeededAsSegment && written !== undefined) replaceStorage(draft, fileId, written, putter)
-  else if (written !== undefined) addWritten(draft, fileId, found, { ...reference, written })
-  referCopy(draft, fileId, policy)
+  if (isNeededAsSegment && written !== undefined) replaceStorage(tx, fileId, written, putter)
+  else if (written !== undefined) addWritten(tx, fileId, found, { ...reference, written })
+  referCopy(tx, fileId, policy)
 }
 
 /**
@@ -97,28 +97,28 @@ function isGone(): DpsError {
  * have an extent or segments yet.
  */
 function store(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   fileId: FileId,
   content: ContentRecord,
   written: WrittenContent,
   putter: string,
 ): void {
   if ('holders' in written) {
-    const extent = placeContent(draft, fileId, content, written, putter)
-    draft.setContent(fileId, { ...content, extent })
+    const extent = placeContent(tx, fileId, content, written, putter)
+    tx.setContent(fileId, { ...content, extent })
     return
   }
   const { segments } = written
   if (segments.length < 2) throw stateError('tooFewSegments')
   for (const segment of segments) {
-    const found = draft.content(segment.fileId)
+    const found = tx.content(segment.fileId)
     const isThere = found?.extent !== undefined || (found?.vault !== undefined && !found.fault)
     if (!isThere || isSameFile(segment.fileId, fileId)) throw isGone()
     checkSize(found, segment.sizeBytes)
   }
-  passOn(draft, segments, [], namesOf(content))
-  draft.setContent(fileId, { ...content, extent: undefined })
-  draft.setSegments(fileId, segments)
+  passOn(tx, segments, [], namesOf(content))
+  tx.setContent(fileId, { ...content, extent: undefined })
+  tx.setSegments(fileId, segments)
 }
 
 /**
@@ -129,38 +129,38 @@ function store(
  * @throws UNAVAILABLE (CONTENT_GONE) if one of the new segments no longer exists
  */
 export function replaceStorage(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   fileId: FileId,
   written: WrittenContent,
   putter: string,
 ): boolean {
-  const { vault: _, fault: __, ...content } = draft.content(fileId)!
+  const { vault: _, fault: __, ...content } = tx.content(fileId)!
   if ('segments' in written && isSegment(content)) return false
-  const former = content.extent === undefined ? draft.segments(fileId) : undefined
-  if (content.extent === undefined) draft.setSegments(fileId, undefined)
-  else removeFromExtent(draft, content.extent, fileId, content)
+  const former = content.extent === undefined ? tx.segments(fileId) : undefined
+  if (content.extent === undefined) tx.setSegments(fileId, undefined)
+  else removeFromExtent(tx, content.extent, fileId, content)
   // Reference the new segments before releasing the old ones, because the two sets may overlap.
-  store(draft, fileId, content, written, putter)
-  if (former !== undefined) passOn(draft, former, namesOf(content), [])
+  store(tx, fileId, content, written, putter)
+  if (former !== undefined) passOn(tx, former, namesOf(content), [])
   return true
 }
 
 /**
  * Marks content as cold and releases its extent or segments, because `vault` now stores its data.
  */
-export function markCold(draft: LedgerDraft, fileId: FileId, vault: string): void {
-  const { usedAtMs: _, ...content } = existing(draft, fileId)
-  draft.setContent(fileId, { ...content, extent: undefined, vault })
-  release(draft, fileId, content)
+export function markCold(tx: LedgerTransaction, fileId: FileId, vault: string): void {
+  const { usedAtMs: _, ...content } = existing(tx, fileId)
+  tx.setContent(fileId, { ...content, extent: undefined, vault })
+  release(tx, fileId, content)
 }
 
-function release(draft: LedgerDraft, fileId: FileId, content: ContentRecord): void {
+function release(tx: LedgerTransaction, fileId: FileId, content: ContentRecord): void {
   if (content.extent !== undefined) {
-    removeFromExtent(draft, content.extent, fileId, content)
+    removeFromExtent(tx, content.extent, fileId, content)
     return
   }
-  passOn(draft, draft.segments(fileId) ?? [], namesOf(content), [])
-  draft.setSegments(fileId, undefined)
+  passOn(tx, tx.segments(fileId) ?? [], namesOf(content), [])
+  tx.setSegments(fileId, undefined)
 }
 
 interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
@@ -177,51 +177,51 @@ interface NewCopy extends Pick<NewReference, 'putter' | 'copies'> {
  * under-replicated or lost.
  */
 export function addWritten(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   fileId: FileId,
   content: ContentRecord,
   copy: NewCopy,
 ): void {
   const { written, putter } = copy
   const { extent } = content
-  const hasCopies = extent !== undefined && draft.extent(extent).coding === undefined
+  const hasCopies = extent !== undefined && tx.extent(extent).coding === undefined
   if (hasCopies && 'holders' in written && written.coding === undefined) {
     const { peerId } = written.holders.find(({ state }) => state === 'confirmed') ?? {}
-    if (peerId !== undefined) addCopy(draft, extent, fileId, { ...copy, putter: peerId })
+    if (peerId !== undefined) addCopy(tx, extent, fileId, { ...copy, putter: peerId })
     return
   }
-  const stored = draft.segments(fileId) ?? [{ fileId }]
-  const online = fewestCopies(draft, stored, (holder) => isOnline(draft, holder))
+  const stored = tx.segments(fileId) ?? [{ fileId }]
+  const online = fewestCopies(tx, stored, (holder) => isOnline(tx, holder))
   const made =
     'segments' in written
-      ? fewestCopies(draft, written.segments, (holder) => isOnline(draft, holder))
+      ? fewestCopies(tx, written.segments, (holder) => isOnline(tx, holder))
       : copiesOn(written, newHolders(written.holders, { isCoded: written.coding !== undefined }))
   // Offline holders may come back, so they are only given up for at least as many new copies.
-  const isBetter = made > online && online < copy.copies && made >= fewestCopies(draft, stored)
-  if (online === 0 || isBetter) replaceStorage(draft, fileId, written, putter)
+  const isBetter = made > online && online < copy.copies && made >= fewestCopies(tx, stored)
+  if (online === 0 || isBetter) replaceStorage(tx, fileId, written, putter)
 }
 
 /**
  * Removes a reference to a content record. Removing the last reference deletes the record, and its
  * holders may then free the data.
  */
-export function unrefer(draft: LedgerDraft, fileId: FileId, policy: string): void {
-  const before = existing(draft, fileId)
+export function unrefer(tx: LedgerTransaction, fileId: FileId, policy: string): void {
+  const before = existing(tx, fileId)
   const policies = withReferenceCount(before.policies, policy, -1)
-  draft.countUse(policy, -1)
+  tx.countUse(policy, -1)
   if (policies.length > 0) {
-    setPolicies(draft, fileId, before, { ...before, policies })
+    setPolicies(tx, fileId, before, { ...before, policies })
     return
   }
-  draft.setContent(fileId, undefined)
-  release(draft, fileId, before)
+  tx.setContent(fileId, undefined)
+  release(tx, fileId, before)
 }
 
 /** Adds a reference to an existing content record. No data needs to be transferred. */
-export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string): void {
-  const before = existing(draft, fileId)
-  draft.countUse(policy, 1)
-  setPolicies(draft, fileId, before, {
+export function referCopy(tx: LedgerTransaction, fileId: FileId, policy: string): void {
+  const before = existing(tx, fileId)
+  tx.countUse(policy, 1)
+  setPolicies(tx, fileId, before, {
     ...before,
     policies: withReferenceCount(before.policies, policy, 1),
   })
@@ -229,20 +229,20 @@ export function referCopy(draft: LedgerDraft, fileId: FileId, policy: string): v
 
 /** Moves one reference to a content record from the policy `from` to the policy `to`. */
 export function changeReference(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   fileId: FileId,
   from: string,
   to: string,
 ): void {
-  const before = existing(draft, fileId)
+  const before = existing(tx, fileId)
   const policies = withReferenceCount(withReferenceCount(before.policies, from, -1), to, 1)
-  draft.countUse(from, -1)
-  draft.countUse(to, 1)
-  setPolicies(draft, fileId, before, { ...before, policies })
+  tx.countUse(from, -1)
+  tx.countUse(to, 1)
+  setPolicies(tx, fileId, before, { ...before, policies })
 }
 
-function existing(draft: LedgerDraft, fileId: FileId): ContentRecord {
-  const content = draft.content(fileId)
+function existing(tx: LedgerTransaction, fileId: FileId): ContentRecord {
+  const content = tx.content(fileId)
   assert(content !== undefined, 'an entry refers to a missing content record')
   return content
 }
@@ -256,23 +256,23 @@ function namesOf({ policies }: ContentRecord): string[] {
  * holders, because the policies determine how they treat the content.
  */
 function setPolicies(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   fileId: FileId,
   before: ContentRecord,
   after: ContentRecord,
 ): void {
-  draft.setContent(fileId, after)
+  tx.setContent(fileId, after)
   if (areSamePolicies(before.policies, after.policies)) return
   const { extent } = after
   if (extent === undefined) {
-    passOn(draft, draft.segments(fileId) ?? [], namesOf(before), namesOf(after))
+    passOn(tx, tx.segments(fileId) ?? [], namesOf(before), namesOf(after))
     return
   }
-  draft.setExtentContent(extent, fileId, true)
+  tx.setExtentContent(extent, fileId, true)
   if (storagePolicies(before).join('\0') === storagePolicies(after).join('\0')) return
-  const record = draft.extent(extent)
+  const record = tx.extent(extent)
   const policies = countContent(countContent(record.policies, after, 1), before, -1)
-  draft.setExtent(extent, { ...record, policies })
+  tx.setExtent(extent, { ...record, policies })
 }
 
 /**
@@ -280,7 +280,7 @@ function setPolicies(
  * policy of the file.
  */
 function passOn(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   segments: readonly Segment[],
   before: readonly string[],
   after: readonly string[],
@@ -289,8 +289,8 @@ function passOn(
   const removed = before.filter((each) => !after.includes(each))
   for (const [at, { fileId }] of segments.entries()) {
     const role = { isIndex: at === 0 }
-    for (const policy of added) referCopy(draft, fileId, segmentPolicy(policy, role))
-    for (const policy of removed) unrefer(draft, fileId, segmentPolicy(policy, role))
+    for (const policy of added) referCopy(tx, fileId, segmentPolicy(policy, role))
+    for (const policy of removed) unrefer(tx, fileId, segmentPolicy(policy, role))
   }
 }
 
@@ -299,14 +299,14 @@ function passOn(
  * unreadable, or 0 if one of them has no extent.
  */
 function fewestCopies(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   stored: readonly { fileId: FileId }[],
   counts: (holder: Holder) => boolean = () => true,
 ): number {
   return stored.reduce((fewest, { fileId }) => {
-    const { extent } = draft.content(fileId) ?? {}
+    const { extent } = tx.content(fileId) ?? {}
     if (extent === undefined) return 0
-    const record = draft.extent(extent)
+    const record = tx.extent(extent)
     const holders = record.holders.filter((each) => hasBytes(each, fileId) && counts(each))
     return Math.min(fewest, copiesOn(record, holders))
   }, Number.POSITIVE_INFINITY)
@@ -314,15 +314,15 @@ function fewestCopies(
 
 /** Adds the writing node as another holder of a full copy, if the file is under-replicated. */
 function addCopy(
-  draft: LedgerDraft,
+  tx: LedgerTransaction,
   extent: ExtentNumber,
   fileId: FileId,
   { putter, copies, isRescue = false }: NewCopy,
 ): void {
-  const record = draft.extent(extent)
+  const record = tx.extent(extent)
   const own = record.holders.find(({ peerId }) => peerId === putter)
   const others = record.holders.filter((each) => each !== own)
-  const complete = others.filter((each) => hasBytes(each, fileId) && isOnline(draft, each))
+  const complete = others.filter((each) => hasBytes(each, fileId) && isOnline(tx, each))
   const isStuck = isRescue && own?.state === 'pending' && complete.length === 0
   if (own !== undefined && own.state !== 'leaving' && !isStuck) {
     // A pending holder confirms the extent itself once it has all of the data.
@@ -330,13 +330,13 @@ function addCopy(
     if (!isLacking) return
     const [found] = withoutMissing([own], fileId)
     const holders = record.holders.map((each) => (each === own ? found! : each))
-    draft.setExtent(extent, { ...record, holders })
+    tx.setExtent(extent, { ...record, holders })
     return
   }
   if (complete.length >= copies || others.length >= HOLDERS_MAX) return
   const added: Holder = { peerId: putter, state: 'confirmed', missing: [] }
   if (record.contents === 1) {
-    draft.setExtent(extent, { ...record, holders: [...others, added] })
+    tx.setExtent(extent, { ...record, holders: [...others, added] })
     return
   }
   // The writing node doesn't have this extent's other files, so move the file to a different
@@ -347,13 +347,13 @@ function addCopy(
       state: hasBytes(each, fileId) ? 'confirmed' : 'pending',
     }),
   )
-  replaceStorage(draft, fileId, { holders }, putter)
+  replaceStorage(tx, fileId, { holders }, putter)
 }
 
 /**
  * Checks whether a holder is online. A node without a record counts as online, which only happens
  * before the cluster record exists.
  */
-function isOnline({ view }: LedgerDraft, { peerId }: Holder): boolean {
+function isOnline({ view }: LedgerTransaction, { peerId }: Holder): boolean {
   return (readNode(view, peerId)?.state ?? 'online') === 'online'
 }

@@ -8,10 +8,10 @@ export const setContentHash = contentCommand({
   request: wire.SetContentHash,
   result: wire.SetContentHashResult,
   audit: null,
-  apply: (draft, { fileId, sha256 }) => {
-    const content = draft.content(fileId)
+  apply: (tx, { fileId, sha256 }) => {
+    const content = tx.content(fileId)
     const isSet = content !== undefined && content.sha256 === undefined
-    if (isSet) draft.setContent(fileId, { ...content, sha256 })
+    if (isSet) tx.setContent(fileId, { ...content, sha256 })
     return { isSet }
   },
 })

@@ -10,14 +10,14 @@ export const unconfirmExtents = contentCommand({
   request: wire.UnconfirmExtents,
   result: wire.UnconfirmExtentsResult,
   audit: null,
-  apply: (draft, { peerId, extents }) => {
+  apply: (tx, { peerId, extents }) => {
     let changed = 0
     for (const extent of extents) {
-      const record = draft.findExtent(extent)
+      const record = tx.findExtent(extent)
       if (record === undefined) continue
       const holders = afterLosingAll(record, peerId)
       if (holders === record.holders) continue
-      draft.setExtent(extent, { ...record, holders })
+      tx.setExtent(extent, { ...record, holders })
       changed++
     }
     return { changed }

@@ -3,7 +3,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import { defineCommand } from '../../machine/index.js'
-import { LocksDraft, sessionExpired } from './draft.js'
+import { LocksTransaction, sessionExpired } from './transaction.js'
 
 const HOLDER_CHARS_MAX = 128
 export const LOCK_SESSION_TTL_MS_MAX = 3_600_000
@@ -18,11 +18,11 @@ export const openLockSession = defineCommand({
     if (holder === '' || holder.length > HOLDER_CHARS_MAX) {
       throw new DpsError('INVALID_ARGUMENT', "a lock session requires its owner's peer id")
     }
-    const draft = new LocksDraft(context)
+    const tx = new LocksTransaction(context)
     const expiresAtMs = context.timeMs + checkTtl(ttlMs)
-    draft.setSession(draft.index, { holder, expiresAtMs, transactions: [], waits: [] })
-    draft.save()
-    return { session: draft.index, expiresAtMs }
+    tx.setSession(tx.index, { holder, expiresAtMs, transactions: [], waits: [] })
+    tx.save()
+    return { session: tx.index, expiresAtMs }
   },
 })
 
@@ -33,12 +33,12 @@ export const renewLockSession = defineCommand({
   result: wire.Deadline,
   audit: null,
   apply: (context, { session: id, ttlMs, transactions }) => {
-    const draft = new LocksDraft(context)
-    const session = draft.session(id)
+    const tx = new LocksTransaction(context)
+    const session = tx.session(id)
     if (session === undefined) throw sessionExpired()
     const expiresAtMs = Math.max(session.expiresAtMs, context.timeMs + checkTtl(ttlMs))
-    draft.setSession(id, { ...session, expiresAtMs, transactions })
-    draft.save()
+    tx.setSession(id, { ...session, expiresAtMs, transactions })
+    tx.save()
     return { expiresAtMs }
   },
 })
@@ -49,9 +49,9 @@ export const endLockSessions = defineCommand({
   request: wire.EndLockSessions,
   audit: null,
   apply: (context, { sessions }) => {
-    const draft = new LocksDraft(context)
-    for (const session of sessions) draft.endSession(session)
-    draft.save()
+    const tx = new LocksTransaction(context)
+    for (const session of sessions) tx.endSession(session)
+    tx.save()
     return {}
   },
 })

@@ -8,7 +8,7 @@ import * as wire from '../../../wire/state/messages.js'
 import type { SetLock, SetLockResult } from '../../../wire/state/types.js'
 import { defineCommand } from '../../machine/index.js'
 import { conflictOf, isSameOwner, locked, unlocked } from '../rules.js'
-import { LocksDraft, sessionExpired } from './draft.js'
+import { LocksTransaction, sessionExpired } from './transaction.js'
 
 const OWNER_CHARS_MAX = 128
 /** Maximum number of locks on one file. This bounds the size of the record that holds them. */
@@ -21,46 +21,46 @@ export const setLock = defineCommand({
   result: wire.SetLockResult,
   audit: null,
   apply: (context, command) => {
-    const draft = new LocksDraft(context)
-    const result = apply(draft, command)
-    draft.save()
+    const tx = new LocksTransaction(context)
+    const result = apply(tx, command)
+    tx.save()
     return result
   },
 })
 
-function apply(draft: LocksDraft, command: SetLock): SetLockResult {
+function apply(tx: LocksTransaction, command: SetLock): SetLockResult {
   const { action, file, lock } = command
   if (!(lock.start < lock.end) || lock.owner.length > OWNER_CHARS_MAX) {
     throw new DpsError('INVALID_ARGUMENT', 'a lock needs a range and an owner')
   }
-  if (draft.session(lock.session) === undefined) throw sessionExpired()
-  const { held, waiting } = draft.locks(file)
+  if (tx.session(lock.session) === undefined) throw sessionExpired()
+  const { held, waiting } = tx.locks(file)
   // Reading the locks may have closed this session, if it had expired.
-  if (draft.session(lock.session) === undefined) throw sessionExpired()
-  const id = draft.index
+  if (tx.session(lock.session) === undefined) throw sessionExpired()
+  const id = tx.index
   if (action === 'cancel' || action === 'unlock') {
     const left = waiting.filter((each) => {
       const isGone = isSameOwner(each, lock) && each.start >= lock.start && each.end <= lock.end
-      if (isGone) draft.endWait(file, each)
+      if (isGone) tx.endWait(file, each)
       return !isGone
     })
     const kept = action === 'unlock' ? withinLimit(unlocked(held, lock), held) : held
-    draft.setLocks(file, { held: kept, waiting: left })
+    tx.setLocks(file, { held: kept, waiting: left })
     return { state: left.length < waiting.length ? 'refused' : 'held', id }
   }
   const conflict = conflictOf(held, lock)
   if (conflict === undefined) {
-    draft.setLocks(file, { held: withinLimit(locked(held, lock), held), waiting })
+    tx.setLocks(file, { held: withinLimit(locked(held, lock), held), waiting })
     return { state: 'held', id }
   }
   if (action === 'lock') return { state: 'refused', id, conflict }
   if (held.length + waiting.length >= LOCKS_MAX) throw tooManyLocks()
   const wanted = { ...lock, id }
-  if (file.kind === 'range' && draft.isDeadlock(file, wanted)) {
+  if (file.kind === 'range' && tx.isDeadlock(file, wanted)) {
     return { state: 'deadlock', id, conflict }
   }
-  draft.setLocks(file, { held, waiting: [...waiting, wanted] })
-  draft.beginWait(file, lock)
+  tx.setLocks(file, { held, waiting: [...waiting, wanted] })
+  tx.beginWait(file, lock)
   return { state: 'waiting', id, conflict }
 }
 
@@ -84,9 +84,9 @@ export const reviewLocks = defineCommand({
   request: wire.ReviewLocks,
   audit: null,
   apply: (context, { files }) => {
-    const draft = new LocksDraft(context)
-    for (const file of files) draft.setLocks(file, draft.locks(file))
-    draft.save()
+    const tx = new LocksTransaction(context)
+    for (const file of files) tx.setLocks(file, tx.locks(file))
+    tx.save()
     return {}
   },
 })

@@ -11,7 +11,7 @@ import type {
 import { ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, checkExpected, checkNames, notFound, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const setAttributes = namespaceCommand({
   type: 'setAttributes',
@@ -22,44 +22,44 @@ export const setAttributes = namespaceCommand({
   apply: applySetAttributes,
 })
 
-function applySetAttributes(draft: NamespaceDraft, command: SetAttributes): EntryChange {
+function applySetAttributes(tx: NamespaceTransaction, command: SetAttributes): EntryChange {
   const { place, expected } = command
-  checkNames(draft, place)
-  checkAttached(draft, place.directoryId)
+  checkNames(tx, place)
+  checkAttached(tx, place.directoryId)
   if (place.names.length === 0) {
     const self: NamespaceEntry = { kind: 'directory', directoryId: place.directoryId }
     // The root has version 0 until it first changes. Everywhere else, version 0 means that the
     // entry does not exist.
     if (place.directoryId !== ROOT_DIRECTORY || expected !== 0) {
-      checkExpected(draft, place, self, expected)
+      checkExpected(tx, place, self, expected)
     }
-    const version = changeDirectory(draft, place.directoryId, command)
+    const version = changeDirectory(tx, place.directoryId, command)
     const { directoryId } = place
     return { version, directoryId, replaced: true }
   }
-  const { directoryId, name, entry } = spotAt(draft, place)
-  if (entry === undefined) throw notFound(draft, place)
-  checkExpected(draft, place, entry, expected)
+  const { directoryId, name, entry } = spotAt(tx, place)
+  if (entry === undefined) throw notFound(tx, place)
+  checkExpected(tx, place, entry, expected)
   if (entry.kind === 'directory') {
-    changeDirectory(draft, entry.directoryId, command)
+    changeDirectory(tx, entry.directoryId, command)
   } else {
     const { attributes } = entry
-    draft.changeEntry(directoryId, name, {
+    tx.changeEntry(directoryId, name, {
       ...entry,
       attributes: changed(attributes, command),
-      ctimeNs: draft.nowNs,
-      version: draft.version,
+      ctimeNs: tx.nowNs,
+      version: tx.version,
     })
   }
-  return { version: draft.version, replaced: true }
+  return { version: tx.version, replaced: true }
 }
 
-function changeDirectory(draft: NamespaceDraft, id: number, command: SetAttributes): number {
-  const record = draft.directory(id)
+function changeDirectory(tx: NamespaceTransaction, id: number, command: SetAttributes): number {
+  const record = tx.directory(id)
   assert(record !== undefined, `directory ${id} has no record`)
-  const { version } = draft
+  const { version } = tx
   const attributes = changed(record.attributes, command)
-  draft.setDirectory(id, { ...record, attributes, ctimeNs: draft.nowNs, version })
+  tx.setDirectory(id, { ...record, attributes, ctimeNs: tx.nowNs, version })
   return version
 }
 

@@ -16,10 +16,10 @@ import {
   spotAt,
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
 import { applyItems } from './items.js'
 import { checkAuthor, disposeEntry, originOf } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const bringBack = namespaceCommand({
   type: 'bringBack',
@@ -27,10 +27,10 @@ export const bringBack = namespaceCommand({
   request: wire.BringBack,
   result: wire.PutResult,
   audit: null,
-  apply: (draft, { items, by }) => {
+  apply: (tx, { items, by }) => {
     checkAuthor(by)
-    draft.isRestoring = true
-    return applyItems(draft, items, (item) => bringBackItem(draft, item, by))
+    tx.isRestoring = true
+    return applyItems(tx, items, (item) => bringBackItem(tx, item, by))
   },
 })
 
@@ -47,41 +47,41 @@ export function sourceIdAt(
   ]
 }
 
-function bringBackItem(draft: NamespaceDraft, item: PutItem, by: string): EntryChange {
+function bringBackItem(tx: NamespaceTransaction, item: PutItem, by: string): EntryChange {
   const { place, content, attributes, expected } = item
-  checkNames(draft, place)
+  checkNames(tx, place)
   const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
-  makeDirectories(draft, above, { ...attributes, mode: 0o755, mtimeNs: draft.nowNs })
-  const spot = spotAt(draft, place)
+  makeDirectories(tx, above, { ...attributes, mode: 0o755, mtimeNs: tx.nowNs })
+  const spot = spotAt(tx, place)
   const { directoryId, name, entry } = spot
-  checkExpected(draft, place, entry, expected)
+  checkExpected(tx, place, entry, expected)
   const replaced = entry !== undefined
-  const { version, nowNs: ctimeNs } = draft
+  const { version, nowNs: ctimeNs } = tx
   if (content.kind === 'directory') {
-    if (replaced && entry.kind !== 'directory') throw notDirectory(draft, place)
-    const id = entry?.directoryId ?? makeDirectory(draft, directoryId, name, attributes)
+    if (replaced && entry.kind !== 'directory') throw notDirectory(tx, place)
+    const id = entry?.directoryId ?? makeDirectory(tx, directoryId, name, attributes)
     return { version, directoryId: id, replaced }
   }
-  if (entry?.kind === 'directory') throw isDirectoryError(draft, place)
-  const common = { ...draft.identityFor(content.kind, entry), attributes, ctimeNs, version }
+  if (entry?.kind === 'directory') throw isDirectoryError(tx, place)
+  const common = { ...tx.identityFor(content.kind, entry), attributes, ctimeNs, version }
   if (content.kind === 'symlink') {
     checkTarget(content.target)
-    draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
+    tx.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   } else {
     const { fileId, sizeBytes, policy, sha256, details } = content
-    if (!draft.hasContent(fileId)) {
-      throw stateError('contentNotKept', pathOf(draft, place))
+    if (!tx.hasContent(fileId)) {
+      throw stateError('contentNotKept', pathOf(tx, place))
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.
-    const file = draft.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
-    draft.setEntry(directoryId, name, {
+    const file = tx.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
+    tx.setEntry(directoryId, name, {
       ...file,
       ...(sha256 && { sha256 }),
       ...(details && { details }),
-      origin: originOf(draft, by),
+      origin: originOf(tx, by),
     })
   }
-  disposeEntry(draft, spot, { by, isReplaced: true })
+  disposeEntry(tx, spot, { by, isReplaced: true })
   return { version, replaced }
 }

@@ -20,10 +20,10 @@ import {
   spotAt,
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
 import { applyItems } from './items.js'
 import { checkAuthor, disposeEntry, originOf, withIdentity, withoutExpiry } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const copy = namespaceCommand({
   type: 'copy',
@@ -31,68 +31,68 @@ export const copy = namespaceCommand({
   request: wire.Copy,
   result: wire.PutResult,
   audit: null,
-  apply: (draft, { items, by }) => {
+  apply: (tx, { items, by }) => {
     checkAuthor(by)
     // For `undo`, the entries of a copied folder belong to the change that created the folder.
     const id = items[0]?.to.directoryId ?? ROOT_DIRECTORY
-    const folder = id === ROOT_DIRECTORY ? undefined : draft.directory(id)
-    draft.author = { by: by ?? '', change: folder?.version ?? draft.version }
-    return applyItems(draft, items, (item) => copyItem(draft, item, by))
+    const folder = id === ROOT_DIRECTORY ? undefined : tx.directory(id)
+    tx.author = { by: by ?? '', change: folder?.version ?? tx.version }
+    return applyItems(tx, items, (item) => copyItem(tx, item, by))
   },
 })
 
 /**
- * Returns a view of the draft for resolving the copy's source, where the caller needs only read
+ * Returns a view of the transaction for resolving the copy's source, where the caller needs only read
  * permission.
  */
-function sourceTreeOf(draft: NamespaceDraft): NamespaceTree {
-  const { scope } = draft
+function sourceTreeOf(tx: NamespaceTransaction): NamespaceTree {
+  const { scope } = tx
   return {
-    directory: (id) => draft.directory(id),
-    entry: (directory, name) => draft.entry(directory, name),
+    directory: (id) => tx.directory(id),
+    entry: (directory, name) => tx.entry(directory, name),
     scope: scope && { checkPlace: (place) => scope.checkSource(place) },
   }
 }
 
 function copyItem(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { from, to, expected, expectedFrom, details, parents }: CopyItem,
   by: Author,
 ): EntryChange {
-  const source = sourceTreeOf(draft)
+  const source = sourceTreeOf(tx)
   checkNames(source, from)
   const { entry } = spotAt(source, from)
-  checkExpected(draft, from, entry, expectedFrom)
-  if (entry === undefined) throw notFound(draft, from)
-  if (details !== undefined && entry.kind !== 'file') throw notFile(draft, from)
-  checkNames(draft, to)
+  checkExpected(tx, from, entry, expectedFrom)
+  if (entry === undefined) throw notFound(tx, from)
+  if (details !== undefined && entry.kind !== 'file') throw notFile(tx, from)
+  checkNames(tx, to)
   if (parents) {
     const above = { ...to, names: to.names.slice(0, -1) }
-    makeDirectories(draft, above, unsetAttributes('directory', draft.nowNs), true)
+    makeDirectories(tx, above, unsetAttributes('directory', tx.nowNs), true)
   }
-  const target = spotAt(draft, to)
-  checkExpected(draft, to, target.entry, expected)
+  const target = spotAt(tx, to)
+  checkExpected(tx, to, target.entry, expected)
   const replaced = target.entry !== undefined
-  const { version, nowNs: ctimeNs } = draft
-  const folder = draft.directory(target.directoryId)!.attributes
+  const { version, nowNs: ctimeNs } = tx
+  const folder = tx.directory(target.directoryId)!.attributes
   if (entry.kind === 'directory') {
-    if (replaced) throw stateError('exists', pathOf(draft, to))
-    if (isWithin(draft, target.directoryId, entry.directoryId)) {
-      throw stateError('copyIntoItself', pathOf(draft, from), pathOf(draft, to))
+    if (replaced) throw stateError('exists', pathOf(tx, to))
+    if (isWithin(tx, target.directoryId, entry.directoryId)) {
+      throw stateError('copyIntoItself', pathOf(tx, from), pathOf(tx, to))
     }
     const attributes = copiedAttributes(
       entry.kind,
-      draft.directory(entry.directoryId)!.attributes,
+      tx.directory(entry.directoryId)!.attributes,
       folder,
     )
-    const directoryId = makeDirectory(draft, target.directoryId, target.name, attributes)
+    const directoryId = makeDirectory(tx, target.directoryId, target.name, attributes)
     return { version, directoryId, replaced }
   }
-  if (target.entry?.kind === 'directory') throw isDirectoryError(draft, to)
+  if (target.entry?.kind === 'directory') throw isDirectoryError(tx, to)
   // Add the new reference before removing the old one, because both may refer to the same content.
-  const shared = entry.kind === 'file' ? draft.referCopy(entry) : entry
-  const copied = withIdentity(shared, draft.identityFor(entry.kind, target.entry))
-  const origin = copied.kind === 'file' && by !== undefined ? { origin: originOf(draft, by) } : {}
+  const shared = entry.kind === 'file' ? tx.referCopy(entry) : entry
+  const copied = withIdentity(shared, tx.identityFor(entry.kind, target.entry))
+  const origin = copied.kind === 'file' && by !== undefined ? { origin: originOf(tx, by) } : {}
   const added = {
     ...withoutExpiry(copied),
     ...origin,
@@ -104,7 +104,7 @@ function copyItem(
     ctimeNs,
     version,
   }
-  draft.setEntry(target.directoryId, target.name, added)
-  disposeEntry(draft, target, { by, isReplaced: true })
+  tx.setEntry(target.directoryId, target.name, added)
+  disposeEntry(tx, target, { by, isReplaced: true })
   return { version, replaced }
 }

@@ -7,19 +7,19 @@ import {
 } from '../../machine/index.js'
 import { UNDO_AUTHOR } from '../limits.js'
 import { changesOf } from './changes.js'
-import { NamespaceDraft } from './draft.js'
+import { NamespaceTransaction } from './transaction.js'
 
 interface NamespaceCommand<T extends string, C, R>
   extends Omit<CommandDefinition<T, C, R>, 'apply'> {
   apply(
-    draft: NamespaceDraft,
+    tx: NamespaceTransaction,
     command: NoInfer<C>,
     context: Pick<ApplyContext, 'proposer'>,
   ): NoInfer<R>
 }
 
 /**
- * Defines a command that operates on a `NamespaceDraft`. The draft is saved to the state unless
+ * Defines a command that operates on a `NamespaceTransaction`. The transaction is saved to the state unless
  * `apply` throws or a quota is exceeded.
  */
 export function namespaceCommand<const T extends string, C extends object, R = Nothing>(
@@ -28,12 +28,12 @@ export function namespaceCommand<const T extends string, C extends object, R = N
   return defineCommand<T, C, R>({
     ...definition,
     apply: (context: ApplyContext, command) => {
-      const draft = new NamespaceDraft(context)
-      const result = definition.apply(draft, withAuthor(command, context), context)
-      draft.quotas.check()
-      draft.writeChangeNote()
-      draft.save()
-      for (const change of changesOf(draft)) context.view.changes.push(change)
+      const tx = new NamespaceTransaction(context)
+      const result = definition.apply(tx, withAuthor(command, context), context)
+      tx.quotas.check()
+      tx.writeChangeNote()
+      tx.save()
+      for (const change of changesOf(tx)) context.view.changes.push(change)
       return result
     },
   })

@@ -12,8 +12,8 @@ import { isLockedBucket } from '../object-lock.js'
 import type { Expected } from '../types.js'
 import { checkExpected, checkNames, isAttached, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { disposeEntry, withoutExpiry } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const setExpiry = namespaceCommand({
   type: 'setExpiry',
@@ -21,9 +21,9 @@ export const setExpiry = namespaceCommand({
   request: wire.SetExpiry,
   result: wire.Deadline,
   audit: null,
-  apply: (draft, { place, ttlMs, expected }) => {
-    if (ttlMs > 0 && draft.isDevice && !isUploadPath(pathOf(draft, place))) checkMayExpire(draft)
-    return { expiresAtMs: expireAfter(draft, place, ttlMs, expected) }
+  apply: (tx, { place, ttlMs, expected }) => {
+    if (ttlMs > 0 && tx.isDevice && !isUploadPath(pathOf(tx, place))) checkMayExpire(tx)
+    return { expiresAtMs: expireAfter(tx, place, ttlMs, expected) }
   },
 })
 
@@ -32,8 +32,8 @@ export const setExpiry = namespaceCommand({
  * they can set an expiry time only on their uploads, and on a file while putting it.
  * @throws PERMISSION_DENIED if the caller is a device
  */
-export function checkMayExpire(draft: NamespaceDraft): void {
-  if (!draft.isDevice) return
+export function checkMayExpire(tx: NamespaceTransaction): void {
+  if (!tx.isDevice) return
   throw stateError('expiryByDevice')
 }
 
@@ -42,27 +42,27 @@ export function checkMayExpire(draft: NamespaceDraft): void {
  * @returns the expiry time, or 0 if the entry never expires
  */
 export function expireAfter(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   place: Place,
   ttlMs: number,
   expected?: Expected,
 ): number {
-  checkNames(draft, place)
+  checkNames(tx, place)
   if (place.names.length === 0) {
     throw stateError('rootExpiry')
   }
   if (ttlMs > UNDO_WINDOW_MS_MAX) {
     throw stateError('expiryTooLate')
   }
-  const { directoryId, name, entry } = spotAt(draft, place)
-  if (entry === undefined) throw notFound(draft, place)
-  checkExpected(draft, place, entry, expected)
-  if (ttlMs > 0 && entry.kind === 'directory') draft.quotas.checkMovable(entry.directoryId)
-  const expiresAtMs = ttlMs === 0 ? 0 : draft.nowMs + ttlMs
+  const { directoryId, name, entry } = spotAt(tx, place)
+  if (entry === undefined) throw notFound(tx, place)
+  checkExpected(tx, place, entry, expected)
+  if (ttlMs > 0 && entry.kind === 'directory') tx.quotas.checkMovable(entry.directoryId)
+  const expiresAtMs = ttlMs === 0 ? 0 : tx.nowMs + ttlMs
   const plain = withoutExpiry(
-    entry.kind === 'directory' ? entry : { ...entry, version: draft.version },
+    entry.kind === 'directory' ? entry : { ...entry, version: tx.version },
   )
-  draft.changeEntry(directoryId, name, ttlMs === 0 ? plain : { ...plain, expiresAtMs })
+  tx.changeEntry(directoryId, name, ttlMs === 0 ? plain : { ...plain, expiresAtMs })
   return expiresAtMs
 }
 
@@ -72,25 +72,25 @@ export const expire = namespaceCommand({
   request: wire.Expire,
   result: wire.ExpireResult,
   audit: null,
-  apply: (draft, { entries }) => {
+  apply: (tx, { entries }) => {
     let expired = 0
     for (const { directoryId, name } of entries) {
-      if (draft.isBudgetExhausted) break
-      const entry = draft.entry(directoryId, name)
-      if (entry?.expiresAtMs === undefined || entry.expiresAtMs > draft.nowMs) continue
+      if (tx.isBudgetExhausted) break
+      const entry = tx.entry(directoryId, name)
+      if (entry?.expiresAtMs === undefined || entry.expiresAtMs > tx.nowMs) continue
       expired++
-      const hasQuota = entry.kind === 'directory' && draft.quotas.isFixed(entry.directoryId)
+      const hasQuota = entry.kind === 'directory' && tx.quotas.isFixed(entry.directoryId)
       // An entry inside a removed folder is kept, so that it is restored along with the folder.
-      if (!isAttached(draft, directoryId) || isLockedBucket(draft, entry) || hasQuota) {
-        draft.changeEntry(directoryId, name, withoutExpiry(entry))
+      if (!isAttached(tx, directoryId) || isLockedBucket(tx, entry) || hasQuota) {
+        tx.changeEntry(directoryId, name, withoutExpiry(entry))
         continue
       }
-      draft.setEntry(directoryId, name, undefined)
+      tx.setEntry(directoryId, name, undefined)
       // An abandoned multipart upload bypasses the trash, because its sender could not find it
       // there.
-      const isUpload = isUploadPath(pathOf(draft, { directoryId, names: [name] }))
+      const isUpload = isUploadPath(pathOf(tx, { directoryId, names: [name] }))
       const by = isUpload ? undefined : EXPIRY_AUTHOR
-      disposeEntry(draft, { directoryId, name, entry }, { by, isReplaced: false })
+      disposeEntry(tx, { directoryId, name, entry }, { by, isReplaced: false })
     }
     return { expired }
   },

@@ -11,11 +11,11 @@ export const setFileHashes = namespaceCommand({
   tag: 246,
   request: wire.SetFileHashes,
   audit: null,
-  apply: (draft, { directoryId, files }) => {
+  apply: (tx, { directoryId, files }) => {
     for (const { name, fileId, sha1 } of files) {
-      const entry = draft.entry(directoryId, name)
+      const entry = tx.entry(directoryId, name)
       if (entry?.kind === 'file' && isSameFile(entry.fileId, fileId))
-        draft.setSha1(directoryId, name, entry, sha1)
+        tx.setSha1(directoryId, name, entry, sha1)
     }
     return {}
   },

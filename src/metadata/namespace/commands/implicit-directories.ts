@@ -8,22 +8,22 @@ import type { ApplyContext } from '../../machine/index.js'
 import { resolveAttributes } from '../inheritance.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, notDirectory } from '../walk.js'
-import { NamespaceDraft } from './draft.js'
+import { NamespaceTransaction } from './transaction.js'
 
 /** Marks a directory as explicitly created, so that it is kept when it becomes empty. */
-export function makeExplicit(draft: NamespaceDraft, id: DirectoryId): void {
-  const record = draft.directory(id)
-  if (record?.isImplicit) draft.setDirectory(id, { ...record, isImplicit: false })
+export function makeExplicit(tx: NamespaceTransaction, id: DirectoryId): void {
+  const record = tx.directory(id)
+  if (record?.isImplicit) tx.setDirectory(id, { ...record, isImplicit: false })
 }
 
 /**
  * Marks a directory as explicitly created and saves the change. This is {@link makeExplicit} for
- * commands that have no namespace draft.
+ * commands that have no namespace transaction.
  */
 export function keepDirectory(context: ApplyContext, id: DirectoryId): void {
-  const draft = new NamespaceDraft(context)
-  makeExplicit(draft, id)
-  draft.save()
+  const tx = new NamespaceTransaction(context)
+  makeExplicit(tx, id)
+  tx.save()
 }
 
 /**
@@ -31,11 +31,11 @@ export function keepDirectory(context: ApplyContext, id: DirectoryId): void {
  * ancestors. They do not become past versions, because restoring a file recreates its parents. If
  * the command reaches its lookup limit, the remaining ancestors are left in place.
  */
-export function removeImplicit(draft: NamespaceDraft, directoryId: DirectoryId): void {
-  for (let id = directoryId; draft.hasLookupsLeft && isUnused(draft, id); ) {
-    const { parentId, name } = draft.directory(id)!
-    draft.setEntry(parentId, name, undefined)
-    draft.dropDirectory(id)
+export function removeImplicit(tx: NamespaceTransaction, directoryId: DirectoryId): void {
+  for (let id = directoryId; tx.hasLookupsLeft && isUnused(tx, id); ) {
+    const { parentId, name } = tx.directory(id)!
+    tx.setEntry(parentId, name, undefined)
+    tx.dropDirectory(id)
     id = parentId
   }
 }
@@ -44,16 +44,16 @@ export function removeImplicit(draft: NamespaceDraft, directoryId: DirectoryId):
  * Checks whether a directory is implicit, empty and safe to remove. It must be kept if it has a
  * quota, policy, undo window, expiry time or retention hold, because those would be lost with it.
  */
-function isUnused(draft: NamespaceDraft, id: DirectoryId): boolean {
-  const record = draft.directory(id)
+function isUnused(tx: NamespaceTransaction, id: DirectoryId): boolean {
+  const record = tx.directory(id)
   return (
     record?.isImplicit === true &&
     record.entries === 0 &&
-    !draft.quotas.isFixed(id) &&
-    !draft.policies.hasOwn(id) &&
-    !draft.windows.folders.has(id) &&
-    draft.windows.heldUntilMs(id, draft.confirmedMs) === 0 &&
-    draft.entry(record.parentId, record.name)?.expiresAtMs === undefined
+    !tx.quotas.isFixed(id) &&
+    !tx.policies.hasOwn(id) &&
+    !tx.windows.folders.has(id) &&
+    tx.windows.heldUntilMs(id, tx.confirmedMs) === 0 &&
+    tx.entry(record.parentId, record.name)?.expiresAtMs === undefined
   )
 }
 
@@ -63,21 +63,20 @@ function isUnused(draft: NamespaceDraft, id: DirectoryId): boolean {
  * @returns the id of the last directory
  */
 export function makeDirectories(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   place: Place,
   attributes: Attributes,
   isImplicit = false,
 ): DirectoryId {
-  checkAttached(draft, place.directoryId)
+  checkAttached(tx, place.directoryId)
   let id = place.directoryId
   for (const [depth, name] of place.names.entries()) {
-    const entry = draft.entry(id, name)
+    const entry = tx.entry(id, name)
     // The top-level folder is the bucket.
     const isBelowTop = id !== ROOT_DIRECTORY
-    if (entry === undefined)
-      id = makeDirectory(draft, id, name, attributes, isImplicit && isBelowTop)
+    if (entry === undefined) id = makeDirectory(tx, id, name, attributes, isImplicit && isBelowTop)
     else if (entry.kind === 'directory') id = entry.directoryId
-    else throw notDirectory(draft, place, depth + 1)
+    else throw notDirectory(tx, place, depth + 1)
   }
   return id
 }
@@ -87,19 +86,19 @@ export function makeDirectories(
  * the name is free.
  */
 export function makeDirectory(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   parentId: DirectoryId,
   name: string,
   attributes: Attributes,
   isImplicit = false,
 ): DirectoryId {
-  draft.checkLookupsLeft()
-  const directoryId = draft.addDirectory({
+  tx.checkLookupsLeft()
+  const directoryId = tx.addDirectory({
     parentId,
     name,
-    attributes: resolveAttributes('directory', attributes, draft.directory(parentId)!.attributes),
+    attributes: resolveAttributes('directory', attributes, tx.directory(parentId)!.attributes),
     ...(isImplicit && { isImplicit }),
   })
-  draft.setEntry(parentId, name, { kind: 'directory', directoryId })
+  tx.setEntry(parentId, name, { kind: 'directory', directoryId })
   return directoryId
 }

@@ -4,7 +4,7 @@ import { assert } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { EntryChange, PutItem, PutResult } from '../../../wire/state/types.js'
 import { isRefusal, refusal, refusedBy } from '../../machine/index.js'
-import type { NamespaceDraft } from './draft.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 /** Encoding overhead per item, in bytes: the protobuf field tag and length prefix. */
 const ITEM_HEAD_BYTES = 5
@@ -17,17 +17,17 @@ const ITEM_HEAD_BYTES = 5
  * would count towards the size limit of the result, and so could decide whether the command applies.
  */
 export function applyItems<T>(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   items: readonly T[],
   apply: (item: T) => EntryChange,
 ): PutResult {
   const changes = items.map((item) => {
     try {
-      return draft.step(() => apply(item))
+      return tx.step(() => apply(item))
     } catch (error) {
       if (!isRefusal(error)) throw error
-      const refused = refusedBy(error, draft)
-      return draft.storesErrorKinds ? { ...refused, message: '', hint: '' } : refused
+      const refused = refusedBy(error, tx)
+      return tx.storesErrorKinds ? { ...refused, message: '', hint: '' } : refused
     }
   })
   return { items: changes }

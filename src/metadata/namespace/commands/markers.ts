@@ -12,7 +12,7 @@ import { LATER_MARKERS_MAX } from '../limits.js'
 import { isOnlyMarker } from '../versioning.js'
 import { checkNames, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 /**
  * Adds a delete marker to a removed object, or drops one of several markers. Returns the log index
@@ -24,18 +24,18 @@ export const stackMarker = namespaceCommand({
   request: wire.StackMarker,
   result: wire.MarkerResult,
   audit: null,
-  apply: (draft, { past: number, drop }) => {
-    const past = draft.pastVersion(number)
+  apply: (tx, { past: number, drop }) => {
+    const past = tx.pastVersion(number)
     if (past === undefined || !isListed(past) || past.isReplaced) throw versionsChanged()
     const markers = markersOf(past).filter(({ index }) => index !== drop)
     if (drop === undefined) {
-      if (draft.entry(past.directoryId, past.name) !== undefined) throw versionsChanged()
+      if (tx.entry(past.directoryId, past.name) !== undefined) throw versionsChanged()
       const isFull = markers.length > LATER_MARKERS_MAX
-      if (!isFull) markers.push({ index: draft.version, timeMs: draft.nowMs })
+      if (!isFull) markers.push({ index: tx.version, timeMs: tx.nowMs })
     }
     // Dropping the last marker can restore the object, so that case is left to `removeVersion`.
     if (markers.length === 0) throw versionsChanged()
-    draft.changePastVersion(number, withMarkers(past, markers))
+    tx.changePastVersion(number, withMarkers(past, markers))
     return { newest: markers.at(-1)!.index }
   },
 })
@@ -47,16 +47,16 @@ export const firstMarker = namespaceCommand({
   request: wire.FirstMarker,
   result: wire.MarkerResult,
   audit: null,
-  apply: (draft, { place }) => {
-    checkNames(draft, place)
-    const { directoryId, name, entry } = spotAt(draft, place)
+  apply: (tx, { place }) => {
+    checkNames(tx, place)
+    const { directoryId, name, entry } = spotAt(tx, place)
     if (entry !== undefined) throw versionsChanged()
-    const { version, nowNs, nowMs } = draft
+    const { version, nowNs, nowMs } = tx
     const attributes = { mode: 0, uid: 0, gid: 0, mtimeNs: nowNs }
-    draft.addPastVersion({
+    tx.addPastVersion({
       entry: {
         kind: 'symlink',
-        ...draft.identityFor('symlink'),
+        ...tx.identityFor('symlink'),
         target: '',
         attributes,
         ctimeNs: nowNs,
@@ -64,7 +64,7 @@ export const firstMarker = namespaceCommand({
       },
       directoryId,
       name,
-      path: pathOf(draft, place),
+      path: pathOf(tx, place),
       isReplaced: false,
       isUndone: false,
       isHistoryOnly: true,
@@ -72,7 +72,7 @@ export const firstMarker = namespaceCommand({
       untilIndex: version,
       endedAtMs: nowMs,
       endedBy: '',
-      endedActor: draft.actor,
+      endedActor: tx.actor,
     })
     return { newest: version }
   },
@@ -95,17 +95,17 @@ export function versionsChanged(): DpsError {
  * Moves all delete markers from the past version `from` to the end of the marker list of the past
  * version `to`. If `to` is omitted, the markers are discarded.
  */
-export function moveMarkers(draft: NamespaceDraft, from: number, to?: number): void {
-  const ended = draft.pastVersion(from)
+export function moveMarkers(tx: NamespaceTransaction, from: number, to?: number): void {
+  const ended = tx.pastVersion(from)
   if (ended === undefined || ended.isReplaced) return
-  if (isOnlyMarker(ended)) draft.takePastVersion(from)
-  else draft.changePastVersion(from, withMarkers(ended, []))
-  const target = to === undefined ? undefined : draft.pastVersion(to)
+  if (isOnlyMarker(ended)) tx.takePastVersion(from)
+  else tx.changePastVersion(from, withMarkers(ended, []))
+  const target = to === undefined ? undefined : tx.pastVersion(to)
   if (target === undefined) return
   const own = markersOf(target)
   const { endedBy, endedActor, change } = own.length === 0 ? ended : target
   const markers = [...own, ...markersOf(ended)].slice(-1 - LATER_MARKERS_MAX)
-  draft.changePastVersion(to!, withMarkers({ ...target, endedBy, endedActor, change }, markers))
+  tx.changePastVersion(to!, withMarkers({ ...target, endedBy, endedActor, change }, markers))
 }
 
 /** Returns the delete markers of a past version, oldest first. */

@@ -5,8 +5,8 @@ import type { Mkdir } from '../../../wire/state/types.js'
 import { stateError } from '../../machine/index.js'
 import { checkNames, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const mkdir = namespaceCommand({
   type: 'mkdir',
@@ -14,27 +14,30 @@ export const mkdir = namespaceCommand({
   request: wire.Mkdir,
   result: wire.EntryChange,
   audit: null,
-  apply: (draft, { place, attributes, parents }) => {
-    checkNames(draft, place)
-    draft.author = { by: '', change: draft.version }
-    const before = draft.totals().directories
+  apply: (tx, { place, attributes, parents }) => {
+    checkNames(tx, place)
+    tx.author = { by: '', change: tx.version }
+    const before = tx.totals().directories
     const directoryId = parents
-      ? makeDirectories(draft, place, attributes)
-      : make(draft, { place, attributes })
-    makeExplicit(draft, directoryId)
-    const version = versionOf(draft, { kind: 'directory', directoryId })
-    const replaced = draft.totals().directories === before
+      ? makeDirectories(tx, place, attributes)
+      : make(tx, { place, attributes })
+    makeExplicit(tx, directoryId)
+    const version = versionOf(tx, { kind: 'directory', directoryId })
+    const replaced = tx.totals().directories === before
     return { version, directoryId, replaced }
   },
 })
 
-function make(draft: NamespaceDraft, { place, attributes }: Pick<Mkdir, 'place' | 'attributes'>) {
-  const exists = () => stateError('exists', pathOf(draft, place))
+function make(
+  tx: NamespaceTransaction,
+  { place, attributes }: Pick<Mkdir, 'place' | 'attributes'>,
+) {
+  const exists = () => stateError('exists', pathOf(tx, place))
   if (place.names.length === 0) {
-    directoryAt(draft, place)
+    directoryAt(tx, place)
     throw exists()
   }
-  const { directoryId, name, entry } = spotAt(draft, place)
+  const { directoryId, name, entry } = spotAt(tx, place)
   if (entry !== undefined) throw exists()
-  return makeDirectory(draft, directoryId, name, attributes)
+  return makeDirectory(tx, directoryId, name, attributes)
 }

@@ -15,23 +15,23 @@ export const describeObject = namespaceCommand({
   request: wire.DescribeObject,
   result: wire.EntryChange,
   audit: null,
-  apply: (draft, { place, details, expected, past, mayShorten = false }) => {
-    checkNames(draft, place)
-    const { version, confirmedMs: nowMs } = draft
+  apply: (tx, { place, details, expected, past, mayShorten = false }) => {
+    checkNames(tx, place)
+    const { version, confirmedMs: nowMs } = tx
     const described = (entry: NamespaceEntry | undefined) => {
-      checkExpected(draft, place, entry, expected)
-      if (entry === undefined) throw notFound(draft, place)
-      if (entry.kind !== 'file') throw notFile(draft, place)
+      checkExpected(tx, place, entry, expected)
+      if (entry === undefined) throw notFound(tx, place)
+      if (entry.kind !== 'file') throw notFile(tx, place)
       const after = { ...entry, details, version }
       checkLockChange(entry, after, { nowMs, mayShorten })
       return after
     }
-    const { directoryId, name, entry } = spotAt(draft, place)
-    const earlier = past === undefined ? undefined : draft.pastVersion(past)
-    if (past === undefined) draft.changeEntry(directoryId, name, described(entry))
+    const { directoryId, name, entry } = spotAt(tx, place)
+    const earlier = past === undefined ? undefined : tx.pastVersion(past)
+    if (past === undefined) tx.changeEntry(directoryId, name, described(entry))
     else if (earlier?.directoryId === directoryId && earlier.name === name) {
-      draft.changePastVersion(past, { ...earlier, entry: described(earlier.entry) })
-    } else throw notFound(draft, place)
+      tx.changePastVersion(past, { ...earlier, entry: described(earlier.entry) })
+    } else throw notFound(tx, place)
     return { version, replaced: true }
   },
 })

@@ -13,8 +13,8 @@ import { pathAt } from '../reads.js'
 import { ROOT_DIRECTORY } from '../types.js'
 import { checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { checkAuthor, deletePast, dropPast, spanOf } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const dropVersions = namespaceCommand({
   type: 'dropVersions',
@@ -22,28 +22,28 @@ export const dropVersions = namespaceCommand({
   request: wire.DropVersions,
   result: wire.DropVersionsResult,
   audit: null,
-  apply: (draft, { versions, expiredOnly, keepsHistory, by }) => {
+  apply: (tx, { versions, expiredOnly, keepsHistory, by }) => {
     checkAuthor(by)
     let dropped = 0
     for (const number of versions) {
       // The remaining versions are left for the next command.
-      if (draft.isBudgetExhausted) break
-      const past = draft.pastVersion(number)
+      if (tx.isBudgetExhausted) break
+      const past = tx.pastVersion(number)
       if (past === undefined || (keepsHistory && past.isHistoryOnly)) continue
-      if (expiredOnly && draft.windows.keptUntilMs(past) > draft.nowMs) continue
+      if (expiredOnly && tx.windows.keptUntilMs(past) > tx.nowMs) continue
       if (expiredOnly && past.isDateEstimated && !past.isHistoryOnly) {
-        draft.changePastVersion(number, withSecondWindow(draft, past))
+        tx.changePastVersion(number, withSecondWindow(tx, past))
         continue
       }
-      const isLocked = !keepsHistory && draft.isLocked(spanOf(past))
-      if (isLocked || isLockedEntry(past.entry, draft.confirmedMs)) continue
+      const isLocked = !keepsHistory && tx.isLocked(spanOf(past))
+      if (isLocked || isLockedEntry(past.entry, tx.confirmedMs)) continue
       // A state may have been sealed since the caller checked.
-      if (!keepsHistory && !draft.isAdmin && draft.isSealed(spanOf(past))) continue
-      if (keepsHistory) deletePast(draft, number, past)
-      else dropPast(draft, number, past)
+      if (!keepsHistory && !tx.isAdmin && tx.isSealed(spanOf(past))) continue
+      if (keepsHistory) deletePast(tx, number, past)
+      else dropPast(tx, number, past)
       dropped++
     }
-    if (dropped > 0) draft.noteIrreversible(by)
+    if (dropped > 0) tx.noteIrreversible(by)
     return { dropped }
   },
 })
@@ -54,14 +54,14 @@ export const dropVersions = namespaceCommand({
  * have been too short.
  */
 function withSecondWindow(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { isDateEstimated: _, ...past }: PastVersion,
 ): PastVersion {
-  const windowMs = draft.windows.keptUntilMs(past) - past.endedAtMs
+  const windowMs = tx.windows.keptUntilMs(past) - past.endedAtMs
   // The clock may have made a step too small to be suspicious, in addition to a suspicious jump
   // that predates the version.
-  const certainMs = Math.max(windowMs, draft.confirmedMs - past.endedAtMs)
-  const passedMs = Math.min(draft.nowMs - past.endedAtMs, certainMs + CLOCK_TOLERANCE_MS)
+  const certainMs = Math.max(windowMs, tx.confirmedMs - past.endedAtMs)
+  const passedMs = Math.min(tx.nowMs - past.endedAtMs, certainMs + CLOCK_TOLERANCE_MS)
   return { ...past, windowMs: passedMs + windowMs }
 }
 
@@ -70,10 +70,10 @@ export const setUndoWindow = namespaceCommand({
   tag: 61,
   request: wire.SetUndoWindow,
   audit: ({ windowMs }) => ({ subject: durationText(windowMs), path: '/' }),
-  apply: (draft, { windowMs, expected }) => {
+  apply: (tx, { windowMs, expected }) => {
     checkWindow(windowMs)
-    expectedDirectory(draft, { directoryId: ROOT_DIRECTORY, names: [] }, expected)
-    draft.setUndoWindow(windowMs)
+    expectedDirectory(tx, { directoryId: ROOT_DIRECTORY, names: [] }, expected)
+    tx.setUndoWindow(windowMs)
     return {}
   },
 })
@@ -87,14 +87,14 @@ export const setFolderWindow = namespaceCommand({
     subject: windowMs === undefined ? 'as the folder above' : durationText(windowMs),
     path: pathAt(before, place),
   }),
-  apply: (draft, { place, windowMs, expected }) => {
-    checkNames(draft, place)
+  apply: (tx, { place, windowMs, expected }) => {
+    checkNames(tx, place)
     checkWindow(windowMs ?? 0)
-    const id = expectedDirectory(draft, place, expected)
+    const id = expectedDirectory(tx, place, expected)
     if (id === ROOT_DIRECTORY) {
       throw new DpsError('INVALID_ARGUMENT', 'the root folder has no parent folder')
     }
-    draft.setFolderWindow(id, windowMs)
+    tx.setFolderWindow(id, windowMs)
     return {}
   },
 })

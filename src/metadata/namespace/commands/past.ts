@@ -18,7 +18,7 @@ import {
 } from '../types.js'
 import { isKeptVersion, versioningIn } from '../versioning.js'
 import { pathOf, type Spot } from '../walk.js'
-import type { NamespaceDraft } from './draft.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 /**
  * Validates the author of a change. Undefined is allowed.
@@ -33,7 +33,7 @@ export function checkAuthor(by: Author): void {
  * Returns the origin record for a file version that this command creates: its author, log index and
  * time.
  */
-export function originOf({ version, nowMs, actor }: NamespaceDraft, by: string): Origin {
+export function originOf({ version, nowMs, actor }: NamespaceTransaction, by: string): Origin {
   return { by, index: version, timeMs: nowMs, ...(actor && { actor }) }
 }
 
@@ -58,11 +58,11 @@ export interface Ending {
  * author, the entry becomes a past version, unless its folder keeps no past versions. Locked
  * entries always become past versions.
  */
-export function disposeEntry(draft: NamespaceDraft, spot: Spot, ending: Ending): void {
+export function disposeEntry(tx: NamespaceTransaction, spot: Spot, ending: Ending): void {
   const { directoryId, name, entry } = spot
   if (entry === undefined) return
-  if (isLockedBucket(draft, entry) && !ending.isEmptyBucket) throw lockedBucket(name)
-  const { windows } = draft
+  if (isLockedBucket(tx, entry) && !ending.isEmptyBucket) throw lockedBucket(name)
+  const { windows } = tx
   // A removed folder becomes a single past version, so it gets the longest undo window of anything
   // inside it.
   const sources =
@@ -72,17 +72,17 @@ export function disposeEntry(draft: NamespaceDraft, spot: Spot, ending: Ending):
   const windowMs = Math.max(...sources.map((id) => windows.windowMs(id)))
   const hasAuthor = ending.by !== undefined
   // A locked history needs the content regardless of all other settings.
-  const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.retention.lockMs > 0
-  const inside = entry.kind === 'directory' ? draft.directory(entry.directoryId)?.hold : undefined
-  const heldUntilMs = Math.max(windows.heldUntilMs(directoryId, draft.nowMs), inside?.latestMs ?? 0)
-  const isHeld = heldUntilMs > draft.nowMs
+  const isLocked = isLockedEntry(entry, tx.confirmedMs) || tx.retention.lockMs > 0
+  const inside = entry.kind === 'directory' ? tx.directory(entry.directoryId)?.hold : undefined
+  const heldUntilMs = Math.max(windows.heldUntilMs(directoryId, tx.nowMs), inside?.latestMs ?? 0)
+  const isHeld = heldUntilMs > tx.nowMs
   if ((hasAuthor && (windowMs > 0 || isHeld)) || isLocked) {
     const isOwn = sources.some((id) => id !== ROOT_DIRECTORY)
-    addPast(draft, spot, ending, { ...(isOwn && { windowMs }), ...(isHeld && { heldUntilMs }) })
+    addPast(tx, spot, ending, { ...(isOwn && { windowMs }), ...(isHeld && { heldUntilMs }) })
     return
   }
-  const untilIndex = hasAuthor ? Math.max(...sources.map((id) => draft.movedInAt(id))) : 0
-  deleteEntry(draft, spot, ending, untilIndex)
+  const untilIndex = hasAuthor ? Math.max(...sources.map((id) => tx.movedInAt(id))) : 0
+  deleteEntry(tx, spot, ending, untilIndex)
 }
 
 /**
@@ -90,63 +90,63 @@ export function disposeEntry(draft: NamespaceDraft, spot: Spot, ending: Ending):
  * kept if a state that was sealed before the log index `untilIndex` contains the entry.
  */
 export function deleteEntry(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   spot: Spot,
   ending: Ending,
   untilIndex: number,
 ): void {
   const entry = spot.entry!
-  draft.noteIrreversible(ending.by)
-  const isSealed = untilIndex > 0 && draft.isSealed(spanOf({ entry, untilIndex }))
-  if (isSealed) addPast(draft, spot, ending, { untilIndex, isHistoryOnly: true })
-  else releaseEntry(draft, entry)
+  tx.noteIrreversible(ending.by)
+  const isSealed = untilIndex > 0 && tx.isSealed(spanOf({ entry, untilIndex }))
+  if (isSealed) addPast(tx, spot, ending, { untilIndex, isHistoryOnly: true })
+  else releaseEntry(tx, entry)
 }
 
 /** Deletes a past version. Its content is kept for any sealed states that contain it. */
-export function deletePast(draft: NamespaceDraft, number: number, past: PastVersion): void {
-  const versioning = versioningIn(draft.directory(past.directoryId))
+export function deletePast(tx: NamespaceTransaction, number: number, past: PastVersion): void {
+  const versioning = versioningIn(tx.directory(past.directoryId))
   // A version kept by a versioned bucket is also part of the states that were sealed after it was
   // replaced.
   const isOfBucket = past.entry.kind === 'file' && isKeptVersion(versioning, past)
-  const ended = isOfBucket ? { ...past, untilIndex: draft.version } : past
-  if (draft.isSealed(spanOf(ended))) {
-    noteLoss(draft, past)
-    draft.keepForHistory(number, ended)
-  } else dropPast(draft, number, past)
+  const ended = isOfBucket ? { ...past, untilIndex: tx.version } : past
+  if (tx.isSealed(spanOf(ended))) {
+    noteLoss(tx, past)
+    tx.keepForHistory(number, ended)
+  } else dropPast(tx, number, past)
 }
 
 /**
  * Permanently deletes a past version and releases its content, even if sealed states contain it.
  */
-export function dropPast(draft: NamespaceDraft, number: number, past: PastVersion): void {
+export function dropPast(tx: NamespaceTransaction, number: number, past: PastVersion): void {
   const { entry } = past
-  noteLoss(draft, past)
-  draft.takePastVersion(number)
-  releaseEntry(draft, entry.kind === 'file' ? withPastPolicy(entry) : entry)
+  noteLoss(tx, past)
+  tx.takePastVersion(number)
+  releaseEntry(tx, entry.kind === 'file' ? withPastPolicy(entry) : entry)
 }
 
 /**
  * Marks the change that created a past version as irreversible, because it cannot be undone once
  * the version is gone.
  */
-function noteLoss(draft: NamespaceDraft, past: PastVersion): void {
-  if (!past.isUndone && !past.isHistoryOnly) draft.noteIrreversible(past.endedBy, past.untilIndex)
+function noteLoss(tx: NamespaceTransaction, past: PastVersion): void {
+  if (!past.isUndone && !past.isHistoryOnly) tx.noteIrreversible(past.endedBy, past.untilIndex)
 }
 
 function addPast(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   spot: Spot,
-  { by, isReplaced, isUndone = false, change = draft.version }: Ending,
+  { by, isReplaced, isUndone = false, change = tx.version }: Ending,
   more: Partial<Pick<PastVersion, 'untilIndex' | 'windowMs' | 'heldUntilMs' | 'isHistoryOnly'>>,
 ): void {
   const { directoryId, name } = spot
   const entry = spot.entry!
-  if (entry.kind === 'directory') draft.setAside(entry.directoryId)
-  const path = pathOf(draft, { directoryId, names: [name] })
-  const heir = draft.entry(directoryId, name)
+  if (entry.kind === 'directory') tx.setAside(entry.directoryId)
+  const path = pathOf(tx, { directoryId, names: [name] })
+  const heir = tx.entry(directoryId, name)
   const heirId = isReplaced && heir !== undefined ? idOf(heir) : idOf(entry)
-  draft.addPastVersion({
-    entry: withoutExpiry(entry.kind === 'file' ? draft.referAsPast(entry) : entry),
+  tx.addPastVersion({
+    entry: withoutExpiry(entry.kind === 'file' ? tx.referAsPast(entry) : entry),
     directoryId,
     name,
     // An overlong path can be omitted, because it isn't needed to restore the entry as long as its
@@ -156,11 +156,11 @@ function addPast(
     ...(heirId !== idOf(entry) && { heirId }),
     isUndone,
     change,
-    untilIndex: draft.version,
-    endedAtMs: draft.nowMs,
-    ...(draft.isTimeEstimated && { isDateEstimated: true }),
+    untilIndex: tx.version,
+    endedAtMs: tx.nowMs,
+    ...(tx.isTimeEstimated && { isDateEstimated: true }),
     endedBy: by ?? '',
-    endedActor: draft.actor,
+    endedActor: tx.actor,
     ...more,
   })
 }
@@ -178,11 +178,11 @@ export interface RetentionGuarantee {
  * as long anyway.
  */
 export function requiredRetentionUntilMs(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   promised: RetentionGuarantee,
   to: DirectoryId,
 ): number {
-  const { windows, nowMs } = draft
+  const { windows, nowMs } = tx
   const byWindowMs = promised.windowMs > windows.windowMs(to) ? nowMs + promised.windowMs : 0
   const untilMs = Math.max(byWindowMs, promised.heldUntilMs)
   return untilMs > Math.max(nowMs, windows.heldUntilMs(to, nowMs)) ? untilMs : 0
@@ -193,17 +193,17 @@ export function requiredRetentionUntilMs(
  * before `untilMs`. The hold is also recorded on its ancestors, because each of them could be
  * removed as a single past version.
  */
-export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: number): void {
-  const moved = draft.directory(id)!
+export function holdFolder(tx: NamespaceTransaction, id: DirectoryId, untilMs: number): void {
+  const moved = tx.directory(id)!
   const latestMs = Math.max(untilMs, moved.hold?.latestMs ?? 0)
-  if (latestMs <= draft.nowMs) return
+  if (latestMs <= tx.nowMs) return
   const hold = { untilMs: Math.max(untilMs, moved.hold?.untilMs ?? 0), latestMs }
-  draft.setDirectory(id, { ...moved, hold })
+  tx.setDirectory(id, { ...moved, hold })
   // The loop stops at the root at the latest, because the root is its own parent.
   for (let at = moved.parentId; ; ) {
-    const above = draft.directory(at)
+    const above = tx.directory(at)
     if (above === undefined || (above.hold?.latestMs ?? 0) >= latestMs) return
-    draft.setDirectory(at, { ...above, hold: { untilMs: above.hold?.untilMs ?? 0, latestMs } })
+    tx.setDirectory(at, { ...above, hold: { untilMs: above.hold?.untilMs ?? 0, latestMs } })
     at = above.parentId
   }
 }
@@ -217,12 +217,12 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
  *
  * @throws PERMISSION_DENIED if the destination is forbidden
  */
-export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
-  const path = pathOf(draft, { directoryId, names: [name] })
+export function checkMoveTo(tx: NamespaceTransaction, { directoryId, name }: Spot): void {
+  const path = pathOf(tx, { directoryId, names: [name] })
   if (isUploadPath(path)) {
     throw stateError('moveIntoUploads')
   }
-  if (!hasObjectLock(draft, directoryId)) return
+  if (!hasObjectLock(tx, directoryId)) return
   throw stateError('moveIntoLockedBucket', path)
 }
 
@@ -245,11 +245,11 @@ export function withoutExpiry({ expiresAtMs: _, ...entry }: NamespaceEntry): Nam
  * Releases the content of an entry that is no longer referenced. A non-empty directory is queued
  * for pruning.
  */
-function releaseEntry(draft: NamespaceDraft, entry: NamespaceEntry): void {
-  if (entry.kind === 'file') draft.unrefer(entry)
+function releaseEntry(tx: NamespaceTransaction, entry: NamespaceEntry): void {
+  if (entry.kind === 'file') tx.unrefer(entry)
   if (entry.kind !== 'directory') return
-  if (draft.directory(entry.directoryId)?.entries === 0) draft.dropDirectory(entry.directoryId)
-  else draft.detach(entry.directoryId)
+  if (tx.directory(entry.directoryId)?.entries === 0) tx.dropDirectory(entry.directoryId)
+  else tx.detach(entry.directoryId)
 }
 
 /**

@@ -16,23 +16,23 @@ export const pinContent = namespaceCommand({
   request: wire.PinContent,
   result: wire.PinContentResult,
   audit: null,
-  apply: (draft, { fileId, written, by, copies, ...pin }) => {
+  apply: (tx, { fileId, written, by, copies, ...pin }) => {
     const { sizeBytes, policy, name } = pin
-    draft.policies.check(policy)
+    tx.policies.check(policy)
     if (Buffer.byteLength(name) > NAME_BYTES_MAX) {
       throw new DpsError(
         'INVALID_ARGUMENT',
         `a pin name can be at most ${NAME_BYTES_MAX} bytes long`,
       )
     }
-    if (written !== undefined && 'holders' in written) checkWritten(draft.ledger.view, written)
-    const before = draft.record(pinKey(fileId), PINS)
+    if (written !== undefined && 'holders' in written) checkWritten(tx.ledger.view, written)
+    const before = tx.record(pinKey(fileId), PINS)
     const reference = { sizeBytes, policy: pinPolicy(policy), putter: by, copies }
-    draft.keep(fileId, { ...reference, written })
-    if (before !== undefined) draft.unrefer({ fileId, policy: pinPolicy(before.policy) })
-    const pinnedAtMs = before?.pinnedAtMs ?? draft.nowMs
-    draft.setRecord(pinKey(fileId), { ...pin, pinnedAtMs }, PINS)
-    return { version: draft.version }
+    tx.keep(fileId, { ...reference, written })
+    if (before !== undefined) tx.unrefer({ fileId, policy: pinPolicy(before.policy) })
+    const pinnedAtMs = before?.pinnedAtMs ?? tx.nowMs
+    tx.setRecord(pinKey(fileId), { ...pin, pinnedAtMs }, PINS)
+    return { version: tx.version }
   },
 })
 
@@ -42,11 +42,11 @@ export const unpinContent = namespaceCommand({
   request: wire.UnpinContent,
   result: wire.UnpinContentResult,
   audit: null,
-  apply: (draft, { fileId }) => {
-    const pin = draft.record(pinKey(fileId), PINS)
+  apply: (tx, { fileId }) => {
+    const pin = tx.record(pinKey(fileId), PINS)
     if (pin === undefined) return { wasPinned: false }
-    draft.setRecord(pinKey(fileId), undefined, PINS)
-    draft.unrefer({ fileId, policy: pinPolicy(pin.policy) })
+    tx.setRecord(pinKey(fileId), undefined, PINS)
+    tx.unrefer({ fileId, policy: pinPolicy(pin.policy) })
     return { wasPinned: true }
   },
 })

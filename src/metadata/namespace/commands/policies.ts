@@ -11,49 +11,48 @@ import { hasObjectLock } from '../object-lock.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../types.js'
 import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const applyPolicy = namespaceCommand({
   type: 'applyPolicy',
   tag: 63,
   request: wire.ApplyPolicy,
   audit: null,
-  apply: (draft, { place, policy, expected }) => {
-    checkNames(draft, place)
-    draft.policies.check(policy)
-    draft.policies.checkMayGive(policy)
+  apply: (tx, { place, policy, expected }) => {
+    checkNames(tx, place)
+    tx.policies.check(policy)
+    tx.policies.checkMayGive(policy)
     if (place.names.length === 0) {
-      setFolderPolicy(draft, expectedDirectory(draft, place, expected), policy)
+      setFolderPolicy(tx, expectedDirectory(tx, place, expected), policy)
       return {}
     }
-    const { directoryId, name, entry } = spotAt(draft, place)
-    if (entry === undefined) throw notFound(draft, place)
-    checkExpected(draft, place, entry, expected)
+    const { directoryId, name, entry } = spotAt(tx, place)
+    if (entry === undefined) throw notFound(tx, place)
+    checkExpected(tx, place, entry, expected)
     if (entry.kind === 'symlink') {
-      throw new DpsError('FAILED_PRECONDITION', `${pathOf(draft, place)} is a symlink`)
+      throw new DpsError('FAILED_PRECONDITION', `${pathOf(tx, place)} is a symlink`)
     }
     if (entry.kind === 'directory') {
-      setFolderPolicy(draft, entry.directoryId, policy)
+      setFolderPolicy(tx, entry.directoryId, policy)
       return {}
     }
-    draft.setFilePolicy(directoryId, name, entry, policy)
-    const after = (draft.entry(directoryId, name) as FileEntry).policy
-    draft.policies.checkMayGive(after, [entry.policy])
-    if (draft.isDevice || hasObjectLock(draft, directoryId))
-      checkNotWeaker(draft, entry.policy, after)
+    tx.setFilePolicy(directoryId, name, entry, policy)
+    const after = (tx.entry(directoryId, name) as FileEntry).policy
+    tx.policies.checkMayGive(after, [entry.policy])
+    if (tx.isDevice || hasObjectLock(tx, directoryId)) checkNotWeaker(tx, entry.policy, after)
     return {}
   },
 })
 
-function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string): void {
-  draft.scope?.checkTree({ directoryId: id, names: [] })
-  const before = draft.policies.nearest(id).policy
-  draft.policies.set(id, policy)
-  const after = draft.policies.nearest(id).policy
-  draft.policies.checkMayGive(after, [before])
+function setFolderPolicy(tx: NamespaceTransaction, id: DirectoryId, policy: string): void {
+  tx.scope?.checkTree({ directoryId: id, names: [] })
+  const before = tx.policies.nearest(id).policy
+  tx.policies.set(id, policy)
+  const after = tx.policies.nearest(id).policy
+  tx.policies.checkMayGive(after, [before])
   // Buckets inherit the root folder's policy.
-  if (id === ROOT_DIRECTORY || draft.isDevice || hasObjectLock(draft, id))
-    checkNotWeaker(draft, before, after)
+  if (id === ROOT_DIRECTORY || tx.isDevice || hasObjectLock(tx, id))
+    checkNotWeaker(tx, before, after)
 }
 
 /**
@@ -61,13 +60,13 @@ function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string)
  * could destroy files that the caller is not allowed to destroy.
  * @throws PERMISSION_DENIED if the policy `after` tolerates fewer failures than `before`
  */
-export function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): void {
+export function checkNotWeaker(tx: NamespaceTransaction, before: string, after: string): void {
   const failuresTolerated = (name: string) => {
-    const { shards, needed } = policiesOf(draft.ledger.view)(name)
+    const { shards, needed } = policiesOf(tx.ledger.view)(name)
     return shards - needed
   }
-  if (draft.isAdmin || failuresTolerated(after) >= failuresTolerated(before)) return
-  throw stateError(draft.isDevice ? 'fewerCopiesByDevice' : 'fewerCopiesNeedAdmin')
+  if (tx.isAdmin || failuresTolerated(after) >= failuresTolerated(before)) return
+  throw stateError(tx.isDevice ? 'fewerCopiesByDevice' : 'fewerCopiesNeedAdmin')
 }
 
 export const inheritPolicy = namespaceCommand({
@@ -76,17 +75,17 @@ export const inheritPolicy = namespaceCommand({
   request: wire.InheritPolicy,
   result: wire.InheritPolicyResult,
   audit: null,
-  apply: (draft, { directoryId, names, marked }) => {
+  apply: (tx, { directoryId, names, marked }) => {
     let done = 0
     for (const name of names) {
       // The leader sends the remaining names in another command.
-      if (draft.isBudgetExhausted) return { done }
-      const entry = draft.entry(directoryId, name)
-      if (entry?.kind === 'directory') draft.policies.markBelow(entry.directoryId)
-      if (entry?.kind === 'file') draft.inheritPolicy(directoryId, name, entry)
+      if (tx.isBudgetExhausted) return { done }
+      const entry = tx.entry(directoryId, name)
+      if (entry?.kind === 'directory') tx.policies.markBelow(entry.directoryId)
+      if (entry?.kind === 'file') tx.inheritPolicy(directoryId, name, entry)
       done++
     }
-    if (marked !== undefined) draft.policies.unmark(directoryId, marked)
+    if (marked !== undefined) tx.policies.unmark(directoryId, marked)
     return { done }
   },
 })

@@ -32,24 +32,24 @@ export const setPublicAccess = namespaceCommand({
     const path = pathAt(before, { directoryId, names: [] })
     return { subject: changes.filter(Boolean).join(', '), path, isRoutine: true }
   },
-  apply: (draft, command, { proposer }) => {
+  apply: (tx, command, { proposer }) => {
     const { directoryId } = command
-    const bucket = draft.directory(directoryId)
+    const bucket = tx.directory(directoryId)
     if (bucket?.parentId !== ROOT_DIRECTORY || directoryId === ROOT_DIRECTORY) {
       throw new DpsError('NOT_FOUND', 'the bucket was moved or removed')
     }
-    draft.scope?.checkPlace({ directoryId, names: [] })
-    const before = draft.publicAccess.get(bucket.name) ?? NO_PUBLIC_ACCESS
+    tx.scope?.checkPlace({ directoryId, names: [] })
+    const before = tx.publicAccess.get(bucket.name) ?? NO_PUBLIC_ACCESS
     const { policy = before.policy, hasPublicAcl = before.hasPublicAcl } = command
     const { hasObjectAcls = before.objectAclsSince > 0 } = command
-    const objectAclsSince = hasObjectAcls ? before.objectAclsSince || draft.version : 0
+    const objectAclsSince = hasObjectAcls ? before.objectAclsSince || tx.version : 0
     const isSet = policy.text !== '' || hasPublicAcl || hasObjectAcls
     const grants = command.policy?.grants.length || command.hasPublicAcl || command.hasObjectAcls
     const issuers = [
       ...new Set([...before.issuers, ...(grants && proposer ? [proposer.peerId] : [])]),
     ]
     const access = { policy, hasPublicAcl, objectAclsSince, issuers }
-    draft.publicAccess.set(bucket.name, isSet ? access : undefined)
+    tx.publicAccess.set(bucket.name, isSet ? access : undefined)
     return { since: objectAclsSince }
   },
 })

@@ -12,8 +12,8 @@ import { isLockedEntry, lockedObject } from '../object-lock.js'
 import { pathAt } from '../reads.js'
 import { pastVersionOf } from '../records.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { checkAuthor, dropPast, spanOf, spanOfEntry } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 /**
  * Maximum number of entries in one `purge` command. The same limit applies separately to past
@@ -36,30 +36,30 @@ export const purge = namespaceCommand({
       : pastVersionOf(before, number)?.path,
     isPiece: true,
   }),
-  apply: (draft, { fileId, entries, versions, by }) => {
+  apply: (tx, { fileId, entries, versions, by }) => {
     checkAuthor(by)
-    draft.noteIrreversible(by)
-    const { ledger } = draft
+    tx.noteIrreversible(by)
+    const { ledger } = tx
     const stored = ledger.segments(fileId)?.map((each) => each.fileId) ?? [fileId]
     const extents = stored.map((id) => ledger.content(id)?.extent)
     for (const { directoryId, name } of entries) {
-      if (draft.isBudgetExhausted) break
-      const entry = draft.entry(directoryId, name)
+      if (tx.isBudgetExhausted) break
+      const entry = tx.entry(directoryId, name)
       if (entry?.kind !== 'file' || !isSameFile(entry.fileId, fileId)) continue
-      checkLock(draft, entry, spanOfEntry(entry))
-      draft.setEntry(directoryId, name, undefined)
-      draft.unrefer(entry)
+      checkLock(tx, entry, spanOfEntry(entry))
+      tx.setEntry(directoryId, name, undefined)
+      tx.unrefer(entry)
     }
     for (const number of versions) {
-      if (draft.isBudgetExhausted) break
-      const past = draft.pastVersion(number)
+      if (tx.isBudgetExhausted) break
+      const past = tx.pastVersion(number)
       if (past?.entry.kind !== 'file' || !isSameFile(past.entry.fileId, fileId)) continue
-      checkLock(draft, past.entry, spanOf(past))
-      dropPast(draft, number, past)
+      checkLock(tx, past.entry, spanOf(past))
+      dropPast(tx, number, past)
     }
-    const isGone = !draft.hasContent(fileId)
-    const purged = { timeMs: draft.nowMs, by }
-    if (isGone) draft.setRecord(purgeKey(fileId), purged, PURGES)
+    const isGone = !tx.hasContent(fileId)
+    const purged = { timeMs: tx.nowMs, by }
+    if (isGone) tx.setRecord(purgeKey(fileId), purged, PURGES)
     else if (entries.length + versions.length > 0) return { isGone }
     // Segments and slices that other files still need may contain the purged bytes, so mark them
     // for rewriting.
@@ -73,9 +73,9 @@ export const purge = namespaceCommand({
   },
 })
 
-function checkLock(draft: NamespaceDraft, entry: NamespaceEntry, span: Span): void {
-  if (isLockedEntry(entry, draft.confirmedMs)) throw lockedObject()
-  if (draft.isLocked(span)) throw lockedContent()
+function checkLock(tx: NamespaceTransaction, entry: NamespaceEntry, span: Span): void {
+  if (isLockedEntry(entry, tx.confirmedMs)) throw lockedObject()
+  if (tx.isLocked(span)) throw lockedContent()
 }
 
 /**

@@ -36,12 +36,12 @@ import {
   versionOf,
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { checkMayExpire, expireAfter } from './expiry.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 import { applyItems } from './items.js'
 import { checkAuthor, disposeEntry, originOf } from './past.js'
 import { checkNotWeaker } from './policies.js'
+import type { NamespaceTransaction } from './transaction.js'
 import { open } from './transactions.js'
 
 const ACCESS = ['mode', 'uid', 'gid'] as const
@@ -63,38 +63,37 @@ export const put = namespaceCommand({
   apply: applyPut,
 })
 
-function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
+function applyPut(tx: NamespaceTransaction, command: PutOptions): PutResult {
   const { transactionId, items, closes, nextTtlMs, by } = command
   checkAuthor(by)
   const transaction =
-    transactionId === undefined ? undefined : draft.requireOpenTransaction(transactionId)
-  const change = (command.change ?? transaction?.change) || draft.version
-  draft.author = { by: by ?? '', change }
-  const target = transaction && targetOf(draft, command, transaction.holder)
+    transactionId === undefined ? undefined : tx.requireOpenTransaction(transactionId)
+  const change = (command.change ?? transaction?.change) || tx.version
+  tx.author = { by: by ?? '', change }
+  const target = transaction && targetOf(tx, command, transaction.holder)
   const bases = new Map<string, Uint8Array>()
-  const result = applyItems(draft, items, (item) => {
-    checkBasis(draft, item, bases)
-    if (item.ttlMs && item.content.kind === 'directory' && !isUploadPath(pathOf(draft, item.place)))
-      checkMayExpire(draft)
-    const made = putItem(draft, item, target, { ...command, change })
+  const result = applyItems(tx, items, (item) => {
+    checkBasis(tx, item, bases)
+    if (item.ttlMs && item.content.kind === 'directory' && !isUploadPath(pathOf(tx, item.place)))
+      checkMayExpire(tx)
+    const made = putItem(tx, item, target, { ...command, change })
     const isOldFolder = item.content.kind === 'directory' && made.replaced
-    if (item.ttlMs !== undefined && !isOldFolder) expireAfter(draft, item.place, item.ttlMs)
+    if (item.ttlMs !== undefined && !isOldFolder) expireAfter(tx, item.place, item.ttlMs)
     if (!command.reportsIds) return made
-    return { ...made, id: made.directoryId ?? idOf(spotAt(draft, item.place).entry!) }
+    return { ...made, id: made.directoryId ?? idOf(spotAt(tx, item.place).entry!) }
   })
   if (transactionId === undefined) return result
   for (const [at, bundle] of target!.bundles.entries()) {
     const fileIds = items.flatMap(({ content }) =>
       content.kind === 'file' && content.bundle === at ? [content.fileId] : [],
     )
-    markIfIncomplete(draft.ledger, bundle, fileIds)
+    markIfIncomplete(tx.ledger, bundle, fileIds)
   }
-  const { holder, ...rest } = draft.requireOpenTransaction(transactionId)
-  if (closes) draft.setTransaction(transactionId, undefined)
-  else if (rest.change === undefined)
-    draft.setTransaction(transactionId, { holder, ...rest, change })
-  if (nextTtlMs !== undefined) open(draft, { holder, ttlMs: nextTtlMs })
-  return { ...result, index: draft.version }
+  const { holder, ...rest } = tx.requireOpenTransaction(transactionId)
+  if (closes) tx.setTransaction(transactionId, undefined)
+  else if (rest.change === undefined) tx.setTransaction(transactionId, { holder, ...rest, change })
+  if (nextTtlMs !== undefined) open(tx, { holder, ttlMs: nextTtlMs })
+  return { ...result, index: tx.version }
 }
 
 /**
@@ -104,7 +103,7 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
  *   item can change these rules
  */
 function checkBasis(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { place, basis }: PutItem,
   known: Map<string, Uint8Array>,
 ): void {
@@ -112,8 +111,8 @@ function checkBasis(
   const folder = place.names.slice(0, -1)
   const key = JSON.stringify(folder)
   if (!known.has(key)) {
-    checkNames(draft, place)
-    known.set(key, basisOf(draft.ledger.view, folder))
+    checkNames(tx, place)
+    known.set(key, basisOf(tx.ledger.view, folder))
   }
   if (Buffer.compare(known.get(key)!, basis) === 0) return
   throw stateError('basisChanged')
@@ -126,54 +125,54 @@ interface Target extends Pick<NewReference, 'putter' | 'copies'> {
 }
 
 function targetOf(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { placements, bundles = [], copies = 1 }: Pick<Put, 'placements' | 'bundles' | 'copies'>,
   putter: string,
 ): Target {
-  for (const holders of placements ?? []) checkWritten(draft.ledger.view, { holders })
-  for (const bundle of bundles) checkWritten(draft.ledger.view, bundle)
+  for (const holders of placements ?? []) checkWritten(tx.ledger.view, { holders })
+  for (const bundle of bundles) checkWritten(tx.ledger.view, bundle)
   const own = [[{ peerId: putter, state: 'confirmed' as const }]]
   return { putter, copies, bundles, placements: placements ?? own }
 }
 
 function putItem(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   item: PutItem,
   target: Target | undefined,
   { by, transactionId, change }: PutOptions & { change: number },
 ): EntryChange {
   const { place, content, expected, parents = false, attributes: given } = item
-  checkNames(draft, place)
+  checkNames(tx, place)
   if (content.kind === 'directory' && place.names.length === 0) {
-    const directoryId = directoryAt(draft, place)
-    if (content.restore) restore(draft, directoryId, given)
-    const version = versionOf(draft, { kind: 'directory', directoryId })
+    const directoryId = directoryAt(tx, place)
+    if (content.restore) restore(tx, directoryId, given)
+    const version = versionOf(tx, { kind: 'directory', directoryId })
     return { version, directoryId, replaced: true }
   }
   if (parents) {
     const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
     const isObject = content.kind === 'file' && content.details !== undefined
-    const made = { ...unsetAttributes('directory', draft.nowNs), uid: given.uid, gid: given.gid }
-    makeDirectories(draft, above, made, isObject || item.hasImplicitParents)
+    const made = { ...unsetAttributes('directory', tx.nowNs), uid: given.uid, gid: given.gid }
+    makeDirectories(tx, above, made, isObject || item.hasImplicitParents)
   }
-  const spot = spotAt(draft, place)
+  const spot = spotAt(tx, place)
   const { directoryId, name, entry } = spot
-  checkExpected(draft, place, entry, expected)
+  checkExpected(tx, place, entry, expected)
   const replaced = entry !== undefined
   if (content.kind === 'directory') {
-    if (replaced && entry.kind !== 'directory') throw notDirectory(draft, place)
-    const id = entry?.directoryId ?? makeDirectory(draft, directoryId, name, given)
-    makeExplicit(draft, id)
-    if (replaced && content.restore) restore(draft, id, given)
-    const version = versionOf(draft, { kind: 'directory', directoryId: id })
+    if (replaced && entry.kind !== 'directory') throw notDirectory(tx, place)
+    const id = entry?.directoryId ?? makeDirectory(tx, directoryId, name, given)
+    makeExplicit(tx, id)
+    if (replaced && content.restore) restore(tx, id, given)
+    const version = versionOf(tx, { kind: 'directory', directoryId: id })
     return { version, directoryId: id, replaced }
   }
-  if (entry?.kind === 'directory') throw isDirectoryError(draft, place)
-  const folder = draft.directory(directoryId)!.attributes
+  if (entry?.kind === 'directory') throw isDirectoryError(tx, place)
+  const folder = tx.directory(directoryId)!.attributes
   const kept = entry?.kind === content.kind ? entry.attributes : undefined
   const attributes = resolveAttributes(content.kind, given, folder, kept)
-  const identity = draft.identityFor(content.kind, entry)
-  const common = { ...identity, attributes, ctimeNs: draft.nowNs, version: draft.version }
+  const identity = tx.identityFor(content.kind, entry)
+  const common = { ...identity, attributes, ctimeNs: tx.nowNs, version: tx.version }
   if (content.kind === 'file') {
     const { fileId, sizeBytes, details } = content
     const before = entry?.kind === 'file' ? entry : undefined
@@ -186,17 +185,17 @@ function putItem(
     }
     // Add the new reference before removing the old one, because both may refer to the same
     // content.
-    const written = writtenOf(draft, content, target)
-    const ofFolder = draft.policies.nearest(directoryId).policy
-    draft.policies.checkMayGive(policy, [ofFolder, ownPolicy(before)])
-    if (draft.isDevice && before !== undefined && policy !== DEFAULT_POLICY)
-      checkNotWeaker(draft, before.policy, policy)
+    const written = writtenOf(tx, content, target)
+    const ofFolder = tx.policies.nearest(directoryId).policy
+    tx.policies.checkMayGive(policy, [ofFolder, ownPolicy(before)])
+    if (tx.isDevice && before !== undefined && policy !== DEFAULT_POLICY)
+      checkNotWeaker(tx, before.policy, policy)
     const inherited = policy === DEFAULT_POLICY ? ofFolder : policy
     const isInherited = inherited !== policy
     const reference = { sizeBytes, policy: inherited, ...target, written }
-    draft.keep(fileId, reference)
+    tx.keep(fileId, reference)
     if (written !== undefined && 'segments' in written) {
-      draft.releaseSegments(transactionId!, written.segments)
+      tx.releaseSegments(transactionId!, written.segments)
     }
     const carried = {
       policy: inherited,
@@ -211,12 +210,12 @@ function putItem(
       entry?.kind === 'file' &&
       isSameFile(entry.fileId, fileId) &&
       ACCESS.every((name) => entry.attributes[name] === attributes[name]) &&
-      !isLockedEntry(entry, draft.confirmedMs)
-    const origin = isSame ? entry.origin : by === undefined ? by : originOf(draft, by)
+      !isLockedEntry(entry, tx.confirmedMs)
+    const origin = isSame ? entry.origin : by === undefined ? by : originOf(tx, by)
     const file = { kind: 'file' as const, fileId, sizeBytes, ...carried, ...common }
-    draft.setEntry(directoryId, name, origin === undefined ? file : { ...file, origin })
+    tx.setEntry(directoryId, name, origin === undefined ? file : { ...file, origin })
     if (isSame) {
-      draft.unrefer(entry)
+      tx.unrefer(entry)
       const isUpdated =
         entry.attributes.mtimeNs !== attributes.mtimeNs ||
         entry.policy !== inherited ||
@@ -233,11 +232,11 @@ function putItem(
       (entry.expiresAtMs ?? item.ttlMs) === undefined &&
       ATTRIBUTES.every((name) => entry.attributes[name] === attributes[name])
     if (isSame) return { version: entry.version, replaced, unchanged: true }
-    draft.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
+    tx.setEntry(directoryId, name, { kind: 'symlink', target: content.target, ...common })
   }
   // A replaced S3 upload part bypasses the trash, because its sender could not find it there.
-  const endedBy = replaced && isUploadPath(pathOf(draft, place)) ? undefined : by
-  disposeEntry(draft, spot, { by: endedBy, isReplaced: true, change })
+  const endedBy = replaced && isUploadPath(pathOf(tx, place)) ? undefined : by
+  disposeEntry(tx, spot, { by: endedBy, isReplaced: true, change })
   return { version: common.version, replaced }
 }
 
@@ -247,7 +246,7 @@ function putItem(
  * @throws the errors of {@link checkWritten}
  */
 function writtenOf(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { written = 0, bundle }: PutFile,
   { placements, bundles }: Target,
 ): NewReference['written'] {
@@ -257,7 +256,7 @@ function writtenOf(
   }
   if (written === 'nothing') return undefined
   if (typeof written === 'object') {
-    if ('holders' in written) checkWritten(draft.ledger.view, written)
+    if ('holders' in written) checkWritten(tx.ledger.view, written)
     return written
   }
   const holders = placements[written]
@@ -269,13 +268,13 @@ function writtenOf(
  * Restores a directory's attributes. This is a separate step because adding entries changes the
  * directory's timestamps.
  */
-function restore(draft: NamespaceDraft, id: DirectoryId, given: Attributes): void {
-  const record = draft.directory(id)
+function restore(tx: NamespaceTransaction, id: DirectoryId, given: Attributes): void {
+  const record = tx.directory(id)
   assert(record !== undefined, `directory ${id} has no record`)
-  draft.setDirectory(id, {
+  tx.setDirectory(id, {
     ...record,
     attributes: resolveAttributes('directory', given, record.attributes, record.attributes),
-    ctimeNs: draft.nowNs,
-    version: draft.version,
+    ctimeNs: tx.nowNs,
+    version: tx.version,
   })
 }

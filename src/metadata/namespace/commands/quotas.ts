@@ -17,10 +17,10 @@ export const setQuota = namespaceCommand({
     subject: limitText(limitBytes),
     path: pathAt(before, place),
   }),
-  apply: (draft, { place, limitBytes, expected }) => {
-    checkNames(draft, place)
-    const id = expectedDirectory(draft, place, expected)
-    draft.quotas.set(id, limitBytes)
+  apply: (tx, { place, limitBytes, expected }) => {
+    checkNames(tx, place)
+    const id = expectedDirectory(tx, place, expected)
+    tx.quotas.set(id, limitBytes)
     return {}
   },
 })
@@ -30,11 +30,11 @@ export const countAsUpload = namespaceCommand({
   tag: 180,
   request: wire.CountAsUpload,
   audit: null,
-  apply: (draft, { place, directoryId, reservedBytes }) => {
-    checkNames(draft, place)
-    checkAttached(draft, directoryId)
-    const id = expectedDirectory(draft, place, undefined)
-    draft.usage.countAsUpload(id, directoryId, reservedBytes)
+  apply: (tx, { place, directoryId, reservedBytes }) => {
+    checkNames(tx, place)
+    checkAttached(tx, directoryId)
+    const id = expectedDirectory(tx, place, undefined)
+    tx.usage.countAsUpload(id, directoryId, reservedBytes)
     return {}
   },
 })

@@ -8,10 +8,10 @@ import type { RemoveVersion, SeenPast } from '../../../wire/state/types.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
 import { checkExpected, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { isListed, moveMarkers, versionsChanged } from './markers.js'
 import { checkAuthor, deleteEntry, deletePast, spanOf, spanOfEntry } from './past.js'
 import { restoreItem } from './restore.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const removeVersion = namespaceCommand({
   type: 'removeVersion',
@@ -22,39 +22,38 @@ export const removeVersion = namespaceCommand({
 })
 
 function applyRemoveVersion(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { place, expected, seen, past, marker, heir, isLatest, by }: RemoveVersion,
 ): Record<never, never> {
   checkAuthor(by)
-  const spot = spotAt(draft, place)
+  const spot = spotAt(tx, place)
   const { directoryId, name, entry } = spot
-  checkExpected(draft, place, entry, expected)
-  const isStacked = marker !== undefined && draft.pastVersion(marker)?.laterMarkers !== undefined
-  if (isStacked || !seen.every((each) => isAsSeen(draft, each))) throw versionsChanged()
-  draft.noteIrreversible(by)
-  if (marker !== undefined) moveMarkers(draft, marker)
-  else if (past !== undefined) removePast(draft, past, heir)
+  checkExpected(tx, place, entry, expected)
+  const isStacked = marker !== undefined && tx.pastVersion(marker)?.laterMarkers !== undefined
+  if (isStacked || !seen.every((each) => isAsSeen(tx, each))) throw versionsChanged()
+  tx.noteIrreversible(by)
+  if (marker !== undefined) moveMarkers(tx, marker)
+  else if (past !== undefined) removePast(tx, past, heir)
   else if (entry?.kind === 'file') {
-    const isLocked = isLockedEntry(entry, draft.confirmedMs) || draft.isLocked(spanOfEntry(entry))
+    const isLocked = isLockedEntry(entry, tx.confirmedMs) || tx.isLocked(spanOfEntry(entry))
     if (isLocked) throw lockedObject()
-    draft.setEntry(directoryId, name, undefined)
-    deleteEntry(draft, spot, { by, isReplaced: true }, draft.version)
+    tx.setEntry(directoryId, name, undefined)
+    deleteEntry(tx, spot, { by, isReplaced: true }, tx.version)
   }
-  if (isLatest && heir !== undefined) restoreItem(draft, { past: heir, expected: 0 }, by)
+  if (isLatest && heir !== undefined) restoreItem(tx, { past: heir, expected: 0 }, by)
   return {}
 }
 
-function removePast(draft: NamespaceDraft, number: number, heir: number | undefined): void {
-  const past = draft.pastVersion(number)
+function removePast(tx: NamespaceTransaction, number: number, heir: number | undefined): void {
+  const past = tx.pastVersion(number)
   if (past === undefined) return
-  if (isLockedEntry(past.entry, draft.confirmedMs) || draft.isLocked(spanOf(past)))
-    throw lockedObject()
+  if (isLockedEntry(past.entry, tx.confirmedMs) || tx.isLocked(spanOf(past))) throw lockedObject()
   // The object must stay deleted even after this version is gone.
-  moveMarkers(draft, number, heir)
-  deletePast(draft, number, draft.pastVersion(number)!)
+  moveMarkers(tx, number, heir)
+  deletePast(tx, number, tx.pastVersion(number)!)
 }
 
-function isAsSeen(draft: NamespaceDraft, { number, isReplaced }: SeenPast): boolean {
-  const past = draft.pastVersion(number)
+function isAsSeen(tx: NamespaceTransaction, { number, isReplaced }: SeenPast): boolean {
+  const past = tx.pastVersion(number)
   return past?.isReplaced === isReplaced && isListed(past)
 }

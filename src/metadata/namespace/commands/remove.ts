@@ -11,9 +11,9 @@ import type { Prune, Remove, RemoveResult } from '../../../wire/state/types.js'
 import { stateError } from '../../machine/index.js'
 import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { removeImplicit } from './implicit-directories.js'
 import { checkAuthor, disposeEntry } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const remove = namespaceCommand({
   type: 'remove',
@@ -30,24 +30,24 @@ export const remove = namespaceCommand({
  * @throws FAILED_PRECONDITION if the entry is a non-empty directory and `recursive` is false
  */
 export function applyRemove(
-  draft: NamespaceDraft,
-  { place, recursive, expected, by, emptySinceNs, parents, change = draft.version }: Remove,
+  tx: NamespaceTransaction,
+  { place, recursive, expected, by, emptySinceNs, parents, change = tx.version }: Remove,
 ): RemoveResult {
-  checkNames(draft, place)
+  checkNames(tx, place)
   checkAuthor(by)
-  const spot = spotAt(draft, place)
+  const spot = spotAt(tx, place)
   const { directoryId, name, entry } = spot
-  if (entry === undefined) throw notFound(draft, place)
-  checkExpected(draft, place, entry, expected, true)
-  const folder = entry.kind === 'directory' ? draft.directory(entry.directoryId) : undefined
+  if (entry === undefined) throw notFound(tx, place)
+  checkExpected(tx, place, entry, expected, true)
+  const folder = entry.kind === 'directory' ? tx.directory(entry.directoryId) : undefined
   if (folder !== undefined && folder.entries > 0 && !recursive) {
-    const path = pathOf(draft, place)
+    const path = pathOf(tx, place)
     throw stateError('notEmpty', path)
   }
   const isEmptyBucket = folder?.entries === 0 && folder.ctimeNs === emptySinceNs
-  draft.setEntry(directoryId, name, undefined)
-  disposeEntry(draft, spot, { by, isReplaced: false, isEmptyBucket, change })
-  if (parents) removeImplicit(draft, directoryId)
+  tx.setEntry(directoryId, name, undefined)
+  disposeEntry(tx, spot, { by, isReplaced: false, isEmptyBucket, change })
+  if (parents) removeImplicit(tx, directoryId)
   return { change }
 }
 
@@ -60,19 +60,19 @@ export const prune = namespaceCommand({
   apply: applyPrune,
 })
 
-function applyPrune(draft: NamespaceDraft, { directoryId, names }: Prune): { left: number } {
+function applyPrune(tx: NamespaceTransaction, { directoryId, names }: Prune): { left: number } {
   // A previous leader may have finished pruning this directory.
-  if (!draft.isDetached(directoryId)) return { left: 0 }
+  if (!tx.isDetached(directoryId)) return { left: 0 }
   for (const name of names) {
     // The leader prunes the remaining names with its next command.
-    if (draft.isBudgetExhausted) break
-    const entry = draft.entry(directoryId, name)
+    if (tx.isBudgetExhausted) break
+    const entry = tx.entry(directoryId, name)
     if (entry === undefined) continue
-    draft.setEntry(directoryId, name, undefined)
-    if (entry.kind === 'file') draft.unrefer(entry)
-    if (entry.kind === 'directory') draft.detach(entry.directoryId)
+    tx.setEntry(directoryId, name, undefined)
+    if (entry.kind === 'file') tx.unrefer(entry)
+    if (entry.kind === 'directory') tx.detach(entry.directoryId)
   }
-  const left = draft.directory(directoryId)?.entries ?? 0
-  if (left === 0) draft.dropDetached(directoryId)
+  const left = tx.directory(directoryId)?.entries ?? 0
+  if (left === 0) tx.dropDetached(directoryId)
   return { left }
 }

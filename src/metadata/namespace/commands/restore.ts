@@ -24,7 +24,6 @@ import {
   spotAt,
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { makeDirectories } from './implicit-directories.js'
 import { applyItems } from './items.js'
 import {
@@ -35,6 +34,7 @@ import {
   requiredRetentionUntilMs,
   withIdentity,
 } from './past.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const restore = namespaceCommand({
   type: 'restore',
@@ -42,10 +42,10 @@ export const restore = namespaceCommand({
   request: wire.Restore,
   result: wire.PutResult,
   audit: null,
-  apply: (draft, { items, by }) => {
+  apply: (tx, { items, by }) => {
     checkAuthor(by)
-    draft.isRestoring = true
-    return applyItems(draft, items, (item) => restoreItem(draft, item, by))
+    tx.isRestoring = true
+    return applyItems(tx, items, (item) => restoreItem(tx, item, by))
   },
 })
 
@@ -54,61 +54,58 @@ export const restore = namespaceCommand({
  * version, this undoes an addition by removing the entry at `item.place`.
  * @throws NOT_FOUND if the version is no longer available
  */
-export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
-  if (item.past === undefined) return removeAdded(draft, item, by)
-  const past = draft.pastVersion(item.past)
+export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Author): EntryChange {
+  if (item.past === undefined) return removeAdded(tx, item, by)
+  const past = tx.pastVersion(item.past)
   if (past === undefined || past.isHistoryOnly) {
     throw stateError('versionGone')
   }
-  const place = item.place ?? placeOf(draft, past)
-  checkNames(draft, place)
+  const place = item.place ?? placeOf(tx, past)
+  checkNames(tx, place)
   if (item.place !== undefined || place.directoryId !== past.directoryId) {
     const above = { directoryId: place.directoryId, names: place.names.slice(0, -1) }
-    makeDirectories(draft, above, unsetAttributes('directory', draft.nowNs))
+    makeDirectories(tx, above, unsetAttributes('directory', tx.nowNs))
   }
-  const spot = spotAt(draft, place)
+  const spot = spotAt(tx, place)
   const isElsewhere = spot.directoryId !== past.directoryId || spot.name !== past.name
-  if (isElsewhere && isLockedEntry(past.entry, draft.confirmedMs)) throw lockedObject()
+  if (isElsewhere && isLockedEntry(past.entry, tx.confirmedMs)) throw lockedObject()
   // A version kept by the bucket already has its own version id, so it cannot hide another version.
-  const versioning = versioningIn(draft.directory(spot.directoryId))
-  if (isElsewhere || !isKeptVersion(versioning, past)) checkMoveTo(draft, spot)
-  checkExpected(draft, place, spot.entry, item.expected)
+  const versioning = versioningIn(tx.directory(spot.directoryId))
+  if (isElsewhere || !isKeptVersion(versioning, past)) checkMoveTo(tx, spot)
+  checkExpected(tx, place, spot.entry, item.expected)
   const isReplaced = spot.entry !== undefined
   if (isReplaced && past.entry.kind === 'directory') {
-    const path = pathOf(draft, place)
+    const path = pathOf(tx, place)
     throw stateError('restoreOverEntry', path)
   }
-  if (spot.entry?.kind === 'directory') throw isDirectoryError(draft, place)
-  const { windows } = draft
+  if (spot.entry?.kind === 'directory') throw isDirectoryError(tx, place)
+  const { windows } = tx
   const promised = {
     windowMs: Math.max(past.windowMs ?? 0, windows.ownMs(past.directoryId)),
-    heldUntilMs: Math.max(
-      past.heldUntilMs ?? 0,
-      windows.heldUntilMs(past.directoryId, draft.nowMs),
-    ),
+    heldUntilMs: Math.max(past.heldUntilMs ?? 0, windows.heldUntilMs(past.directoryId, tx.nowMs)),
   }
-  const owedMs = isElsewhere ? requiredRetentionUntilMs(draft, promised, spot.directoryId) : 0
-  if (past.entry.kind === 'file') draft.referAgain(past.entry)
+  const owedMs = isElsewhere ? requiredRetentionUntilMs(tx, promised, spot.directoryId) : 0
+  if (past.entry.kind === 'file') tx.referAgain(past.entry)
   // When restoring into a folder with a shorter undo window, the past version must be kept as well.
-  if (owedMs === 0 || past.entry.kind === 'directory') draft.takePastVersion(item.past)
-  else if (past.entry.kind === 'file') draft.referAsPast(draft.referCopy(past.entry))
-  draft.setEntry(spot.directoryId, spot.name, entryOf(draft, past, spot.entry))
+  if (owedMs === 0 || past.entry.kind === 'directory') tx.takePastVersion(item.past)
+  else if (past.entry.kind === 'file') tx.referAsPast(tx.referCopy(past.entry))
+  tx.setEntry(spot.directoryId, spot.name, entryOf(tx, past, spot.entry))
   if (past.entry.kind === 'directory') {
-    draft.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
-    holdFolder(draft, past.entry.directoryId, owedMs)
+    tx.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
+    holdFolder(tx, past.entry.directoryId, owedMs)
   }
-  disposeEntry(draft, spot, { by, isReplaced, isUndone: true })
-  draft.noteMoveInto(spot.directoryId)
-  const names = namesInPath(pathOf(draft, place))
-  return { version: draft.version, replaced: isReplaced, names }
+  disposeEntry(tx, spot, { by, isReplaced, isUndone: true })
+  tx.noteMoveInto(spot.directoryId)
+  const names = namesInPath(pathOf(tx, place))
+  return { version: tx.version, replaced: isReplaced, names }
 }
 
 /**
  * Returns the default restore location: the version's original directory, or its original path if
  * that directory no longer exists.
  */
-function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion): Place {
-  if (isAttached(draft, directoryId)) return { directoryId, names: [name] }
+function placeOf(tx: NamespaceTransaction, { directoryId, name, path }: PastVersion): Place {
+  if (isAttached(tx, directoryId)) return { directoryId, names: [name] }
   if (path !== '') return { directoryId: ROOT_DIRECTORY, names: namesInPath(path) }
   throw stateError('parentRemoved', name)
 }
@@ -119,25 +116,25 @@ function placeOf(draft: NamespaceDraft, { directoryId, name, path }: PastVersion
  * with that id still exists.
  */
 function entryOf(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   past: PastVersion,
   replaced: NamespaceEntry | undefined,
 ): NamespaceEntry {
   const { entry } = past
   if (entry.kind === 'directory') return entry
-  const identity = draft.isInUse(entry.id, past)
-    ? draft.identityFor(entry.kind, replaced)
+  const identity = tx.isInUse(entry.id, past)
+    ? tx.identityFor(entry.kind, replaced)
     : { id: entry.id, hasMoved: true }
-  return { ...withIdentity(entry, identity), ctimeNs: draft.nowNs, version: draft.version }
+  return { ...withIdentity(entry, identity), ctimeNs: tx.nowNs, version: tx.version }
 }
 
-function removeAdded(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
+function removeAdded(tx: NamespaceTransaction, item: RestoreItem, by: Author): EntryChange {
   const { place, expected } = item
   if (place === undefined) throw stateError('noPath')
-  const spot = spotAt(draft, place)
-  if (spot.entry === undefined) throw notFound(draft, place)
-  checkExpected(draft, place, spot.entry, expected)
-  draft.setEntry(spot.directoryId, spot.name, undefined)
-  disposeEntry(draft, spot, { by, isReplaced: false, isUndone: true })
+  const spot = spotAt(tx, place)
+  if (spot.entry === undefined) throw notFound(tx, place)
+  checkExpected(tx, place, spot.entry, expected)
+  tx.setEntry(spot.directoryId, spot.name, undefined)
+  disposeEntry(tx, spot, { by, isReplaced: false, isUndone: true })
   return { version: 0, replaced: true }
 }

@@ -8,9 +8,9 @@ import * as wire from '../../../wire/state/messages.js'
 import type { RemoveResult, SettleConflict } from '../../../wire/state/types.js'
 import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
 import { applyRemove } from './remove.js'
 import { applyRename } from './rename.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 export const settleConflict = namespaceCommand({
   type: 'settleConflict',
@@ -22,16 +22,16 @@ export const settleConflict = namespaceCommand({
 })
 
 function applySettle(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { place, kept, others, by }: SettleConflict,
 ): RemoveResult {
-  checkNames(draft, place)
-  const { directoryId, name } = spotAt(draft, place)
+  checkNames(tx, place)
+  const { directoryId, name } = spotAt(tx, place)
   const sides = [kept, ...others].map(({ place, expected }) => {
-    checkNames(draft, place)
-    const { entry, ...spot } = spotAt(draft, place)
-    checkExpected(draft, place, entry, expected, true)
-    if (entry === undefined) throw notFound(draft, place)
+    checkNames(tx, place)
+    const { entry, ...spot } = spotAt(tx, place)
+    checkExpected(tx, place, entry, expected, true)
+    if (entry === undefined) throw notFound(tx, place)
     return { ...spot, place, isFolder: entry.kind === 'directory' }
   })
   const names = new Set(sides.map((side) => side.name))
@@ -41,8 +41,8 @@ function applySettle(
       'the conflicting entries must be distinct and in the same folder',
     )
   }
-  if (others.length > 0 && draft.windows.windowMs(directoryId) === 0) {
-    const folder = pathOf(draft, { directoryId, names: [] })
+  if (others.length > 0 && tx.windows.windowMs(directoryId) === 0) {
+    const folder = pathOf(tx, { directoryId, names: [] })
     throw new DpsError(
       'FAILED_PRECONDITION',
       `${folder} has no trash, so the other version would be permanently deleted`,
@@ -52,9 +52,9 @@ function applySettle(
   for (const other of sides.slice(1)) {
     // A file that the move overwrites becomes an earlier version of the kept file.
     const isReplaced = other.name === name && !other.isFolder && !sides[0]!.isFolder
-    if (!isReplaced) applyRemove(draft, { place: other.place, recursive: true, by, parents: false })
+    if (!isReplaced) applyRemove(tx, { place: other.place, recursive: true, by, parents: false })
   }
   const isFree = names.has(name) ? {} : { expectedTo: 0 }
-  applyRename(draft, { from: kept.place, to: place, into: false, by, ...isFree })
-  return { change: draft.version }
+  applyRename(tx, { from: kept.place, to: place, into: false, by, ...isFree })
+  return { change: tx.version }
 }

@@ -11,7 +11,7 @@ import * as wire from '../../../wire/state/messages.js'
 import type { OpenTransaction } from '../../../wire/state/types.js'
 import { TRANSACTION_TTL_MS_MAX } from '../limits.js'
 import { namespaceCommand } from './define.js'
-import type { NamespaceDraft } from './draft.js'
+import type { NamespaceTransaction } from './transaction.js'
 
 const HOLDER_CHARS_MAX = 128
 
@@ -26,16 +26,16 @@ export const openTransaction = namespaceCommand({
 
 /** Opens a write transaction whose id is the log index of the current command. */
 export function open(
-  draft: NamespaceDraft,
+  tx: NamespaceTransaction,
   { holder, ttlMs }: Omit<OpenTransaction, 'type'>,
 ): { transactionId: number; expiresAtMs: number } {
   if (holder === '' || holder.length > HOLDER_CHARS_MAX || holder.includes('/')) {
     throw new DpsError('INVALID_ARGUMENT', "a transaction requires its owner's peer id")
   }
-  const transactionId = draft.version
-  const { nowMs } = draft
+  const transactionId = tx.version
+  const { nowMs } = tx
   const expiresAtMs = nowMs + checkTtl(ttlMs)
-  draft.setTransaction(transactionId, { holder, startedAtMs: nowMs, expiresAtMs })
+  tx.setTransaction(transactionId, { holder, startedAtMs: nowMs, expiresAtMs })
   return { transactionId, expiresAtMs }
 }
 
@@ -45,12 +45,12 @@ export const renewTransaction = namespaceCommand({
   request: wire.RenewTransaction,
   result: wire.Deadline,
   audit: null,
-  apply: (draft, { transactionId, ttlMs }) => {
-    const transaction = draft.transaction(transactionId)
+  apply: (tx, { transactionId, ttlMs }) => {
+    const transaction = tx.transaction(transactionId)
     if (transaction === undefined)
       throw new DpsError('NOT_FOUND', `write transaction ${transactionId} is no longer open`)
-    const expiresAtMs = Math.max(transaction.expiresAtMs, draft.nowMs + checkTtl(ttlMs))
-    draft.setTransaction(transactionId, { ...transaction, expiresAtMs })
+    const expiresAtMs = Math.max(transaction.expiresAtMs, tx.nowMs + checkTtl(ttlMs))
+    tx.setTransaction(transactionId, { ...transaction, expiresAtMs })
     return { expiresAtMs }
   },
 })
@@ -61,14 +61,13 @@ export const closeTransactions = namespaceCommand({
   request: wire.CloseTransactions,
   result: wire.CloseTransactionsResult,
   audit: null,
-  apply: (draft, { transactionIds, expiredOnly }) => {
+  apply: (tx, { transactionIds, expiredOnly }) => {
     let closed = 0
     for (const id of transactionIds) {
-      if (!draft.hasLookupsLeft) break
-      const transaction = draft.transaction(id)
-      if (transaction === undefined || (expiredOnly && transaction.expiresAtMs > draft.nowMs))
-        continue
-      draft.setTransaction(id, undefined)
+      if (!tx.hasLookupsLeft) break
+      const transaction = tx.transaction(id)
+      if (transaction === undefined || (expiredOnly && transaction.expiresAtMs > tx.nowMs)) continue
+      tx.setTransaction(id, undefined)
       closed++
     }
     return { closed }

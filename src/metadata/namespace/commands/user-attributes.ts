@@ -23,29 +23,29 @@ export const setUserAttribute = namespaceCommand({
   request: wire.SetUserAttribute,
   result: wire.EntryChange,
   audit: null,
-  apply: (draft, command) => {
+  apply: (tx, command) => {
     const { place } = command
-    checkNames(draft, place)
-    checkAttached(draft, place.directoryId)
-    const spot = place.names.length === 0 ? undefined : spotAt(draft, place)
-    if (spot !== undefined && spot.entry === undefined) throw notFound(draft, place)
+    checkNames(tx, place)
+    checkAttached(tx, place.directoryId)
+    const spot = place.names.length === 0 ? undefined : spotAt(tx, place)
+    if (spot !== undefined && spot.entry === undefined) throw notFound(tx, place)
     const self = { kind: 'directory' as const, directoryId: place.directoryId }
-    checkExpected(draft, place, spot?.entry ?? self, command.expected)
-    const change = { ctimeNs: draft.nowNs, version: draft.version }
-    const changed = (before: Attributes) => withUserAttribute(before, command, pathOf(draft, place))
+    checkExpected(tx, place, spot?.entry ?? self, command.expected)
+    const change = { ctimeNs: tx.nowNs, version: tx.version }
+    const changed = (before: Attributes) => withUserAttribute(before, command, pathOf(tx, place))
     if (spot?.entry !== undefined && spot.entry.kind !== 'directory') {
       const { directoryId, name, entry } = spot
       const attributes = changed(spot.entry.attributes)
-      draft.changeEntry(directoryId, name, { ...entry, ...change, attributes } as typeof spot.entry)
+      tx.changeEntry(directoryId, name, { ...entry, ...change, attributes } as typeof spot.entry)
     } else {
       const id = spot?.entry?.directoryId ?? place.directoryId
       // A bucket's settings, such as its lifecycle rules, apply to all of its objects.
       if (command.name.startsWith(S3_ATTRIBUTE_PREFIX))
-        draft.scope?.checkTree({ directoryId: id, names: [] })
-      const record = draft.directory(id)!
-      draft.setDirectory(id, { ...record, ...change, attributes: changed(record.attributes) })
+        tx.scope?.checkTree({ directoryId: id, names: [] })
+      const record = tx.directory(id)!
+      tx.setDirectory(id, { ...record, ...change, attributes: changed(record.attributes) })
     }
-    return { version: draft.version, replaced: true }
+    return { version: tx.version, replaced: true }
   },
 })
 

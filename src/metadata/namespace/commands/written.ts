@@ -27,8 +27,8 @@ export const addSegments = namespaceCommand({
   request: wire.AddSegments,
   result: wire.RewriteResult,
   audit: null,
-  apply: (draft, { transactionId, policy: named, copies, segments }) => {
-    const transaction = draft.requireOpenTransaction(transactionId)
+  apply: (tx, { transactionId, policy: named, copies, segments }) => {
+    const transaction = tx.requireOpenTransaction(transactionId)
     const { policy = named, segments: before = [] } = transaction.held ?? {}
     if (Buffer.byteLength(policy) > POLICY_BYTES_MAX) {
       throw new DpsError('INVALID_ARGUMENT', 'the policy name is too long')
@@ -37,12 +37,12 @@ export const addSegments = namespaceCommand({
       throw new DpsError('RESOURCE_EXHAUSTED', `a file can have at most ${SEGMENTS_MAX} segments`)
     }
     for (const { fileId, sizeBytes, isIndex, written } of segments) {
-      if (written !== undefined) checkWritten(draft.ledger.view, written)
+      if (written !== undefined) checkWritten(tx.ledger.view, written)
       const reference = { sizeBytes, written, putter: transaction.holder, copies }
-      refer(draft.ledger, fileId, { ...reference, policy: segmentPolicy(policy, { isIndex }) })
+      refer(tx.ledger, fileId, { ...reference, policy: segmentPolicy(policy, { isIndex }) })
     }
     const added = segments.map(({ fileId, isIndex }) => ({ fileId, isIndex }))
-    draft.setTransaction(transactionId, {
+    tx.setTransaction(transactionId, {
       ...transaction,
       held: { policy, segments: [...before, ...added] },
     })
@@ -56,11 +56,11 @@ export const rewriteExtent = namespaceCommand({
   request: wire.RewriteExtent,
   result: wire.RewriteResult,
   audit: null,
-  apply: (draft, { transactionId, extent, version, written }) => {
-    draft.requireOpenTransaction(transactionId)
-    checkWritten(draft.ledger.view, written)
-    if (draft.ledger.findExtent(extent)?.version !== version) return { isChanged: false }
-    replaceHolders(draft.ledger, extent, written)
+  apply: (tx, { transactionId, extent, version, written }) => {
+    tx.requireOpenTransaction(transactionId)
+    checkWritten(tx.ledger.view, written)
+    if (tx.ledger.findExtent(extent)?.version !== version) return { isChanged: false }
+    replaceHolders(tx.ledger, extent, written)
     return { isChanged: true }
   },
 })
@@ -71,13 +71,13 @@ export const rewriteContent = namespaceCommand({
   request: wire.RewriteContent,
   result: wire.RewriteResult,
   audit: null,
-  apply: (draft, { transactionId, fileId, policies, written }) => {
-    const { holder } = draft.requireOpenTransaction(transactionId)
-    if ('holders' in written) checkWritten(draft.ledger.view, written)
-    const content = draft.ledger.content(fileId)
+  apply: (tx, { transactionId, fileId, policies, written }) => {
+    const { holder } = tx.requireOpenTransaction(transactionId)
+    if ('holders' in written) checkWritten(tx.ledger.view, written)
+    const content = tx.ledger.content(fileId)
     if (content === undefined || storagePolicies(content).join('\0') !== policies.join('\0')) {
       return { isChanged: false }
     }
-    return { isChanged: replaceStorage(draft.ledger, fileId, written, holder) }
+    return { isChanged: replaceStorage(tx.ledger, fileId, written, holder) }
   },
 })

@@ -9,7 +9,7 @@ import type { StateTransaction } from './state-transaction.js'
 
 const NOTHING = new Uint8Array(0)
 
-/** A record in a draft, with its current value and whether it existed in the state. */
+/** A record in a transaction, with its current value and whether it existed in the state. */
 export interface Slot<T> {
   readonly key: KeyText
   readonly codec: RecordCodec<T>
@@ -21,7 +21,7 @@ export interface Slot<T> {
 /**
  * Caches decoded records for one command and buffers their changes until {@link save} is called.
  */
-export class RecordDraft {
+export class RecordTransaction {
   readonly #view: StateTransaction
   readonly #slots = new Map<KeyText, Slot<unknown>>()
   /** Pending changes to flags (keys without a value): true to set the key, false to delete it. */

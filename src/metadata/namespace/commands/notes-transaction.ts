@@ -1,7 +1,7 @@
 /** Writes the change notes of one command and prunes old ones. See `change-notes.ts`. Pure. */
 
 import type { ChangeNote, NotedEntry } from '../../../wire/state/types.js'
-import type { RecordDraft } from '../../machine/index.js'
+import type { RecordTransaction } from '../../machine/index.js'
 import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../change-notes.js'
 
 /**
@@ -20,10 +20,10 @@ const NOTES_MAX = 20_000
 const DROPPED_MAX = 4
 
 /** Appends change notes to the state on behalf of one command. */
-export class NotesDraft {
-  readonly #records: RecordDraft
+export class NotesTransaction {
+  readonly #records: RecordTransaction
 
-  constructor(records: RecordDraft) {
+  constructor(records: RecordTransaction) {
     this.#records = records
   }
 

@@ -9,7 +9,7 @@ import type {
   PastVersion,
   UsageRecord,
 } from '../../../wire/state/types.js'
-import type { RecordDraft, Slot } from '../../machine/index.js'
+import type { RecordTransaction, Slot } from '../../machine/index.js'
 import { stateError } from '../../machine/index.js'
 import { usageKey } from '../keys.js'
 import { DEPTH_MAX } from '../limits.js'
@@ -28,8 +28,8 @@ import {
 } from '../usage.js'
 
 /** A command's view of folder usage. Every change is propagated to the folder's ancestors. */
-export class UsageDraft {
-  readonly #records: RecordDraft
+export class UsageTransaction {
+  readonly #records: RecordTransaction
   readonly #tree: Pick<NamespaceTree, 'directory'>
   /** Cache of usage slots by directory id, because building a state key is slow. */
   readonly #slots = new Map<DirectoryId, Slot<UsageRecord>>()
@@ -38,7 +38,7 @@ export class UsageDraft {
   /** Number of usage record lookups so far. They count towards the command's lookup limit. */
   lookups = 0
 
-  constructor(records: RecordDraft, tree: Pick<NamespaceTree, 'directory'>) {
+  constructor(records: RecordTransaction, tree: Pick<NamespaceTree, 'directory'>) {
     this.#records = records
     this.#tree = tree
   }

@@ -1,6 +1,6 @@
 /** Buffers one command's changes to folder quotas, and enforces them. Pure. */
 
-import type { RecordDraft } from '../../machine/index.js'
+import type { RecordTransaction } from '../../machine/index.js'
 import { stateError } from '../../machine/index.js'
 import { QUOTA, QUOTA_FOLDERS } from '../codec.js'
 import { FIXED_FOLDERS_KEY, QUOTA_FOLDERS_KEY, quotaKey } from '../keys.js'
@@ -17,19 +17,19 @@ import {
 import type { NamespaceTree } from '../records.js'
 import type { ScopeOptions } from '../scope.js'
 import type { DirectoryId } from '../types.js'
-import type { UsageDraft } from './usage-draft.js'
+import type { UsageTransaction } from './usage-transaction.js'
 
-export interface QuotaDraftInit extends ScopeOptions {
-  records: RecordDraft
+export interface QuotaTransactionInit extends ScopeOptions {
+  records: RecordTransaction
   tree: Pick<NamespaceTree, 'directory'>
-  usage: UsageDraft
+  usage: UsageTransaction
 }
 
 /** A command's view of folder quotas. It checks the command's usage changes against them. */
-export class QuotaDraft {
-  readonly #init: QuotaDraftInit
+export class QuotaTransaction {
+  readonly #init: QuotaTransactionInit
 
-  constructor(init: QuotaDraftInit) {
+  constructor(init: QuotaTransactionInit) {
     this.#init = init
   }
 

@@ -1,8 +1,8 @@
 /**
- * `NamespaceDraft` is the namespace as one command sees it: the replicated state with the command's
+ * `NamespaceTransaction` is the namespace as one command sees it: the replicated state with the command's
  * own uncommitted changes on top. Pure.
  *
- * Changes are buffered in memory until `save`, and a command that fails simply discards its draft,
+ * Changes are buffered in memory until `save`, and a command that fails simply discards its transaction,
  * so commands are atomic. A command with several items wraps each item in `step`, which rolls back
  * only that item if it fails.
  *
@@ -38,7 +38,7 @@ import {
   changeReference,
   type FileId,
   isNamed,
-  LedgerDraft,
+  LedgerTransaction,
   type NewReference,
   pastPolicy,
   refer,
@@ -50,7 +50,7 @@ import {
   type ApplyContext,
   type KeyText,
   type RecordCodec,
-  RecordDraft,
+  RecordTransaction,
   type Slot,
   stateError,
   textOfKey,
@@ -112,17 +112,17 @@ import {
 } from '../types.js'
 import { NO_FOLDERS, UndoWindows } from '../undo-windows.js'
 import { isOnlyMarker } from '../versioning.js'
-import { FolderPolicyDraft } from './folder-policy-draft.js'
-import { NotesDraft } from './notes-draft.js'
-import { PublicAccessDraft } from './public-access-draft.js'
-import { QuotaDraft } from './quota-draft.js'
-import { UsageDraft } from './usage-draft.js'
+import { FolderPolicyTransaction } from './folder-policy-transaction.js'
+import { NotesTransaction } from './notes-transaction.js'
+import { PublicAccessTransaction } from './public-access-transaction.js'
+import { QuotaTransaction } from './quota-transaction.js'
+import { UsageTransaction } from './usage-transaction.js'
 
 /**
  * A command's view of the namespace, including its own changes. Call `save` to write the changes to
  * the state.
  */
-export class NamespaceDraft implements NamespaceTree {
+export class NamespaceTransaction implements NamespaceTree {
   readonly nowNs: bigint
   /**
    * The version assigned to every entry that this command changes. It is the command's log index,
@@ -156,13 +156,13 @@ export class NamespaceDraft implements NamespaceTree {
   /** The caller's display name, as recorded in file versions. */
   readonly actor: string | undefined
   readonly storesErrorKinds: boolean
-  readonly #records: RecordDraft
-  readonly ledger: LedgerDraft
+  readonly #records: RecordTransaction
+  readonly ledger: LedgerTransaction
   /** The storage policies of folders, including this command's changes. */
-  readonly policies: FolderPolicyDraft
-  readonly usage: UsageDraft
-  readonly quotas: QuotaDraft
-  readonly publicAccess: PublicAccessDraft
+  readonly policies: FolderPolicyTransaction
+  readonly usage: UsageTransaction
+  readonly quotas: QuotaTransaction
+  readonly publicAccess: PublicAccessTransaction
   /**
    * Cache of directory slots by id. Commands look up the same directory repeatedly, and a lookup by
    * id is faster than building the state key each time.
@@ -196,24 +196,24 @@ export class NamespaceDraft implements NamespaceTree {
     this.isDevice = rights?.isDevice ?? false
     this.actor = rights?.actor
     this.storesErrorKinds = context.storesErrorKinds ?? false
-    this.#records = new RecordDraft(view)
-    this.ledger = new LedgerDraft(this.#records, context)
+    this.#records = new RecordTransaction(view)
+    this.ledger = new LedgerTransaction(this.#records, context)
     this.version = index
-    this.policies = new FolderPolicyDraft({
+    this.policies = new FolderPolicyTransaction({
       records: this.#records,
       ledger: this.ledger,
       tree: this,
       version: index,
       isAdmin: this.isAdmin,
     })
-    this.usage = new UsageDraft(this.#records, this)
-    this.quotas = new QuotaDraft({
+    this.usage = new UsageTransaction(this.#records, this)
+    this.quotas = new QuotaTransaction({
       records: this.#records,
       tree: this,
       usage: this.usage,
       scope: rights?.paths,
     })
-    this.publicAccess = new PublicAccessDraft(this.#records)
+    this.publicAccess = new PublicAccessTransaction(this.#records)
     this.nowMs = timeMs
     this.confirmedMs = context.confirmedMs ?? timeMs
     this.isTimeEstimated = context.isTimeEstimated ?? false
@@ -833,7 +833,7 @@ export class NamespaceDraft implements NamespaceTree {
     const note = { ...author, index: this.version, timeMs: this.nowMs, added }
     const movedFrom = move && { directoryId: move.from.directoryId, name: move.from.name }
     const keptSinceMs = this.confirmedMs - windows.longestMs
-    new NotesDraft(this.#records).add(movedFrom ? { ...note, movedFrom } : note, keptSinceMs)
+    new NotesTransaction(this.#records).add(movedFrom ? { ...note, movedFrom } : note, keptSinceMs)
   }
 
   /**

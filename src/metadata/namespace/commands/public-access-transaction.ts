@@ -1,15 +1,15 @@
 /** Buffers one command's changes to the public access settings of buckets. Pure. */
 
 import type { NamespaceEntry, PublicAccess } from '../../../wire/state/types.js'
-import type { RecordDraft } from '../../machine/index.js'
+import type { RecordTransaction } from '../../machine/index.js'
 import { PUBLIC_ACCESS, publicAccessKey } from '../public-access.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 
 /** A command's view of the public access settings of buckets, including its own changes. */
-export class PublicAccessDraft {
-  readonly #records: RecordDraft
+export class PublicAccessTransaction {
+  readonly #records: RecordTransaction
 
-  constructor(records: RecordDraft) {
+  constructor(records: RecordTransaction) {
     this.#records = records
   }
 

@@ -2,7 +2,7 @@
 
 import { DpsError } from '../../../base/index.js'
 import type { FileLocks, LockedFile, LockSession, WaitingLock } from '../../../wire/state/types.js'
-import { type ApplyContext, RecordDraft } from '../../machine/index.js'
+import { type ApplyContext, RecordTransaction } from '../../machine/index.js'
 import { TRANSACTIONS, transactionKey } from '../../namespace/index.js'
 import { FILE_LOCKS, fileLocksKey, LOCK_SESSIONS, lockSessionKey } from '../codec.js'
 import { conflictsOf, granted, isSameOwner, NO_LOCKS } from '../rules.js'
@@ -15,15 +15,15 @@ const CHAIN_MAX = 256
  * A command's view of file locks and lock sessions, including its own changes. Call `save` to write
  * the changes to the state.
  */
-export class LocksDraft {
+export class LocksTransaction {
   readonly index: number
   readonly nowMs: number
-  readonly #records: RecordDraft
+  readonly #records: RecordTransaction
 
   constructor({ view, index, timeMs }: ApplyContext) {
     this.index = index
     this.nowMs = timeMs
-    this.#records = new RecordDraft(view)
+    this.#records = new RecordTransaction(view)
   }
 
   /**

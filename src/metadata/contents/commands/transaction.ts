@@ -11,7 +11,12 @@ import type {
   Policy,
   Segment,
 } from '../../../wire/state/types.js'
-import type { ApplyContext, KeyText, RecordDraft, StateTransaction } from '../../machine/index.js'
+import type {
+  ApplyContext,
+  KeyText,
+  RecordTransaction,
+  StateTransaction,
+} from '../../machine/index.js'
 import { stateError } from '../../machine/index.js'
 import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
@@ -51,8 +56,8 @@ import type { ExtentNumber, FileId } from '../types.js'
  * Buffers one command's changes to the ledger, and keeps the derived records consistent with them:
  * placements, unconfirmed extents, cold totals, the tier index and the change log.
  */
-export class LedgerDraft {
-  readonly records: RecordDraft
+export class LedgerTransaction {
+  readonly records: RecordTransaction
   readonly view: StateTransaction
   /**
    * Number of extent changes that this command has made so far. Multi-step commands use it to stop
@@ -64,7 +69,7 @@ export class LedgerDraft {
   readonly #timeMs: number
 
   constructor(
-    records: RecordDraft,
+    records: RecordTransaction,
     { view, index, timeMs = 0 }: Pick<ApplyContext, 'view' | 'index'> & { timeMs?: number },
   ) {
     this.#timeMs = timeMs

@@ -5,10 +5,10 @@ import {
   builtInPolicy,
   changeReference,
   isPublicPolicy,
-  type LedgerDraft,
+  type LedgerTransaction,
   unknownPolicy,
 } from '../../contents/index.js'
-import type { RecordDraft } from '../../machine/index.js'
+import type { RecordTransaction } from '../../machine/index.js'
 import { stateError } from '../../machine/index.js'
 import { CHANGED_FOLDER, FOLDER_POLICIES } from '../codec.js'
 import {
@@ -25,9 +25,9 @@ import { DETACHED, type NamespaceTree } from '../records.js'
 import type { DirectoryId, FileEntry } from '../types.js'
 import { isWithin } from '../walk.js'
 
-export interface FolderPolicyDraftInit {
-  records: RecordDraft
-  ledger: LedgerDraft
+export interface FolderPolicyTransactionInit {
+  records: RecordTransaction
+  ledger: LedgerTransaction
   tree: NamespaceTree
   /** The log index of the command. */
   version: number
@@ -39,10 +39,10 @@ export interface FolderPolicyDraftInit {
  * A command's view of folder storage policies. It applies policy inheritance, and ensures that only
  * admins make paths public.
  */
-export class FolderPolicyDraft {
-  readonly #init: FolderPolicyDraftInit
+export class FolderPolicyTransaction {
+  readonly #init: FolderPolicyTransactionInit
 
-  constructor(init: FolderPolicyDraftInit) {
+  constructor(init: FolderPolicyTransactionInit) {
     this.#init = init
   }
 
