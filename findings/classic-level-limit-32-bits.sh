@@ -5,7 +5,7 @@
 # Behaviour: the binding reads it as a 32-bit integer. With 2 ** 32, a listing is empty and clear() deletes nothing; with
 #            2 ** 32 + 1, both stop after one key. No error is reported.
 # Seen:      limit 2^31: a,b,c; 2^32: none; 2^32+1: a; left after clear: a,b,c
-# For us:    src/metadata/machine/level-cursor.ts uses it to let the native iterator run out at the end of a page, so that it
+# For us:    src/metadata/state-machine/level-cursor.ts uses it to let the native iterator run out at the end of a page, so that it
 #            reports its errors. Without the quirk, each full page is read twice.
 #
 # Needs npm. Exits with 1 if the behaviour has changed.

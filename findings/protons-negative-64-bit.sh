@@ -6,7 +6,7 @@
 #            same wrong value from these bytes, so the writer is at fault. With `jstype = JS_NUMBER`, an int64 of -1000
 #            is written as one byte, and comes back as 24.
 # Seen:      sfixed64 -9007199254740992: -9007203549708288, protobufjs -9007203549708288; int64Number -1000: 24
-# For us:    times of files before 1970 are such values. src/metadata/machine/state-codec.ts writes them as unsigned.
+# For us:    times of files before 1970 are such values. src/metadata/state-machine/state-codec.ts writes them as unsigned.
 #
 # Needs npm. Exits with 1 if the behaviour has changed.
 set -euo pipefail

@@ -1,7 +1,7 @@
 /**
  * Lists the methods, messages and enums of the API with no more than names, types and numbers.
  * `protoc-gen-es` makes complete descriptors, and reading those takes longer than a whole command.
- * `src/contract/schema-codec.ts` reads the lists.
+ * `src/api-protocol/schema-codec.ts` reads the lists.
  */
 import { createFileRegistry, fromBinary, ScalarType } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'

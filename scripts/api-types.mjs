@@ -1,7 +1,7 @@
 /**
  * Writes the API's messages as plain types: 64-bit integers are numbers, enums are unions of
  * strings, and a wrapper is the message inside. The types of `protoc-gen-es` describe the wire, and
- * only `src/contract/mapping.ts` needs that form.
+ * only `src/api-protocol/mapping.ts` needs that form.
  */
 import { ScalarType } from '@bufbuild/protobuf'
 import { calledMethods, commentOf, isOptional, isWrapper, nameOf, valuesOf } from './api-schema.mjs'

@@ -11,7 +11,7 @@ import { gzipSync } from 'node:zlib'
 export const WEB_STAMP = '.web.json'
 
 /** The app computes CIDs and reads messages with the node's own code. */
-const SOURCES = ['web', 'src/base', 'src/content', 'src/contract', 'src/wire/api']
+const SOURCES = ['web', 'src/base', 'src/content', 'src/api-protocol', 'src/wire/api']
 
 function hashOf(root) {
   const hash = createHash('sha256')

@@ -42,7 +42,15 @@ const PARTS = {
     parent: 'cli',
     sources: [
       ENTRIES.library,
-      ...indexesOf('gateway', 'machine', 'metadata', 'mount', 'node', 'recovery', 'sharing'),
+      ...indexesOf(
+        'gateway',
+        'protected-disks',
+        'metadata',
+        'mount',
+        'node',
+        'recovery',
+        'publishing',
+      ),
       ...indexesOf('store', 'vault'),
       'src/cli/content/serve.ts',
       'src/cli/content/temporary-get.ts',

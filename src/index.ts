@@ -13,6 +13,8 @@
  * const bytes = await client.read('/hello.txt')
  * await client.close()
  */
+
+export type { UploadPart } from './api-protocol/index.js'
 export {
   type AbortOptions,
   type CommandForm,
@@ -43,7 +45,6 @@ export {
   type UploadSource,
 } from './client/index.js'
 export { type LoadOptions, loadSettings, type Settings } from './config/index.js'
-export type { UploadPart } from './contract/index.js'
 export type * from './library/index.js'
 export { connect, EmbeddedPeer, startPeer } from './library/index.js'
 export { createNode, type DpsNode, type Mode, type NodeSettings } from './node/index.js'

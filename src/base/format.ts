@@ -16,7 +16,7 @@ export const FORMAT = 6
 /**
  * The feature level of this build. It is incremented by each release that extends the format in a
  * way that earlier releases can't safely ignore or drop, and equals the length of `RELEASES` in
- * `metadata/machine/feature-level.ts`. Stored data without a recorded level is at level 1.
+ * `metadata/state-machine/feature-level.ts`. Stored data without a recorded level is at level 1.
  */
 export const FEATURE_LEVEL = 3
 

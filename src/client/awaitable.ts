@@ -1,6 +1,7 @@
 /** Makes streaming calls awaitable. Awaiting a plain async generator would never start the call. */
+
+import type { Answers } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
-import type { Answers } from '../contract/index.js'
 
 /**
  * The streaming methods that don't finish on their own. They run until the caller cancels them, or

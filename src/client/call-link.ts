@@ -2,14 +2,14 @@
 import { connect, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import { DpsError, freeMemory } from '../base/index.js'
 import {
   CALLS_PREFACE,
   CallFrameReader,
   CallFrameWriter,
   callHead,
   KIND,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import { DpsError, freeMemory } from '../base/index.js'
 import { errorFromConnect } from './codec.js'
 import { connectionClosed } from './response-stream.js'
 

@@ -2,12 +2,13 @@
  * Flattens the pages of `FollowChanges` into individual changes, each with its position as a
  * string.
  */
-import { DpsError } from '../base/index.js'
+
 import type {
   EntryChange,
   FollowChangesResponse,
   NamespaceServiceClient,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import { DpsError } from '../base/index.js'
 import { truncatedResponseError } from './response-stream.js'
 
 /** Options for `ApiClient.changes`. */

@@ -20,15 +20,7 @@
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex, Readable } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import {
-  type AbortOptions,
-  childController,
-  DpsError,
-  freeParsed,
-  StreamPieces,
-  toDpsError,
-} from '../base/index.js'
-import type * as api from '../contract/index.js'
+import type * as api from '../api-protocol/index.js'
 import {
   ACCEPT_ERROR_HEADER,
   type ApiCallOptions,
@@ -48,7 +40,15 @@ import {
   STALE_READS_HEADER,
   STALE_SINCE_HEADER,
   type UploadPart,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import {
+  type AbortOptions,
+  childController,
+  DpsError,
+  freeParsed,
+  StreamPieces,
+  toDpsError,
+} from '../base/index.js'
 import { awaitable } from './awaitable.js'
 import { type ChangesOptions, type DriveChange, type DriveChanges, openChanges } from './changes.js'
 import { decode, errorFromConnect } from './codec.js'

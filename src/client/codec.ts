@@ -2,7 +2,7 @@
  * A minimal protobuf codec for the client. It uses the compact `schema.ts`, because loading the
  * full descriptors in `contract/codec.ts` takes longer than an entire command.
  */
-import { DpsError, errorReasonOf, isErrorCode } from '../base/index.js'
+
 import {
   type ApiField,
   type ApiMessage,
@@ -12,7 +12,8 @@ import {
   putField,
   unwrapped,
   wrapped,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import { DpsError, errorReasonOf, isErrorCode } from '../base/index.js'
 
 // Protobuf wire types.
 const VARINT = 0

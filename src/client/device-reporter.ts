@@ -2,14 +2,15 @@
  * Reports a device's sync status to the cluster, both when it changes and periodically. The reports
  * also keep the device's connection alive.
  */
-import { PacedWorker, type Part, systemTime, toDpsError, WorkerPart } from '../base/index.js'
+
 import {
   PAIR_STATES,
   type PairReport,
   REPORT_BYTES_MAX,
   REPORT_EVERY_MS,
   REPORT_MESSAGE_CHARS,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import { PacedWorker, type Part, systemTime, toDpsError, WorkerPart } from '../base/index.js'
 import type { Log } from '../observability/index.js'
 import type { ApiClient } from './client.js'
 

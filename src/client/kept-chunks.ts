@@ -1,5 +1,5 @@
+import { UPLOAD_IDLE_TIMEOUT_MS } from '../api-protocol/index.js'
 import { type AbortOptions, childController } from '../base/index.js'
-import { UPLOAD_IDLE_TIMEOUT_MS } from '../contract/index.js'
 import type { ApiClient } from './client.js'
 import { idleTimeoutError } from './upload-request.js'
 

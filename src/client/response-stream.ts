@@ -3,8 +3,8 @@
  * flags byte and its length. The final message is JSON, and contains the error if the call failed.
  */
 import type { OutgoingHttpHeaders, RequestOptions } from 'node:http'
+import type { ApiCallOptions, ApiMessage, Method } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
-import type { ApiCallOptions, ApiMessage, Method } from '../contract/index.js'
 import { decode, encode, errorFromConnect } from './codec.js'
 
 const HEAD_BYTES = 5

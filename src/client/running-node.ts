@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
+import type { KnownNode } from '../api-protocol/index.js'
 import {
   checkVersionFile,
   FEATURE_LEVEL,
@@ -12,7 +13,6 @@ import {
   MirroredFile,
   versionFileOf,
 } from '../base/index.js'
-import type { KnownNode } from '../contract/index.js'
 
 export interface RunningNode {
   url: string

@@ -1,7 +1,7 @@
 /** Reports the progress of uploads and downloads, and reduces an upload's events to its result. */
 import { Readable } from 'node:stream'
+import type { PublishEvent, PutEvent } from '../api-protocol/index.js'
 import { type AbortOptions, DpsError, plural } from '../base/index.js'
-import type { PublishEvent, PutEvent } from '../contract/index.js'
 import { truncatedResponseError } from './response-stream.js'
 
 /** The progress of an upload or download. */

@@ -1,7 +1,7 @@
 /** TLS options for authenticating a remote node. */
 import type { ConnectionOptions } from 'node:tls'
+import { SHARED_KEY_CIPHERS } from '../api-protocol/index.js'
 import type { AbortOptions } from '../base/index.js'
-import { SHARED_KEY_CIPHERS } from '../contract/index.js'
 
 /**
  * Returns the `tls` option that makes an `ApiClient` trust the node at `url`. It is empty unless

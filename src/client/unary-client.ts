@@ -6,7 +6,6 @@
  */
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import { DpsError } from '../base/index.js'
 import {
   type ApiCallOptions,
   type ApiMessage,
@@ -14,7 +13,8 @@ import {
   CALLS_MAX,
   type Method,
   REQUEST_ID_HEADER,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import { DpsError } from '../base/index.js'
 import { CallLink, type PendingCall, uptimeMs } from './call-link.js'
 import { decode, encode } from './codec.js'
 

@@ -1,7 +1,11 @@
 /** A single HTTP upload, which sends the request body while the response is being received. */
 import type { ClientRequest, IncomingMessage } from 'node:http'
+import {
+  HEARTBEAT_PART,
+  UPLOAD_HEARTBEAT_MS,
+  UPLOAD_IDLE_TIMEOUT_MS,
+} from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
-import { HEARTBEAT_PART, UPLOAD_HEARTBEAT_MS, UPLOAD_IDLE_TIMEOUT_MS } from '../contract/index.js'
 import { connectionClosed } from './response-stream.js'
 
 // Allowing this much unsent data keeps a write in flight while the next piece is read from the

@@ -2,9 +2,10 @@
  * Reads and writes `device.json`, which marks a data directory as belonging to a device. Only the
  * file's owner can read it.
  */
+
+import type { KnownNode } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
 import { type DeviceFile, deviceFileOf } from '../client/index.js'
-import type { KnownNode } from '../contract/index.js'
 
 export type { DeviceFile }
 

@@ -2,9 +2,10 @@
  * Connects a device's API clients to the best available node, and fails over to another node when
  * necessary.
  */
+
+import type { KnownNode } from '../api-protocol/index.js'
 import { DpsError, PacedWorker, systemTime, toDpsError } from '../base/index.js'
 import { ApiClient, type ApiClientInit } from '../client/index.js'
-import type { KnownNode } from '../contract/index.js'
 import { Dialer, StreamSocket } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import { type DeviceFile, mergeNodes, nodesAt, readDeviceFile, writeDeviceFile } from './file.js'

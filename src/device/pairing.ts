@@ -1,8 +1,8 @@
 /** Joins a cluster as a device, and leaves it again. */
 import { randomBytes } from 'node:crypto'
+import type { DeviceHello, KnownNode, NodeNotice } from '../api-protocol/index.js'
 import { type AbortOptions, DpsError, toDpsError, withDeadline } from '../base/index.js'
 import { deviceFileOf } from '../client/index.js'
-import type { DeviceHello, KnownNode, NodeNotice } from '../contract/index.js'
 import { checkDeviceName, decodeDeviceCode, tokenFrom } from '../metadata/index.js'
 import { Dialer } from '../network/index.js'
 import { mergeNodes, nodesAt, readDeviceFile, writeDeviceFile } from './file.js'

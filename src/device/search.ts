@@ -1,6 +1,7 @@
 /** Selects the node that a device should connect to. */
+
+import type { DeviceHello, KnownNode } from '../api-protocol/index.js'
 import { childController, Deadline, DpsError, delay, toDpsError } from '../base/index.js'
-import type { DeviceHello, KnownNode } from '../contract/index.js'
 import type { Dialer } from '../network/index.js'
 import { ask, NodeSession, nameOf, removedError } from './session.js'
 

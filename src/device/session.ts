@@ -1,6 +1,5 @@
 /** A device's connection to a single node that has accepted its token. */
 import type { Stream } from '@libp2p/interface'
-import { DpsError } from '../base/index.js'
 import {
   DEVICE_API_PROTOCOL,
   DEVICE_PROTOCOL,
@@ -10,7 +9,8 @@ import {
   type KnownNode,
   NOTICE_EVERY_MS,
   type NodeNotice,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import { DpsError } from '../base/index.js'
 import { messagesOf, type PeerConnection, type StreamMessages } from '../network/index.js'
 
 const NOTICE_BYTES_MAX = 512 * 1024

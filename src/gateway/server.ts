@@ -24,6 +24,7 @@ import type { Socket } from 'node:net'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
+import type { DriveAddress } from '../api-protocol/index.js'
 import {
   type CommandForm,
   DpsError,
@@ -32,7 +33,6 @@ import {
   systemTimers,
   withDeadline,
 } from '../base/index.js'
-import type { DriveAddress } from '../contract/index.js'
 import type { Buckets, PathLocks } from '../drive/index.js'
 import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
 import { AccessControl } from './access/access-control.js'

@@ -14,14 +14,14 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import type { WorkerStatus } from '../base/index.js'
 import type {
   ConnectionDirection,
   DiskState,
   KnownNode,
   MemberRole,
   NodeMode,
-} from '../contract/index.js'
+} from '../api-protocol/index.js'
+import type { WorkerStatus } from '../base/index.js'
 import type {
   Namespace,
   OpenFiles,
@@ -51,7 +51,6 @@ import type {
   WatchedVault,
 } from '../healing/index.js'
 import type { Problem } from '../health/index.js'
-import type { CapacityChange, DiskConnection } from '../machine/index.js'
 import type {
   AccessDirectory,
   AuthorityStore,
@@ -66,9 +65,10 @@ import type {
   SpaceUse,
   SyncQuestions,
 } from '../metadata/index.js'
+import type { CapacityChange, DiskConnection } from '../protected-disks/index.js'
+import type { ClusterPins, FilesService, IpfsContents } from '../publishing/index.js'
 import type { CallOptions, OpenContent } from '../read/index.js'
 import type { HistoryArchive, RunningRecovery } from '../recovery/index.js'
-import type { ClusterPins, FilesService, IpfsContents } from '../sharing/index.js'
 import type { VaultSetup, Vaults } from '../vault/index.js'
 
 export type { CallOptions, OpenPath, PathInfo }

@@ -1,8 +1,9 @@
 /**
  * Follows the cluster's change feed and invalidates the affected entries in the kernel's caches.
  */
+
+import type { EntryChange, FeedPosition } from '../api-protocol/index.js'
 import { delay } from '../base/index.js'
-import type { EntryChange, FeedPosition } from '../contract/index.js'
 import { type Inode, isPlacedSince } from './inodes.js'
 import type { NodeLink } from './node-link.js'
 import type { KernelNotice } from './protocol/replies.js'

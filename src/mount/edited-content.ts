@@ -20,6 +20,8 @@
  * - `onProgress` reports where the latest changes are, so that after a crash the next server can
  *   tell whether any were lost.
  */
+
+import type { FileState, OpenedFile } from '../api-protocol/index.js'
 import {
   DpsError,
   freeMemory,
@@ -29,7 +31,6 @@ import {
   withDeadline,
 } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import type { FileState, OpenedFile } from '../contract/index.js'
 import type { JournalWriting } from './journal.js'
 import { type CallAttempt, NODE_TIMEOUT_MS, type NodeLink } from './node-link.js'
 

@@ -1,6 +1,6 @@
 /** Converts the state that the node reports for a file open for writing into inode metadata. */
 
-import type { FileState } from '../contract/index.js'
+import type { FileState } from '../api-protocol/index.js'
 import type { EntryMetadata, Inode } from './inodes.js'
 
 /** Builds the metadata for a new inode from the file state that the node reported. */

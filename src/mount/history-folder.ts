@@ -3,7 +3,7 @@
  * mounted folder.
  */
 
-import type { Block } from '../contract/index.js'
+import type { Block } from '../api-protocol/index.js'
 import { ErrnoError } from './errors.js'
 import type { ListedEntry } from './folder-listing.js'
 import type { Inode } from './inodes.js'

@@ -23,8 +23,8 @@
  * - New changes to a file never overtake an earlier close whose commit is still pending.
  */
 import { existsSync } from 'node:fs'
+import type { FileState, OpenedFile } from '../api-protocol/index.js'
 import { DpsError, delay, nowNs, toDpsError } from '../base/index.js'
-import type { FileState, OpenedFile } from '../contract/index.js'
 import type { ContentReader } from './content-reader.js'
 import { type EditClient, EditedContent, type UnsentFile } from './edited-content.js'
 import { ErrnoError } from './errors.js'

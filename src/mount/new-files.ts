@@ -3,8 +3,9 @@
  * sent to the node after they are closed, many per call, so the program doesn't wait for a round
  * trip per file.
  */
+
+import type { FileState, OpenedFile } from '../api-protocol/index.js'
 import { delay, nowNs, toDpsError } from '../base/index.js'
-import type { FileState, OpenedFile } from '../contract/index.js'
 import type { PendingAttributes, UnsentFile } from './edited-content.js'
 import { FRESH_MS, type Inode } from './inodes.js'
 import type { NodeLink } from './node-link.js'

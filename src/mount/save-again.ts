@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
+import type { FileState } from '../api-protocol/index.js'
 import { DpsError, delay, PacedWorker, plural, systemTime, toDpsError } from '../base/index.js'
-import type { FileState } from '../contract/index.js'
 import { type EditedContent, isDiscarded } from './edited-content.js'
 import { takeState } from './file-state.js'
 import type { Inode } from './inodes.js'

@@ -1,6 +1,7 @@
 /** Maps the kernel's inodes to entries in the cluster's namespace. */
+
+import type { PathEntry } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
-import type { PathEntry } from '../contract/index.js'
 import { ErrnoError } from './errors.js'
 import { type EntryMetadata, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'

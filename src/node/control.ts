@@ -46,11 +46,11 @@ import type {
   Spares,
 } from '../healing/index.js'
 import { isListed, type Problem } from '../health/index.js'
-import type { ProtectedDisks } from '../machine/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
+import type { ProtectedDisks } from '../protected-disks/index.js'
+import type { PrivacyGuard } from '../publishing/index.js'
 import type { SwarmNetwork } from '../read/index.js'
-import type { PrivacyGuard } from '../sharing/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 

@@ -15,7 +15,6 @@ import {
 } from '../exchange/index.js'
 import { CachedContents } from '../healing/index.js'
 import { Discovery, type Host, IpfsDht } from '../network/index.js'
-import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
 import {
   BitswapServer,
   CopyKeeper,
@@ -26,7 +25,8 @@ import {
   ipfsAnnouncer,
   PrivacyGuard,
   pinAnnouncer,
-} from '../sharing/index.js'
+} from '../publishing/index.js'
+import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import {

@@ -3,8 +3,13 @@
  * members.
  */
 import { memoryForDisk } from '../base/index.js'
-import { isUnreadable, memberDirOf, type ProtectedDisk, ProtectedDisks } from '../machine/index.js'
 import type { Host } from '../network/index.js'
+import {
+  isUnreadable,
+  memberDirOf,
+  type ProtectedDisk,
+  ProtectedDisks,
+} from '../protected-disks/index.js'
 import type { DurabilityPlane } from './durability.js'
 import type { Environment } from './environment.js'
 import type { MetadataPlane } from './metadata.js'

@@ -14,9 +14,9 @@ import {
   loadApiServer,
 } from '../gateway/index.js'
 import type { FailureScenario } from '../healing/index.js'
-import type { ProtectedDisks } from '../machine/index.js'
 import { namespaceTotals, nodeAsDevice, type PairStatus } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
+import type { ProtectedDisks } from '../protected-disks/index.js'
 import { RunningRecovery } from '../recovery/index.js'
 import { Control } from './control.js'
 import type { DataPlane } from './data.js'

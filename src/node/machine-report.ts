@@ -1,7 +1,7 @@
 /**
  * Builds the machine report that this node sends to the other members for display in dashboards.
  */
-import type { ProtectedDisks } from '../machine/index.js'
+
 import {
   type Cluster,
   type ClusterMembers,
@@ -13,6 +13,7 @@ import {
 } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import type { Metrics } from '../observability/index.js'
+import type { ProtectedDisks } from '../protected-disks/index.js'
 import type { Disks } from '../store/index.js'
 
 export interface MachineReporterComponents {

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { uptime } from 'node:os'
+import type { DriveAddress } from '../api-protocol/index.js'
 import {
   DpsError,
   Lifecycle,
@@ -19,9 +20,7 @@ import {
 } from '../base/index.js'
 import { historyKeysFile } from '../chain/index.js'
 import { SlabPool } from '../content/index.js'
-import type { DriveAddress } from '../contract/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
-import { readDiskList } from '../machine/index.js'
 import {
   ClusterClock,
   ClusterMembers,
@@ -38,6 +37,7 @@ import {
   UserDelays,
   workerMetrics,
 } from '../observability/index.js'
+import { readDiskList } from '../protected-disks/index.js'
 import {
   DataDir,
   diskBytesOf,

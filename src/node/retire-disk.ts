@@ -4,8 +4,8 @@
  */
 import type { AbortOptions } from '../base/index.js'
 import type { Balancer, Collector } from '../healing/index.js'
-import type { CapacityChange, ProtectedDisks } from '../machine/index.js'
 import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
+import type { CapacityChange, ProtectedDisks } from '../protected-disks/index.js'
 import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 
 /**

@@ -23,7 +23,7 @@ import {
   type StateClient,
   wordsOfKey,
 } from '../metadata/index.js'
-import type { FilesService } from '../sharing/index.js'
+import type { FilesService } from '../publishing/index.js'
 import type { Lease, References } from '../store/index.js'
 
 export interface HistoryArchiveComponents {

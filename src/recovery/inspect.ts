@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { HistoryKeys } from '../chain/index.js'
-import { memberDirOf, readDiskList } from '../machine/index.js'
 import {
   areRelated,
   holdsFiles,
@@ -18,6 +17,7 @@ import {
   unreviewedStates,
   type View,
 } from '../metadata/index.js'
+import { memberDirOf, readDiskList } from '../protected-disks/index.js'
 import { peerOf } from '../raft/index.js'
 import { absentDisks, DataDir } from '../store/index.js'
 import type { DiskFacts, OwnFacts, RecoveryFacts, SourceFacts } from './facts.js'

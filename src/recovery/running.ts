@@ -2,8 +2,13 @@
 import { type AbortOptions, RunningOperations, streamEvents } from '../base/index.js'
 import type { ProblemList } from '../healing/index.js'
 import { isListed } from '../health/index.js'
-import { type FanOutCall, fanOut, fanOutStream, type ProtectedDisks } from '../machine/index.js'
 import type { Cluster } from '../metadata/index.js'
+import {
+  type FanOutCall,
+  fanOut,
+  fanOutStream,
+  type ProtectedDisks,
+} from '../protected-disks/index.js'
 import { absentDisks, DataDir } from '../store/index.js'
 import type { RecoveryFacts } from './facts.js'
 import {

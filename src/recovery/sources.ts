@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { HistoryKeys, parseBlock, parseNote } from '../chain/index.js'
 import { withScratchFolder } from '../localfs/index.js'
-import { machineOfFolder, memberDirOf } from '../machine/index.js'
 import {
   areRelated,
   type Branch,
@@ -17,6 +16,7 @@ import {
   savedMembership,
   summarizeNewer,
 } from '../metadata/index.js'
+import { machineOfFolder, memberDirOf } from '../protected-disks/index.js'
 import { peerOf } from '../raft/index.js'
 import { DataDir, diskIdOf } from '../store/index.js'
 import { UnlockedVault, type UnlockInit } from '../vault/index.js'

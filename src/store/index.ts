@@ -18,16 +18,16 @@
 export * from './chunks/chunk-store.js'
 export { LevelChunkStore, type LevelChunkStoreInit } from './chunks/level-chunk-store.js'
 export { openSavedDisk } from './chunks/saved-disk.js'
-export { DataDir, type DataDirPaths, MEMBER_FOLDER } from './filesystem/data-dir.js'
-export { absentDisks, diskIdOf, relistDisks } from './filesystem/disk-list.js'
+export { DataDir, type DataDirPaths, MEMBER_FOLDER } from './data-dir/data-dir.js'
+export { absentDisks, diskIdOf, relistDisks } from './data-dir/disk-list.js'
 export {
   diskBytesOf,
   keptBack,
   releaseBallast,
   TIGHT_BYTES,
   unknownSizeError,
-} from './filesystem/disk-space.js'
-export { PROBE_FOLDER, probeFileSystem } from './filesystem/file-system-probe.js'
+} from './data-dir/disk-space.js'
+export { PROBE_FOLDER, probeFileSystem } from './data-dir/file-system-probe.js'
 export type { Lease } from './lease.js'
 export { type DiskInfo, Disks, type RetireProgress } from './multi-disk/disks.js'
 export type { FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'

@@ -2,8 +2,8 @@
 /** Devices and whole nodes in this process. `integration/devices.test.ts` has the commands. */
 import { once } from 'node:events'
 import { expect, test, vi } from 'vitest'
+import { DEVICE_API_PROTOCOL } from '../../src/api-protocol/index.js'
 import { ApiClient } from '../../src/client/index.js'
-import { DEVICE_API_PROTOCOL } from '../../src/contract/index.js'
 import { readDeviceFile } from '../../src/device/file.js'
 import {
   DeviceDaemon,

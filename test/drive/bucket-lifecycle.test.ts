@@ -14,8 +14,8 @@ import {
   type ObjectVersion,
 } from '../../src/drive/index.js'
 import { contentOf, ROOT_DIRECTORY } from '../../src/metadata/index.js'
-import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { RETAINED, RETAINED_KEY } from '../../src/metadata/seals/retention.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { randomBytes } from '../support/data.js'
 import { pieces } from '../support/files.js'

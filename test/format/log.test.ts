@@ -5,8 +5,8 @@
  */
 import { expect, test } from 'vitest'
 import { COMMANDS } from '../../src/metadata/commands/table.js'
-import { decodeEntry, decodeOutcome } from '../../src/metadata/machine/codec.js'
-import { PREFIX } from '../../src/metadata/machine/index.js'
+import { decodeEntry, decodeOutcome } from '../../src/metadata/state-machine/codec.js'
+import { PREFIX } from '../../src/metadata/state-machine/index.js'
 import { COVERAGE } from '../../src/vault/format/coverage.js'
 import { ADVICE, fixtureNames, IS_RECORDING, readLines, recordLines } from './fixtures.js'
 import { LoggedMachine, type LogLine } from './logged-machine.js'

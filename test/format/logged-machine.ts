@@ -1,6 +1,6 @@
 /** A real state machine that tells what each entry of its log has changed. */
 import type { MetadataMachine } from '../../src/metadata/index.js'
-import { encodeMark, showKey } from '../../src/metadata/machine/index.js'
+import { encodeMark, showKey } from '../../src/metadata/state-machine/index.js'
 import { configurationOf, nodeIdOf } from '../../src/raft/index.js'
 import { newSigner } from '../chain/support.js'
 import { machineOn } from '../metadata/machine-support.js'

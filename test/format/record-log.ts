@@ -14,6 +14,9 @@ import {
   type ResultOf,
 } from '../../src/metadata/commands/table.js'
 import { contentOf, EXTENTS } from '../../src/metadata/index.js'
+import { CHANGED_FOLDER, TOTALS } from '../../src/metadata/namespace/codec.js'
+import { TOTALS_KEY } from '../../src/metadata/namespace/index.js'
+import { readSeal } from '../../src/metadata/seals/seal.js'
 import {
   decodeOutcome,
   encodeEntry,
@@ -22,10 +25,7 @@ import {
   PREFIX,
   type Proposal,
   programLevel,
-} from '../../src/metadata/machine/index.js'
-import { CHANGED_FOLDER, TOTALS } from '../../src/metadata/namespace/codec.js'
-import { TOTALS_KEY } from '../../src/metadata/namespace/index.js'
-import { readSeal } from '../../src/metadata/seals/seal.js'
+} from '../../src/metadata/state-machine/index.js'
 import { emptyVaultState } from '../../src/metadata/vaults/records.js'
 import * as wire from '../../src/wire/state/messages.js'
 import type { PutFileContent } from '../../src/wire/state/types.js'

@@ -4,8 +4,8 @@
  */
 import { expect, test } from 'vitest'
 import { decodeResult, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
-import { apply } from '../../src/metadata/machine/apply.js'
-import { decodeOutcome } from '../../src/metadata/machine/codec.js'
+import { apply } from '../../src/metadata/state-machine/apply.js'
+import { decodeOutcome } from '../../src/metadata/state-machine/codec.js'
 import type { PutItem, PutResult } from '../../src/wire/state/types.js'
 
 const folder = (names: string[], more: Partial<PutItem> = {}, directoryId = 0) =>

@@ -5,8 +5,8 @@ import { connect as connectHttp2, constants } from 'node:http2'
 import { connect } from 'node:net'
 import { base32 } from 'multiformats/bases/base32'
 import { describe, expect, test } from 'vitest'
+import type { PublishEvent } from '../../src/api-protocol/index.js'
 import { DpsError, delay } from '../../src/base/index.js'
-import type { PublishEvent } from '../../src/contract/index.js'
 import { bounded, cleanUp } from '../support/temp.js'
 import {
   aborted,

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { CALLS_MAX } from '../../src/api-protocol/call-frames.js'
 import { DpsError, delay } from '../../src/base/index.js'
-import { CALLS_MAX } from '../../src/contract/call-frames.js'
 import {
   authorise,
   BROWSER,

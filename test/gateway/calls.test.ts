@@ -5,8 +5,6 @@ import { connect, createServer, type Socket } from 'node:net'
 import { errorFromJsonBytes } from '@connectrpc/connect/protocol-connect'
 import fc from 'fast-check'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { DpsError } from '../../src/base/index.js'
-import { ApiClient } from '../../src/client/index.js'
 import {
   CALLS_MAX,
   CALLS_PREFACE,
@@ -15,8 +13,10 @@ import {
   callHead,
   KIND,
   readCall,
-} from '../../src/contract/call-frames.js'
-import { fromConnectError } from '../../src/contract/codec.js'
+} from '../../src/api-protocol/call-frames.js'
+import { fromConnectError } from '../../src/api-protocol/codec.js'
+import type { DpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { createLog } from '../../src/observability/index.js'
 import { bounded } from '../support/temp.js'
 import { aborted, deferred, type Fakes, startApi, type TestApi, TOKEN } from './fakes.js'

@@ -12,8 +12,7 @@ import {
 } from '@bufbuild/protobuf'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { decode, encode, errorFromConnect } from '../../src/client/codec.js'
-import * as contract from '../../src/contract/index.js'
+import * as contract from '../../src/api-protocol/index.js'
 import {
   type ApiMessage,
   clientMethodsOf,
@@ -23,7 +22,8 @@ import {
   NodeService,
   PathEntrySchema,
   toWire,
-} from '../../src/contract/index.js'
+} from '../../src/api-protocol/index.js'
+import { decode, encode, errorFromConnect } from '../../src/client/codec.js'
 
 const all = Object.values<unknown>(contract) as (DescService | DescMessage)[]
 const services = all.filter((each) => each.kind === 'service')

@@ -13,14 +13,14 @@ import {
   createGrpcWebTransport,
 } from '@connectrpc/connect-node'
 import { expect, onTestFinished, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
-import { ApiClient } from '../../src/client/index.js'
 import {
   AccessService,
   BytesService,
   fromConnectError,
   NamespaceService,
-} from '../../src/contract/codec.js'
+} from '../../src/api-protocol/codec.js'
+import { DpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { encodeDetails } from '../../src/drive/buckets/codec.js'
 import { objectOf } from '../../src/drive/buckets/entries.js'
 import type { Handle } from '../../src/drive/index.js'

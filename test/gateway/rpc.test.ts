@@ -7,11 +7,11 @@ import {
   createGrpcWebTransport,
 } from '@connectrpc/connect-node'
 import { describe, expect, test } from 'vitest'
+import { fromConnectError } from '../../src/api-protocol/codec.js'
+import { ContentService, NodeService } from '../../src/api-protocol/index.js'
 import { type AbortOptions, DpsError, delay } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { formatCid, parseCid } from '../../src/content/index.js'
-import { fromConnectError } from '../../src/contract/codec.js'
-import { ContentService, NodeService } from '../../src/contract/index.js'
 import type { PublishEvent } from '../../src/ingest/index.js'
 import { createLog } from '../../src/observability/index.js'
 import type { FetchEvent } from '../../src/read/index.js'

@@ -4,15 +4,15 @@ import { createHash } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
-import { DiskFullError } from '../../src/base/index.js'
-import { ApiClient } from '../../src/client/index.js'
-import { FastCdc, fastCdcChunking } from '../../src/content/index.js'
 import type {
   LogPosition,
   PathEntry,
   SyncChangeKind,
   UploadPart,
-} from '../../src/contract/index.js'
+} from '../../src/api-protocol/index.js'
+import { DiskFullError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
+import { FastCdc, fastCdcChunking } from '../../src/content/index.js'
 import { MetadataClient, MetadataMachine } from '../../src/metadata/index.js'
 import { FileWriter, Write } from '../../src/write/index.js'
 import { MIB, randomBytes, seededRandom } from '../support/data.js'

@@ -11,9 +11,7 @@ import {
   createGrpcWebTransport,
 } from '@connectrpc/connect-node'
 import { describe, expect, test } from 'vitest'
-import { DpsError, toDpsError } from '../../src/base/index.js'
-import { ApiClient } from '../../src/client/index.js'
-import { fromConnectError } from '../../src/contract/codec.js'
+import { fromConnectError } from '../../src/api-protocol/codec.js'
 import {
   AccessService,
   ClusterService,
@@ -22,7 +20,9 @@ import {
   HistoryService,
   NamespaceService,
   NodeService,
-} from '../../src/contract/index.js'
+} from '../../src/api-protocol/index.js'
+import { DpsError, toDpsError } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { type Fakes, partsOf, SOME_CID_TEXT, startApi, type TestApi, TOKEN } from './fakes.js'
 import { http2Sessions } from './http2.js'
 

@@ -1,10 +1,10 @@
 /** Every method of the API declares its scope, and those about the machine cover all its disks. */
 import { describe, expect, test } from 'vitest'
+import * as contract from '../../src/api-protocol/index.js'
 import { DpsError } from '../../src/base/index.js'
 import type { ApiClient } from '../../src/client/index.js'
-import * as contract from '../../src/contract/index.js'
 import type { NodeStatus } from '../../src/gateway/services.js'
-import { type DiskConnection, fanOutStream } from '../../src/machine/index.js'
+import { type DiskConnection, fanOutStream } from '../../src/protected-disks/index.js'
 import { collect } from '../support/files.js'
 import { aborted, type Fakes, startApi } from './fakes.js'
 

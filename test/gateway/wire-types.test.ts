@@ -5,7 +5,7 @@
 import { Code, createClient, type Transport } from '@connectrpc/connect'
 import { createConnectTransport } from '@connectrpc/connect-node'
 import { describe, expect, test, vi } from 'vitest'
-import { ClusterService, DurabilityService, EditService } from '../../src/contract/index.js'
+import { ClusterService, DurabilityService, EditService } from '../../src/api-protocol/index.js'
 import type { ClusterControl, ScrubControl } from '../../src/gateway/index.js'
 import { NodeKind } from '../../src/wire/api/dps/api/v1/cluster_pb.js'
 import { ScrubState } from '../../src/wire/api/dps/api/v1/durability_pb.js'

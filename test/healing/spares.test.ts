@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import type { CopyMember } from '../../src/healing/copies/members.js'
 import { spareCopies, spareSlices, spareTakers } from '../../src/healing/copies/spare-plan.js'
-import { layoutOf } from '../../src/machine/layout.js'
 import type { ExtentGroup, GroupHolder } from '../../src/metadata/index.js'
+import { layoutOf } from '../../src/protected-disks/layout.js'
 import { MIB } from '../support/data.js'
 import { member } from './copies-support.js'
 

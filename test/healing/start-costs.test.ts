@@ -21,11 +21,11 @@ import {
   publicPaths,
   type Row,
 } from '../../src/metadata/index.js'
-import { epochWrites } from '../../src/metadata/machine/epochs.js'
-import { bytesOfKey, RecordTransaction } from '../../src/metadata/machine/index.js'
-import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
 import { PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
 import { pastVersionKey } from '../../src/metadata/namespace/keys.js'
+import { epochWrites } from '../../src/metadata/state-machine/epochs.js'
+import { bytesOfKey, RecordTransaction } from '../../src/metadata/state-machine/index.js'
+import { StateTransaction } from '../../src/metadata/state-machine/state-transaction.js'
 import { PASSED_AT_ONCE, VersionExpiry } from '../../src/metadata/workers/version-expiry.js'
 import { silentLog } from '../../src/observability/index.js'
 import { Fetcher } from '../../src/read/index.js'

@@ -18,7 +18,7 @@ const CHANGES: SourceChange[] = [
   ['package.json', /"version": ".*"/, `"version": "${NEXT_VERSION}"`],
   ['src/base/format.ts', /FEATURE_LEVEL = \d+/, `FEATURE_LEVEL = ${FEATURE_LEVEL + 1}`],
   [
-    'src/metadata/machine/feature-level.ts',
+    'src/metadata/state-machine/feature-level.ts',
     END,
     `RELEASES.push({ name: '${NEXT_VERSION}', commands: [${TAG}], versions: {} })`,
   ],

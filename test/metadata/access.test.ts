@@ -6,9 +6,9 @@ import {
   encodeCommand,
   handlerOf,
 } from '../../src/metadata/commands/table.js'
-import { apply } from '../../src/metadata/machine/apply.js'
-import { decodeOutcome } from '../../src/metadata/machine/codec.js'
-import type { StateValue } from '../../src/metadata/machine/state-value.js'
+import { apply } from '../../src/metadata/state-machine/apply.js'
+import { decodeOutcome } from '../../src/metadata/state-machine/codec.js'
+import type { StateValue } from '../../src/metadata/state-machine/state-value.js'
 import {
   readToken,
   readTotals,

@@ -7,20 +7,20 @@ import {
   ROUTINE_ENTRIES_MAX,
 } from '../../src/metadata/audit/journal.js'
 import { type Command, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
-import { apply } from '../../src/metadata/machine/apply.js'
+import { apply } from '../../src/metadata/state-machine/apply.js'
 import {
   decodeEntry,
   decodeOutcome,
   decodeProposal,
   encodeEntry,
   encodeProposal,
-} from '../../src/metadata/machine/codec.js'
+} from '../../src/metadata/state-machine/codec.js'
 import {
   NO_ACTOR,
   PREFIX,
   type Proposer,
   type StateValue,
-} from '../../src/metadata/machine/index.js'
+} from '../../src/metadata/state-machine/index.js'
 import { readUser } from '../../src/metadata/users/index.js'
 import { TIME_MS } from './machine-support.js'
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { bytesOfKey } from '../../src/metadata/machine/keys.js'
-import { bootMark } from '../../src/metadata/machine/mark.js'
-import { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
-import { checkedValue } from '../../src/metadata/machine/values.js'
 import { ChangeJournal, changedSince } from '../../src/metadata/replica/change-journal.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
+import { bootMark } from '../../src/metadata/state-machine/mark.js'
+import { StoredSnapshot } from '../../src/metadata/state-machine/snapshot.js'
+import { checkedValue } from '../../src/metadata/state-machine/values.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { BOOT } from './machine-support.js'
 

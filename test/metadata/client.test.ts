@@ -14,13 +14,13 @@ import {
   type MetadataClientInit,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
-import { decodeEntry, encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
-import { rangeOf } from '../../src/metadata/machine/keys.js'
+import { decodeEntry, encodeEntry, encodeProposal } from '../../src/metadata/state-machine/codec.js'
+import { rangeOf } from '../../src/metadata/state-machine/keys.js'
 import {
   SESSION_TTL_MS,
   SESSION_WINDOW,
   sessionKey,
-} from '../../src/metadata/machine/session-rules.js'
+} from '../../src/metadata/state-machine/session-rules.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type NodeId, NotLeaderError, type ProposeResult } from '../../src/raft/index.js'
 import type { Proposal } from '../../src/wire/state/types.js'

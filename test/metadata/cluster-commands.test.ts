@@ -8,8 +8,8 @@ import {
   readCluster,
   readNode,
 } from '../../src/metadata/index.js'
-import { decodeOutcome } from '../../src/metadata/machine/codec.js'
 import { listInvitations } from '../../src/metadata/members/records.js'
+import { decodeOutcome } from '../../src/metadata/state-machine/codec.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { entryOf, machineOn, TIME_MS } from './machine-support.js'
 

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { COMMANDS, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
-import * as codec from '../../src/metadata/machine/codec.js'
+import * as codec from '../../src/metadata/state-machine/codec.js'
 import { configurationOf } from '../../src/raft/index.js'
 import type { Outcome, Proposal } from '../../src/wire/state/types.js'
 

@@ -5,7 +5,7 @@ import {
   isInHistory,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
-import { PREFIX, rangeOf } from '../../src/metadata/machine/index.js'
+import { PREFIX, rangeOf } from '../../src/metadata/state-machine/index.js'
 import type { Entry } from '../../src/raft/index.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { cleanUp } from '../support/temp.js'

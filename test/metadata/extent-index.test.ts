@@ -8,7 +8,7 @@ import {
   ExtentIndex,
   latestLedgerPage,
 } from '../../src/metadata/index.js'
-import { StateValue } from '../../src/metadata/machine/state-value.js'
+import { StateValue } from '../../src/metadata/state-machine/state-value.js'
 import type { ExtentRecord } from '../../src/wire/state/types.js'
 import { NamespaceState } from './namespace-support.js'
 import { seeds } from './random.js'

@@ -5,7 +5,7 @@ import {
   RELEASES,
   readFeatureLevel,
   requiredLevel,
-} from '../../src/metadata/machine/feature-level.js'
+} from '../../src/metadata/state-machine/feature-level.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { problemsOf } from '../support/problems.js'
 import { eventually } from '../support/temp.js'

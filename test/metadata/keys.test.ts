@@ -9,7 +9,7 @@ import {
   readU64,
   showKey,
   textOfKey,
-} from '../../src/metadata/machine/keys.js'
+} from '../../src/metadata/state-machine/keys.js'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const bytes = fc.uint8Array({ maxLength: 12 })

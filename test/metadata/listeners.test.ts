@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { AppliedListeners } from '../../src/metadata/machine/listeners.js'
+import { AppliedListeners } from '../../src/metadata/state-machine/listeners.js'
 
 test('a listener runs only for its prefixes, and after the state was replaced', () => {
   const listeners = new AppliedListeners()

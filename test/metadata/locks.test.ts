@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { type FileLock, fileLocksKey, type LockAction, locksOf } from '../../src/metadata/index.js'
 import { FILE_LOCKS } from '../../src/metadata/locks/codec.js'
-import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
 import { NamespaceState } from './namespace-support.js'
 import { generator } from './random.js'
 

@@ -8,8 +8,8 @@ import {
   ROOT_DIRECTORY,
   type StateStore,
 } from '../../src/metadata/index.js'
-import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
-import { bytesOfKey, type KeyText } from '../../src/metadata/machine/keys.js'
+import { encodeEntry, encodeProposal } from '../../src/metadata/state-machine/codec.js'
+import { bytesOfKey, type KeyText } from '../../src/metadata/state-machine/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { configurationOf, type Entry } from '../../src/raft/index.js'
 

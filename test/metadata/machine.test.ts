@@ -11,12 +11,17 @@ import {
   type StateStore,
   type StoreWrite,
 } from '../../src/metadata/index.js'
-import { decodeEntry, decodeOutcome, encodeMark } from '../../src/metadata/machine/codec.js'
-import { encodeEntry } from '../../src/metadata/machine/index.js'
-import { bytesOfKey, rangeOf, STATE_RANGE, textOfKey } from '../../src/metadata/machine/keys.js'
-import { bootMark, MARK_KEY } from '../../src/metadata/machine/mark.js'
-import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
-import { withChecksum } from '../../src/metadata/machine/values.js'
+import { decodeEntry, decodeOutcome, encodeMark } from '../../src/metadata/state-machine/codec.js'
+import { encodeEntry } from '../../src/metadata/state-machine/index.js'
+import {
+  bytesOfKey,
+  rangeOf,
+  STATE_RANGE,
+  textOfKey,
+} from '../../src/metadata/state-machine/keys.js'
+import { bootMark, MARK_KEY } from '../../src/metadata/state-machine/mark.js'
+import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/state-machine/session-rules.js'
+import { withChecksum } from '../../src/metadata/state-machine/values.js'
 import type { Entry } from '../../src/raft/index.js'
 import type { PastVersion } from '../../src/wire/state/types.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'

@@ -8,7 +8,7 @@ import {
   membershipWorker,
   readNode,
 } from '../../src/metadata/index.js'
-import { decodeOutcome } from '../../src/metadata/machine/codec.js'
+import { decodeOutcome } from '../../src/metadata/state-machine/codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import {
   type Configuration,

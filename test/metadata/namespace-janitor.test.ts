@@ -14,9 +14,9 @@ import {
   S3_VERSIONS_ATTRIBUTE,
   statEntry,
 } from '../../src/metadata/index.js'
-import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/seals/retention.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
 import { ATTRIBUTES, fileId, NamespaceState, place, putText } from './namespace-support.js'

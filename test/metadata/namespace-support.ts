@@ -35,12 +35,6 @@ import {
   type View,
   type WrittenExtent,
 } from '../../src/metadata/index.js'
-import { isRefusal } from '../../src/metadata/machine/apply.js'
-import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
-import type { AnyHandler, RecordCodec } from '../../src/metadata/machine/index.js'
-import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
-import { StateTransaction } from '../../src/metadata/machine/state-transaction.js'
-import { StateValue } from '../../src/metadata/machine/state-value.js'
 import { LOG_INDEX, NOTES, NOTES_KEPT } from '../../src/metadata/namespace/change-notes.js'
 import {
   CHANGED_FOLDER,
@@ -56,6 +50,12 @@ import {
 } from '../../src/metadata/namespace/codec.js'
 import { ADDED_SEGMENTS_MAX } from '../../src/metadata/namespace/commands/written.js'
 import { USAGE } from '../../src/metadata/namespace/usage.js'
+import { isRefusal } from '../../src/metadata/state-machine/apply.js'
+import type { DoubtedTime } from '../../src/metadata/state-machine/codec.js'
+import type { AnyHandler, RecordCodec } from '../../src/metadata/state-machine/index.js'
+import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/state-machine/keys.js'
+import { StateTransaction } from '../../src/metadata/state-machine/state-transaction.js'
+import { StateValue } from '../../src/metadata/state-machine/state-value.js'
 import type { Place } from '../../src/wire/state/types.js'
 
 const HANDLERS = new Map(

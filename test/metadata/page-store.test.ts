@@ -14,10 +14,10 @@ import {
   TreeWalk,
 } from '../../src/chain/index.js'
 import { levelDb, openFullyChecked } from '../../src/leveldb/index.js'
-import { rangeOf } from '../../src/metadata/machine/keys.js'
 import { PageFiles } from '../../src/metadata/replica/page-files.js'
 import { PageStore } from '../../src/metadata/replica/page-store.js'
 import { StateFetcher } from '../../src/metadata/replica/state-fetcher.js'
+import { rangeOf } from '../../src/metadata/state-machine/keys.js'
 import {
   buildTree,
   rowsOfState,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { ClusterClient, ClusterServer } from '../../src/metadata/index.js'
-import type { ProposeTarget } from '../../src/metadata/machine/codec.js'
+import type { ProposeTarget } from '../../src/metadata/state-machine/codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { nodeIdOf } from '../../src/raft/index.js'
 import { bareNodes } from '../network/calls-support.js'

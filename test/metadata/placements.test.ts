@@ -13,9 +13,9 @@ import {
   ledgerKeysSince,
   PlacementChanges,
 } from '../../src/metadata/index.js'
-import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
-import { STATE_RANGE } from '../../src/metadata/machine/keys.js'
-import { MARK_KEY } from '../../src/metadata/machine/mark.js'
+import { encodeEntry, encodeProposal } from '../../src/metadata/state-machine/codec.js'
+import { STATE_RANGE } from '../../src/metadata/state-machine/keys.js'
+import { MARK_KEY } from '../../src/metadata/state-machine/mark.js'
 import type { Entry } from '../../src/raft/index.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { machineOn } from './machine-support.js'

@@ -16,10 +16,10 @@ import {
   readCluster,
   type View,
 } from '../../src/metadata/index.js'
-import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
-import { latestRollback } from '../../src/metadata/machine/rollbacks.js'
 import { TOTALS_KEY } from '../../src/metadata/namespace/keys.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
+import { PREFIX, rangeOf, textOfKey } from '../../src/metadata/state-machine/keys.js'
+import { latestRollback } from '../../src/metadata/state-machine/rollbacks.js'
 import { readUser } from '../../src/metadata/users/records.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SIGNERS } from '../chain/support.js'

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { FEATURE_LEVEL, isOlderVersion, newestVersion } from '../../src/base/index.js'
 import { COMMANDS } from '../../src/metadata/commands/table.js'
-import { RELEASES } from '../../src/metadata/machine/feature-level.js'
+import { RELEASES } from '../../src/metadata/state-machine/feature-level.js'
 
 /** Add a line for each published release, and never change one. */
 const PUBLISHED = ['d43c484b2b87e71f', '7eb0fcb3bfe1fb87']

@@ -4,15 +4,15 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { LevelStateStore, type View } from '../../src/metadata/index.js'
-import { SESSIONS } from '../../src/metadata/machine/codec.js'
+import { SESSIONS } from '../../src/metadata/state-machine/codec.js'
 import {
   bytesOfKey,
   rangeOf,
   readU64,
   STATE_RANGE,
   textOfKey,
-} from '../../src/metadata/machine/keys.js'
-import { SESSION_WINDOW, sessionKey } from '../../src/metadata/machine/session-rules.js'
+} from '../../src/metadata/state-machine/keys.js'
+import { SESSION_WINDOW, sessionKey } from '../../src/metadata/state-machine/session-rules.js'
 import { eventually, PATIENCE_MS } from '../support/temp.js'
 import { LocalCluster, type Member } from './local-cluster.js'
 import { damage, open, putLinks } from './machine-support.js'

@@ -15,9 +15,9 @@ import {
   segmentsOf,
   type WrittenContent,
 } from '../../src/metadata/index.js'
-import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { NODE_RECORDS } from '../../src/metadata/members/index.js'
 import { newNode, nodeKey } from '../../src/metadata/members/records.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
 import {
   ATTRIBUTES,
   addSegmentsOf,

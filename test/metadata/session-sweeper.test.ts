@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Clock, Timers } from '../../src/base/index.js'
 import { type Command, sessionSweeper } from '../../src/metadata/index.js'
-import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
+import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/state-machine/session-rules.js'
 import { silentLog } from '../../src/observability/index.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { eventually } from '../support/temp.js'

@@ -4,16 +4,16 @@ import { DpsError } from '../../src/base/index.js'
 import { SESSION_COMMANDS } from '../../src/metadata/commands/sessions.js'
 import { type Command, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import type { Getter } from '../../src/metadata/index.js'
-import { apply } from '../../src/metadata/machine/apply.js'
-import { decodeOutcome, SESSIONS } from '../../src/metadata/machine/codec.js'
-import { keyOf } from '../../src/metadata/machine/keys.js'
+import { apply } from '../../src/metadata/state-machine/apply.js'
+import { decodeOutcome, SESSIONS } from '../../src/metadata/state-machine/codec.js'
+import { keyOf } from '../../src/metadata/state-machine/keys.js'
 import {
   outcomeKey,
   SESSION_TTL_MS,
   SESSION_WINDOW,
   sessionKey,
-} from '../../src/metadata/machine/session-rules.js'
-import type { StateValue } from '../../src/metadata/machine/state-value.js'
+} from '../../src/metadata/state-machine/session-rules.js'
+import type { StateValue } from '../../src/metadata/state-machine/state-value.js'
 import type { Proposal } from '../../src/wire/state/types.js'
 import { open, TIME_MS } from './machine-support.js'
 

@@ -21,9 +21,9 @@ import {
   sliceSourcesOf,
   type WrittenExtent,
 } from '../../src/metadata/index.js'
-import { StateValue } from '../../src/metadata/machine/state-value.js'
 import { NODE_RECORDS } from '../../src/metadata/members/index.js'
 import { newNode, nodeKey } from '../../src/metadata/members/records.js'
+import { StateValue } from '../../src/metadata/state-machine/state-value.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
 import {

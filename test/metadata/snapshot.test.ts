@@ -9,12 +9,12 @@ import {
   type StateGeneration,
   type StateStore,
 } from '../../src/metadata/index.js'
-import { bytesOfKey, keyOf, STATE_RANGE, textOfKey } from '../../src/metadata/machine/keys.js'
-import { bootMark } from '../../src/metadata/machine/mark.js'
-import { outcomeKey, sessionKey } from '../../src/metadata/machine/session-rules.js'
-import { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
-import { decodePiece, PIECE_BYTES_MAX } from '../../src/metadata/machine/snapshot-pieces.js'
-import { checkedValue, withChecksum } from '../../src/metadata/machine/values.js'
+import { bytesOfKey, keyOf, STATE_RANGE, textOfKey } from '../../src/metadata/state-machine/keys.js'
+import { bootMark } from '../../src/metadata/state-machine/mark.js'
+import { outcomeKey, sessionKey } from '../../src/metadata/state-machine/session-rules.js'
+import { StoredSnapshot } from '../../src/metadata/state-machine/snapshot.js'
+import { decodePiece, PIECE_BYTES_MAX } from '../../src/metadata/state-machine/snapshot-pieces.js'
+import { checkedValue, withChecksum } from '../../src/metadata/state-machine/values.js'
 import type { StateInstall, StateSnapshot } from '../../src/raft/index.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { tempDir } from '../support/temp.js'

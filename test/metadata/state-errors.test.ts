@@ -1,7 +1,7 @@
 /** From feature level 3 on, the wording of an error is not part of a command's result. */
 import { expect, test } from 'vitest'
-import { refusal, refusedBy, stateError } from '../../src/metadata/machine/index.js'
 import { BUDGETS, PAST_BUDGET, quotaExceeded } from '../../src/metadata/namespace/quotas.js'
+import { refusal, refusedBy, stateError } from '../../src/metadata/state-machine/index.js'
 import { startPeer } from '../support/nodes.js'
 
 const KINDS = { storesErrorKinds: true }

@@ -1,6 +1,6 @@
 /** Every key prefix belongs to one subject. */
 import { expect, test } from 'vitest'
-import { PREFIX } from '../../src/metadata/machine/keys.js'
+import { PREFIX } from '../../src/metadata/state-machine/keys.js'
 import { sources } from '../support/architecture.js'
 
 test('no two subjects share a prefix', () => {
@@ -10,7 +10,7 @@ test('no two subjects share a prefix', () => {
 })
 
 /** The pages of the history have a database of their own. */
-const OTHERS = ['metadata/machine/keys.ts', 'metadata/replica/page-files.ts']
+const OTHERS = ['metadata/state-machine/keys.ts', 'metadata/replica/page-files.ts']
 
 test('keys are built only from the list of prefixes', () => {
   const own = [...sources()].flatMap(([path, text]) => {

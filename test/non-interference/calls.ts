@@ -16,9 +16,15 @@ import {
 } from '@bufbuild/protobuf'
 import { createClient } from '@connectrpc/connect'
 import { createConnectTransport } from '@connectrpc/connect-node'
+import * as contract from '../../src/api-protocol/codec.js'
+import {
+  encodeParts,
+  fieldsOf,
+  fromWire,
+  PAIR_STATES,
+  toWire,
+} from '../../src/api-protocol/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
-import * as contract from '../../src/contract/codec.js'
-import { encodeParts, fieldsOf, fromWire, PAIR_STATES, toWire } from '../../src/contract/index.js'
 import { accessService } from '../../src/gateway/api/access-service.js'
 import { NEXTCLOUD_PROPERTIES } from '../../src/gateway/nextcloud/dialect.js'
 import type { Route } from '../../src/gateway/routes/routes.js'

@@ -220,7 +220,7 @@ describe('architecture: each rule detects a violation', () => {
     [
       'a timer in the state machine',
       'purity',
-      { 'metadata/machine/apply.ts': 'setTimeout(f, 1)\n' },
+      { 'metadata/state-machine/apply.ts': 'setTimeout(f, 1)\n' },
     ],
     [
       'two types of the same name',

@@ -206,7 +206,7 @@ These architecture decision records (ADRs) explain the choices that had real alt
 })
 
 test('docs: the layer table matches the one that the code is checked against', () => {
-  const rows = [...read('docs/internals/modules.md').matchAll(/^\| (\d+) \| `([\w.]+)\/?` \|/gm)]
+  const rows = [...read('docs/internals/modules.md').matchAll(/^\| (\d+) \| `([\w.-]+)\/?` \|/gm)]
   const shown = Object.fromEntries(rows.map(([, layer, module]) => [module, Number(layer)]))
   expect(shown).toEqual(LAYERS)
 })
@@ -237,7 +237,7 @@ test('docs: the four diagrams exist, and mention only existing modules and proto
 
 test('docs: the dependency map matches the import graph', () => {
   const text = read('docs/architecture/models/contract_dependency_map.mmd')
-  const shown = [...text.matchAll(/^ {2}(\w+(?:\.ts)?) --> (\w+(?:\.ts)?)$/gm)]
+  const shown = [...text.matchAll(/^ {2}([\w.-]+) --> ([\w.-]+)$/gm)]
     .map(([, from, to]) => `${from} > ${to}`)
     .sort()
   // Everything stands on base; who touches the log and the wire is checked elsewhere.

@@ -1,7 +1,7 @@
 /** A protected disk is known by its identity, wherever it is mounted. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { withDiskAt } from '../../src/machine/disk-list.js'
+import { withDiskAt } from '../../src/protected-disks/disk-list.js'
 
 const listOf = (...peerIds: (string | undefined)[]) => ({
   disks: peerIds.map((peerId, at) => ({

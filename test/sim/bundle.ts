@@ -53,12 +53,12 @@ byTag.set(SIM_REGISTER.tag, SIM_REGISTER as never)
  */
 const TINY_RANGES: Patch[] = [
   {
-    file: 'metadata/machine/held-ranges.ts',
+    file: 'metadata/state-machine/held-ranges.ts',
     find: 'RANGE_FACTOR_MIN = 256',
     replace: 'RANGE_FACTOR_MIN = 2',
   },
   {
-    file: 'metadata/machine/snapshot-pieces.ts',
+    file: 'metadata/state-machine/snapshot-pieces.ts',
     find: 'KEPT_RANGES_MAX = 256',
     replace: 'KEPT_RANGES_MAX = 4',
   },

@@ -1,10 +1,10 @@
 /** The real state machine. It reports its input and its resulting states to the checks. */
 
-import { bytesOfKey, textOfKey } from '../../src/metadata/machine/keys.js'
-import type { MachineComponents, MachineInit } from '../../src/metadata/machine/machine.js'
-import type { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
 import { ChangeJournal } from '../../src/metadata/replica/change-journal.js'
 import { SealingMachine } from '../../src/metadata/replica/sealing-machine.js'
+import { bytesOfKey, textOfKey } from '../../src/metadata/state-machine/keys.js'
+import type { MachineComponents, MachineInit } from '../../src/metadata/state-machine/machine.js'
+import type { StoredSnapshot } from '../../src/metadata/state-machine/snapshot.js'
 import type { Entry, NodeId, StateInstall } from '../../src/raft/index.js'
 import type { Checks } from './checks.js'
 import type { Roots } from './seals.js'

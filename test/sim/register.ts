@@ -3,8 +3,8 @@
  * of millions of operations can be checked. The simulator adds it to the table of commands when it
  * is bundled.
  */
-import type { CommandHandler } from '../../src/metadata/machine/index.js'
-import { keyOf, PREFIX } from '../../src/metadata/machine/keys.js'
+import type { CommandHandler } from '../../src/metadata/state-machine/index.js'
+import { keyOf, PREFIX } from '../../src/metadata/state-machine/keys.js'
 
 export interface RegisterCommand {
   type: 'simRegister'

@@ -6,10 +6,10 @@ import {
   TreeBuilder,
   updateTree,
 } from '../../src/chain/index.js'
-import { bytesOfKey } from '../../src/metadata/machine/keys.js'
-import type { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
 import { changedSince } from '../../src/metadata/replica/change-journal.js'
 import { sealedRows } from '../../src/metadata/replica/sealed-rows.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
+import type { StoredSnapshot } from '../../src/metadata/state-machine/snapshot.js'
 import type { Rng } from './random.js'
 import type { Simulation } from './simulation.js'
 

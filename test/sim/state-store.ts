@@ -7,7 +7,7 @@ import type {
   StoreCursor,
   StoreSnapshot,
   StoreWrite,
-} from '../../src/metadata/machine/state-store.js'
+} from '../../src/metadata/state-machine/state-store.js'
 import { MemoryGeneration } from '../support/memory-state-store.js'
 import type { DiskArea, SimDisk } from './disk.js'
 import type { SimProcess } from './process.js'

@@ -3,8 +3,8 @@ import fs from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
-import { LevelStateStore } from '../../src/metadata/machine/index.js'
-import { DATA_DIRECTORY, missingFiles } from '../../src/store/filesystem/missing-files.js'
+import { LevelStateStore } from '../../src/metadata/state-machine/index.js'
+import { DATA_DIRECTORY, missingFiles } from '../../src/store/data-dir/missing-files.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 /** Creates a data directory with one database, whose MANIFEST names a log. */

@@ -3,7 +3,7 @@ import fs, { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } fr
 import { syncBuiltinESMExports } from 'node:module'
 import { basename, join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
-import { xattr } from '../../src/filesystem/index.js'
+import { xattr } from '../../src/fs-layout/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { DataDir } from '../../src/store/index.js'
 import { canMountPool, mergerfsPool } from '../support/pool.js'

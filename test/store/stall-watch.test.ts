@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { StallWatch } from '../../src/store/filesystem/stall-watch.js'
+import { StallWatch } from '../../src/store/data-dir/stall-watch.js'
 
 test('stall watch: a process paused for an hour blames its disk only if the operation remains stalled', () => {
   let nowMs = 0

@@ -3,7 +3,7 @@
 import { createReadStream } from 'node:fs'
 import { request } from 'node:http'
 import type { Readable } from 'node:stream'
-import { fromJson } from '../../src/contract/index.js'
+import { fromJson } from '../../src/api-protocol/index.js'
 import { sha256 } from './data.js'
 import { jsonLines, type RunOptions, type RunResult, spawnCli, type TestNode } from './processes.js'
 import { eventually } from './temp.js'

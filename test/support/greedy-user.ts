@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import { connect, type Socket } from 'node:net'
 import { crc32, deflateSync } from 'node:zlib'
-import { CALLS_PREFACE, KIND } from '../../src/contract/index.js'
+import { CALLS_PREFACE, KIND } from '../../src/api-protocol/index.js'
 
 const MIB = 1024 * 1024
 const TOKENS = 4

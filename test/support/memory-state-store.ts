@@ -1,5 +1,5 @@
 import { assert, DpsError } from '../../src/base/index.js'
-import { textOfKey } from '../../src/metadata/machine/keys.js'
+import { textOfKey } from '../../src/metadata/state-machine/keys.js'
 import type {
   CursorRange,
   StateGeneration,
@@ -7,8 +7,8 @@ import type {
   StoreCursor,
   StoreSnapshot,
   StoreWrite,
-} from '../../src/metadata/machine/state-store.js'
-import type { Row } from '../../src/metadata/machine/view.js'
+} from '../../src/metadata/state-machine/state-store.js'
+import type { Row } from '../../src/metadata/state-machine/view.js'
 
 /**
  * Keeps its data as long as the object lives, so closing and reopening it acts like a clean

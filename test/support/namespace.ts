@@ -26,12 +26,12 @@ import {
   type ResultOf,
   type View,
 } from '../../src/metadata/index.js'
-import { AppliedListeners } from '../../src/metadata/machine/listeners.js'
+import { AppliedListeners } from '../../src/metadata/state-machine/listeners.js'
 import { silentLog } from '../../src/observability/index.js'
+import { ClusterPins, FilesService } from '../../src/publishing/index.js'
 import { ExtentSession } from '../../src/read/extent-session.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
 import { OpenExtents } from '../../src/read/open-extents.js'
-import { ClusterPins, FilesService } from '../../src/sharing/index.js'
 import { openMeta, References } from '../../src/store/index.js'
 import { type ClusterNode, Writes } from '../../src/write/index.js'
 import { NamespaceState } from '../metadata/namespace-support.js'

@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { CallOptions } from '@connectrpc/connect'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
-import { ApiClient, keptChunks } from '../../src/client/index.js'
-import { sha256 } from '../../src/content/index.js'
 import {
   UPLOAD_HEARTBEAT_MS,
   UPLOAD_IDLE_TIMEOUT_MS,
   type UploadPart,
-} from '../../src/contract/index.js'
+} from '../../src/api-protocol/index.js'
+import { DpsError } from '../../src/base/index.js'
+import { ApiClient, keptChunks } from '../../src/client/index.js'
+import { sha256 } from '../../src/content/index.js'
 import { Namespace } from '../../src/drive/index.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
 import { readConsistently } from '../../src/localfs/index.js'

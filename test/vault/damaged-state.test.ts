@@ -3,8 +3,8 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { TableScrubber } from '../../src/leveldb/index.js'
 import { MetadataMachine, VAULTS_KEY } from '../../src/metadata/index.js'
-import { keyOf, PREFIX } from '../../src/metadata/machine/index.js'
 import { UNDO_WINDOW_KEY } from '../../src/metadata/namespace/keys.js'
+import { keyOf, PREFIX } from '../../src/metadata/state-machine/index.js'
 import { Home } from './home.js'
 
 test('a backup, a prune and a scrub fail if they read a corrupt part of the state', async () => {

@@ -14,7 +14,7 @@ import {
   ROOT_DIRECTORY,
   segmentsOf,
 } from '../../src/metadata/index.js'
-import { bytesOfKey, PREFIX } from '../../src/metadata/machine/index.js'
+import { bytesOfKey, PREFIX } from '../../src/metadata/state-machine/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { loadedRuns } from '../../src/write/blocks.js'
 import { copiesOfPut, rewriter } from '../../src/write/index.js'

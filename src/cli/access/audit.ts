@@ -1,6 +1,6 @@
 /** The `audit` command, which prints the audit log. */
 
-import type { AuditEntry } from '../../contract/index.js'
+import type { AuditEntry } from '../../api-protocol/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pastTime } from '../options.js'
 import { localTime, shown } from '../output/format.js'

@@ -1,7 +1,7 @@
 /** The `share` commands, which create, list, change and revoke share links. */
 
+import type { CreateTokenRequest, Init, Token } from '../../api-protocol/index.js'
 import { DAY_MS, DpsError, LINK_DAYS, toDpsError } from '../../base/index.js'
-import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, localTime, shown } from '../output/format.js'

@@ -1,6 +1,6 @@
 /** The `token` commands, which create, list and revoke API tokens. */
 
-import type { Token } from '../../contract/index.js'
+import type { Token } from '../../api-protocol/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
 import { foldersText, withoutTrailingSlash } from './folders.js'

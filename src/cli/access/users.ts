@@ -1,5 +1,6 @@
 /** The `user` commands, which manage user accounts and their folders, passwords and quotas. */
 
+import type { Quota, Role, User } from '../../api-protocol/index.js'
 import {
   type AccessChange,
   accessChanges,
@@ -13,7 +14,6 @@ import {
   shellWord,
   writablePaths,
 } from '../../base/index.js'
-import type { Quota, Role, User } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'

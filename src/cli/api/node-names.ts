@@ -1,5 +1,5 @@
 /** Looks up the display names of cluster members for command output. */
-import type { ClusterStatusResponse } from '../../contract/index.js'
+import type { ClusterStatusResponse } from '../../api-protocol/index.js'
 import { shown } from '../output/format.js'
 import type { CommandContext } from './context.js'
 

@@ -1,7 +1,8 @@
 /** Helpers for looking up and formatting namespace entries. */
+
+import type { PathEntry } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { PathEntry } from '../../contract/index.js'
 import { humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import type { CommandContext, Options } from './context.js'
 import { incompleteStreamError } from './unfinished.js'

@@ -2,9 +2,10 @@
  * Retries the calls of a long-running command, so that it survives a network outage, system sleep
  * or a node restart.
  */
+
+import type { LogPosition } from '../../api-protocol/index.js'
 import { MINUTE_MS, Retries, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { LogPosition } from '../../contract/index.js'
 import type { CommandContext } from './context.js'
 
 const RETRY_MINUTES = 10

@@ -2,8 +2,9 @@
  * The `alerts` commands. URLs that contain secrets are read from a prompt or stdin, because other
  * users can see command-line arguments.
  */
+
+import type { AlertChannel, Init, SetAlertChannelRequest } from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { AlertChannel, Init, SetAlertChannelRequest } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'

@@ -1,6 +1,7 @@
 /** The `cluster authority` commands, which show and replace the cluster's certificate authority. */
+
+import type { Authorities } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { Authorities } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { shown } from '../output/format.js'
 import { isConfirmed, isInteractive } from '../questions.js'

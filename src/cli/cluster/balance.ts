@@ -2,7 +2,7 @@
  * The `rebalance` commands, which show and improve how evenly files are spread across the nodes.
  */
 
-import type { BalanceStatus } from '../../contract/index.js'
+import type { BalanceStatus } from '../../api-protocol/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { memberNames } from '../api/node-names.js'
 import { humanBytes, humanTime, shown } from '../output/format.js'

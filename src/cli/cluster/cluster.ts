@@ -17,9 +17,9 @@
  * read from stdin, because stdin is closed by then.
  */
 
+import type { ClusterStatusResponse, MemberOutcome } from '../../api-protocol/index.js'
 import { DpsError, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { ClusterStatusResponse, MemberOutcome } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
 import { displayName, memberNames } from '../api/node-names.js'

@@ -1,7 +1,7 @@
 /** The `disk` commands, which list, add, protect and retire this node's disks. */
 import { basename, relative, resolve } from 'node:path'
+import type { CapacityChange, NodeDisk } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { CapacityChange, NodeDisk } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { hasUnknownSize } from '../output/disk-size.js'

@@ -3,8 +3,8 @@
  * many node failures the cluster can tolerate.
  */
 
+import type { ClusterNode, DrainNodeResponse, NodeKind } from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { ClusterNode, DrainNodeResponse, NodeKind } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'

@@ -3,8 +3,8 @@
  * `cluster remove` and `node remove`.
  */
 
+import type { ClusterStatusResponse, Credential, MemberOutcome } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { ClusterStatusResponse, Credential, MemberOutcome } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { displayName } from '../api/node-names.js'
 import { incompleteStreamError } from '../api/unfinished.js'

@@ -1,9 +1,9 @@
 /** The `history retention`, `history find` and `purge` commands. */
 
+import type { CheckSealedContentsResponse, PurgeResponse } from '../../api-protocol/index.js'
 import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { CheckSealedContentsResponse, PurgeResponse } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'

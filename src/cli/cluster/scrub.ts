@@ -1,6 +1,7 @@
 /** The `scrub` commands, which control the periodic integrity check of all chunks on this node. */
+
+import type { ScrubStatus } from '../../api-protocol/index.js'
 import { formatDuration } from '../../config/index.js'
-import type { ScrubStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { reportVerify } from '../content/content.js'
 import { count, localTime } from '../output/format.js'

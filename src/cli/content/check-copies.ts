@@ -1,6 +1,6 @@
 /** Implements `verify --quick`, which asks every node whether it has the files assigned to it. */
 
-import type { NodeCheck } from '../../contract/index.js'
+import type { NodeCheck } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 import { memberNames } from '../api/node-names.js'
 import { EXIT_PARTIAL } from '../output/errors.js'

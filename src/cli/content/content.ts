@@ -14,9 +14,15 @@
  * verification is never mistaken for a complete one. `followFetch` and `reportVerify` display these
  * streams, and are shared with `get` and `scrub run`.
  */
+
+import type {
+  FetchEvent,
+  LeasedSpace,
+  PinListResponse,
+  VerifyEvent,
+} from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
-import type { FetchEvent, LeasedSpace, PinListResponse, VerifyEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { introducePublisher } from '../api/fetching.js'
 import { memberNames } from '../api/node-names.js'

@@ -1,9 +1,10 @@
 /** The `du` command, which prints the total sizes of folders. */
+
+import type { StatusResponse_Past } from '../../api-protocol/index.js'
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { formatDuration } from '../../config/index.js'
-import type { StatusResponse_Past } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { isBucket } from '../api/paths.js'
 import { parseTarget } from '../api/target.js'

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
-import type { IpfsReader } from '../../sharing/index.js'
+import type { IpfsReader } from '../../publishing/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { writeFile } from '../local/download.js'
@@ -89,7 +89,7 @@ export async function catFromIpfs(
 async function readerOf(context: CommandContext, cid: CID, options: Options): Promise<IpfsReader> {
   const { signal, settings } = context
   const { ipfsGateways, timeoutMs } = settings.get
-  const { BitswapBlocks, GatewayBlocks, IpfsReader } = await import('../../sharing/index.js')
+  const { BitswapBlocks, GatewayBlocks, IpfsReader } = await import('../../publishing/index.js')
   const from = options.from as string | undefined
   if (from !== undefined && /^\/.*\/(tcp\/\d+|p2p\/\w+)$/.test(from)) {
     const blocks = await BitswapBlocks.connect(from, { signal, timeoutMs })

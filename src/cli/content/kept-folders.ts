@@ -2,8 +2,9 @@
  * Implements `pin` for paths. This node keeps a complete local copy of a pinned folder, including
  * files that are added later.
  */
+
+import type { KeptFolder } from '../../api-protocol/index.js'
 import { shellWord } from '../../base/index.js'
-import type { KeptFolder } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'

@@ -2,8 +2,9 @@
  * The `repair ls` and `repair give-up` commands, which deal with files that are unreadable or have
  * no redundancy.
  */
+
+import type { EndangeredFile } from '../../api-protocol/index.js'
 import { shellWord, toDpsError } from '../../base/index.js'
-import type { EndangeredFile } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
 import { EXIT_PARTIAL } from '../output/errors.js'

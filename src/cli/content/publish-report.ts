@@ -4,7 +4,7 @@
  */
 
 import { posix } from 'node:path'
-import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
+import type { Added, Copy, Excluded, PublishEvent } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { TicketPublisher } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'

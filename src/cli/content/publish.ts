@@ -306,7 +306,7 @@ interface HashOnlyInit {
 async function hashOnly(context: CommandContext, init: HashOnlyInit): Promise<void> {
   const { paths, sources, recursive, hidden, report } = init
   const { chunker, chunkSizeBytes } = context.settings.publish
-  const { OnlyHash } = await import('../../sharing/index.js')
+  const { OnlyHash } = await import('../../publishing/index.js')
   const { asReceived } = await import('../../gateway/index.js')
   const hasher = new OnlyHash()
   const options = { chunker, chunkSizeBytes, recursive, hidden, total: context.progress.enabled }

@@ -9,8 +9,8 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
+import type { TemporaryPeer, TemporaryReader } from '../../ephemeral-peer/index.js'
 import { outageNotice } from '../../read/index.js'
-import type { TemporaryPeer, TemporaryReader } from '../../temporary/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { outageTimeoutMs } from '../api/fetching.js'

@@ -1,6 +1,7 @@
 /** Creates a command's temporary peer from the user's network settings. */
+
+import { TemporaryPeer, type TemporaryPeerInit } from '../../ephemeral-peer/index.js'
 import { createLog } from '../../observability/index.js'
-import { TemporaryPeer, type TemporaryPeerInit } from '../../temporary/index.js'
 import type { CommandContext } from '../api/context.js'
 
 /** Creates a temporary peer without starting it. The peer is stopped when the command finishes. */

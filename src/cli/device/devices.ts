@@ -1,6 +1,7 @@
 /** The `device invite`, `device ls` and `device rm` commands. */
+
+import type { Device } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { Device } from '../../contract/index.js'
 import { foldersText, withoutTrailingSlash } from '../access/folders.js'
 import { noteCreated } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'

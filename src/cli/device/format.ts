@@ -1,5 +1,5 @@
 /** Formats the status of a device's synced folders. */
-import type { PairReport } from '../../contract/index.js'
+import type { PairReport } from '../../api-protocol/index.js'
 import { count, grouped, shown } from '../output/format.js'
 
 /** Converts the status of a sync pair to the object printed with `--json`. */

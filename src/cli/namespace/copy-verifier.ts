@@ -2,8 +2,9 @@
  * Decides whether files are stored safely enough in the drive for `put --move` to delete the
  * originals.
  */
+
+import { READ_BACK_FILES_MAX } from '../../api-protocol/index.js'
 import { batches, DAY_MS, DpsError, isInVaultScope, toDpsError } from '../../base/index.js'
-import { READ_BACK_FILES_MAX } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { RetryingNode } from '../api/retrying-node.js'
 import { runTask } from '../vault/tasks.js'

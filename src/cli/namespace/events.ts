@@ -1,7 +1,7 @@
 /** The `events` command, which streams changes to the namespace. */
 
+import type { EntryChange } from '../../api-protocol/index.js'
 import { isPosition } from '../../client/index.js'
-import type { EntryChange } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'

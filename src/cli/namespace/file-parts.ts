@@ -1,7 +1,7 @@
 /** Resumes an upload by skipping the chunks that an earlier attempt already sent. */
 import { createHash } from 'node:crypto'
+import type { UploadPart } from '../../api-protocol/index.js'
 import { type Chunking, cutPieces } from '../../content/index.js'
-import type { UploadPart } from '../../contract/index.js'
 
 /**
  * Converts a file's bytes into upload parts, replacing each chunk that the node already has with a

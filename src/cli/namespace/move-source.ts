@@ -10,7 +10,7 @@ import { access, constants, readdir } from 'node:fs/promises'
 import { dirname, sep } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { localPath, readableName } from '../../content/index.js'
-import { allMountPoints } from '../../filesystem/index.js'
+import { allMountPoints } from '../../fs-layout/index.js'
 import type { FoundEntry } from '../../ingest/index.js'
 import { type ImportSize, measureFolder } from './import-size.js'
 

@@ -20,15 +20,15 @@ import { createHash } from 'node:crypto'
 import { type BigIntStats, createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
 import { lstat, mkdir, readdir, realpath } from 'node:fs/promises'
 import { basename, join, posix } from 'node:path'
-import { DpsError, delay, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
-import type { ApiClient } from '../../client/index.js'
-import { isText, localPath, readableName } from '../../content/index.js'
 import {
   type Chunker,
   type PathEntry,
   type PutEvent,
   VERIFIED_FILES_MAX,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { DpsError, delay, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
+import { isText, localPath, readableName } from '../../content/index.js'
 import { attributesOf, type FoundEntry, folderEntries, readTarget } from '../../ingest/index.js'
 import { openFiles } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'

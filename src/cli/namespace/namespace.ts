@@ -2,10 +2,10 @@
 
 import { lstat } from 'node:fs/promises'
 import { basename, posix, resolve } from 'node:path'
+import type { PutEvent } from '../../api-protocol/index.js'
 import { DpsError, peopleWithFolderIn, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { PutEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Operand, Options } from '../api/context.js'
 import { RetryingNode } from '../api/retrying-node.js'
 import { clusterPath, parseTarget } from '../api/target.js'

@@ -12,15 +12,16 @@
  * confirmation. `trash empty` passes the log index of its dry run to the real call, so that it
  * never deletes items that reached the trash after the user saw the list.
  */
-import { shellWord, writablePaths } from '../../base/index.js'
-import type { ApiClient } from '../../client/index.js'
-import { formatDuration, parseDuration } from '../../config/index.js'
+
 import type {
   PastItems,
   PastVersion,
   SealedFiles,
   UndoResponse_Restored,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { shellWord, writablePaths } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
+import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { memberNames } from '../api/node-names.js'
 import { isoTime, ownFolders } from '../api/paths.js'

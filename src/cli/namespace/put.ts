@@ -6,10 +6,10 @@
 import type { BigIntStats } from 'node:fs'
 import { lstat } from 'node:fs/promises'
 import { hostname } from 'node:os'
+import type { Chunker, PutEvent } from '../../api-protocol/index.js'
 import { toDpsError, withPath } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
 import { readableName, sha256 } from '../../content/index.js'
-import type { Chunker, PutEvent } from '../../contract/index.js'
 import {
   attributesOf,
   chunkingOf,

@@ -1,6 +1,6 @@
 /** The `quota` subcommands. */
 
-import type { Quota } from '../../contract/index.js'
+import type { Quota } from '../../api-protocol/index.js'
 import type { CliCommand } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { expectedOf, sizeArgument } from '../options.js'

@@ -3,7 +3,7 @@
  * command made.
  */
 import { posix } from 'node:path'
-import type { PutEvent } from '../../contract/index.js'
+import type { PutEvent } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { EXIT_PARTIAL } from '../output/errors.js'

@@ -1,7 +1,7 @@
 /** The `ls` and `stat` commands for paths in the drive. */
 
+import type { StatPathResponse, StatResponse } from '../../api-protocol/index.js'
 import { toDpsError } from '../../base/index.js'
-import type { StatPathResponse, StatResponse } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { type MemberNames, memberNames } from '../api/node-names.js'
 import {

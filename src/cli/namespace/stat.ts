@@ -1,6 +1,6 @@
 /** Formats the output of `stat` for a CID. */
 
-import type { StatResponse } from '../../contract/index.js'
+import type { StatResponse } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { MemberNames } from '../api/node-names.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'

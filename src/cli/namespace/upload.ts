@@ -7,6 +7,13 @@ import { createReadStream } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import {
+  type Chunker,
+  DIRECTORY_BYTES_MAX,
+  DIRECTORY_ENTRIES_MAX,
+  type EntryKind,
+  type PublishEvent,
+} from '../../api-protocol/index.js'
+import {
   DpsError,
   type EventQueue,
   RunningOperations,
@@ -15,13 +22,6 @@ import {
 } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { bytesOfName, isText, localPath, nameOfBytes, readableName } from '../../content/index.js'
-import {
-  type Chunker,
-  DIRECTORY_BYTES_MAX,
-  DIRECTORY_ENTRIES_MAX,
-  type EntryKind,
-  type PublishEvent,
-} from '../../contract/index.js'
 import {
   type ExcludedEntries,
   FolderWalker,

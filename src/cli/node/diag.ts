@@ -3,9 +3,9 @@
  * check for process supervisors, and `diag workers` lists the background workers.
  */
 import { cpus, freemem, release, totalmem } from 'node:os'
+import type { Worker } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { packageVersion, settingsTable, shownValue } from '../../config/index.js'
-import type { Worker } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
 import { columns, grouped, humanTime, shown } from '../output/format.js'

@@ -4,8 +4,8 @@
  */
 import { once } from 'node:events'
 import { delay, toDpsError } from '../../base/index.js'
-import type { MemberMessage } from '../../machine/index.js'
 import type { NodeSettings } from '../../node/index.js'
+import type { MemberMessage } from '../../protected-disks/index.js'
 import type { CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 
@@ -34,7 +34,7 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
     []) as NodeSettings[]
   if (settings?.diskOf === undefined) return 0
   const { machine, diskPath, hostDir } = settings.diskOf
-  const { missingDisk, watchOwnDisk } = await import('../../machine/index.js')
+  const { missingDisk, watchOwnDisk } = await import('../../protected-disks/index.js')
   const { createNode } = await import('../../node/index.js')
   const { locationOf } = await import('../../store/index.js')
   const node = await createNode(settings)

@@ -1,5 +1,5 @@
 /** Prints instructions for opening the drive from other machines. */
-import type { DriveAddress } from '../../contract/index.js'
+import type { DriveAddress } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 
 /**

@@ -2,9 +2,9 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Spare, StatusResponse, StatusResponse_Past } from '../../api-protocol/index.js'
 import { DpsError, delay, isAlive } from '../../base/index.js'
 import { ApiClient, readApiFile } from '../../client/index.js'
-import type { Spare, StatusResponse, StatusResponse_Past } from '../../contract/index.js'
 import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
 import { trashUsageLine } from '../content/du.js'
 import { askDevice } from '../device/control.js'

@@ -1,6 +1,6 @@
 /** Formats the anonymous access permissions of public S3 buckets. */
 
-import type { StatusResponse } from '../../contract/index.js'
+import type { StatusResponse } from '../../api-protocol/index.js'
 import { shown } from './format.js'
 
 type PublicBucket = StatusResponse['publicBuckets'][number]

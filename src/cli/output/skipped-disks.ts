@@ -1,5 +1,5 @@
 /** Reports the disks that the result of a command does not cover. */
-import type { SkippedDisk } from '../../contract/index.js'
+import type { SkippedDisk } from '../../api-protocol/index.js'
 import { EXIT_PARTIAL, tilde } from './errors.js'
 
 type Result = { skippedDisks: readonly SkippedDisk[] }

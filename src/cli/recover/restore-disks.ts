@@ -26,7 +26,7 @@ export const diskRestore: CliCommand = async (context, given, { force = false })
   context.requireOwnNode('disk restore')
   const { dataDir } = context.settings
   const folders = [...new Set(given.flat().map((each) => resolve(context.io.cwd, String(each))))]
-  const { prepareRestore } = await import('../../machine/index.js')
+  const { prepareRestore } = await import('../../protected-disks/index.js')
   await prepareRestore(folders)
   const node = new RecoveryNode(context)
   const facts = await node.inspect({ folders })
@@ -71,7 +71,7 @@ export async function restoreFromDisks(
   { folders, from, withoutVoters }: RestoreStep,
 ): Promise<string[]> {
   const { dataDir } = context.settings
-  const { machineOfFolder, prepareRestore } = await import('../../machine/index.js')
+  const { machineOfFolder, prepareRestore } = await import('../../protected-disks/index.js')
   const { inspectSources, latestOf } = await import('../../recovery/index.js')
   const { keepAside, unreviewedStates } = await import('../../metadata/index.js')
   const { DataDir } = await import('../../store/index.js')

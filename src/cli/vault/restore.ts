@@ -4,10 +4,10 @@
  */
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import type { RebuildFromVaultResponse } from '../../api-protocol/index.js'
 import { DpsError, isWithin, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { packageDir } from '../../config/index.js'
-import type { RebuildFromVaultResponse } from '../../contract/index.js'
 import { withScratchFolder } from '../../localfs/index.js'
 import { plainPath } from '../../metadata/index.js'
 import type { RunThreads, SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'

@@ -1,6 +1,7 @@
 /** The `vault ls` and `vault status` commands. */
+
+import type { VaultDetails, VaultProgress, VaultSummary } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { VaultDetails, VaultProgress, VaultSummary } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, localTime, shown } from '../output/format.js'

@@ -2,8 +2,12 @@
  * The `vault run`, `vault check` and `vault prune` commands. They exit with 3 if they find a
  * problem.
  */
+
+import type {
+  RunVaultTaskResponse_Report as Report,
+  VaultDetails,
+} from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { RunVaultTaskResponse_Report as Report, VaultDetails } from '../../contract/index.js'
 import type { VaultTask } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'

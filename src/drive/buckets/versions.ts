@@ -14,8 +14,8 @@ import {
   undoWindows,
   versioningOf,
 } from '../../metadata/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { CallOptions, ContentHandle, ContentOpenOptions } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import { type BucketReadOptions, bucketIn, lookUp, namesIn, type StoredObject } from './entries.js'
 import { compareKeys } from './folder-keys.js'
 import { pageOfFolder } from './list-keys.js'

@@ -8,8 +8,8 @@ import { createHash, type Hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../../base/index.js'
 import { entryIn, overflowVaultOf, placeOf } from '../../metadata/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { CallOptions } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import type { JoinedFile, JoinedItem } from './joined-files.js'
 import {
   createPartFolder,

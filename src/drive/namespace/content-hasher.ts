@@ -20,7 +20,7 @@ import {
 } from '../../content/index.js'
 import { coldParts, contentOf, hasPath, type StateClient, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import type { FilesService } from '../../sharing/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { MetaDb } from '../../store/index.js'
 
 const REST_MS = 10 * 60 * 1000

@@ -17,7 +17,7 @@ import {
   unsetAttributes,
 } from '../../metadata/index.js'
 import { requestIdsOf } from '../../observability/index.js'
-import type { FilesService } from '../../sharing/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import {
   copiesOfPut,
   repeatIfGone,

@@ -20,6 +20,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
+import type { UploadPart } from '../../api-protocol/index.js'
 import {
   type AbortOptions,
   DpsError,
@@ -29,7 +30,6 @@ import {
   type WallClock,
 } from '../../base/index.js'
 import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../content/index.js'
-import type { UploadPart } from '../../contract/index.js'
 import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
 import {
   type Attributes,
@@ -78,8 +78,8 @@ import {
 } from '../../metadata/index.js'
 import type { UserDelays } from '../../observability/index.js'
 import { requestIdsOf } from '../../observability/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { putOne, type Writes } from '../../write/index.js'
 import { ChunkedUploads } from './chunked-uploads.js'

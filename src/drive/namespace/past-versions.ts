@@ -70,8 +70,8 @@ import {
   type View,
   versioningOf,
 } from '../../metadata/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import { pathInfo, putAuthorOf } from './paths.js'
 import {
   type PathRights,

@@ -4,6 +4,7 @@
  */
 
 import { basename, resolve as resolvePath } from 'node:path'
+import type { UploadPart } from '../../api-protocol/index.js'
 import {
   childController,
   DpsError,
@@ -13,7 +14,6 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
-import type { UploadPart } from '../../contract/index.js'
 import {
   checkSource,
   chunkingOf,

@@ -14,7 +14,7 @@ import {
   type StateClient,
   statEntry,
 } from '../../metadata/index.js'
-import type { FilesService } from '../../sharing/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { ListPathOptions, PathInfo } from './types.js'
 
 /** Maximum number of files that are hashed concurrently for each user. */

@@ -24,6 +24,7 @@ import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
+import type { UploadPart } from '../../api-protocol/index.js'
 import {
   batches,
   DpsError,
@@ -40,7 +41,6 @@ import {
   fileChunks,
   type HashPool,
 } from '../../content/index.js'
-import type { UploadPart } from '../../contract/index.js'
 import { smallTree } from '../../ingest/index.js'
 import {
   type Caller,
@@ -63,8 +63,8 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { type RequestIds, requestIdsOf } from '../../observability/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import { type CallOptions, getIfIntact } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { copiesOfPut, SharedChange, type Write, type Writes } from '../../write/index.js'
 import { pathInfo } from './paths.js'

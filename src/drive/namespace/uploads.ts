@@ -23,6 +23,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
+import type { UploadPart } from '../../api-protocol/index.js'
 import { DpsError, type Party, raceSignal, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
@@ -43,7 +44,6 @@ import {
   MIN_CHUNK_BYTES,
   type SlabPool,
 } from '../../content/index.js'
-import type { UploadPart } from '../../contract/index.js'
 import { StreamReader } from '../../ingest/index.js'
 import {
   coldParts,

@@ -1,8 +1,8 @@
 /** Manages read handles on the stored objects that make up an open file. */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { ContentHandle } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import type { StoredContent } from './layout.js'
 
 interface Opened {

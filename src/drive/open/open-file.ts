@@ -52,8 +52,8 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import { composeStoreOf, keepManifests } from '../../read/index.js'
-import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
 import { PUT_PURPOSE, SMALL_BYTES, type Writes } from '../../write/index.js'
 import { Contents } from './contents.js'

@@ -5,7 +5,7 @@
  */
 import type { CID } from 'multiformats/cid'
 import { contentOf, overflowVaultOf, type StateReader, type View } from '../../metadata/index.js'
-import type { FilesService } from '../../sharing/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { SMALL_BYTES } from '../../write/index.js'
 import { fetchOptionsOf } from './contents.js'

@@ -10,7 +10,6 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { isIP } from 'node:net'
 import { cors } from '@connectrpc/connect'
-import { DpsError } from '../../base/index.js'
 import {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
@@ -19,7 +18,8 @@ import {
   STALE_READS_HEADER,
   STALE_SINCE_HEADER,
   VERSION_HEADER,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { DpsError } from '../../base/index.js'
 import type { HttpCall, HttpRequest, HttpResponse } from '../http/http.js'
 import { hasTls, hostOf } from '../http/senders.js'
 import type { BrowserSessions } from './browser-sessions.js'

@@ -1,5 +1,13 @@
 /** API methods for browser logins and for managing users and tokens. */
 
+import type {
+  AccessService,
+  DriveAddress,
+  Init,
+  Role,
+  SetUserRequest,
+  Token,
+} from '../../api-protocol/index.js'
 import {
   type AbortOptions,
   type Clock,
@@ -8,14 +16,6 @@ import {
   systemClock,
   WriteScope,
 } from '../../base/index.js'
-import type {
-  AccessService,
-  DriveAddress,
-  Init,
-  Role,
-  SetUserRequest,
-  Token,
-} from '../../contract/index.js'
 import {
   type AccessToken,
   limitedBy,

@@ -1,7 +1,7 @@
 /** API methods that let users manage their own password, passkeys and sessions. */
 
+import type { AccessService } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { AccessService } from '../../contract/index.js'
 import type { User } from '../../metadata/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { LoginLimits } from '../access/login-limits.js'

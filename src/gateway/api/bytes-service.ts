@@ -1,8 +1,12 @@
 /** API methods that stream the data of files in and out. */
 
+import {
+  type BytesService,
+  CALL_BYTES_MAX,
+  type WriteBytesRequest,
+} from '../../api-protocol/index.js'
 import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import { type BytesService, CALL_BYTES_MAX, type WriteBytesRequest } from '../../contract/index.js'
 import type { PutOptions } from '../../drive/index.js'
 import { reserveForDownload } from '../http/body.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'

@@ -5,7 +5,6 @@
 
 import type { Socket } from 'node:net'
 import { errorToJsonBytes } from '@connectrpc/connect/protocol-connect'
-import { DpsError } from '../../base/index.js'
 import {
   CALL_BYTES_MAX,
   CallFrameReader,
@@ -13,7 +12,8 @@ import {
   KIND,
   readCall,
   toConnectError,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { DpsError } from '../../base/index.js'
 import { authorise, NOBODY, OWNER, type Principal, partyOf } from '../access/principal.js'
 import { unmapped } from '../http/addresses.js'
 import { clientGone } from '../http/body.js'

@@ -2,6 +2,8 @@
  * The pipeline that every call goes through, regardless of protocol: authentication, authorization,
  * admission control, execution, auditing and error mapping.
  */
+
+import { CALLS_MAX, fromConnectError } from '../../api-protocol/index.js'
 import {
   DiskFullError,
   DpsError,
@@ -9,7 +11,6 @@ import {
   systemClock,
   type WallClock,
 } from '../../base/index.js'
-import { CALLS_MAX, fromConnectError } from '../../contract/index.js'
 import { NOBODY, type Principal, partyOf, seesEverything } from '../access/principal.js'
 import type { StaleReads } from '../access/stale-reads.js'
 import { CALL_BYTES, CallMemory, type MemoryBudget, TooManyError } from '../limits/budget.js'

@@ -1,7 +1,7 @@
 /** API methods for managing the cluster and its members. */
 
+import type { ClusterService, NodeMode } from '../../api-protocol/index.js'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
-import type { ClusterService, NodeMode } from '../../contract/index.js'
 import type { ProblemList } from '../../healing/index.js'
 import { seesEverything } from '../access/principal.js'
 import { warningsFor } from '../access/visible-problems.js'

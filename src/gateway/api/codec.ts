@@ -1,4 +1,15 @@
 /** Converts between API messages and the types of other modules, and validates client input. */
+
+import {
+  type Entry,
+  fromWire,
+  type Init,
+  type PinListResponse,
+  type PublishEvent,
+  type PublishOptions,
+  type PublishPathsRequest,
+  toWire,
+} from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import {
   bytesOfName,
@@ -9,16 +20,6 @@ import {
   parseCid,
   readableName,
 } from '../../content/index.js'
-import {
-  type Entry,
-  fromWire,
-  type Init,
-  type PinListResponse,
-  type PublishEvent,
-  type PublishOptions,
-  type PublishPathsRequest,
-  toWire,
-} from '../../contract/index.js'
 import type {
   AddedEvent,
   PublishEvent as DomainPublishEvent,

@@ -8,8 +8,8 @@ import {
   errorToJsonBytes,
 } from '@connectrpc/connect/protocol-connect'
 import { setTrailerStatus } from '@connectrpc/connect/protocol-grpc'
+import { toConnectError } from '../../api-protocol/index.js'
 import type { DpsError } from '../../base/index.js'
-import { toConnectError } from '../../contract/index.js'
 import { type HttpCall, sendBytes, sendError } from '../http/http.js'
 
 /**

@@ -2,8 +2,6 @@
 
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
-import { DpsError, toDpsError } from '../../base/index.js'
-import { parseCid } from '../../content/index.js'
 import {
   type ContentService,
   DIRECTORY_BYTES_MAX,
@@ -12,7 +10,9 @@ import {
   type FetchRequest,
   type Init,
   type PublishPathsRequest,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
+import { parseCid } from '../../content/index.js'
 import type {
   CallOptions,
   ContentFiles,

@@ -1,6 +1,5 @@
 /** API methods that invite and list devices and receive their status reports. */
 
-import { type Clock, DpsError, isOlderVersion, isVersion, systemClock } from '../../base/index.js'
 import {
   type Device,
   type DeviceService,
@@ -10,7 +9,8 @@ import {
   type PairReport,
   REPORT_BYTES_MAX,
   REPORT_MESSAGE_CHARS,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { type Clock, DpsError, isOlderVersion, isVersion, systemClock } from '../../base/index.js'
 import {
   type AccessToken,
   checkDeviceName,

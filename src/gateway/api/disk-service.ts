@@ -1,6 +1,6 @@
 /** API methods that list, add, protect and retire the node's disks. */
 
-import type { DiskService } from '../../contract/index.js'
+import type { DiskService } from '../../api-protocol/index.js'
 import type { DiskControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 import type { WholeMachine } from './whole-machine.js'

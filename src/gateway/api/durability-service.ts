@@ -3,9 +3,9 @@
  * listing and draining nodes.
  */
 
+import { type DurabilityService, READ_BACK_FILES_MAX } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
-import { type DurabilityService, READ_BACK_FILES_MAX } from '../../contract/index.js'
 import type {
   BalanceControl,
   ClusterControl,

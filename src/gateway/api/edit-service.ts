@@ -21,7 +21,6 @@
  */
 
 import { setMaxListeners } from 'node:events'
-import { formatCid } from '../../content/index.js'
 import {
   CALL_BYTES_MAX,
   type EditService,
@@ -30,7 +29,8 @@ import {
   type SavedFile,
   type WantedLock,
   type WrittenRange,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { formatCid } from '../../content/index.js'
 import type { Handle } from '../../drive/index.js'
 import {
   type Caller,

@@ -1,8 +1,8 @@
 /** API methods that list, create and verify history blocks. */
 
+import type { HistoryService } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
-import type { HistoryService } from '../../contract/index.js'
 import type { ContentUse, SignedBlock } from '../../metadata/index.js'
 import type { ArchiveControl, HistoryControl } from '../services.js'
 import { type ServiceMethods, topFolder } from './methods.js'

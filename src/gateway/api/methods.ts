@@ -14,8 +14,8 @@ import {
   toBinary,
 } from '@bufbuild/protobuf'
 import { MethodOptions_IdempotencyLevel } from '@bufbuild/protobuf/wkt'
+import { fromWire, type Init, type Plain, toWire } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import { fromWire, type Init, type Plain, toWire } from '../../contract/index.js'
 import { EVERYTHING, type Verb } from '../access/principal.js'
 import type { ApiCall, AuditKind } from './api-call.js'
 import { map } from './progress.js'

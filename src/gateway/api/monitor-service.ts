@@ -1,7 +1,7 @@
 /** API methods that provide cluster-wide monitoring data for dashboards. */
 
+import type { MonitorService } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { MonitorService } from '../../contract/index.js'
 import { clusterFor } from '../access/visible-problems.js'
 import type { AlertControl, ClusterMonitor } from '../services.js'
 import type { ServiceMethods } from './methods.js'

@@ -1,7 +1,7 @@
 /** Converts between the API's namespace messages and the types of the files module. */
 
+import type { Init, ListPathResponse, PathEntry, PutPathRequest } from '../../api-protocol/index.js'
 import { formatCid } from '../../content/index.js'
-import type { Init, ListPathResponse, PathEntry, PutPathRequest } from '../../contract/index.js'
 import type { FileHolders, PathInfo, PutOptions } from '../../drive/index.js'
 import type { PosixAttributes } from '../../metadata/index.js'
 

@@ -1,8 +1,8 @@
 /** API methods that read and change files and folders by path. */
 
+import type { NamespaceService } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
-import type { NamespaceService } from '../../contract/index.js'
 import { isInScope } from '../../metadata/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
 import { eventToWire } from './codec.js'

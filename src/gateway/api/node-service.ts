@@ -1,7 +1,7 @@
 /** API methods for the node itself and its peers. */
 
+import type { NodeService } from '../../api-protocol/index.js'
 import { parseCid } from '../../content/index.js'
-import type { NodeService } from '../../contract/index.js'
 import { programLevel } from '../../metadata/index.js'
 import type { NodeControl } from '../services.js'
 import { noPaths, type ServiceMethods } from './methods.js'

@@ -4,8 +4,8 @@
  */
 
 import { randomBytes } from 'node:crypto'
+import type { DeviceService } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { DeviceService } from '../../contract/index.js'
 import { commonPaths, noQuestion, plainPath } from '../../metadata/index.js'
 import { canSee, OWNER, type Principal } from '../access/principal.js'
 import type { DeviceControl, QuestionControl, UserControl } from '../services.js'

@@ -1,6 +1,6 @@
 /** API methods that inspect this machine for a recovery, and import what the drive is missing. */
 
-import type { RecoveryService, RecoverySources } from '../../contract/index.js'
+import type { RecoveryService, RecoverySources } from '../../api-protocol/index.js'
 import type { Sources } from '../../recovery/index.js'
 import type { RecoveryControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'

@@ -1,7 +1,7 @@
 /** API methods for S3 access keys and public buckets. */
 
+import type { S3Service } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import type { S3Service } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
 import { isInScope, leadsToScope, rightsOfUser, type User } from '../../metadata/index.js'
 import type { S3KeyControl, UserControl } from '../services.js'

@@ -1,6 +1,5 @@
 /** Assembles all API methods from the services that implement them. */
 
-import type { Clock } from '../../base/index.js'
 import {
   AccessService,
   BytesService,
@@ -19,7 +18,8 @@ import {
   SyncService,
   VaultService,
   VersionsService,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import type { Clock } from '../../base/index.js'
 import type { Buckets, ResumableUploads } from '../../drive/index.js'
 import type { ProblemList } from '../../healing/index.js'
 import type { AppLogins } from '../access/app-logins.js'

@@ -1,7 +1,7 @@
 /** Request size limits and memory reservations of API methods. */
 import { BinaryReader } from '@bufbuild/protobuf/wire'
+import { CALL_BYTES_MAX } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import { CALL_BYTES_MAX } from '../../contract/index.js'
 import { CALL_BYTES, LISTING_BYTES } from '../limits/budget.js'
 
 export const KIB = 1024

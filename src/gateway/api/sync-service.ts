@@ -1,7 +1,5 @@
 /** API methods for clients that sync a local folder with a folder of the drive. */
 
-import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
-import { DIGEST_BYTES, formatCid } from '../../content/index.js'
 import {
   type ApplyChangesResponse,
   type Init,
@@ -9,7 +7,9 @@ import {
   type SyncService,
   UPLOAD_HEARTBEAT_MS,
   type SyncChange as WireChange,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
+import { DIGEST_BYTES, formatCid } from '../../content/index.js'
 import type { AppliedChanges, SyncChange } from '../../drive/index.js'
 import { mayUse, writeScopeOf } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'

@@ -1,9 +1,9 @@
 /** API methods for managing vaults. */
 
+import type { VaultOptions, VaultService } from '../../api-protocol/index.js'
+import { VERIFIED_FILES_MAX } from '../../api-protocol/index.js'
 import { DpsError, delay } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import type { VaultOptions, VaultService } from '../../contract/index.js'
-import { VERIFIED_FILES_MAX } from '../../contract/index.js'
 import type { VaultChanges, VaultTask } from '../../vault/index.js'
 import type { VaultControl, VaultSetupControl } from '../services.js'
 import type { ApiCall } from './api-call.js'

@@ -1,8 +1,8 @@
 /** API methods that list and restore earlier versions of files. */
 
+import type { Init, PastVersion, VersionsService } from '../../api-protocol/index.js'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { Init, PastVersion, VersionsService } from '../../contract/index.js'
 import type { PastEntry } from '../../drive/index.js'
 import { authorise, EVERYTHING, mayUse, writeScopeOf } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'

@@ -5,15 +5,15 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { toDpsError } from '../../base/index.js'
-import { formatCid } from '../../content/index.js'
 import type {
   CollectRequest,
   ScrubStatus,
   SkippedDisk,
   SpaceUse,
   StatusResponse,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { toDpsError } from '../../base/index.js'
+import { formatCid } from '../../content/index.js'
 import { assumesAllWork, type CollectEvent, total, type VerifyEvent } from '../../healing/index.js'
 import {
   type DiskResult,
@@ -21,7 +21,7 @@ import {
   fanOut,
   fanOutStream,
   isUnreadable,
-} from '../../machine/index.js'
+} from '../../protected-disks/index.js'
 import { healthFor } from '../access/visible-problems.js'
 import type {
   CallOptions,

@@ -1,5 +1,5 @@
 /** The information that a node reports to devices about itself and its cluster. */
-import { DEVICE_ADDRS_MAX, DEVICE_NODES_MAX, type KnownNode } from '../../contract/index.js'
+import { DEVICE_ADDRS_MAX, DEVICE_NODES_MAX, type KnownNode } from '../../api-protocol/index.js'
 import type { Cluster, ClusterMembers } from '../../metadata/index.js'
 import { parseIp } from '../../parsing/index.js'
 

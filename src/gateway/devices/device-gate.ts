@@ -5,7 +5,6 @@
  */
 import type { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
-import { DpsError, type Part, toDpsError, type WallClock, withDeadline } from '../../base/index.js'
 import {
   DEVICE_API_PROTOCOL,
   DEVICE_PROTOCOL,
@@ -14,7 +13,8 @@ import {
   encodeNotice,
   NOTICE_EVERY_MS,
   type NodeNotice,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { DpsError, type Part, toDpsError, type WallClock, withDeadline } from '../../base/index.js'
 import type { AccessToken, DeviceContacts } from '../../metadata/index.js'
 import { type Host, messagesOf, type StreamMessages, StreamSocket } from '../../network/index.js'
 import { type Log, newRequestId } from '../../observability/index.js'

@@ -4,8 +4,8 @@
  */
 import { IncomingMessage, type ServerResponse } from 'node:http'
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2'
+import { BODY_BYTES_HEADER, errorToJson } from '../../api-protocol/index.js'
 import { type DpsError, ERROR_CODES } from '../../base/index.js'
-import { BODY_BYTES_HEADER, errorToJson } from '../../contract/index.js'
 
 export type HttpRequest = IncomingMessage | Http2ServerRequest
 export type HttpResponse = ServerResponse | Http2ServerResponse

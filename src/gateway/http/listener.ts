@@ -29,8 +29,8 @@ import {
   type TlsOptions,
   type Server as TlsServer,
 } from 'node:tls'
+import { CALLS_PREFACE, SHARED_KEY_CIPHERS } from '../../api-protocol/index.js'
 import { DpsError, freeParsed } from '../../base/index.js'
-import { CALLS_PREFACE, SHARED_KEY_CIPHERS } from '../../contract/index.js'
 import { isFromHere, Networks, unmapped } from './addresses.js'
 import type { HttpRequest, HttpResponse } from './http.js'
 

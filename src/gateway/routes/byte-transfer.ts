@@ -1,6 +1,5 @@
 /** Helpers shared by all routes that upload or download file data. */
-import { Deadline, DpsError, handOver, timeoutError } from '../../base/index.js'
-import { formatCid } from '../../content/index.js'
+
 import {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
@@ -12,7 +11,9 @@ import {
   UPLOAD_IDLE_TIMEOUT_MS,
   type UploadPart,
   VERSION_HEADER,
-} from '../../contract/index.js'
+} from '../../api-protocol/index.js'
+import { Deadline, DpsError, handOver, timeoutError } from '../../base/index.js'
+import { formatCid } from '../../content/index.js'
 import type { ContentOpenOptions, OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'

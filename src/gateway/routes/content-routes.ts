@@ -7,9 +7,10 @@
  * publishes the request body. The response has one line of JSON per event. If a failure occurs
  * after the first event, it is reported as the last line.
  */
+
+import { PublishEventSchema, responseToJson } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import { PublishEventSchema, responseToJson } from '../../contract/index.js'
 import type { PublishOptions } from '../../ingest/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'

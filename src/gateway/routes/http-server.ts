@@ -1,7 +1,11 @@
 /** Receives HTTP requests from the listener and runs each one as an API call. */
 import type { Readable } from 'node:stream'
+import {
+  REQUEST_ID_HEADER,
+  STALE_READS_HEADER,
+  STALE_SINCE_HEADER,
+} from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import { REQUEST_ID_HEADER, STALE_READS_HEADER, STALE_SINCE_HEADER } from '../../contract/index.js'
 import type { AccessControl } from '../access/access-control.js'
 import { assign, type Connections, type CountedConnection } from '../access/connections.js'
 import type { Principal } from '../access/principal.js'

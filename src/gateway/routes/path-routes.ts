@@ -16,9 +16,9 @@
  * `DELETE /v1/files/<path>?recursive=&version=` removes a file or folder.
  */
 
+import { PutEventSchema, responseToJson } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import { PutEventSchema, responseToJson } from '../../contract/index.js'
 import type { PutEvent, PutOptions } from '../../drive/index.js'
 import { joinPath } from '../../metadata/index.js'
 import type { ContentOpenOptions } from '../../read/index.js'

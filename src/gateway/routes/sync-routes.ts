@@ -3,8 +3,9 @@
  * /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=&sizeBytes=&draft=&kept=` is the equivalent of `SyncService.ApplyChanges`
  * for a single file of any size. As in a regular put, the data is sent as a plain HTTP body.
  */
+
+import { ApplyChangesResponseSchema, responseToJson } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
-import { ApplyChangesResponseSchema, responseToJson } from '../../contract/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { appliedToWire } from '../api/sync-service.js'
 import { endEarly, type HttpCall } from '../http/http.js'

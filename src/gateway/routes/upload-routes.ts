@@ -12,9 +12,10 @@
  * appends more data, and `DELETE` cancels the upload. After the last byte, the file appears at its
  * path, which is returned in `Content-Location`.
  */
+
+import { VERSION_HEADER } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import { VERSION_HEADER } from '../../contract/index.js'
 import type { NewUpload, ResumableUploads, UploadChecksum, UploadState } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { endEarly, type HttpCall, type HttpResponse, sendError } from '../http/http.js'

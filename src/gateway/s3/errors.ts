@@ -1,6 +1,7 @@
 /** S3 error codes and error responses. */
+
+import { REQUEST_ID_HEADER } from '../../api-protocol/index.js'
 import { DpsError, ERROR_CODES, type ErrorCode } from '../../base/index.js'
-import { REQUEST_ID_HEADER } from '../../contract/index.js'
 import { type HttpCall, httpStatusOf, sendBytes } from '../http/http.js'
 import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 

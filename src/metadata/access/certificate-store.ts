@@ -7,7 +7,7 @@ import { type AbortOptions, toDpsError } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import {
   AUTHORITY_KEY,
   type AuthorityName,

@@ -4,10 +4,10 @@ import type { AbortOptions } from '../../base/index.js'
 import { type AuditRecord, listAuditRecords } from '../audit/index.js'
 import type { ExecuteOptions, Metadata } from '../client/index.js'
 import type { CommandOf, ResultOf } from '../commands/index.js'
-import { type Credential, PREFIX } from '../machine/index.js'
 import { CLUSTER_KEY, readCluster } from '../members/index.js'
 import { publicAccessKey, s3BucketName } from '../namespace/index.js'
 import type { CurrentReplica } from '../replica/index.js'
+import { type Credential, PREFIX } from '../state-machine/index.js'
 import {
   type ACCESS_COMMANDS,
   type AccessToken,

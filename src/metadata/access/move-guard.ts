@@ -3,8 +3,8 @@
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
 import type { Command } from '../commands/index.js'
-import type { View } from '../machine/index.js'
 import { type Place, pastVersionOf, pathAt, statEntry } from '../namespace/index.js'
+import type { View } from '../state-machine/index.js'
 import { canBindGrants, checkMove, HOLDER_PREFIXES, listUnbound } from '../users/index.js'
 
 /**

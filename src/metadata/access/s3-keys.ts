@@ -15,7 +15,7 @@ import { keyIdOf } from '../../chain/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
-import { PREFIX, type View } from '../machine/index.js'
+import { PREFIX, type View } from '../state-machine/index.js'
 import {
   AUTHORITY_KEY,
   listS3Keys,

@@ -10,6 +10,7 @@
 import { type AbortOptions, DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { AuditRecord } from '../../wire/state/types.js'
+import { readNode } from '../members/index.js'
 import {
   type ApplyContext,
   type AuditDescription,
@@ -21,8 +22,7 @@ import {
   rangeOf,
   recordCodec,
   type View,
-} from '../machine/index.js'
-import { readNode } from '../members/index.js'
+} from '../state-machine/index.js'
 
 /**
  * Maximum number of entries in an audit journal of routine changes. It is small because any user

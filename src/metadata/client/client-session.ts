@@ -3,7 +3,7 @@
  * commands can be in flight at once.
  */
 import { DpsError } from '../../base/index.js'
-import { SESSION_TTL_MS, SESSION_WINDOW } from '../machine/index.js'
+import { SESSION_TTL_MS, SESSION_WINDOW } from '../state-machine/index.js'
 
 /**
  * Maximum number of proposals that may wait for a sequence number. Reaching it means that this node

@@ -67,7 +67,7 @@ import {
   readFeatureLevel,
   requiredLevel,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
 import { lostLogError } from './lost-log.js'
 import { explainNoQuorum, type QuorumLoss } from './no-quorum.js'

@@ -1,6 +1,6 @@
 import { DpsError } from '../../base/index.js'
 import type { Command, ResultOf } from '../commands/index.js'
-import type { AppliedListener, View } from '../machine/index.js'
+import type { AppliedListener, View } from '../state-machine/index.js'
 import type {
   ExecuteOptions,
   MetadataClient,

@@ -18,7 +18,11 @@ import {
 } from '../../network/index.js'
 import type { RequestIds } from '../../observability/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
-import { decodeProposeRequest, encodeProposeRequest, type ProposeTarget } from '../machine/index.js'
+import {
+  decodeProposeRequest,
+  encodeProposeRequest,
+  type ProposeTarget,
+} from '../state-machine/index.js'
 import type { ClusterNetwork } from './member-calls.js'
 
 const CLUSTER_PROTOCOL = protocolId('cluster')

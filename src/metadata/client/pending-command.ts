@@ -4,7 +4,7 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import type { RequestIds } from '../../observability/index.js'
 import { NotLeaderError } from '../../raft/index.js'
 import type { WireCommand } from '../commands/index.js'
-import { type Outcome, type Proposal, type Proposer, refusal } from '../machine/index.js'
+import { type Outcome, type Proposal, type Proposer, refusal } from '../state-machine/index.js'
 
 /** A command in flight, with its sequence number and the status of the attempts to send it. */
 export class PendingCommand implements Proposal {

@@ -4,8 +4,9 @@
  * the few details that must survive a restart. A device talks to only one member, so listing the
  * contacts queries all members.
  */
+
+import { REPORT_EVERY_MS } from '../../api-protocol/index.js'
 import type { AbortOptions, Clock } from '../../base/index.js'
-import { REPORT_EVERY_MS } from '../../contract/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
 import {
   type ClusterMembers,

@@ -16,8 +16,8 @@ import {
 } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { Metadata } from '../client/index.js'
-import { PREFIX } from '../machine/index.js'
 import type { ClusterMembers } from '../members/index.js'
+import { PREFIX } from '../state-machine/index.js'
 import {
   type AccessToken,
   computerWithId,

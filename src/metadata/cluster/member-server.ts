@@ -5,7 +5,6 @@ import { type AbortOptions, type Clock, DpsError, delay } from '../../base/index
 import type { Log } from '../../observability/index.js'
 import { nodeIdOf, peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type StateClient } from '../client/index.js'
-import { programLevel, readFeatureLevel } from '../machine/index.js'
 import {
   areRelated,
   decodeJoinRequest,
@@ -22,6 +21,7 @@ import {
   runsOnOneMachine,
   type StandingQuery,
 } from '../members/index.js'
+import { programLevel, readFeatureLevel } from '../state-machine/index.js'
 import { mayManage } from '../users/index.js'
 import { listVaults } from '../vaults/index.js'
 import { JoinRateLimiter } from './gate.js'

@@ -35,7 +35,6 @@ import {
   SUPERSEDED_HINT,
 } from '../client/index.js'
 import { holdsFiles, holdsPins, type SavedHistory } from '../history/index.js'
-import { programLevel } from '../machine/index.js'
 import {
   type Admission,
   type DiskOfMachine,
@@ -49,6 +48,7 @@ import {
   type Token,
 } from '../members/index.js'
 import { namesOfPath } from '../namespace/index.js'
+import { programLevel } from '../state-machine/index.js'
 import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
 import { markUnreviewed } from './kept-states.js'

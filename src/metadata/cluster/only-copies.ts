@@ -12,9 +12,9 @@ import {
   isSlice,
 } from '../contents/index.js'
 import { type KeptFile, KeptFiles } from '../history/index.js'
-import type { Getter, View } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { clusterPins, ROOT_DIRECTORY } from '../namespace/index.js'
+import type { Getter, View } from '../state-machine/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
 
 export interface OnlyCopies {

@@ -8,6 +8,8 @@ import { batches, DpsError, toDpsError } from '../../base/index.js'
 import { type HistoryKeys, rowsOf, TreeCursor } from '../../chain/index.js'
 import { type Losses, linkedCopy, readableRows } from '../../leveldb/index.js'
 import type { Configuration } from '../../raft/index.js'
+import { directoryKey, pathAt } from '../namespace/index.js'
+import { PAGES_DIRECTORY, PageStore } from '../replica/index.js'
 import {
   bootMark,
   bytesOfKey,
@@ -23,9 +25,7 @@ import {
   type StateGeneration,
   type View,
   withChecksum,
-} from '../machine/index.js'
-import { directoryKey, pathAt } from '../namespace/index.js'
-import { PAGES_DIRECTORY, PageStore } from '../replica/index.js'
+} from '../state-machine/index.js'
 
 const ROWS_AT_ONCE = 1000
 /** Maximum number of folders that a report lists. */

@@ -3,8 +3,8 @@
  * pure.
  */
 import type { NodeRecord } from '../../wire/state/types.js'
-import { type Getter, StateValue } from '../machine/index.js'
 import { NODE_RECORDS, nodeKey } from '../members/index.js'
+import { type Getter, StateValue } from '../state-machine/index.js'
 
 export interface PresenceInput {
   /** Peer id of this node. */

@@ -39,22 +39,6 @@ import {
 } from '../contents/index.js'
 import type { SavedHistory } from '../history/index.js'
 import {
-  bytesOfKey,
-  encodeMark,
-  keyAfter,
-  keyOf,
-  LevelStateStore,
-  MARK_KEY,
-  PREFIX,
-  programLevel,
-  putRollback,
-  RecordTransaction,
-  rangeOf,
-  StateBuilder,
-  type StateTransaction,
-  textOfKey,
-} from '../machine/index.js'
-import {
   CLUSTER_KEY,
   CLUSTER_RECORD,
   NODE_RECORDS,
@@ -89,6 +73,22 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.js'
+import {
+  bytesOfKey,
+  encodeMark,
+  keyAfter,
+  keyOf,
+  LevelStateStore,
+  MARK_KEY,
+  PREFIX,
+  programLevel,
+  putRollback,
+  RecordTransaction,
+  rangeOf,
+  StateBuilder,
+  type StateTransaction,
+  textOfKey,
+} from '../state-machine/index.js'
 import { ACCESS_TOTALS, ACCESS_TOTALS_KEY } from '../users/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 

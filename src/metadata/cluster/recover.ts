@@ -22,15 +22,15 @@ import {
   peerOf,
 } from '../../raft/index.js'
 import { type Command, encodeCommand, handlerOf } from '../commands/index.js'
+import { isStayingSpare, readCluster, readNode } from '../members/index.js'
+import { PAGES_DIRECTORY } from '../replica/index.js'
 import {
   encodeEntry,
   encodeProposal,
   LevelStateStore,
   MetadataMachine,
   NO_ACTOR,
-} from '../machine/index.js'
-import { isStayingSpare, readCluster, readNode } from '../members/index.js'
-import { PAGES_DIRECTORY } from '../replica/index.js'
+} from '../state-machine/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 import { createLog } from './rebuild.js'
 

@@ -2,9 +2,9 @@
 
 import type { AbortOptions } from '../../base/index.js'
 import type { InvitationRecord, Revocation } from '../../wire/state/types.js'
-import type { View } from '../machine/index.js'
 import { type ListedCredential, listInvitations } from '../members/index.js'
 import { listPublicAccess, type PublicAccess, pathOfNames } from '../namespace/index.js'
+import type { View } from '../state-machine/index.js'
 import {
   type AccessToken,
   listS3Keys,

@@ -7,8 +7,13 @@ import { randomUUID } from 'node:crypto'
 import { type AbortOptions, DpsError, PacedWorker, type Part } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
-import { type EpochPosition, generationOf, latestRollback, type SetBack } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
+import {
+  type EpochPosition,
+  generationOf,
+  latestRollback,
+  type SetBack,
+} from '../state-machine/index.js'
 import { originOfDirectory, renewStamp } from './directory-stamp.js'
 
 /**

@@ -20,7 +20,6 @@ import {
   type QuorumLoss,
   SUPERSEDED_HINT,
 } from '../client/index.js'
-import { readFeatureLevel } from '../machine/index.js'
 import {
   type ClusterMember,
   type ClusterStatus,
@@ -29,6 +28,7 @@ import {
   type Probe,
   runsOnOneMachine,
 } from '../members/index.js'
+import { readFeatureLevel } from '../state-machine/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import type { ClusterMembership } from './membership.js'
 import { hasMajority } from './plan.js'

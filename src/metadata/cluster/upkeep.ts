@@ -14,9 +14,9 @@ import {
 import type { WorkerComponents } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
 import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
-import { programLevel, readFeatureLevel } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
 import type { Replica } from '../replica/index.js'
+import { programLevel, readFeatureLevel } from '../state-machine/index.js'
 import type { ClusterMembership } from './membership.js'
 
 export interface UpkeepComponents extends WorkerComponents {

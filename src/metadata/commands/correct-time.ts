@@ -8,18 +8,6 @@ import * as wire from '../../wire/state/messages.js'
 import type { TimeCorrection } from '../../wire/state/types.js'
 import { AUDIT_RECORDS } from '../audit/index.js'
 import { LOCK_SESSION_TTL_MS_MAX, LOCK_SESSIONS } from '../locks/index.js'
-import {
-  bytesOfKey,
-  defineCommand,
-  type Getter,
-  type KeyText,
-  keyOf,
-  PREFIX,
-  type RecordCodec,
-  recordCodec,
-  SESSIONS,
-  type StateTransaction,
-} from '../machine/index.js'
 import { CLUSTER_KEY, CLUSTER_RECORD, INVITATION_RECORDS, NODE_RECORDS } from '../members/index.js'
 import {
   type Attributes,
@@ -36,6 +24,18 @@ import {
   TRANSACTIONS,
 } from '../namespace/index.js'
 import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../seals/index.js'
+import {
+  bytesOfKey,
+  defineCommand,
+  type Getter,
+  type KeyText,
+  keyOf,
+  PREFIX,
+  type RecordCodec,
+  recordCodec,
+  SESSIONS,
+  type StateTransaction,
+} from '../state-machine/index.js'
 import { DEVICE_RECORDS, LOGINS, QUESTION_RECORDS, TOKENS } from '../users/index.js'
 
 const CORRECTION_KEY = keyOf(PREFIX.meta, 'time')

@@ -2,9 +2,9 @@
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import { defineCommand, withValues } from '../machine/index.js'
 import { NODE_RECORDS, nodeKey, nodeText, readNode } from '../members/index.js'
 import { HISTORY_KEY_KEY } from '../seals/index.js'
+import { defineCommand, withValues } from '../state-machine/index.js'
 import { retireAuthority } from '../users/index.js'
 
 /**

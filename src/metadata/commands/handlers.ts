@@ -2,10 +2,10 @@
 
 import { CONTENT_COMMANDS } from '../contents/index.js'
 import { LOCK_COMMANDS } from '../locks/index.js'
-import { type CommandHandler, noteSetBack, raiseLevel } from '../machine/index.js'
 import { CLUSTER_COMMANDS, setAlertChannels } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
+import { type CommandHandler, noteSetBack, raiseLevel } from '../state-machine/index.js'
 import {
   ACCESS_COMMANDS,
   LOGIN_COMMANDS,

@@ -7,7 +7,6 @@ import { DpsError } from '../../base/index.js'
 import { blockHash, NO_BLOCK } from '../../chain/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { SealRecord } from '../../wire/state/types.js'
-import { defineCommand } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
 import { namespaceTotals } from '../namespace/index.js'
 import {
@@ -19,6 +18,7 @@ import {
   SEAL_TAG,
   SEALS,
 } from '../seals/index.js'
+import { defineCommand } from '../state-machine/index.js'
 
 export const seal = defineCommand({
   type: 'seal',

@@ -9,7 +9,7 @@ import {
   SESSION_TTL_MS,
   SESSIONS,
   sessionKey,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 const openSession = defineCommand({
   type: 'openSession',

@@ -2,7 +2,7 @@
 import { DpsError } from '../../base/index.js'
 import type { BringBack } from '../../wire/state/types.js'
 import { recordAuditEvent } from '../audit/index.js'
-import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
+import { type AnyHandler, programLevel, requiredLevel } from '../state-machine/index.js'
 import { checkedRights, followChanges } from '../users/index.js'
 import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
 

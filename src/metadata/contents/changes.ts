@@ -19,7 +19,7 @@ import {
   PREFIX,
   type RecordTransaction,
   recordCodec,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 /** Number of changes per page. It is small because every change rewrites the open page. */
 const PAGE_CHANGES = 32

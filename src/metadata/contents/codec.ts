@@ -4,7 +4,7 @@
  */
 
 import * as wire from '../../wire/state/messages.js'
-import { recordCodec } from '../machine/index.js'
+import { recordCodec } from '../state-machine/index.js'
 
 export const CONTENTS = recordCodec('a content record', wire.ContentRecord)
 

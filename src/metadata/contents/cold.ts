@@ -5,7 +5,7 @@
 
 import * as wire from '../../wire/state/messages.js'
 import type { ColdRule, ColdTotals, ContentRecord, VaultRecord } from '../../wire/state/types.js'
-import { type Getter, type KeyText, keyOf, PREFIX, recordCodec } from '../machine/index.js'
+import { type Getter, type KeyText, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'
 import { INDEX, isKeptByPin, isNamed, isOnlyPast, plainPolicy, storagePolicies } from './extents.js'
 import { policiesOf, SLICE_POLICY } from './policies.js'
 

@@ -6,7 +6,7 @@
 
 import { type AbortOptions, crc32c } from '../../base/index.js'
 import type { ExtentRecord, Holder, HolderState, LedgerPage } from '../../wire/state/types.js'
-import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
+import { type Getter, type KeyText, textOfKey, type View } from '../state-machine/index.js'
 import { endOfPage, type LedgerPosition, ledgerKeysSince } from './changes.js'
 import { EXTENTS } from './codec.js'
 import { areSamePolicies } from './extents.js'

@@ -8,7 +8,7 @@ import {
   PREFIX,
   rangeOf,
   readU64,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import type { ExtentNumber, FileId } from './types.js'
 
 interface Range {

@@ -5,7 +5,7 @@
 
 import type { AbortOptions } from '../../base/index.js'
 import type { ExtentRecord, Holder } from '../../wire/state/types.js'
-import { type Getter, type KeyText, readU64, textOfKey, type View } from '../machine/index.js'
+import { type Getter, type KeyText, readU64, textOfKey, type View } from '../state-machine/index.js'
 import { EXTENTS } from './codec.js'
 import { holderOn } from './extents.js'
 import {

@@ -7,7 +7,13 @@
 import type { AbortOptions, DpsError } from '../../base/index.js'
 import { type ErasureCode, erasureCodeOf } from '../../content/index.js'
 import type { Policy } from '../../wire/state/types.js'
-import { type Getter, type KeyText, stateError, textOfKey, type View } from '../machine/index.js'
+import {
+  type Getter,
+  type KeyText,
+  stateError,
+  textOfKey,
+  type View,
+} from '../state-machine/index.js'
 import { POLICIES, POLICY_USES } from './codec.js'
 import { INDEX } from './extents.js'
 import { ALL_POLICIES, policyKey, policyNameOf, policyUsesKey } from './keys.js'

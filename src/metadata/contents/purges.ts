@@ -13,7 +13,7 @@ import {
   rangeOf,
   recordCodec,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 export const PURGES = recordCodec('a purge', wire.PurgeRecord)
 

@@ -10,7 +10,7 @@ import {
   rangeOf,
   textOfKey,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
 import type { ExtentGroup, ExtentIndex } from './extent-index.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'

@@ -17,7 +17,7 @@ import {
   PREFIX,
   rangeOf,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { contentOf } from './reads.js'
 import type { FileId } from './types.js'
 

@@ -12,7 +12,6 @@ import {
   purgeOf,
   type SizedContent,
 } from '../contents/index.js'
-import { type Getter, PREFIX, textOfKey } from '../machine/index.js'
 import {
   BUCKET_ENTRIES,
   DETACHED,
@@ -33,6 +32,7 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
+import { type Getter, PREFIX, textOfKey } from '../state-machine/index.js'
 import { SealedView } from './past-view.js'
 
 export interface CoveredFile extends SizedContent {

@@ -1,7 +1,6 @@
 /** Compares two sealed states and reports the differences as changes to paths. */
 import { diffTrees, type PageSource, type RowDifference } from '../../chain/index.js'
 import { isSameFile } from '../contents/index.js'
-import { type Change, PREFIX, textOfKey } from '../machine/index.js'
 import {
   type DirectoryId,
   ENTRIES,
@@ -18,6 +17,7 @@ import {
   type Scope,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
+import { type Change, PREFIX, textOfKey } from '../state-machine/index.js'
 import { SealedView } from './past-view.js'
 
 /**

@@ -16,10 +16,10 @@ import {
   TreeCursor,
 } from '../../chain/index.js'
 import type { FileId } from '../contents/index.js'
-import { type Getter, readFeatureLevel } from '../machine/index.js'
 import { ALL_ENTRIES, ENTRIES } from '../namespace/index.js'
 import type { PageStore } from '../replica/index.js'
 import { blockAt, lastHeight } from '../seals/index.js'
+import { type Getter, readFeatureLevel } from '../state-machine/index.js'
 
 interface ExportOptions extends AbortOptions {
   /**

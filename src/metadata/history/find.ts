@@ -1,6 +1,5 @@
 /** Searches the sealed states for a file or a path. */
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
 import {
   ENTRIES,
   type EntryInfo,
@@ -14,6 +13,7 @@ import {
   statEntry,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
+import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../state-machine/index.js'
 import { SealedView } from './past-view.js'
 
 export interface KeptState {

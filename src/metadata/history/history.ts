@@ -35,7 +35,6 @@ import {
 import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
 import type { Metadata, ReadOptions } from '../client/index.js'
 import { isSameFile, purges } from '../contents/index.js'
-import type { CallerOptions, Change, View } from '../machine/index.js'
 import {
   isInScope,
   namesOfPath,
@@ -61,6 +60,7 @@ import {
   SEAL_KEY,
   type SignedBlock,
 } from '../seals/index.js'
+import type { CallerOptions, Change, View } from '../state-machine/index.js'
 import { outsidePastScope, pastScope } from '../users/index.js'
 import { blocksToCheck } from './checked-blocks.js'
 import { diffStates } from './diff.js'

@@ -10,7 +10,6 @@ import {
   segmentsOf,
   storedAs,
 } from '../contents/index.js'
-import { refusal, type View } from '../machine/index.js'
 import {
   ADDED_SEGMENTS_MAX,
   clusterPins,
@@ -26,6 +25,7 @@ import {
   statEntry,
   walkEntries,
 } from '../namespace/index.js'
+import { refusal, type View } from '../state-machine/index.js'
 
 const TRANSACTION_TTL_MS = 24 * 3600 * 1000
 

@@ -4,7 +4,6 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { FileId } from '../contents/index.js'
-import type { View } from '../machine/index.js'
 import {
   ALL_ENTRIES,
   DETACHED,
@@ -23,6 +22,7 @@ import {
   readDirectory,
 } from '../namespace/index.js'
 import { isRetained, sealedStates } from '../seals/index.js'
+import type { View } from '../state-machine/index.js'
 
 /**
  * A file, earlier version or pin that references a content record, and thus keeps its data in the

@@ -12,9 +12,9 @@ import {
   type ClusterNetwork,
   type Metadata,
 } from '../client/index.js'
-import type { Getter } from '../machine/index.js'
 import type { ClusterMembers } from '../members/index.js'
 import { historyKeyId } from '../seals/index.js'
+import type { Getter } from '../state-machine/index.js'
 
 export interface MemberKeysComponents {
   /** Path of the file that stores this node's keys. */

@@ -9,7 +9,6 @@ import {
   purgeOf,
   storedAs,
 } from '../contents/index.js'
-import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
 import {
   ENTRIES,
   entryDirectoryOf,
@@ -18,6 +17,7 @@ import {
   type Place,
   pathAt,
 } from '../namespace/index.js'
+import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../state-machine/index.js'
 import type { KeptState } from './find.js'
 import { SealedView } from './past-view.js'
 

@@ -8,7 +8,6 @@
 import { type AbortOptions, UPLOADS_FOLDER } from '../../base/index.js'
 import { parseBlock, parseNote } from '../../chain/index.js'
 import { coldVaultOf, contentOf, copiesCount, firstStoredAs, purgeOf } from '../contents/index.js'
-import { lastCommonIndex, textOfKey, type View } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import {
   type DirectoryId,
@@ -22,6 +21,7 @@ import {
   walkEntries,
 } from '../namespace/index.js'
 import { lastHeight, noteAt } from '../seals/index.js'
+import { lastCommonIndex, textOfKey, type View } from '../state-machine/index.js'
 import { KeptFiles } from './kept-files.js'
 
 /** One state of a drive's history. */

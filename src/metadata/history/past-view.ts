@@ -17,7 +17,7 @@ import {
   type Row,
   StateValue,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 const PAGE_ROWS = 1000
 

@@ -7,7 +7,6 @@ import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import { type FileId, isSameFile } from '../contents/index.js'
-import { textOfKey, type View } from '../machine/index.js'
 import {
   changeNotes,
   clusterPinOf,
@@ -24,6 +23,7 @@ import {
   pathOfNames,
 } from '../namespace/index.js'
 import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from '../seals/index.js'
+import { textOfKey, type View } from '../state-machine/index.js'
 import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'
 
 export interface PurgeTarget {

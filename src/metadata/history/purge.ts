@@ -3,7 +3,6 @@ import { type AbortOptions, DpsError, toDpsError, UPLOADS_FOLDER } from '../../b
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import type { StateClient } from '../client/index.js'
 import { contentOf, isNamed, isSameFile } from '../contents/index.js'
-import { textOfKey, type View } from '../machine/index.js'
 import {
   DRAFT_SUFFIX,
   listEntries,
@@ -15,6 +14,7 @@ import {
   ROOT_DIRECTORY,
   readEntry,
 } from '../namespace/index.js'
+import { textOfKey, type View } from '../state-machine/index.js'
 import type { ContentUse, KeptFile } from './kept-files.js'
 import { type PurgePlan, type PurgeTarget, planPurge } from './purge-plan.js'
 

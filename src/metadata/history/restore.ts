@@ -4,7 +4,6 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
-import { refusal, type View } from '../machine/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
@@ -22,6 +21,7 @@ import {
   statEntry,
   walkEntries,
 } from '../namespace/index.js'
+import { refusal, type View } from '../state-machine/index.js'
 
 export interface RestoreSource {
   metadata: Pick<Metadata, 'execute'>

@@ -5,9 +5,9 @@
 import { toDpsError } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
 import type { Command } from '../commands/index.js'
-import type { Getter } from '../machine/index.js'
 import { type DirectoryId, folderPolicies, quotas, undoWindows } from '../namespace/index.js'
 import { type RetentionRule, retentionOf } from '../seals/index.js'
+import type { Getter } from '../state-machine/index.js'
 
 interface KeepingRules {
   retention: RetentionRule

@@ -5,7 +5,6 @@
 import { type Clock, confirmedNow, PacedWorker, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
-import type { AppliedListener, Getter } from '../machine/index.js'
 import { namespaceTotals } from '../namespace/index.js'
 import { isSealed } from '../replica/index.js'
 import {
@@ -18,6 +17,7 @@ import {
   retentionOf,
   SEAL_KEY,
 } from '../seals/index.js'
+import type { AppliedListener, Getter } from '../state-machine/index.js'
 
 export interface SealScheduleComponents {
   metadata: Metadata

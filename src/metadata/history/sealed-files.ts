@@ -4,7 +4,6 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import { contentOf, type FileId, referencesOf } from '../contents/index.js'
-import type { View } from '../machine/index.js'
 import {
   type DirectoryId,
   type EntryInfo,
@@ -17,6 +16,7 @@ import {
   undoWindows,
 } from '../namespace/index.js'
 import { isRetained, sealedStates } from '../seals/index.js'
+import type { View } from '../state-machine/index.js'
 
 /** A summary of files in sealed states. Identical content is counted once. */
 export interface SealedFiles {

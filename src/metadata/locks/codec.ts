@@ -2,7 +2,14 @@
 
 import * as wire from '../../wire/state/messages.js'
 import type { LockedFile } from '../../wire/state/types.js'
-import { type KeyText, keyOf, PREFIX, rangeOf, readU64, recordCodec } from '../machine/index.js'
+import {
+  type KeyText,
+  keyOf,
+  PREFIX,
+  rangeOf,
+  readU64,
+  recordCodec,
+} from '../state-machine/index.js'
 
 /** Returns the state key of the record that holds a file's locks. */
 export function fileLocksKey({ kind, id, name }: LockedFile): KeyText {

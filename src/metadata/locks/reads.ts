@@ -2,7 +2,7 @@
 
 import type { AbortOptions } from '../../base/index.js'
 import type { FileLocks, LockedFile, LockSession } from '../../wire/state/types.js'
-import type { Getter, View } from '../machine/index.js'
+import type { Getter, View } from '../state-machine/index.js'
 import {
   FILE_LOCKS,
   fileLocksKey,

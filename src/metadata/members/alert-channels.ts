@@ -2,7 +2,7 @@
 
 import * as wire from '../../wire/state/messages.js'
 import type { AlertChannelsRecord } from '../../wire/state/types.js'
-import { defineCommand, type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
+import { defineCommand, type Getter, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'
 
 export const ALERT_CHANNELS_KEY = keyOf(PREFIX.meta, 'alerts')
 const RECORD = recordCodec('the alert channels', wire.AlertChannelsRecord)

@@ -28,7 +28,7 @@ import {
   limitText,
   putRollback,
   withValues,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import {
   CLUSTER_KEY,
   CLUSTER_RECORD,

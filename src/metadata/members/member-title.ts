@@ -1,7 +1,7 @@
 /** Says what members are called in messages, in which people know only machines and disks. */
 import { plural } from '../../base/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { readNode } from './records.js'
 
 /** The node records, or a state that contains them. */

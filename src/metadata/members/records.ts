@@ -14,7 +14,7 @@ import {
   rangeOf,
   recordCodec,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 export const CLUSTER_RECORD = recordCodec('the cluster', wire.ClusterRecord)
 export const NODE_RECORDS = recordCodec('a node', wire.NodeRecord)

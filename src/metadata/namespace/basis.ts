@@ -6,7 +6,7 @@
 
 import { sha256 } from '../../content/index.js'
 import { policiesOf } from '../contents/index.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import {
   isBucketName,
   S3_LOCK_ATTRIBUTE,

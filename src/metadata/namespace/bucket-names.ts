@@ -8,7 +8,7 @@
  */
 
 import { DpsError, UPLOADS_FOLDER } from '../../base/index.js'
-import { stateError } from '../machine/index.js'
+import { stateError } from '../state-machine/index.js'
 
 const PREFIX = 's3://'
 /** Regular expression source that matches a valid S3 bucket name. */

@@ -5,7 +5,7 @@
 import type { AbortOptions } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { ChangeNote, NamespaceEntry } from '../../wire/state/types.js'
-import { keyOf, PREFIX, rangeOf, recordCodec, type View } from '../machine/index.js'
+import { keyOf, PREFIX, rangeOf, recordCodec, type View } from '../state-machine/index.js'
 
 /**
  * Returns the identity that `undo` uses to recognize an entry. It does not change when the entry is

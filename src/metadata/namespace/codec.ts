@@ -5,7 +5,7 @@
 
 import { ObjectDetails } from '../../wire/metadata/buckets.js'
 import * as wire from '../../wire/state/messages.js'
-import { type RecordCodec, recordCodec } from '../machine/index.js'
+import { type RecordCodec, recordCodec } from '../state-machine/index.js'
 import type { DirectoryId } from './types.js'
 
 export const ENTRIES = recordCodec('an entry', wire.NamespaceEntry)

@@ -1,7 +1,7 @@
 /** Tracks files across renames to determine which file a past version now belongs to. */
 
 import type { EntryName, PastVersion } from '../../wire/state/types.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { positionOf } from './records.js'
 import type { NamespaceId } from './types.js'
 

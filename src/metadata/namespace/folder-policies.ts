@@ -3,7 +3,7 @@
  * the nearest ancestor folder that has one. Pure.
  */
 
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { FOLDER_POLICIES } from './codec.js'
 import { FOLDER_POLICIES_KEY } from './keys.js'
 import { DETACHED, type NamespaceTree, readDirectory } from './records.js'

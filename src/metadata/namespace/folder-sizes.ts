@@ -3,7 +3,7 @@
  * Sealed states do not, so their entries have to be added up.
  */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
-import type { View } from '../machine/index.js'
+import type { View } from '../state-machine/index.js'
 import { listEntries } from './reads.js'
 import type { DirectoryId } from './types.js'
 import { usageOf } from './usage.js'

@@ -11,7 +11,7 @@ import {
   PREFIX,
   rangeOf,
   readU64,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { s3BucketName } from './bucket-names.js'
 import { type DirectoryId, type NamespaceId, ROOT_DIRECTORY } from './types.js'
 

@@ -5,7 +5,7 @@
 
 import { DAY_MS, type DpsError } from '../../base/index.js'
 import type { NamespaceEntry } from '../../wire/state/types.js'
-import { stateError } from '../machine/index.js'
+import { stateError } from '../state-machine/index.js'
 import { S3_LOCK_ATTRIBUTE } from './bucket-names.js'
 import { decodeLock } from './codec.js'
 import type { NamespaceTree } from './records.js'

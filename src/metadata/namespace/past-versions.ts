@@ -3,7 +3,6 @@
 import type { AbortOptions } from '../../base/index.js'
 import type { PastVersion, Place } from '../../wire/state/types.js'
 import { contentOf, isOnlyPast, isPastPolicy, referencesOf, segmentsOf } from '../contents/index.js'
-import { bytesOfKey, type Getter, type KeyRange, type View } from '../machine/index.js'
 import {
   isRetained,
   lockedBlocks,
@@ -11,6 +10,7 @@ import {
   retainedUntilMs,
   retentionOf,
 } from '../seals/index.js'
+import { bytesOfKey, type Getter, type KeyRange, type View } from '../state-machine/index.js'
 import { PAST_VERSIONS } from './codec.js'
 import { spanOf } from './commands/past.js'
 import {

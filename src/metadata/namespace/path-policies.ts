@@ -16,7 +16,7 @@ import {
   policyNamed,
   unknownPolicy,
 } from '../contents/index.js'
-import { keyAfter, type View } from '../machine/index.js'
+import { keyAfter, type View } from '../state-machine/index.js'
 import { DEFAULT_POLICY, folderPolicies, folderPolicy } from './folder-policies.js'
 import { entryDirectoryOf, entryNameOf, PUBLIC_FILES, publicFilesIn } from './keys.js'
 import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'

@@ -15,7 +15,7 @@ import {
   rangeOf,
   recordCodec,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 export const PINS = recordCodec('a pin', wire.ClusterPin)
 

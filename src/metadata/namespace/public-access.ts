@@ -16,7 +16,7 @@ import {
   recordCodec,
   textOfKey,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 /**
  * The S3 policy actions that can be granted. The state refers to them by their index in this array,

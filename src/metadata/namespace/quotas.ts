@@ -2,7 +2,7 @@
 
 import type { DpsError } from '../../base/index.js'
 import type { Amount, FolderQuota } from '../../wire/state/types.js'
-import { type Getter, stateError } from '../machine/index.js'
+import { type Getter, stateError } from '../state-machine/index.js'
 import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
 import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'

@@ -32,7 +32,7 @@ import {
   type PageRange,
   textOfKey,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, TRANSACTIONS } from './codec.js'
 import { folderPolicy, inheritsPolicy } from './folder-policies.js'
 import {

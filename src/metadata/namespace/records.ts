@@ -8,7 +8,7 @@ import type {
   Place,
   TransactionRecord,
 } from '../../wire/state/types.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
 import {
   directoryKey,

@@ -13,7 +13,7 @@ import {
   keyAfter,
   rangeOf,
   stateError,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { isBucketName, s3BucketName } from './bucket-names.js'
 import { entryKey, entryRange } from './keys.js'
 import type { NamespaceTree } from './records.js'

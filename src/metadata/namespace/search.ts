@@ -7,7 +7,7 @@ import {
   yieldAfter,
 } from '../../base/index.js'
 import { contentOf, type FileId, isSameFile } from '../contents/index.js'
-import type { View } from '../machine/index.js'
+import type { View } from '../state-machine/index.js'
 import { ENTRIES } from './codec.js'
 import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from './keys.js'
 import { type EntryInfo, infoOf, namespaceTree, pathAt } from './reads.js'

@@ -7,7 +7,7 @@
  */
 
 import type { PastVersion } from '../../wire/state/types.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { namesInPath } from './bucket-names.js'
 import { FOLDER_NUMBERS, UNDO_WINDOW } from './codec.js'
 import { FOLDER_WINDOWS_KEY, UNDO_WINDOW_KEY } from './keys.js'

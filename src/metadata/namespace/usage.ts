@@ -16,7 +16,7 @@ import type {
   PastVersion,
   UsageRecord,
 } from '../../wire/state/types.js'
-import { type Getter, recordCodec } from '../machine/index.js'
+import { type Getter, recordCodec } from '../state-machine/index.js'
 import { usageKey } from './keys.js'
 import { DETACHED, readDirectory } from './records.js'
 import { type DirectoryId, ROOT_DIRECTORY } from './types.js'

@@ -1,7 +1,7 @@
 /** S3 bucket versioning: determines which object versions a bucket keeps. Pure. */
 
 import type { DirectoryRecord, PastVersion } from '../../wire/state/types.js'
-import type { Getter } from '../machine/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { S3_VERSIONS_ATTRIBUTE } from './bucket-names.js'
 import { readDirectory } from './records.js'
 import type { DirectoryId } from './types.js'

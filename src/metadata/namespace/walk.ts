@@ -5,7 +5,7 @@
 
 import { assert, type DpsError } from '../../base/index.js'
 import type { NamespaceEntry, Place } from '../../wire/state/types.js'
-import { stateError } from '../machine/index.js'
+import { stateError } from '../state-machine/index.js'
 import { BUCKET, isBucketName, KEY_BYTES_MAX, pathOfNames } from './bucket-names.js'
 import { NAME_BYTES_MAX, NAMES_MAX, TARGET_BYTES_MAX } from './limits.js'
 import { DETACHED, type NamespaceTree } from './records.js'

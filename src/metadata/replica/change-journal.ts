@@ -22,7 +22,7 @@ import {
   type StoreWrite,
   storeWrite,
   textOfKey,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { ChangedKeys } from './changed-keys.js'
 import { isSealed } from './sealed-rows.js'
 

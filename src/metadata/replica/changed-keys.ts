@@ -2,7 +2,7 @@
  * Tracks which sealed keys have changed, so that a seal needs to read only those parts of the
  * state.
  */
-import type { KeyText } from '../machine/index.js'
+import type { KeyText } from '../state-machine/index.js'
 
 /** Maximum number of keys to track, which bounds memory use. */
 const KEYS_MAX = 100_000

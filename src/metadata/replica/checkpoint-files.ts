@@ -26,7 +26,7 @@ import {
   LevelStateStore,
   MetadataMachine,
   PIECE_BYTES_MAX,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 /** Name of the checkpoint folder, which is stored next to the replica's state. */
 export const CHECKPOINT_DIRECTORY = 'checkpoint'

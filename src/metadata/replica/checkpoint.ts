@@ -44,7 +44,7 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type Entry, encodeLogSegment, type LogArchive } from '../../raft/index.js'
-import type { MetadataMachine } from '../machine/index.js'
+import type { MetadataMachine } from '../state-machine/index.js'
 import {
   type Chain,
   entriesOf,

@@ -18,7 +18,7 @@ import {
   STATE_RANGE,
   type StoredSnapshot,
   textOfKey,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import type { ChangedKeys } from './changed-keys.js'
 import type { NextVersion, PageStore, SealedVersion } from './page-store.js'
 import { sealedRows, sealedValueOf } from './sealed-rows.js'

@@ -19,7 +19,7 @@
 import { join } from 'node:path'
 import { memoryFor } from '../../base/index.js'
 import { type KeySpan, type LevelDbInit, levelError, type ScrubbedDb } from '../../leveldb/index.js'
-import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
+import { bytesOfKey, keyOf, rangeOf, readU64 } from '../state-machine/index.js'
 
 /** Name of the index database's directory, which is inside the pages directory. */
 const INDEX_DIRECTORY = 'index'

@@ -44,7 +44,7 @@ import {
   rangeOf,
   readU64,
   textOfKey,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { type OpenDb, type PageBatch, PageFiles } from './page-files.js'
 
 /** A sealed state whose pages are all stored. */

@@ -7,6 +7,7 @@ import {
   parseNote,
   signatureProblem,
 } from '../../chain/index.js'
+import { lastHeight, noteAt } from '../seals/index.js'
 import {
   bytesOfKey,
   checkedValue,
@@ -18,8 +19,7 @@ import {
   type StateGeneration,
   StateValue,
   type View,
-} from '../machine/index.js'
-import { lastHeight, noteAt } from '../seals/index.js'
+} from '../state-machine/index.js'
 
 /**
  * Number of blocks to verify before yielding to the event loop. Verifying their signatures takes a

@@ -48,6 +48,8 @@ import {
   type Transport,
 } from '../../raft/index.js'
 import { handlerOf } from '../commands/index.js'
+import { lastChangeOf } from '../namespace/index.js'
+import { HISTORY_KEY_KEY, RETAINED_KEY } from '../seals/index.js'
 import {
   type AppliedListener,
   type ChangeFeed,
@@ -59,9 +61,7 @@ import {
   PREFIX,
   type StateGeneration,
   type View,
-} from '../machine/index.js'
-import { lastChangeOf } from '../namespace/index.js'
-import { HISTORY_KEY_KEY, RETAINED_KEY } from '../seals/index.js'
+} from '../state-machine/index.js'
 import { ChangeJournal } from './change-journal.js'
 import { StateCheckpoint } from './checkpoint.js'
 import { CHECKPOINT_DIRECTORY, readChain, restoreState, verifyChain } from './checkpoint-files.js'

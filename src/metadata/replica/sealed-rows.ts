@@ -3,6 +3,15 @@
  */
 import { ROW_BYTES_MAX, type TreeRow } from '../../chain/index.js'
 import {
+  entryDirectoryOf,
+  entryNameOf,
+  isBucketName,
+  isListed,
+  PAST_VERSIONS,
+  pastVersionKey,
+  pathAt,
+} from '../namespace/index.js'
+import {
   compareKeys,
   type Getter,
   type KeyRange,
@@ -13,16 +22,7 @@ import {
   type StoredSnapshot,
   showKey,
   textOfKey,
-} from '../machine/index.js'
-import {
-  entryDirectoryOf,
-  entryNameOf,
-  isBucketName,
-  isListed,
-  PAST_VERSIONS,
-  pastVersionKey,
-  pathAt,
-} from '../namespace/index.js'
+} from '../state-machine/index.js'
 import { withoutSecrets } from '../users/index.js'
 
 /**

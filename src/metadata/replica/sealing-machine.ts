@@ -1,14 +1,14 @@
 /** A state machine that captures the exact state at the point where a `seal` command is applied. */
 
 import type { Entry } from '../../raft/index.js'
+import { readSeal, SEAL_TAG } from '../seals/index.js'
 import {
   type MachineComponents,
   type MachineInit,
   MetadataMachine,
   type StoredSnapshot,
   tagOfEntry,
-} from '../machine/index.js'
-import { readSeal, SEAL_TAG } from '../seals/index.js'
+} from '../state-machine/index.js'
 
 /** A `MetadataMachine` that takes a snapshot of the state immediately after each `seal` command. */
 export class SealingMachine extends MetadataMachine {

@@ -47,15 +47,6 @@ import type { Log } from '../../observability/index.js'
 import type { SealRecord } from '../../wire/state/types.js'
 import type { MetadataClient } from '../client/index.js'
 import {
-  epochPosition,
-  type Getter,
-  isInHistory,
-  type MetadataMachine,
-  StateValue,
-  type StoredSnapshot,
-  type View,
-} from '../machine/index.js'
-import {
   blockAt,
   blockText,
   RETAINED,
@@ -66,6 +57,15 @@ import {
   SEALS,
   type SignedBlock,
 } from '../seals/index.js'
+import {
+  epochPosition,
+  type Getter,
+  isInHistory,
+  type MetadataMachine,
+  StateValue,
+  type StoredSnapshot,
+  type View,
+} from '../state-machine/index.js'
 import {
   type ChangeJournal,
   type ComparedUpTo,

@@ -10,7 +10,7 @@
 import { DAY_MS, HOUR_MS } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { RetainedBlock, Retention } from '../../wire/state/types.js'
-import { type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
+import { type Getter, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'
 import { agreedRoot, readSeal } from './seal.js'
 
 /**

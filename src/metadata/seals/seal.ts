@@ -8,7 +8,7 @@ import { formatBlock, type PageName } from '../../chain/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { SealRecord } from '../../wire/state/types.js'
-import { type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
+import { type Getter, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'
 
 export const SECRET_BYTES = 8
 

@@ -21,8 +21,14 @@ import {
   type TimeCorrection,
   TimestampCorrector,
 } from '../commands/index.js'
-import { bytesOfKey, type KeyText, prefixEnd, textOfKey, type View } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
+import {
+  bytesOfKey,
+  type KeyText,
+  prefixEnd,
+  textOfKey,
+  type View,
+} from '../state-machine/index.js'
 import { leaderWorker } from '../workers/index.js'
 import type { ClusterClock, SavedClock } from './cluster-clock.js'
 

@@ -29,6 +29,7 @@ import type {
   SetUser,
   User,
 } from '../../wire/state/types.js'
+import { isInScope } from '../namespace/index.js'
 import {
   type ApplyContext,
   type Caller,
@@ -38,8 +39,7 @@ import {
   limitText,
   type StateTransaction,
   withValues,
-} from '../machine/index.js'
-import { isInScope } from '../namespace/index.js'
+} from '../state-machine/index.js'
 import { deviceKey, readDevice } from './devices.js'
 import {
   bindHolders,

@@ -5,6 +5,7 @@
 
 import * as wire from '../../wire/state/messages.js'
 import type { DeviceRecord } from '../../wire/state/types.js'
+import { readNode } from '../members/index.js'
 import {
   defineCommand,
   type Getter,
@@ -12,8 +13,7 @@ import {
   keyOf,
   PREFIX,
   recordCodec,
-} from '../machine/index.js'
-import { readNode } from '../members/index.js'
+} from '../state-machine/index.js'
 import { removeQuestionsIf } from './questions.js'
 import { readToken } from './records.js'
 import { isRevoked } from './rights.js'

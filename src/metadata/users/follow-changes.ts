@@ -20,7 +20,6 @@
 
 import { accessAt, DpsError, type Folders, pathNames } from '../../base/index.js'
 import type { BringBack, Grant, GrantVacancy, NamespaceEntry } from '../../wire/state/types.js'
-import { type ApplyContext, type Getter, type KeyText, PREFIX } from '../machine/index.js'
 import {
   DETACHED,
   idOf,
@@ -35,6 +34,7 @@ import {
   s3BucketName,
   sourceIdAt,
 } from '../namespace/index.js'
+import { type ApplyContext, type Getter, type KeyText, PREFIX } from '../state-machine/index.js'
 import {
   chainOf,
   entriesAlong,

@@ -15,6 +15,14 @@ import { accessAt, DpsError, type Folders, pathNames, rankOf } from '../../base/
 import * as wire from '../../wire/state/messages.js'
 import type { FormerPath, Grant, NamespaceEntry } from '../../wire/state/types.js'
 import {
+  type DirectoryId,
+  isInScope,
+  keepDirectory,
+  ROOT_DIRECTORY,
+  readEntry,
+  s3BucketName,
+} from '../namespace/index.js'
+import {
   type ApplyContext,
   type Getter,
   type KeyText,
@@ -23,15 +31,7 @@ import {
   recordCodec,
   type StateTransaction,
   StateValue,
-} from '../machine/index.js'
-import {
-  type DirectoryId,
-  isInScope,
-  keepDirectory,
-  ROOT_DIRECTORY,
-  readEntry,
-  s3BucketName,
-} from '../namespace/index.js'
+} from '../state-machine/index.js'
 import { fitsInRecord } from './limits.js'
 import { isDisplaced } from './links.js'
 import { rightsOfUser, S3_KEYS, storedRights, TOKENS, tokenKey, USERS, userKey } from './records.js'

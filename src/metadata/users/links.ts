@@ -3,7 +3,6 @@
  * folder that later takes the same path. This module is pure.
  */
 import type { AccessToken } from '../../wire/state/types.js'
-import type { ApplyContext, Getter } from '../machine/index.js'
 import {
   type DirectoryId,
   keepDirectory,
@@ -11,6 +10,7 @@ import {
   ROOT_DIRECTORY,
   readEntry,
 } from '../namespace/index.js'
+import type { ApplyContext, Getter } from '../state-machine/index.js'
 
 /**
  * Returns the `folderId` for a new link to this path. It also makes that folder explicit, so that

@@ -17,7 +17,7 @@ import {
   recordCodec,
   type StateTransaction,
   withValues,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { checkLabel } from './limits.js'
 import { readUser } from './records.js'
 import { loginVersion } from './rights.js'

@@ -9,6 +9,7 @@
 import { type AbortOptions, DAY_MS, DpsError, plural, WriteScope } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { QuestionedChanges, QuestionRecord } from '../../wire/state/types.js'
+import { isInScope } from '../namespace/index.js'
 import {
   defineCommand,
   type Getter,
@@ -18,8 +19,7 @@ import {
   type StateTransaction,
   type View,
   withValues,
-} from '../machine/index.js'
-import { isInScope } from '../namespace/index.js'
+} from '../state-machine/index.js'
 import { listRecords, readToken } from './records.js'
 
 export const QUESTION_RECORDS = recordCodec('questions', wire.QuestionRecords)

@@ -22,7 +22,7 @@ import {
   recordCodec,
   textOfKey,
   type View,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 export const USERS = recordCodec('a user', wire.User)
 export const TOKENS = recordCodec('a token', wire.AccessToken)

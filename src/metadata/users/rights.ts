@@ -5,9 +5,9 @@
 
 import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/index.js'
 import type { AccessToken, S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
-import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { isInScope, leadsToScope, type Scope } from '../namespace/index.js'
+import type { Caller, CallerRights, Credential, Getter } from '../state-machine/index.js'
 import { chainOf, foldersAt, readGrants, readHolder } from './grants.js'
 import { isDisplaced } from './links.js'
 import {

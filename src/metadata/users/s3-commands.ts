@@ -2,7 +2,7 @@
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import { defineCommand, withValues } from '../machine/index.js'
+import { defineCommand, withValues } from '../state-machine/index.js'
 import { bindHolders, unbindHolders } from './grants.js'
 import { noUser, readUser, S3_KEYS, s3KeyKey } from './records.js'
 

@@ -14,7 +14,7 @@ import {
   keyOf,
   PREFIX,
   recordCodec,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 import { readToken } from './records.js'
 
 /**

@@ -12,6 +12,7 @@ import {
   rankOf,
 } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
+import { isInScope } from '../namespace/index.js'
 import {
   defineCommand,
   type Getter,
@@ -22,8 +23,7 @@ import {
   requiredLevel,
   textOfKey,
   type View,
-} from '../machine/index.js'
-import { isInScope } from '../namespace/index.js'
+} from '../state-machine/index.js'
 import { bindHolders, type GrantHolder, movedPath, readGrants, readHolder } from './grants.js'
 
 /** The key prefixes of the records that hold grants. Users come first, as tokens depend on them. */

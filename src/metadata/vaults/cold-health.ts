@@ -4,8 +4,8 @@
  */
 import type { VaultRecord } from '../../wire/state/types.js'
 import { coldParts, coldTotalsOf, type FileId, listVaults } from '../contents/index.js'
-import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
+import type { Getter } from '../state-machine/index.js'
 import { isInS3, vaultNamed } from './records.js'
 
 /** Counts of cold objects that cannot be read, by cause. */

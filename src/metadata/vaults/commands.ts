@@ -18,7 +18,12 @@ import {
   VAULTS,
   VAULTS_KEY,
 } from '../contents/index.js'
-import { defineCommand, type Getter, type StateTransaction, withValues } from '../machine/index.js'
+import {
+  defineCommand,
+  type Getter,
+  type StateTransaction,
+  withValues,
+} from '../state-machine/index.js'
 import {
   checkExcludesNothing,
   checkOverflow,

@@ -11,7 +11,7 @@ import {
   keyOf,
   PREFIX,
   recordCodec,
-} from '../machine/index.js'
+} from '../state-machine/index.js'
 
 export const RETIRED = recordCodec('retired objects', wire.RetiredObjects)
 

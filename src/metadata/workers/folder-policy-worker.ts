@@ -1,7 +1,6 @@
 /** Runs on the leader: applies a folder's policy to its files after the policy has changed. */
 
 import type { AbortOptions, PacedWorker } from '../../base/index.js'
-import { PREFIX } from '../machine/index.js'
 import {
   changedFolders,
   type EntryInfo,
@@ -9,6 +8,7 @@ import {
   listEntries,
   PRUNE_NAMES_MAX,
 } from '../namespace/index.js'
+import { PREFIX } from '../state-machine/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 /** Fraction of the time that this worker may run, which leaves the rest for other commands. */

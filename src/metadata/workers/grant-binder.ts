@@ -1,7 +1,7 @@
 /** Runs on the leader: binds the permissions from before feature level 3 to their folders. */
 
 import type { PacedWorker } from '../../base/index.js'
-import { LEVEL_KEY } from '../machine/index.js'
+import { LEVEL_KEY } from '../state-machine/index.js'
 import { BOUND_HOLDERS_MAX, canBindGrants, HOLDER_PREFIXES, listUnbound } from '../users/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 

@@ -6,7 +6,6 @@
 
 import { CLOCK_TOLERANCE_MS, confirmedNow } from '../../base/index.js'
 import { abandonedLocks } from '../locks/index.js'
-import { bytesOfKey, type Getter, type KeyText, PREFIX } from '../machine/index.js'
 import {
   CLOSE_TRANSACTIONS_MAX,
   detachedDirectories,
@@ -18,6 +17,7 @@ import {
   readExpiryKey,
   transactions,
 } from '../namespace/index.js'
+import { bytesOfKey, type Getter, type KeyText, PREFIX } from '../state-machine/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 import { VersionExpiry, type VersionExpiryComponents } from './version-expiry.js'
 

@@ -1,7 +1,7 @@
 import { type Clock, PacedWorker, type PacedWorkerInit, type Step } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type MetadataClient } from '../client/index.js'
-import type { KeyText } from '../machine/index.js'
+import type { KeyText } from '../state-machine/index.js'
 
 export interface LeaderWorkerComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>

@@ -1,7 +1,7 @@
 /** Runs on the leader: expires idle client sessions. */
 
 import { type AbortOptions, confirmedNow, type PacedWorker } from '../../base/index.js'
-import { PREFIX, rangeOf, readU64, SESSION_TTL_MS, SESSIONS } from '../machine/index.js'
+import { PREFIX, rangeOf, readU64, SESSION_TTL_MS, SESSIONS } from '../state-machine/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = SESSION_TTL_MS / 12

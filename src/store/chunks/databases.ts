@@ -39,9 +39,9 @@ import {
   lostMarkerError,
   markerFileOf,
   writeMarker,
-} from '../filesystem/disk-list.js'
-import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../filesystem/disk-space.js'
-import { makePrivate } from '../filesystem/private-folder.js'
+} from '../data-dir/disk-list.js'
+import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../data-dir/disk-space.js'
+import { makePrivate } from '../data-dir/private-folder.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'

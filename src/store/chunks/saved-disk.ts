@@ -1,5 +1,5 @@
 /** Reads the chunks of a disk that is no longer used by a node, without modifying the disk. */
-import { writeMarker } from '../filesystem/disk-list.js'
+import { writeMarker } from '../data-dir/disk-list.js'
 import { LevelChunkStore } from './level-chunk-store.js'
 import { linkDisk } from './read-only.js'
 

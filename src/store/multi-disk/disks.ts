@@ -48,7 +48,7 @@ import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { VolumeSizes } from '../chunks/volumes.js'
-import type { DataDirPaths } from '../filesystem/data-dir.js'
+import type { DataDirPaths } from '../data-dir/data-dir.js'
 import {
   checkDiskFormat,
   DiskList,
@@ -60,14 +60,14 @@ import {
   markDisk,
   markerFileOf,
   readMarker,
-} from '../filesystem/disk-list.js'
-import { releaseBallast, unknownSizeError } from '../filesystem/disk-space.js'
-import { type ProbeResult, probeFileSystem } from '../filesystem/file-system-probe.js'
-import { DISK } from '../filesystem/missing-files.js'
-import { isOnReadOnlyMount } from '../filesystem/mount-of.js'
-import { PoolGuard } from '../filesystem/pool-guard.js'
-import { makePrivate } from '../filesystem/private-folder.js'
-import { StallWatch } from '../filesystem/stall-watch.js'
+} from '../data-dir/disk-list.js'
+import { releaseBallast, unknownSizeError } from '../data-dir/disk-space.js'
+import { type ProbeResult, probeFileSystem } from '../data-dir/file-system-probe.js'
+import { DISK } from '../data-dir/missing-files.js'
+import { isOnReadOnlyMount } from '../data-dir/mount-of.js'
+import { PoolGuard } from '../data-dir/pool-guard.js'
+import { makePrivate } from '../data-dir/private-folder.js'
+import { StallWatch } from '../data-dir/stall-watch.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
 

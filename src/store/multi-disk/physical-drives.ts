@@ -6,7 +6,7 @@ import { readdir, realpath, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { bootId } from '../../base/index.js'
-import { mountOf } from '../filesystem/mount-of.js'
+import { mountOf } from '../data-dir/mount-of.js'
 
 const NETWORK_TYPES = ['nfs', 'nfs4', 'cifs', 'smb3']
 

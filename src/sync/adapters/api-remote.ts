@@ -16,6 +16,14 @@
  *
  * The pair's bandwidth limit applies to file content, separately in each direction.
  */
+
+import type {
+  ApplyChangesResponse,
+  LogPosition,
+  PathEntry,
+  SyncFailure,
+  UploadPart,
+} from '../../api-protocol/index.js'
 import {
   type AbortOptions,
   BandwidthLimit,
@@ -29,13 +37,6 @@ import {
 } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
 import { cutPieces, DIGEST_BYTES, fastCdcChunking, MIN_CHUNK_BYTES } from '../../content/index.js'
-import type {
-  ApplyChangesResponse,
-  LogPosition,
-  PathEntry,
-  SyncFailure,
-  UploadPart,
-} from '../../contract/index.js'
 import {
   type ChangeOptions,
   type ClusterPosition,

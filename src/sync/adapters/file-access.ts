@@ -4,7 +4,7 @@
  */
 import * as fs from 'node:fs'
 import { DpsError } from '../../base/index.js'
-import { xattr } from '../../filesystem/index.js'
+import { xattr } from '../../fs-layout/index.js'
 
 const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 const POSIX_ACL = 'system.posix_acl_access'

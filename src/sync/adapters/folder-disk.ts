@@ -25,7 +25,7 @@ import {
   WriteWatch,
 } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
-import { allMountPoints, readLayoutSync } from '../../filesystem/index.js'
+import { allMountPoints, readLayoutSync } from '../../fs-layout/index.js'
 import { openFiles } from '../../localfs/index.js'
 import {
   concurrentChangeError,

@@ -9,7 +9,7 @@
  * The pair treats those like a restore from a backup.
  */
 import type { MonotonicClock } from '../../base/index.js'
-import { mayHaveLostDisk } from '../../filesystem/index.js'
+import { mayHaveLostDisk } from '../../fs-layout/index.js'
 import type { SyncDisk } from './ports.js'
 import { mayBeOutdatedCopy } from './restore-detection.js'
 import type { KnownLayout, PairState } from './state.js'

@@ -3,7 +3,7 @@
  * them.
  */
 import type { AbortOptions, DpsError } from '../../base/index.js'
-import type { DiskLayout } from '../../filesystem/index.js'
+import type { DiskLayout } from '../../fs-layout/index.js'
 import type { InodeNumber } from '../plan/index.js'
 import type { ChangedPlace } from './report.js'
 

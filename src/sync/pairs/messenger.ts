@@ -3,6 +3,8 @@
  * raises alerts and shows questions in the web app. It also picks up the answers that are given
  * there.
  */
+
+import type { PairReport } from '../../api-protocol/index.js'
 import {
   type AbortOptions,
   Lifecycle,
@@ -13,7 +15,6 @@ import {
   systemTime,
 } from '../../base/index.js'
 import { type ApiClient, DeviceReporter, fittingReports } from '../../client/index.js'
-import type { PairReport } from '../../contract/index.js'
 import type { Log } from '../../observability/index.js'
 import type { MassChange } from '../engine/index.js'
 import { notifyDesktop } from './desktop.js'

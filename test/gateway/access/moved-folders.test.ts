@@ -1,8 +1,8 @@
 // @module-tag slow
 /** Permissions and links belong to folders, not to their names. A whole node in this process. */
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { Init, SetUserRequest } from '../../../src/api-protocol/index.js'
 import { ApiClient } from '../../../src/client/index.js'
-import type { Init, SetUserRequest } from '../../../src/contract/index.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
 import { S3Client } from '../../support/s3-client.js'

@@ -4,8 +4,8 @@
  */
 import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import type { Role, ShareKind, SyncChangeKind } from '../../../src/api-protocol/index.js'
 import { ApiClient } from '../../../src/client/index.js'
-import type { Role, ShareKind, SyncChangeKind } from '../../../src/contract/index.js'
 import { Buckets } from '../../../src/drive/index.js'
 import { newToken } from '../../../src/gateway/access/principals.js'
 import {

@@ -7,9 +7,9 @@
  * into another folder in which the holder already had that access.
  */
 import { beforeAll, expect, test } from 'vitest'
+import type { PathEntry } from '../../../src/api-protocol/index.js'
 import { accessAt, rankOf, toDpsError } from '../../../src/base/index.js'
 import { ApiClient } from '../../../src/client/index.js'
-import type { PathEntry } from '../../../src/contract/index.js'
 import { generator } from '../../metadata/random.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'

@@ -81,11 +81,11 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story: 'The state does not check whether it has already answered a command.',
     patches: [
       ...patch(
-        'metadata/machine/session-rules.ts',
+        'metadata/state-machine/session-rules.ts',
         'seq <= highest ? view.get(outcomeKey(session, seq))?.bytes : undefined',
         'undefined as Uint8Array | undefined',
       ),
-      ...patch('metadata/machine/session-rules.ts', 'view.putNew(', 'view.put('),
+      ...patch('metadata/state-machine/session-rules.ts', 'view.putNew(', 'view.put('),
     ],
     by: 'exactly-once',
     also: ['linearizability'],
@@ -100,7 +100,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
         'const seq = this.#next++',
         'const seq = this.#open.size > 0 ? this.#next - 1 : this.#next++',
       ),
-      ...patch('metadata/machine/session-rules.ts', 'return isSame ?', 'return true ?'),
+      ...patch('metadata/state-machine/session-rules.ts', 'return isSame ?', 'return true ?'),
     ],
     by: 'linearizability',
     also: ['exactly-once'],
@@ -121,7 +121,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story:
       'A replica that was built from a snapshot applies commands that the others recognise as repeated.',
     patches: patch(
-      'metadata/machine/snapshot.ts',
+      'metadata/state-machine/snapshot.ts',
       'if (compareKeys(key, MARK_KEY) !== 0) yield',
       'if (compareKeys(key, MARK_KEY) !== 0 && key[0] !== 0x73 && key[0] !== 0x72) yield',
     ),
@@ -132,7 +132,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
     name: 'the state depends on the replica',
     story: 'Applying uses a value that differs between replicas, so their states differ.',
     patches: patch(
-      'metadata/machine/machine.ts',
+      'metadata/state-machine/machine.ts',
       'isCorrection ? 0 : mark.timeMs',
       'Math.max(mark.timeMs, decoded.timeMs) + (this.#durable.index % 3)',
     ),
@@ -143,7 +143,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
     name: 'the applied index is ahead of the state',
     story: 'The stored index covers entries whose changes are not in the same batch (etcd#13766).',
     patches: patch(
-      'metadata/machine/machine.ts',
+      'metadata/state-machine/machine.ts',
       `batch.push({ key: MARK_KEY, value: withChecksum(MARK_KEY, encodeMark(mark)) })
     return batch`,
       `batch.pop()
@@ -157,7 +157,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
     name: 'changes during a flush are lost',
     story: 'The end of a flush also removes changes that were applied in the meantime.',
     patches: patch(
-      'metadata/machine/machine.ts',
+      'metadata/state-machine/machine.ts',
       'this.#overlay.written()',
       'this.#overlay.clear()',
     ),

@@ -26,7 +26,7 @@ import {
   extentWith,
   storedAs,
 } from '../../../src/metadata/index.js'
-import { textOfKey } from '../../../src/metadata/machine/keys.js'
+import { textOfKey } from '../../../src/metadata/state-machine/keys.js'
 import type { NamespaceState } from '../../metadata/namespace-support.js'
 import { SimFailure } from '../world.js'
 import { archive } from './chunks.js'

@@ -4,7 +4,7 @@
  */
 import { confirmedNow } from '../../../src/base/index.js'
 import { ClusterClock, type SavedClock } from '../../../src/metadata/index.js'
-import type { DoubtedTime } from '../../../src/metadata/machine/codec.js'
+import type { DoubtedTime } from '../../../src/metadata/state-machine/codec.js'
 import type { Consensus, Replica } from './consensus.js'
 
 /** `Date.now` stays the true time, by which the checks judge. */

@@ -21,8 +21,8 @@ import type {
   Row,
   View,
 } from '../../../src/metadata/index.js'
-import { AppliedListeners } from '../../../src/metadata/machine/listeners.js'
-import { timeOfCommand } from '../../../src/metadata/machine/mark.js'
+import { AppliedListeners } from '../../../src/metadata/state-machine/listeners.js'
+import { timeOfCommand } from '../../../src/metadata/state-machine/mark.js'
 import { NamespaceState } from '../../metadata/namespace-support.js'
 import type { Rng } from '../random.js'
 import type { World } from '../world.js'

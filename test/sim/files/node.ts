@@ -35,8 +35,8 @@ import {
 } from '../../../src/node/namespace.js'
 import type { vaultReadingParts } from '../../../src/node/vaults.js'
 import { silentLog } from '../../../src/observability/index.js'
+import { FilesService } from '../../../src/publishing/index.js'
 import { SwarmNetwork } from '../../../src/read/index.js'
-import { FilesService } from '../../../src/sharing/index.js'
 import {
   type ChunkStore,
   type MetaDb,

@@ -2,7 +2,7 @@
  * Checks that no past version is dropped before the date that was promised. Uses the true time, not
  * a node's clock.
  */
-import { PREFIX } from '../../../src/metadata/machine/keys.js'
+import { PREFIX } from '../../../src/metadata/state-machine/keys.js'
 import type { NamespaceState } from '../../metadata/namespace-support.js'
 
 export class PromisedPast {

@@ -25,9 +25,9 @@ import {
   type NodeRecord,
   ROOT_DIRECTORY,
 } from '../../../src/metadata/index.js'
-import { PREFIX } from '../../../src/metadata/machine/keys.js'
 import { newNode } from '../../../src/metadata/members/records.js'
 import { PAST_VERSIONS } from '../../../src/metadata/namespace/codec.js'
+import { PREFIX } from '../../../src/metadata/state-machine/keys.js'
 import type { Rng } from '../random.js'
 import type { RunOptions, RunResult } from '../simulation.js'
 import { SimFailure, World } from '../world.js'

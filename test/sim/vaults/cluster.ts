@@ -12,11 +12,11 @@ import {
   retiredObjects,
   type VaultRecord,
 } from '../../../src/metadata/index.js'
-import { bytesOfKey, textOfKey } from '../../../src/metadata/machine/keys.js'
-import type { StoreWrite } from '../../../src/metadata/machine/state-store.js'
-import { checkedValue } from '../../../src/metadata/machine/values.js'
 import { isSealed } from '../../../src/metadata/replica/index.js'
 import { releasedBlocks, retainedBlocks, retentionOf } from '../../../src/metadata/seals/index.js'
+import { bytesOfKey, textOfKey } from '../../../src/metadata/state-machine/keys.js'
+import type { StoreWrite } from '../../../src/metadata/state-machine/state-store.js'
+import { checkedValue } from '../../../src/metadata/state-machine/values.js'
 import { vaultReadingParts } from '../../../src/node/vaults.js'
 import { silentLog } from '../../../src/observability/index.js'
 import type { NewChunk } from '../../../src/store/index.js'

@@ -11,10 +11,10 @@ import {
   clientMethodsOf,
   fieldsOf,
   wrapped,
-} from '../../../src/contract/schema-codec'
+} from '../../../src/api-protocol/schema-codec'
 import type { ApiMethods, Init } from '../../../src/wire/api/types'
 
-export { fromJson } from '../../../src/contract/schema-codec'
+export { fromJson } from '../../../src/api-protocol/schema-codec'
 
 /** Name of an API method, such as `NodeService/Status`. */
 type Method = keyof ApiMethods

@@ -5,7 +5,7 @@ import {
   type CommandHandler,
   defineCommand,
   RecordTransaction,
-} from '../../machine/index.js'
+} from '../../state-machine/index.js'
 import { LedgerTransaction } from './transaction.js'
 
 interface ContentCommand<T extends string, C, R> extends Omit<CommandDefinition<T, C, R>, 'apply'> {

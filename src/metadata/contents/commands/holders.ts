@@ -2,9 +2,9 @@
 
 import type { DpsError } from '../../../base/index.js'
 import type { WrittenExtent } from '../../../wire/state/types.js'
-import type { Getter } from '../../machine/index.js'
-import { stateError } from '../../machine/index.js'
 import { readCluster, readNode } from '../../members/index.js'
+import type { Getter } from '../../state-machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { isReadableFrom, newHolders } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
 

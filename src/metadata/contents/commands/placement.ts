@@ -9,7 +9,7 @@ import type {
   PurgeRecord,
   WrittenExtent,
 } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { NEXT_EXTENT } from '../codec.js'
 import { isSameFile, newHolders, storagePolicies, withReferenceCount } from '../extents.js'
 import { NEXT_EXTENT_KEY } from '../keys.js'

@@ -4,7 +4,7 @@ import { DpsError, plural } from '../../../base/index.js'
 import { isErasureCode } from '../../../content/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Policy } from '../../../wire/state/types.js'
-import { withValues } from '../../machine/index.js'
+import { withValues } from '../../state-machine/index.js'
 import { COPIES_MAX } from '../limits.js'
 import {
   builtInPolicy,

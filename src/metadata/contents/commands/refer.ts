@@ -8,8 +8,8 @@ import type {
   Segment,
   WrittenContent,
 } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
 import { readNode } from '../../members/index.js'
+import { stateError } from '../../state-machine/index.js'
 import {
   areSamePolicies,
   copiesOn,

@@ -16,8 +16,8 @@ import type {
   KeyText,
   RecordTransaction,
   StateTransaction,
-} from '../../machine/index.js'
-import { stateError } from '../../machine/index.js'
+} from '../../state-machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { COLD_TOTALS, coldTotalsKey, countCold, needsLastUseTime } from '../cold.js'

@@ -2,7 +2,7 @@
 
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
-import { defineCommand } from '../../machine/index.js'
+import { defineCommand } from '../../state-machine/index.js'
 import { LocksTransaction, sessionExpired } from './transaction.js'
 
 const HOLDER_CHARS_MAX = 128

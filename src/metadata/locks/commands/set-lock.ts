@@ -6,7 +6,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { SetLock, SetLockResult } from '../../../wire/state/types.js'
-import { defineCommand } from '../../machine/index.js'
+import { defineCommand } from '../../state-machine/index.js'
 import { conflictOf, isSameOwner, locked, unlocked } from '../rules.js'
 import { LocksTransaction, sessionExpired } from './transaction.js'
 

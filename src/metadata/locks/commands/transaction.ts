@@ -2,8 +2,8 @@
 
 import { DpsError } from '../../../base/index.js'
 import type { FileLocks, LockedFile, LockSession, WaitingLock } from '../../../wire/state/types.js'
-import { type ApplyContext, RecordTransaction } from '../../machine/index.js'
 import { TRANSACTIONS, transactionKey } from '../../namespace/index.js'
+import { type ApplyContext, RecordTransaction } from '../../state-machine/index.js'
 import { FILE_LOCKS, fileLocksKey, LOCK_SESSIONS, lockSessionKey } from '../codec.js'
 import { conflictsOf, granted, isSameOwner, NO_LOCKS } from '../rules.js'
 import type { LockOwner } from '../types.js'

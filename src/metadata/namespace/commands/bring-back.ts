@@ -5,7 +5,7 @@
 
 import * as wire from '../../../wire/state/messages.js'
 import type { BringBack, EntryChange, PutItem } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import {
   checkExpected,
   checkNames,

@@ -1,6 +1,6 @@
 /** Derives change feed events from the entries that a command has modified. Pure. */
 
-import type { Change } from '../../machine/index.js'
+import type { Change } from '../../state-machine/index.js'
 import type { DirectoryId } from '../types.js'
 import { isAttached, pathOf } from '../walk.js'
 import type { NamespaceTransaction } from './transaction.js'

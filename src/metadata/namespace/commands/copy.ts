@@ -5,7 +5,7 @@
 
 import * as wire from '../../../wire/state/messages.js'
 import type { CopyItem, EntryChange } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { copiedAttributes, keptAttributes, unsetAttributes } from '../inheritance.js'
 import type { NamespaceTree } from '../records.js'
 import { type Author, ROOT_DIRECTORY } from '../types.js'

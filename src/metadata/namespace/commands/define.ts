@@ -4,7 +4,7 @@ import {
   type CommandDefinition,
   type CommandHandler,
   defineCommand,
-} from '../../machine/index.js'
+} from '../../state-machine/index.js'
 import { UNDO_AUTHOR } from '../limits.js'
 import { changesOf } from './changes.js'
 import { NamespaceTransaction } from './transaction.js'

@@ -5,7 +5,7 @@
 
 import * as wire from '../../../wire/state/messages.js'
 import type { Place } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { isUploadPath } from '../bucket-names.js'
 import { EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'

@@ -8,8 +8,8 @@ import {
   type LedgerTransaction,
   unknownPolicy,
 } from '../../contents/index.js'
-import type { RecordTransaction } from '../../machine/index.js'
-import { stateError } from '../../machine/index.js'
+import type { RecordTransaction } from '../../state-machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { CHANGED_FOLDER, FOLDER_POLICIES } from '../codec.js'
 import {
   DEFAULT_POLICY,

@@ -4,7 +4,7 @@
  */
 
 import type { Attributes, Place } from '../../../wire/state/types.js'
-import type { ApplyContext } from '../../machine/index.js'
+import type { ApplyContext } from '../../state-machine/index.js'
 import { resolveAttributes } from '../inheritance.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, notDirectory } from '../walk.js'

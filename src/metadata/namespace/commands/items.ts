@@ -3,7 +3,7 @@
 import { assert } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { EntryChange, PutItem, PutResult } from '../../../wire/state/types.js'
-import { isRefusal, refusal, refusedBy } from '../../machine/index.js'
+import { isRefusal, refusal, refusedBy } from '../../state-machine/index.js'
 import type { NamespaceTransaction } from './transaction.js'
 
 /** Encoding overhead per item, in bytes: the protobuf field tag and length prefix. */

@@ -2,7 +2,7 @@
 
 import * as wire from '../../../wire/state/messages.js'
 import type { Mkdir } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { checkNames, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'

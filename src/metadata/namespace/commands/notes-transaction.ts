@@ -1,7 +1,7 @@
 /** Writes the change notes of one command and prunes old ones. See `change-notes.ts`. Pure. */
 
 import type { ChangeNote, NotedEntry } from '../../../wire/state/types.js'
-import type { RecordTransaction } from '../../machine/index.js'
+import type { RecordTransaction } from '../../state-machine/index.js'
 import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../change-notes.js'
 
 /**

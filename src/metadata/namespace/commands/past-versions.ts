@@ -6,7 +6,7 @@
 import { CLOCK_TOLERANCE_MS, DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { PastVersion } from '../../../wire/state/types.js'
-import { durationText } from '../../machine/index.js'
+import { durationText } from '../../state-machine/index.js'
 import { UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
 import { pathAt } from '../reads.js'

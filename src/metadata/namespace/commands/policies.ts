@@ -6,7 +6,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import { policiesOf } from '../../contents/index.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { hasObjectLock } from '../object-lock.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../types.js'
 import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'

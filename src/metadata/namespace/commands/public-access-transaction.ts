@@ -1,7 +1,7 @@
 /** Buffers one command's changes to the public access settings of buckets. Pure. */
 
 import type { NamespaceEntry, PublicAccess } from '../../../wire/state/types.js'
-import type { RecordTransaction } from '../../machine/index.js'
+import type { RecordTransaction } from '../../state-machine/index.js'
 import { PUBLIC_ACCESS, publicAccessKey } from '../public-access.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 

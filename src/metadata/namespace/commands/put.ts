@@ -15,7 +15,7 @@ import {
   type PlacedHolder,
   type WrittenExtent,
 } from '../../contents/index.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { basisOf } from '../basis.js'
 import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'

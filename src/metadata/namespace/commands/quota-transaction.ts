@@ -1,7 +1,7 @@
 /** Buffers one command's changes to folder quotas, and enforces them. Pure. */
 
-import type { RecordTransaction } from '../../machine/index.js'
-import { stateError } from '../../machine/index.js'
+import type { RecordTransaction } from '../../state-machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { QUOTA, QUOTA_FOLDERS } from '../codec.js'
 import { FIXED_FOLDERS_KEY, QUOTA_FOLDERS_KEY, quotaKey } from '../keys.js'
 import { QUOTAS_MAX } from '../limits.js'

@@ -4,7 +4,7 @@
  */
 
 import * as wire from '../../../wire/state/messages.js'
-import { limitText } from '../../machine/index.js'
+import { limitText } from '../../state-machine/index.js'
 import { pathAt } from '../reads.js'
 import { checkAttached, checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'

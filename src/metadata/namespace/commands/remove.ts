@@ -8,7 +8,7 @@
 
 import * as wire from '../../../wire/state/messages.js'
 import type { Prune, Remove, RemoveResult } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import { removeImplicit } from './implicit-directories.js'

@@ -8,7 +8,7 @@ import type {
   Place,
   RestoreItem,
 } from '../../../wire/state/types.js'
-import { stateError } from '../../machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { namesInPath } from '../bucket-names.js'
 import { unsetAttributes } from '../inheritance.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'

@@ -47,15 +47,6 @@ import {
   unrefer,
 } from '../../contents/index.js'
 import {
-  type ApplyContext,
-  type KeyText,
-  type RecordCodec,
-  RecordTransaction,
-  type Slot,
-  stateError,
-  textOfKey,
-} from '../../machine/index.js'
-import {
   DEFAULT_RETENTION,
   isRetained,
   lockedBlocks,
@@ -67,6 +58,15 @@ import {
   type Span,
   sealedStates,
 } from '../../seals/index.js'
+import {
+  type ApplyContext,
+  type KeyText,
+  type RecordCodec,
+  RecordTransaction,
+  type Slot,
+  stateError,
+  textOfKey,
+} from '../../state-machine/index.js'
 import { bucketIsNotFolder, isBucketName, s3BucketName } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {

@@ -9,8 +9,8 @@ import type {
   PastVersion,
   UsageRecord,
 } from '../../../wire/state/types.js'
-import type { RecordTransaction, Slot } from '../../machine/index.js'
-import { stateError } from '../../machine/index.js'
+import type { RecordTransaction, Slot } from '../../state-machine/index.js'
+import { stateError } from '../../state-machine/index.js'
 import { usageKey } from '../keys.js'
 import { DEPTH_MAX } from '../limits.js'
 import { DETACHED, type NamespaceTree } from '../records.js'

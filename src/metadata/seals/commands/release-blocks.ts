@@ -4,7 +4,7 @@
  */
 
 import * as wire from '../../../wire/state/messages.js'
-import { defineCommand } from '../../machine/index.js'
+import { defineCommand } from '../../state-machine/index.js'
 import { lockedBlocks, RETAINED, RETAINED_KEY, retainedBlocks, retentionOf } from '../retention.js'
 
 export const releaseBlocks = defineCommand({

@@ -3,7 +3,7 @@
  * This module is pure.
  */
 import * as wire from '../../../wire/state/messages.js'
-import { defineCommand, type Getter, keyOf, PREFIX } from '../../machine/index.js'
+import { defineCommand, type Getter, keyOf, PREFIX } from '../../state-machine/index.js'
 
 export const HISTORY_KEY_KEY = keyOf(PREFIX.meta, 'key')
 

@@ -6,7 +6,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Retention, SetRetention } from '../../../wire/state/types.js'
-import { defineCommand, durationText } from '../../machine/index.js'
+import { defineCommand, durationText } from '../../state-machine/index.js'
 import {
   RETAINED,
   RETAINED_KEY,

@@ -6,7 +6,7 @@
 import { DpsError } from '../../../base/index.js'
 import { formatNote, isSignedBy } from '../../../chain/index.js'
 import * as wire from '../../../wire/state/messages.js'
-import { defineCommand, keyOf, PREFIX } from '../../machine/index.js'
+import { defineCommand, keyOf, PREFIX } from '../../state-machine/index.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks, retentionOf } from '../retention.js'
 import { agreedRoot, blockText, readSeal, SEAL_KEY, SEALS } from '../seal.js'
 

@@ -32,8 +32,8 @@ import {
 import { SLAB_BYTES } from '../ingest/index.js'
 import { DhtClient, Host, type HostInit, newIdentity } from '../network/index.js'
 import type { Log } from '../observability/index.js'
+import { OnlyHash } from '../publishing/index.js'
 import { providersOf, strangersOf } from '../read/index.js'
-import { OnlyHash } from '../sharing/index.js'
 import { FileBlocks } from './file-blocks.js'
 import { TemporaryReader } from './reader.js'
 

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import { newIdentity } from '../../src/network/index.js'
-import { decodeOrder, signOrder } from '../../src/sharing/copies/codec.js'
-import { type CopyFacts, type PeerFinding, planCopies } from '../../src/sharing/copies/plan.js'
+import { decodeOrder, signOrder } from '../../src/publishing/copies/codec.js'
+import { type CopyFacts, type PeerFinding, planCopies } from '../../src/publishing/copies/plan.js'
 import { Order, SignedOrder } from '../../src/wire/exchange/copies.js'
 
 const GRACE_MS = 1_000

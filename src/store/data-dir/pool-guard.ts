@@ -25,7 +25,7 @@ import {
   mayHaveLostDisk,
   maySpanDisks,
   readLayout,
-} from '../../filesystem/index.js'
+} from '../../fs-layout/index.js'
 import { guardDatabases } from '../../leveldb/index.js'
 import { type FolderKind, missingFiles, namesIn } from './missing-files.js'
 import { mountOf } from './mount-of.js'

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import type { AbortOptions } from '../../src/base/index.js'
 import { cidOf } from '../../src/content/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { pinAnnouncer } from '../../src/sharing/index.js'
+import { pinAnnouncer } from '../../src/publishing/index.js'
 import { eventually } from '../support/temp.js'
 
 const cids = Array.from({ length: 600 }, (_, i) => {

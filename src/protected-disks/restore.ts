@@ -1,6 +1,7 @@
 /** Lets a freshly installed host rejoin the cluster that still exists on its disks. */
+
+import type { ClusterStatusResponse } from '../api-protocol/index.js'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
-import type { ClusterStatusResponse } from '../contract/index.js'
 import type { Cluster } from '../metadata/index.js'
 import type { RunningMember } from './member-process.js'
 

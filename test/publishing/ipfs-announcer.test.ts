@@ -2,7 +2,7 @@ import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { IpfsContents, ipfsAnnouncer } from '../../src/sharing/index.js'
+import { IpfsContents, ipfsAnnouncer } from '../../src/publishing/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { cleanUp, eventually } from '../support/temp.js'
 

@@ -6,7 +6,7 @@ import { UnixFS } from 'ipfs-unixfs'
 import { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { cidOf, sha256, unixfsFile, verifyChunk } from '../../src/content/index.js'
-import { type BlockSource, GatewayBlocks, IpfsReader } from '../../src/sharing/index.js'
+import { type BlockSource, GatewayBlocks, IpfsReader } from '../../src/publishing/index.js'
 import { randomBytes } from '../support/data.js'
 import { cleanUp } from '../support/temp.js'
 

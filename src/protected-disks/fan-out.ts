@@ -3,6 +3,8 @@
  * "this node" covers the whole machine. A disk that fails or hangs never blocks the others, and is
  * reported as skipped.
  */
+
+import type { SkippedDisk } from '../api-protocol/index.js'
 import {
   type AbortOptions,
   childController,
@@ -13,7 +15,6 @@ import {
   toDpsError,
 } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import type { SkippedDisk } from '../contract/index.js'
 
 /** The member of a protected disk, or the reason why it can't be called. */
 export type DiskConnection = { path: string } & (
