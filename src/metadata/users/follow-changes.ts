@@ -73,13 +73,13 @@ export function followChanges(
 ): void {
   const { view } = context
   const table = new GrantTable(view)
+  // The root never changes, and inside a bucket, grants are key prefixes, which have no identity.
+  const holdersIn = (path: string) => (path === '/' || isObject(path) ? [] : table.holdersIn(path))
   const affected = new Set<KeyText>()
   let move: Move | undefined
   for (const change of view.changes) {
     const [path, from] = [withBucket(change.path), change.from && withBucket(change.from)]
-    // Inside a bucket, grants are key prefixes, which have no identity.
-    const paths = [path, ...(from ? [from] : [])].filter((each) => each !== '/' && !isObject(each))
-    const holders = paths.flatMap((each) => table.holdersIn(each))
+    const holders = [path, ...(from ? [from] : [])].flatMap(holdersIn)
     if (holders.length === 0 && !isFromTrash) continue
     const entry = grantedEntry(view, path)
     if (from === undefined && isSame(grantedEntry(view.base, path), entry)) continue
@@ -92,7 +92,7 @@ export function followChanges(
   }
   for (const directoryId of fromHistory ? restoredFolderIds(fromHistory) : []) {
     const path = pathAt(view.base, { directoryId, names: [] })
-    const holders = path ? table.holdersIn(withBucket(path)) : table.holdersOfDeleted(directoryId)
+    const holders = path ? holdersIn(withBucket(path)) : table.holdersOfDeleted(directoryId)
     for (const key of holders) affected.add(key)
   }
   if (affected.size === 0) return

@@ -267,6 +267,14 @@ describe('a deleted folder', () => {
     },
   )
 
+  test('is not affected by a copy of the whole drive from the history', async () => {
+    const { client } = await startPeer('whole')
+    await client.namespace.mkdir({ path: '/a' })
+    const { height } = (await client.history.seal({})).block!
+    await client.history.restoreHistory({ height, path: '/', target: '/old' })
+    await expect(client.namespace.mkdir({ path: '/old/a/b' })).resolves.toBeDefined()
+  })
+
   test('that was read-only never becomes writable', async () => {
     const family = unique()
     await put(`${family}/photos/a`)
