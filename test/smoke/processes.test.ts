@@ -1,7 +1,8 @@
 /** The helper that the other integration tests stand on, and the smallest life of a node. */
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { FEATURE_LEVEL } from '../../src/base/index.js'
 import { pairDevice } from '../support/devices.js'
 import { jsonLines, runCli, spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
@@ -51,4 +52,10 @@ test('node: a failed command returns its exit code, stdout and stderr', async ()
   expect(result.code).not.toBe(0)
   expect(result.stdout).toBe('')
   expect(result.stderr).toMatch(/^error: /)
+})
+
+test('node: a drive that is created without a running node has the newest feature level', async () => {
+  const dataDir = tempDir()
+  for (const args of [['init'], ['mkdir', '/a']]) await runCli([...args, '--data-dir', dataDir])
+  expect(JSON.parse(readFileSync(join(dataDir, 'version.json'), 'utf8')).level).toBe(FEATURE_LEVEL)
 })

@@ -127,8 +127,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     if (status.leader === undefined) return
     if (await this.#checkSuperseded(this.#silentMembers(), signal)) return
     if (status.role === 'leader') {
-      await this.#createCluster(signal)
-      await this.#raiseLevel(signal)
+      const isNew = await this.#createCluster(signal)
+      if (isNew || !this.#init.lazy) await this.#raiseLevel(signal)
     }
     await this.#describe(signal)
     await this.#reportMacs(signal)
@@ -170,28 +170,31 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   /**
    * Creates the cluster record if it doesn't exist yet. Until it exists, only the cluster's first
    * member can be the leader.
+   *
+   * @returns whether it has created the record
    */
-  async #createCluster(signal: AbortSignal): Promise<void> {
+  async #createCluster(signal: AbortSignal): Promise<boolean> {
     const { membership, metadata } = this.#components
     const { current, replica } = membership
-    if (replica === undefined || readCluster(replica.machine) !== undefined) return
+    if (replica === undefined || readCluster(replica.machine) !== undefined) return false
     const { clusterId, mode, nodeId } = current
     const member = { peerId: peerOf(nodeId), incarnation: incarnationOf(nodeId) }
     await metadata.execute(
       { type: 'foundCluster', clusterId, mode, ...member, ...this.#description() },
       { signal, timeoutMs: COMMAND_TIMEOUT_MS },
     )
+    return true
   }
 
   /**
    * Raises the feature level, which enables new commands, as soon as all members support it. A CLI
-   * command that runs without a node never raises it, because merely listing a drive with a newer
-   * program must not lock out the version that normally serves it.
+   * command that runs without a node raises it only for a new drive, because merely listing a drive
+   * with a newer program must not lock out the version that normally serves it.
    */
   async #raiseLevel(signal: AbortSignal): Promise<void> {
     const { membership, metadata, client } = this.#components
     const current = featureLevelOf(membership)
-    if (current >= programLevel() || this.#init.lazy) return
+    if (current >= programLevel()) return
     const { clusterId } = membership.current
     const levels = await Promise.all(
       membership.members.others().map(async (peerId) => {
