@@ -58,3 +58,10 @@ test('errors: a node shows the current wording of whole commands and of single i
     changed,
   )
 })
+
+test('errors: unknown arguments give a generic text', () => {
+  const stored = refusedBy(quotaExceeded(quota, BUDGETS[0]), KINDS)
+  const { code, message } = refusal({ ...stored, args: stored.args!.map(() => 'newer') })
+  expect(code).toBe('RESOURCE_EXHAUSTED')
+  expect(message).toMatch(/^the change was rejected: folderFull: newer/)
+})

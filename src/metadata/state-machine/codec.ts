@@ -234,7 +234,11 @@ function bad(message: string): DpsError {
  * know becomes INTERNAL.
  */
 export function refusal({ code, reason = '', message, hint, kind, args = [] }: Refused): DpsError {
-  if (kind !== undefined && isStateErrorKind(kind)) return new StateError(kind, args)
+  try {
+    if (kind !== undefined && isStateErrorKind(kind)) return new StateError(kind, args)
+  } catch {
+    // A newer member may send arguments that this program doesn't know.
+  }
   const text = message || ['the change was rejected', kind ?? code, ...args].join(': ')
   const details = { reason: errorReasonOf(reason), ...(hint !== '' && { hint }) }
   return new DpsError(isErrorCode(code) ? code : 'INTERNAL', text, details)
