@@ -5,12 +5,13 @@
  * connection is therefore accepted and replaces an old one. The IP address with the most
  * connections loses one first, because attackers have few addresses.
  */
-import type { Socket } from 'node:net'
+
 import type { Connection, ConnectionGater, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import { networkOf } from '../../parsing/index.js'
 import { type InterfaceAddress, isNearby } from '../addresses/interfaces.js'
+import { socketOf } from '../workarounds/internals.js'
 import type { InboundLimiter } from './limits.js'
 import { hangUp, isDataStream } from './reserved.js'
 
@@ -135,7 +136,7 @@ export class ConnectionAdmission {
   #isFromOutside(connection: MultiaddrConnection): boolean {
     const { localIpv6 } = this.#parts
     // A relayed connection has no socket. Its relay has already checked the peer.
-    const { socket } = connection as { socket?: Socket }
+    const socket = socketOf(connection)
     if (localIpv6 === undefined || socket === undefined) return false
     const remote = hostOf(connection.remoteAddr)
     if (!remote.includes(':') || isNearby(remote, [])) return false

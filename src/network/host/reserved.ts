@@ -66,7 +66,7 @@ export class ReservedConnections {
   readonly #reserved = new WeakSet<Connection>()
   /** Connections on which this node has opened other protocols. */
   readonly #shared = new WeakSet<Connection>()
-  /** The running dial for a further shared connection, keyed by peer id. */
+  /** The running dial for another shared connection, keyed by peer id. */
   readonly #dials = new Map<string, { connection: Promise<Connection>; signal: AbortSignal }>()
 
   constructor(init: ReservedConnectionsInit) {
