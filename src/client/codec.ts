@@ -1,6 +1,6 @@
 /**
  * A minimal protobuf codec for the client. It uses the compact `schema.ts`, because loading the
- * full descriptors in `contract/codec.ts` takes longer than an entire command.
+ * full descriptors in `api-protocol/codec.ts` takes longer than an entire command.
  */
 
 import {

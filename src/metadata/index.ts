@@ -12,7 +12,7 @@
  * - Reads are linearizable unless the caller asks for a stale read.
  * - Any member accepts any command, so callers don't need to know which member is the leader.
  *
- * The subfolders are layered. `machine/` is the generic state machine, the folders above it up to
+ * The subfolders are layered. `state-machine/` is the generic state machine, the folders above it up to
  * `commands/` define records and commands, and the remaining ones use the state through the client.
  * `docs/internals/modules.md` lists them in order.
  *
