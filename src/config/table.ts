@@ -79,7 +79,7 @@ export type SectionName = Exclude<
   | 'offline'
   | 'repair'
   | 'acceptsLoss'
-  | 'reportsCorruption'
+  | 'reportsDamage'
   | 'commandForm'
 >
 

@@ -34,7 +34,7 @@ export interface NodeSettings {
    * Suppresses log lines about corrupt chunks, because the command reports them itself. Set by
    * `verify`.
    */
-  reportsCorruption?: boolean
+  reportsDamage?: boolean
   /**
    * How the user invoked the program, so that the web app can show commands in the same form. Set
    * by `start`.

@@ -17,7 +17,7 @@ export type Storage = ReturnType<typeof storageOf>
 export function storageOf(environment: Environment, { isOnline }: { isOnline: boolean }) {
   const { settings, peerId, dir, meta, clock, log, metrics } = environment
   const disks = new Disks(
-    { log, metrics, ...(settings.reportsCorruption && { onCorruption: () => {} }) },
+    { log, metrics, ...(settings.reportsDamage && { onCorruption: () => {} }) },
     {
       paths: dir.paths,
       peerId,

@@ -339,12 +339,12 @@ export class CommandContext {
    * uses only the data directory. The options apply to that in-process node:
    *
    * - `repair` first rebuilds chunk volumes that are too corrupt to open.
-   * - `reportsCorruption` keeps corrupt chunks out of the log, because the command reports them itself.
+   * - `reportsDamage` keeps corrupt chunks out of the log, because the command reports them itself.
    * - `acceptsLoss` opens folders even if a disk of their pool is missing.
    */
   async node({
     repair = false,
-    reportsCorruption = false,
+    reportsDamage = false,
     acceptsLoss = false,
   } = {}): Promise<Connection> {
     if (this.#connection !== undefined) return this.#connection
@@ -362,7 +362,7 @@ export class CommandContext {
     const settings: Settings = {
       ...this.settings,
       offline: true,
-      reportsCorruption,
+      reportsDamage,
       spawnDiskMember,
     }
     // The command prints its own messages, so the in-process node logs only warnings and errors.
@@ -381,7 +381,7 @@ export class CommandContext {
         return undefined
       throw error
     })
-    if (node === undefined) return await this.node({ repair, reportsCorruption, acceptsLoss })
+    if (node === undefined) return await this.node({ repair, reportsDamage, acceptsLoss })
     return await this.#connect(node.api, true)
   }
 

@@ -384,7 +384,7 @@ export const verify: CliCommand = async (context, [given], options) => {
     if (given !== undefined) throw usageError('--quick checks the whole cluster, not a single CID')
     return (await import('./check-copies.js')).checkCopies(context)
   }
-  const { client, offline } = await context.node({ repair, reportsCorruption: true, acceptsLoss })
+  const { client, offline } = await context.node({ repair, reportsDamage: true, acceptsLoss })
   if (acceptsLoss && !offline)
     throw usageError('--force works only on a stopped node', 'on its machine, run: dps-node stop')
   const request = { cid, repair, progressHz: context.progressHz }
