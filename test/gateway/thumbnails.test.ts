@@ -156,6 +156,8 @@ test('an image that fails in a reused decoder is retried in a new one', async ()
 })
 
 test('a missing decoder is reported, and the image is retried later', async () => {
+  vi.stubEnv('PATH', '')
+  onTestFinished(() => void vi.unstubAllEnvs())
   const { thumbnails, kept } = thumbnailsBy('')
   const missing: string[] = []
   const onMissing = (decoder: string) => missing.push(decoder)
