@@ -41,7 +41,9 @@ function takeoutExport(): string {
 }
 
 async function expectTimeline(page: Page): Promise<void> {
-  await button(page, 'Timeline').click()
+  // A phone hides the button of the current view.
+  const toggle = page.getByRole('button', { name: 'Timeline', exact: true, includeHidden: true })
+  if ((await toggle.getAttribute('aria-pressed')) !== 'true') await toggle.click()
   await page.getByText('3 items, including subfolders').waitFor()
   await expect
     .poll(() => page.locator('.day b').allTextContents())
