@@ -238,7 +238,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
       get: (_, name: string) =>
         name === 'stars'
           ? service
-          : name === 'stop' || name === 'onChange'
+          : ['stop', 'onChange', 'user'].includes(name)
             ? () => {}
             : (...parameters: unknown[]) => {
                 const isCall = (value: unknown): value is Entered =>
