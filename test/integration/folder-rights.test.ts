@@ -221,7 +221,12 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
   /** Gives both folders the same files, and nothing else. */
   async function reset(): Promise<void> {
     for (const folder of [writable, readOnly]) {
-      await owner.namespace.removePath({ path: folder, recursive: true }).catch(() => {})
+      // The folder itself stays, because a new one would not inherit its permissions.
+      await owner.namespace.mkdir({ path: folder, parents: true })
+      for (const name of Object.keys(await driveTree(owner, folder))) {
+        const path = `${folder}/${name}`
+        await owner.namespace.removePath({ path, recursive: true }).catch(() => {})
+      }
       for (const name of ['a', 'b', 'c']) await putAsOwner(`${folder}/${name}`, `${folder} ${name}`)
     }
   }
@@ -347,7 +352,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
       symlink: () => namespace.symlink({ path: `${readOnly}/link`, target: 'a' }),
       'open for writing': () => edit.openWrite({ client: 'c', path: file }),
       'restore a version': () => versions.restore({ path: file }),
-      'take from the trash': () => versions.restore({ path: `${readOnly}/b`, to: `${writable}/x` }),
+      'restore from the trash': () => versions.restore({ path: `${readOnly}/b` }),
       'restore a state': () => history.restoreHistory({ height, path: readOnly }),
       'upload link': () => access.createToken({ share: 'drop', paths: [readOnly] }),
       'resumable upload': () => beginUpload(person.token, file),
@@ -367,6 +372,9 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
       },
     }
     for (const [what, attempt] of Object.entries(attempts)) await expectRefused(what, attempt)
+
+    // This makes a copy. The last lines check that the original is still in the trash.
+    await versions.restore({ path: `${readOnly}/b`, to: `${writable}/x` })
 
     if (!above) {
       const { secret } = await access.createToken({ paths: [writable] })
