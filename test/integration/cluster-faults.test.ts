@@ -118,9 +118,13 @@ test('a member with a corrupt log does not count towards an election quorum unti
   expect(damaged.log).toMatch(/the Raft log has lost/)
   // It and the sound one are a majority, but what it acknowledged may be what it lost.
   await expect(cluster.leader({ timeoutMs: 5_000 })).rejects.toThrow('a leader')
+  const isCatchingUp = async () =>
+    (await damaged.run(['status', '--json'])).stdout.includes('catching-up')
+  await eventually('the damage is reported', isCatchingUp)
   await leader.start()
   await cluster.whole()
   await load.recovered(performance.now())
+  await eventually('the log is repaired', async () => !(await isCatchingUp()))
   // Now it counts again: with the leader gone, these two are the majority.
   await leader.kill('SIGKILL')
   await cluster.leader({ asked: [damaged, sound] })
