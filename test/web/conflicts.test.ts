@@ -68,7 +68,9 @@ test.skipIf(!hasBrowser)('a user compares versions, and keeps one or both', asyn
   await phone.getByRole('button', { name: 'Compare cat.jpg' }).click()
   await phone.getByText('You have read-only access here').waitFor()
   const [left, right] = await phone.getByRole('dialog').getByRole('img').all()
-  await phone.waitForFunction('[...document.images].every((image) => image.naturalWidth > 0)')
+  await expect
+    .poll(() => phone.evaluate('[...document.images].every((image) => image.naturalWidth > 0)'))
+    .toBe(true)
   const { x, width } = (await left!.boundingBox())!
   expect((await right!.boundingBox())!.x).toBeGreaterThan(x + width)
   expect(await phone.getByRole('button', { name: /^Keep/ }).count()).toBe(0)

@@ -51,7 +51,7 @@ async function closeDialog(page: Page): Promise<void> {
   await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click()
   // The dialog leaves the history of the browser a moment later, which would undo a click on a
   // link.
-  await page.waitForFunction('!history.state?.overlays')
+  await expect.poll(() => page.evaluate('!history.state?.overlays')).toBe(true)
 }
 
 async function expectNoBarriers(page: Page): Promise<void> {

@@ -71,7 +71,7 @@ async function openFolder() {
   await page.goto(`${node.api}/#/in`)
   await page.getByText('Nothing in “in” yet').waitFor()
   // While the service worker takes over the page, a request may escape interception.
-  await page.waitForFunction('navigator.serviceWorker.controller !== null')
+  await expect.poll(() => page.evaluate('navigator.serviceWorker.controller !== null')).toBe(true)
   return { node, page }
 }
 
