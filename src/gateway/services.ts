@@ -188,6 +188,7 @@ export type UserControl = Pick<
   | 'isRevoked'
   | 'isMissing'
   | 'suspendedGrants'
+  | 'formerPaths'
 >
 
 export interface DeviceControl {

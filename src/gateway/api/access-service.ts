@@ -43,6 +43,7 @@ import {
   revokeTokensOf,
   suspendedPathsOf,
   withDescendants,
+  withVisiblePaths,
 } from './own-tokens.js'
 import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 
@@ -185,7 +186,7 @@ export function accessService(
       size: LISTING_SIZE,
       async run(_, call) {
         const listed = (token: AccessToken) => ({
-          ...tokenToWire(token, people),
+          ...withVisiblePaths(tokenToWire(token, people), people, call.principal),
           isBroken: isBrokenLink(token, people),
         })
         return { tokens: (await ownTokens(people, call)).map(listed) }
@@ -282,7 +283,11 @@ export function accessService(
           options,
         )
         const changed = (await people.tokens(options)).find((token) => token.id === id)
-        return { ...(changed && { token: tokenToWire(changed, people) }) }
+        return {
+          ...(changed && {
+            token: withVisiblePaths(tokenToWire(changed, people), people, call.principal),
+          }),
+        }
       },
     },
     removeToken: {

@@ -29,7 +29,7 @@ import { checkTokenLimit, lifetimeFor, type NodeAddresses } from './access-servi
 import type { ApiCall } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { ownTokens, readOnlyPathsOf, suspendedPathsOf } from './own-tokens.js'
+import { ownTokens, readOnlyPathsOf, suspendedPathsOf, withVisiblePaths } from './own-tokens.js'
 import { computerOf, questionMethods } from './question-methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
@@ -154,7 +154,8 @@ export function deviceService(
           devices: tokens.map((token) => {
             const contact = contacts?.get(token.id)
             const isOutdated = isOlderVersion(contact?.version, devices.ownVersion)
-            return { ...deviceToWire(token, people, contact), isOutdated }
+            const device = deviceToWire(token, people, contact)
+            return { ...withVisiblePaths(device, people, call.principal), isOutdated }
           }),
         }
       },

@@ -2,6 +2,7 @@
 
 import { batches } from '../../base/index.js'
 import { type AccessToken, limitedBy, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
+import { canSee, type Principal } from '../access/principal.js'
 import type { UserControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 
@@ -40,6 +41,25 @@ export function suspendedPathsOf(
   people: Pick<UserControl, 'suspendedGrants'>,
 ): string[] {
   return people.suspendedGrants({ kind: 'token', id }).map(({ path }) => path)
+}
+
+/**
+ * Hides where a token's folders have gone after they left the caller's scope. Each is shown under
+ * the last path that the caller can see, or else the one that it was granted for.
+ */
+export function withVisiblePaths<
+  T extends { id?: string; paths?: readonly string[]; suspendedPaths?: readonly string[] },
+>(token: T, people: Pick<UserControl, 'formerPaths'>, principal: Principal): T {
+  const shown = (path: string) => {
+    if (canSee(principal, path)) return path
+    const former = people.formerPaths(token.id!, path)
+    return former.findLast((each) => each !== '' && canSee(principal, each)) ?? former[0] ?? path
+  }
+  return {
+    ...token,
+    paths: token.paths?.map(shown),
+    suspendedPaths: token.suspendedPaths?.map(shown),
+  }
 }
 
 /**

@@ -19,6 +19,7 @@ import {
   type LoginRecord,
   listTokens,
   listUsers,
+  readGrants,
   readLogins,
   readToken,
   readUser,
@@ -75,6 +76,13 @@ export class AccessDirectory {
   suspendedGrants(holder: Pick<Credential, 'kind' | 'id'>): Grant[] {
     const { replica } = this.#components.current
     return replica === undefined ? [] : suspendedGrants(replica.machine, credentialKey(holder))
+  }
+
+  /** Returns the earlier paths of the folder or file that a token has at `path`, oldest first. */
+  formerPaths(id: string, path: string): string[] {
+    const { replica } = this.#components.current
+    const grants = replica && readGrants(replica.machine, credentialKey({ kind: 'token', id }))
+    return grants?.find((grant) => grant.path === path)?.formerPaths.map(({ path }) => path) ?? []
   }
 
   /** Checks whether no folder, file or bucket exists at a granted path in the local replica. */

@@ -204,6 +204,10 @@ describe('a rename', () => {
     for (const each of links) {
       expect([await each.read('a'), (await each.listed())!.isBroken]).toEqual([401, true])
     }
+    for (const client of creators) {
+      const listed = JSON.stringify(await client.access.listTokens({}))
+      expect([listed.includes(`"${own}/in"`), listed.includes(other)]).toEqual([true, false])
+    }
   })
 })
 
