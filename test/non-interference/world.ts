@@ -394,9 +394,14 @@ export class World {
       tokens: (await access.listTokens({})).tokens
         .filter(({ user }) => !(user in this.logins))
         .map((token) => ({ ...token, isBroken: false, usedBytes: 0, usedFiles: 0 })),
-      users: (await access.listUsers({})).users.map(({ name, role, paths }) => [name, role, paths]),
+      // Replacing a folder suspends everybody else's permissions for it, and `/fresh` is replaced.
+      users: (await access.listUsers({})).users.map(({ name, role, paths }) => {
+        return [name, role, paths.filter((path) => path !== '/fresh')]
+      }),
       publicPaths: (await this.#owner.node.status({})).publicPaths,
-      keys: (await s3.listKeys({})).keys,
+      keys: (await s3.listKeys({})).keys.map((key) => {
+        return key.path === '/fresh' ? { ...key, isSuspended: false } : key
+      }),
       public: (await s3.listPublic({})).buckets.filter(isOutside),
     }
   }
