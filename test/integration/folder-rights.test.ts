@@ -373,8 +373,11 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     }
     for (const [what, attempt] of Object.entries(attempts)) await expectRefused(what, attempt)
 
-    // This makes a copy. The last lines check that the original is still in the trash.
+    const trashed = () => owner.versions.listVersions({ path: `${readOnly}/b` })
+    const original = await trashed()
     await versions.restore({ path: `${readOnly}/b`, to: `${writable}/x` })
+    expect((await tree())[`${nameOf(writable)}/x`]).toBe(`${readOnly} b`)
+    expect(await trashed()).toEqual(original)
 
     if (!above) {
       const { secret } = await access.createToken({ paths: [writable] })

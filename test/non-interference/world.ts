@@ -396,7 +396,7 @@ export class World {
         .map((token) => ({ ...token, isBroken: false, usedBytes: 0, usedFiles: 0 })),
       // Replacing a folder suspends everybody else's permissions for it, and `/fresh` is replaced.
       users: (await access.listUsers({})).users.map(({ name, role, paths }) => {
-        return [name, role, paths.filter((path) => path !== '/fresh')]
+        return [name, role, paths.filter((path) => path !== '/fresh' || !(name in this.logins))]
       }),
       publicPaths: (await this.#owner.node.status({})).publicPaths,
       keys: (await s3.listKeys({})).keys.map((key) => {
