@@ -256,7 +256,12 @@ export class Timelines {
     const retryAtMs = wasCutShort ? 0 : this.#now() + RETRY_MS
     const years = new Set(items.map(({ sortMs }) => new Date(sortMs).getUTCFullYear()))
     const summary: Summary = {
-      ...{ id, version, ctimeNs, unread, count: items.length, years: [] },
+      id,
+      version,
+      ctimeNs,
+      unread,
+      count: items.length,
+      years: [],
       newestMs: items[0]?.sortMs ?? Number.NEGATIVE_INFINITY,
       oldestMs: items.at(-1)?.sortMs ?? Number.POSITIVE_INFINITY,
       retryAtMs: unread === 0 ? Number.POSITIVE_INFINITY : retryAtMs,
