@@ -109,4 +109,5 @@ const totals = await runSeeds({
 })
 console.error(summary(totals))
 console.log(JSON.stringify({ ...totals, hashes: undefined, failures: totals.failures.length }))
-process.exit(totals.failures.length === 0 ? 0 : 1)
+// `process.exit` can deadlock (see src/cli/output/exit.ts), and drops output that is still buffered.
+process.exitCode = totals.failures.length === 0 ? 0 : 1
