@@ -3,70 +3,23 @@
  * Three nodes are updated to a later release, one after the other. Meanwhile programs write through
  * the API, and through a device and a mount that keep this release.
  */
-import { readFileSync } from 'node:fs'
 import { chmod, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { delay, FEATURE_LEVEL } from '../../src/base/index.js'
+import { FEATURE_LEVEL } from '../../src/base/index.js'
 import { packageVersion } from '../../src/config/index.js'
 import { pairDevice } from '../support/devices.js'
 import { collect } from '../support/files.js'
 import { mountNode, noMountReason } from '../support/mounts.js'
 import { BIN, runCli, type TestNode } from '../support/processes.js'
-import { cleanUp, eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
+import { eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
-import { driveTree, exactTree, localTree, type Tree } from '../support/trees.js'
+import { driveTree, exactTree, localTree } from '../support/trees.js'
+import { levelOf, WRITE_EVERY_MS, Writer } from '../support/updates.js'
 import { backUp, TestVault } from '../support/vault-commands.js'
 import { buildNextRelease, NEXT_VERSION } from './next-release.js'
 
-const WRITES_MAX = 3_000
-const WRITE_EVERY_MS = 200
 const NAMES = ['a', 'b', 'c']
-
-/**
- * Writes small files into `/load` one after the other, and remembers those that the cluster has
- * confirmed.
- */
-class Writer {
-  readonly confirmed: Tree = {}
-  readonly #prefix: string
-  readonly #done: Promise<void>
-  #isStopped = false
-
-  /**
-   * @param write returns false if nobody knows whether the file was written. If it throws, the test
-   *   fails
-   */
-  constructor(prefix: string, write: (name: string, n: number) => Promise<boolean>) {
-    this.#prefix = prefix
-    const run = async () => {
-      for (let n = 0; n < WRITES_MAX && !this.#isStopped; n++) {
-        const name = `${prefix}-${n}`
-        if (await write(name, n)) this.confirmed[name] = name
-        await delay(WRITE_EVERY_MS)
-      }
-    }
-    this.#done = run()
-    // `goesOn` and `stop` throw its error.
-    this.#done.catch(() => {})
-    cleanUp(() => void this.stop())
-  }
-
-  /** Resolves when a write that began after this call was confirmed. */
-  async goesOn(): Promise<void> {
-    const count = () => Object.keys(this.confirmed).length
-    const before = count()
-    await Promise.race([
-      this.#done,
-      eventually(`more of ${this.#prefix}`, () => count() > before + 1),
-    ])
-  }
-
-  stop(): Promise<void> {
-    this.#isStopped = true
-    return this.#done
-  }
-}
 
 function request({ api, token }: TestNode, path: string, init: RequestInit = {}) {
   const headers = { authorization: `Bearer ${token}`, ...init.headers }
@@ -83,9 +36,6 @@ async function call(node: TestNode, method: string, message: object) {
 const paint = (node: TestNode) =>
   call(node, 'EditService/SetColour', { path: '/load/first', colour: 'red' })
 const statOf = (node: TestNode) => call(node, 'NamespaceService/StatPath', { path: '/load/first' })
-
-const levelOf = ({ dataDir }: { dataDir: string }) =>
-  JSON.parse(readFileSync(join(dataDir, 'version.json'), 'utf8')).level ?? 1
 
 /** Waits until `status` names exactly these programs as older ones. */
 function untilLagging(node: TestNode, ...expected: string[]): Promise<void> {

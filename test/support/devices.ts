@@ -11,7 +11,7 @@ import { once } from 'node:events'
 import { type RunOptions, type RunResult, runCli, spawnCli, type TestNode } from './processes.js'
 import { eventually, tempDir } from './temp.js'
 
-export interface PairOptions extends Pick<RunOptions, 'prefix' | 'env'> {
+export interface PairOptions extends Pick<RunOptions, 'prefix' | 'env' | 'bin'> {
   /** @default laptop */
   name?: string
   /** Further flags of `device invite`. */
@@ -24,10 +24,10 @@ export class TestDevice {
   readonly dataDir: string
   /** What its processes have written to stderr. */
   log = ''
-  readonly #options: Pick<RunOptions, 'prefix' | 'env'>
+  readonly #options: Pick<RunOptions, 'prefix' | 'env' | 'bin'>
   #child: ChildProcess | undefined
 
-  constructor(dataDir: string, options: Pick<RunOptions, 'prefix' | 'env'> = {}) {
+  constructor(dataDir: string, options: Pick<RunOptions, 'prefix' | 'env' | 'bin'> = {}) {
     this.dataDir = dataDir
     this.#options = options
   }
