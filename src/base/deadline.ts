@@ -31,10 +31,11 @@ export class Deadline {
    */
   lastError: unknown
   readonly #time: NonNullable<DeadlineOptions['time']>
-  readonly #endMs: number
+  readonly #timeoutMs: number
   readonly #errorOf: (lastError: unknown) => unknown
   readonly #signal: AbortSignal | undefined
   readonly #onAbort = () => this.#pass(this.#signal!.reason)
+  #endMs: number
   #controller: AbortController | undefined
   #cancelTimer!: () => void
   #reason: { error: unknown } | undefined
@@ -43,6 +44,7 @@ export class Deadline {
   /** Starts a deadline that expires after `timeoutMs` milliseconds. */
   constructor(timeoutMs: number, { signal, errorOf, time = systemTime }: DeadlineOptions = {}) {
     this.#time = time
+    this.#timeoutMs = timeoutMs
     this.#endMs = time.clock.monotonicMs() + timeoutMs
     this.#errorOf =
       errorOf ?? (() => new DOMException(`no response within ${timeoutMs} ms`, 'TimeoutError'))
@@ -96,6 +98,16 @@ export class Deadline {
         onExpired?.(reason)
       })
     })
+  }
+
+  /**
+   * Starts the time limit again, which makes it an idle timeout. An expired deadline stays expired.
+   * Must not be called after {@link clear}.
+   */
+  restart(): void {
+    this.#cancelTimer()
+    this.#endMs = this.#time.clock.monotonicMs() + this.#timeoutMs
+    this.#arm(this.#timeoutMs)
   }
 
   /** Expires the deadline immediately. */

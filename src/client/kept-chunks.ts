@@ -1,5 +1,5 @@
 import { UPLOAD_IDLE_TIMEOUT_MS } from '../api-protocol/index.js'
-import { type AbortOptions, childController } from '../base/index.js'
+import { type AbortOptions, Deadline } from '../base/index.js'
 import type { ApiClient } from './client.js'
 import { idleTimeoutError } from './upload-request.js'
 
@@ -15,15 +15,14 @@ const DIGEST_BYTES = 32
 export async function keptChunks(
   client: Pick<ApiClient, 'sync'>,
   draft: { path: string; name: string; sizeBytes?: number; mtimeNs?: bigint },
-  options: AbortOptions,
+  { signal }: AbortOptions,
 ): Promise<{ token: string; indexes: Map<string, number> }> {
   const kept = { token: '', indexes: new Map<string, number>() }
   let index = 0
-  const controller = childController(options.signal)
-  const silence = setTimeout(() => controller.abort(idleTimeoutError()), UPLOAD_IDLE_TIMEOUT_MS)
+  const silence = new Deadline(UPLOAD_IDLE_TIMEOUT_MS, { signal, errorOf: idleTimeoutError })
   try {
-    for await (const page of client.sync.listDraft(draft, { signal: controller.signal })) {
-      silence.refresh()
+    for await (const page of client.sync.listDraft(draft, { signal: silence.signal })) {
+      silence.restart()
       kept.token = page.token
       const digests = Buffer.from(page.digests)
       for (let at = 0; at < digests.length; at += DIGEST_BYTES)
@@ -31,7 +30,6 @@ export async function keptChunks(
     }
     return kept
   } finally {
-    clearTimeout(silence)
-    controller.dispose()
+    silence.clear()
   }
 }

@@ -38,6 +38,18 @@ test('deadlines: each wait ends on time, and leaks no timer', () => {
   expect(codeOf(again)).toBe('DEADLINE_EXCEEDED')
 })
 
+test('deadlines: a restart grants the whole time again, unless the deadline has expired', () => {
+  const time = new ManualTime()
+  const deadline = new Deadline(100, { errorOf: late, time })
+  time.goTo(60)
+  deadline.restart()
+  time.goTo(159)
+  expect([codeOf(deadline), deadline.remainingMs(), time.pending]).toEqual([undefined, 1, 1])
+  time.goTo(160)
+  deadline.restart()
+  expect(codeOf(deadline)).toBe('DEADLINE_EXCEEDED')
+})
+
 test('deadlines: can exceed the maximum timer duration', () => {
   const time = new ManualTime()
   const deadline = new Deadline(TIMER_MS_MAX + 5, { errorOf: late, time })

@@ -5,7 +5,7 @@ import {
   CALL_BYTES_MAX,
   type WriteBytesRequest,
 } from '../../api-protocol/index.js'
-import { DpsError, raceSignal } from '../../base/index.js'
+import { Deadline, DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PutOptions } from '../../drive/index.js'
 import { reserveForDownload } from '../http/body.js'
@@ -111,15 +111,12 @@ async function withinSilence<T>(
   messages: AsyncIterator<T, undefined>,
   { options }: ApiCall,
 ): Promise<IteratorResult<T, undefined>> {
-  const silence = new AbortController()
-  const message = `no message received for ${SILENCE_MS / 1000} seconds`
-  const timer = setTimeout(
-    () => silence.abort(new DpsError('DEADLINE_EXCEEDED', message)),
-    SILENCE_MS,
-  )
+  const errorOf = () =>
+    new DpsError('DEADLINE_EXCEEDED', `no message received for ${SILENCE_MS / 1000} seconds`)
+  const silence = new Deadline(SILENCE_MS, { signal: options.signal, errorOf })
   try {
-    return await raceSignal(messages.next(), AbortSignal.any([options.signal, silence.signal]))
+    return await silence.race(messages.next())
   } finally {
-    clearTimeout(timer)
+    silence.clear()
   }
 }

@@ -5,13 +5,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import {
-  type AbortOptions,
-  asNodeFlags,
-  childController,
-  DpsError,
-  raceSignal,
-} from '../../base/index.js'
+import { type AbortOptions, asNodeFlags, Deadline, DpsError, raceSignal } from '../../base/index.js'
 import { preferForOomKill, watchMemory } from './decoder-memory.js'
 import type { DecoderJob, DecoderRequest, DecoderResponse } from './decoder-protocol.js'
 import { type MediaFile, readRange } from './media-file.js'
@@ -63,10 +57,9 @@ export class DecoderProcess {
   async run(job: DecoderJob, options: DecoderRunOptions): Promise<Uint8Array | undefined> {
     clearTimeout(this.#idle)
     const child = this.isRunning ? this.#child! : await this.#start()
-    const running = childController(options.signal)
-    const giveUp = () =>
-      running.abort(new DpsError('UNAVAILABLE', 'the file cannot be read right now'))
-    const timeout = setTimeout(giveUp, this.#timeoutMs)
+    const errorOf = () => new DpsError('UNAVAILABLE', 'the file cannot be read right now')
+    const running = new Deadline(this.#timeoutMs, { signal: options.signal, errorOf })
+    const giveUp = () => running.expire()
     const stopWatching = watchMemory(child.pid!, options.memoryBytes, giveUp)
     child.once('disconnect', giveUp)
     let isReusable = false
@@ -78,10 +71,9 @@ export class DecoderProcess {
         result.residentBytes <= Math.min(KEPT_BYTES_MAX, options.memoryBytes)
       return result?.bytes
     } finally {
-      clearTimeout(timeout)
+      running.clear()
       stopWatching()
       child.off('disconnect', giveUp)
-      running.dispose()
       if (isReusable) this.#idle = setTimeout(() => void this.kill(), IDLE_MS).unref()
       else await this.kill()
     }

@@ -1,6 +1,6 @@
 /** The server-side state of a call that is being handled. */
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { Deadline, DpsError, toDpsError } from '../../base/index.js'
 import { idFieldsOf, type Log } from '../../observability/index.js'
 import type { RequestHeader } from './codec.js'
 import type { PeerLink } from './link.js'
@@ -26,7 +26,7 @@ export class RunningCall {
   readonly #controller = new AbortController()
   readonly #beganMs = performance.now()
   readonly #deadlineMs: number
-  readonly #timer: NodeJS.Timeout
+  readonly #deadline: Deadline
   #started = false
   #done = false
   #takeBack: (() => boolean) | undefined
@@ -36,11 +36,10 @@ export class RunningCall {
     this.#header = header
     this.#init = init
     this.#deadlineMs = performance.now() + header.timeoutMs
-    this.#timer = setTimeout(
-      () => this.cancel(new DpsError('DEADLINE_EXCEEDED', 'the call timed out')),
-      header.timeoutMs,
+    this.#deadline = new Deadline(header.timeoutMs)
+    this.#deadline.onExpired(() =>
+      this.cancel(new DpsError('DEADLINE_EXCEEDED', 'the call timed out')),
     )
-    this.#timer.unref()
   }
 
   /** Rejects the call with an error, without running a handler. */
@@ -83,6 +82,7 @@ export class RunningCall {
   /** Cancels the call by aborting the handler's signal. No response is sent afterwards. */
   cancel(reason: DpsError): void {
     if (this.#done || this.#controller.signal.aborted) return
+    this.#deadline.clear()
     this.#controller.abort(reason)
     // Withdraw the response if it is still queued on the stream.
     this.#takeBack?.()
@@ -137,7 +137,7 @@ export class RunningCall {
   #finish(code: string): void {
     if (this.#done) return
     this.#done = true
-    clearTimeout(this.#timer)
+    this.#deadline.clear()
     const { log } = this.#init
     // Check the log level first, because this runs for every chunk.
     if (log.isLevelEnabled('debug')) {

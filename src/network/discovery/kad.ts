@@ -10,7 +10,7 @@
  * https://github.com/libp2p/specs/tree/master/kad-dht#rpc-messages
  */
 import type { Stream, StreamMessageEvent } from '@libp2p/interface'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, Deadline, DpsError } from '../../base/index.js'
 
 const TYPE_ADD_PROVIDER = 2
 const TYPE_PING = 5
@@ -115,25 +115,19 @@ class AckReader {
   }
 
   async atLeast(count: number, timeoutMs: number, { signal }: AbortOptions): Promise<void> {
-    const wake = () => this.#wake?.()
-    let isLate = false
-    const timer = setTimeout(() => {
-      isLate = true
-      wake()
-    }, timeoutMs)
-    signal?.addEventListener('abort', wake)
+    const errorOf = () => new DpsError('DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`)
+    const deadline = new Deadline(timeoutMs, { signal, errorOf })
+    deadline.onExpired(() => this.#wake?.())
     try {
       while (this.count < count) {
-        signal?.throwIfAborted()
+        deadline.check()
         if (this.#failure !== undefined) throw this.#failure
-        if (isLate) throw new DpsError('DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`)
         await new Promise<void>((resolve) => {
           this.#wake = resolve
         })
       }
     } finally {
-      clearTimeout(timer)
-      signal?.removeEventListener('abort', wake)
+      deadline.clear()
     }
   }
 

@@ -5,7 +5,7 @@
  */
 import type { Connection, Transport, Upgrader } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import { DpsError } from '../../base/index.js'
+import { Deadline, DpsError } from '../../base/index.js'
 import { mostInformative } from './errors.js'
 import { withMembers } from './proxy.js'
 import { isQuic } from './quic.js'
@@ -31,8 +31,7 @@ export interface RaceComponents {
 }
 
 interface Attempt {
-  controller: AbortController
-  timeout: NodeJS.Timeout
+  deadline: Deadline
   startedMs: number
   isInHandshake: boolean
 }
@@ -149,15 +148,14 @@ export class AddressRace {
   }
 
   async #attempt(key: string, addr: Multiaddr): Promise<void> {
-    const controller = new AbortController()
-    const late = () => controller.abort(new DOMException('timed out', 'TimeoutError'))
-    const timeout = setTimeout(late, this.#attemptMs)
-    const attempt = { controller, timeout, startedMs: performance.now(), isInHandshake: false }
+    const errorOf = () => new DOMException('timed out', 'TimeoutError')
+    const deadline = new Deadline(this.#attemptMs, { errorOf })
+    const attempt = { deadline, startedMs: performance.now(), isInHandshake: false }
     this.#running.set(key, attempt)
     if (!this.#errors.has(key)) this.#errors.set(key, undefined)
     try {
       const connection = await this.#connect(addr, attempt)
-      // The socket keeps its signal, so the winner's controller must never be aborted.
+      // The socket keeps its signal, so the winner's deadline must never expire.
       this.#running.delete(key)
       if (this.#isOver) connection.abort(new DpsError('CANCELLED', 'another address was faster'))
       this.#end()
@@ -167,7 +165,7 @@ export class AddressRace {
       this.#errors.set(key, error)
       this.#advance()
     } finally {
-      clearTimeout(timeout)
+      deadline.clear()
     }
   }
 
@@ -179,7 +177,7 @@ export class AddressRace {
       attempt.isInHandshake = true
       return upgrader.upgradeOutbound(socket, options)
     }
-    const { signal } = attempt.controller
+    const { signal } = attempt.deadline
     return await transport.dial(addr, {
       signal,
       upgrader: withMembers(upgrader, { upgradeOutbound }),
@@ -194,9 +192,9 @@ export class AddressRace {
   #end(): void {
     this.#isOver = true
     clearTimeout(this.#timer)
-    for (const { controller, timeout } of this.#running.values()) {
-      clearTimeout(timeout)
-      controller.abort()
+    for (const { deadline } of this.#running.values()) {
+      deadline.clear()
+      deadline.expire()
     }
   }
 }

@@ -27,7 +27,7 @@ import type {
 import {
   type AbortOptions,
   BandwidthLimit,
-  childController,
+  Deadline,
   DpsError,
   errorReasonOf,
   handOver,
@@ -223,20 +223,18 @@ export class ApiRemote implements SyncRemote {
    * be listed, so that the upload proceeds: this device may hold the last good copy.
    */
   async #replacedChunks(file: RemoteVersion, options: AbortOptions): Promise<ListedChunk[]> {
-    const controller = childController(options.signal)
-    const giveUp = () => controller.abort(timeoutError('the list of chunks', REPLACED_SILENCE_MS))
-    const silence = setTimeout(giveUp, REPLACED_SILENCE_MS)
+    const errorOf = () => timeoutError('the list of chunks', REPLACED_SILENCE_MS)
+    const silence = new Deadline(REPLACED_SILENCE_MS, { signal: options.signal, errorOf })
     try {
-      const { signal } = controller
-      return (await this.#chunksOf(file, { signal }, () => silence.refresh())).chunks
+      const { signal } = silence
+      return (await this.#chunksOf(file, { signal }, () => silence.restart())).chunks
     } catch (thrown) {
       const { code, reason } = toDpsError(thrown)
       const isOfFile = ['NOT_FOUND', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'DATA_LOSS'].includes(code)
       if (isOfFile && reason === undefined) return []
       throw thrown
     } finally {
-      clearTimeout(silence)
-      controller.dispose()
+      silence.clear()
     }
   }
 

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { type AbortOptions, asNodeFlags, DpsError, raceSignal } from '../../base/index.js'
+import { type AbortOptions, asNodeFlags, Deadline, DpsError, raceSignal } from '../../base/index.js'
 
 /**
  * Timeout, in milliseconds, for the file system to respond. It is long enough for a sleeping
@@ -21,22 +21,21 @@ export async function checkResponsive(local: string, { signal }: AbortOptions): 
     stdio: ['ignore', 'pipe', 'ignore'],
     windowsHide: true,
   })
-  let timer: NodeJS.Timeout | undefined
-  const answers = new Promise<boolean>((resolve) => {
-    child.on('close', () => resolve(true)).on('error', () => resolve(true))
-    child.stdout.once('data', () => {
-      timer = setTimeout(resolve, ANSWER_MS, false)
+  const closed = new Promise((resolve) => child.on('close', resolve).on('error', resolve))
+  const started = new Promise((resolve) => child.stdout.once('data', resolve))
+  const errorOf = () =>
+    new DpsError('FAILED_PRECONDITION', `${local} is not responding`, {
+      hint: 'reconnect or unmount its disk or network drive',
     })
-  })
+  let deadline: Deadline | undefined
   try {
-    if (await raceSignal(answers, signal)) return
+    await raceSignal(Promise.race([started, closed]), signal)
+    deadline = new Deadline(ANSWER_MS, { signal, errorOf })
+    await deadline.race(closed)
   } finally {
-    clearTimeout(timer)
+    deadline?.clear()
     child.kill('SIGKILL')
     child.stdout.destroy()
     child.unref()
   }
-  throw new DpsError('FAILED_PRECONDITION', `${local} is not responding`, {
-    hint: 'reconnect or unmount its disk or network drive',
-  })
 }
