@@ -66,11 +66,12 @@ export class NodeSession {
     this.relay = relay
     this.notice = notice
     let receivedBytes = line.receivedBytes
-    let silentLooks = 0
+    let silentChecks = 0
     this.#watch = setInterval(() => {
-      silentLooks = line.receivedBytes === receivedBytes ? silentLooks + 1 : 0
+      silentChecks = line.receivedBytes === receivedBytes ? silentChecks + 1 : 0
       receivedBytes = line.receivedBytes
-      if (silentLooks >= SILENT_CHECKS) void this.close(this.unreachableError('stopped responding'))
+      if (silentChecks >= SILENT_CHECKS)
+        void this.close(this.unreachableError('stopped responding'))
     }, POLL_MS)
     void this.#follow(messages)
   }

@@ -372,10 +372,10 @@ export class FetchSession {
   /** Searches for providers of the chunk itself if none of the root's providers has it. */
   #lookUpIfMissing(job: Job): void {
     if (this.#providers.mayFindMore || job.lookup !== 'none' || this.#hasCandidate(job)) return
-    const looking = this.#providers.lookup(job.cid)
-    if (looking === undefined) return
+    const pendingLookup = this.#providers.lookup(job.cid)
+    if (pendingLookup === undefined) return
     job.lookup = 'running'
-    void looking.then(() => {
+    void pendingLookup.then(() => {
       job.lookup = 'done'
       this.#pump()
     })

@@ -82,12 +82,12 @@ export class LocalFiles {
     options: AbortOptions,
   ): AsyncGenerator<LocalEntry | LostEntry> {
     const iterator = pages[Symbol.asyncIterator]()
-    const look = async () => {
+    const nextPage = async () => {
       const { done, value: page } = await iterator.next()
       return done ? undefined : this.#withKnown(page, options)
     }
-    for (let page = await look(); page !== undefined; ) {
-      const next = look()
+    for (let page = await nextPage(); page !== undefined; ) {
+      const next = nextPage()
       next.catch(() => {})
       yield* page
       page = await next

@@ -21,7 +21,7 @@ export const INFO_LOG_BYTES_MAX = 4 * 1024 * 1024
 export function boundInfoLog(folder: string): () => void {
   const path = join(folder, 'LOG')
   let holeBytes = 0
-  const look = async () => {
+  const truncateIfLarge = async () => {
     const { size } = await stat(path)
     // The file has shrunk, so the database was reopened and started a new `LOG`.
     if (size > 0 && size < holeBytes) holeBytes = 0
@@ -30,7 +30,7 @@ export function boundInfoLog(folder: string): () => void {
     holeBytes = size
   }
   // Run one check at a time, because each call to a hung disk blocks a thread.
-  const looks = new SerialQueue()
-  const timer = setInterval(() => looks.run(look).catch(() => {}), HOUR_MS).unref()
+  const checks = new SerialQueue()
+  const timer = setInterval(() => checks.run(truncateIfLarge).catch(() => {}), HOUR_MS).unref()
   return () => clearInterval(timer)
 }

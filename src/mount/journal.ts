@@ -264,7 +264,7 @@ export class MountJournal {
   }
 
   /** Returns the records of files that have lost writes. */
-  damages(): JournalCorruption[] {
+  corruptions(): JournalCorruption[] {
     return [...this.#corruptions.values()]
   }
 

@@ -184,7 +184,7 @@ export class MountedFiles {
     this.#journal.dropKept(node)
     if (inode === undefined || state === 'clean') return undefined
     if (state === 'closed') this.#followCommit(inode, file)
-    else this.#handles.damage(inode)
+    else this.#handles.markCorrupt(inode)
     return inode
   }
 
@@ -232,7 +232,7 @@ export class MountedFiles {
    * see the last committed content.
    */
   #lose(inode: Inode): void {
-    if (inode.opened > 0) this.#handles.damage(inode)
+    if (inode.opened > 0) this.#handles.markCorrupt(inode)
     this.forgetPages(inode)
   }
 

@@ -47,7 +47,7 @@ export class OpenHandles {
 
   constructor(tree: Tree, journal: MountJournal) {
     this.#journal = journal
-    this.#corrupt = new Map(journal.damages().map(({ node, before }) => [node, before]))
+    this.#corrupt = new Map(journal.corruptions().map(({ node, before }) => [node, before]))
     for (const { node, handle, writes, appends, content } of journal.opened()) {
       const inode = tree.inodes.get(node)
       if (inode === undefined) continue
@@ -122,7 +122,7 @@ export class OpenHandles {
    * Invalidates all current handles of a file, because some of the data written to it has been
    * lost.
    */
-  damage({ node }: Pick<Inode, 'node'>): void {
+  markCorrupt({ node }: Pick<Inode, 'node'>): void {
     this.#corrupt.set(node, this.#next)
     this.#journal.addCorruption({ node, before: this.#next })
   }

@@ -124,7 +124,7 @@ export function durabilityPlane(
   // If `meta/` is corrupt, placements may never settle, which would be mistaken for an unresponsive
   // cluster.
   const refuseCorruptMeta = () => {
-    const corruption = environment.meta.damage()
+    const corruption = environment.meta.corruption()
     if (corruption !== undefined) throw corruption
   }
   const settled = async (options: AbortOptions) => {

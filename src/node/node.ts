@@ -275,7 +275,7 @@ async function startParts(
     const lifecycle = new Lifecycle(parts)
     await lifecycle.start().catch((error) => {
       // LevelDB's own error does not say which database is affected or how to fix it.
-      throw (toDpsError(error).code === 'INTERNAL' && meta.damage()) || error
+      throw (toDpsError(error).code === 'INTERNAL' && meta.corruption()) || error
     })
     undo.push(() => lifecycle.stop())
     return { peerId, ...running, stop }

@@ -37,7 +37,7 @@ export function registerProblemSources(environment: Environment, planes: Planes)
   local.register(() => storage.disks.facts().map((fact) => ({ ...fact, ...ownDisk })))
   local.register(() => causedBy('disk-exposed', dir.exposure))
   local.register(() => causedBy('meta-unwritable', meta.problem()))
-  local.register(() => causedBy('meta-corrupt', meta.damage()))
+  local.register(() => causedBy('meta-corrupt', meta.corruption()))
   local.register(() => workers.list().flatMap(workerFacts))
   const components = [cluster, automaticJoin, protectedDisks, data.paths, host, alerts]
   for (const each of [

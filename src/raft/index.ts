@@ -20,7 +20,7 @@
  *   reports the outcome to its core.
  * - All nodes, whether founders or later members, start from the same configuration at index 0. A
  *   new member learns that it was added from the log or from a snapshot.
- * - A node that has lost its hard state must rejoin under a new ID. If only its log is damaged, it
+ * - A node that has lost its hard state must rejoin under a new ID. If only its log is corrupt, it
  *   may start in the `healing` state.
  *
  * @example

@@ -82,7 +82,7 @@ export async function* providersOf(
       if (longer) add({ peerId, addrs: [addr] })
     }
   }
-  const look = async () => {
+  const search = async () => {
     for await (const provider of discovery.findProviders(cid, { signal })) add(provider)
   }
   // Query the nearest peers first, because the first response is used.
@@ -109,13 +109,13 @@ export async function* providersOf(
     }
   }
   let stopListening: (() => void) | undefined
-  const startLooking = () => {
+  const startSearch = () => {
     if (stopListening !== undefined || signal.aborted) return
     stopListening = host.onConnect(() => askUpTo(ASKED_MAX))
     signal.addEventListener('abort', stopListening)
     askUpTo(ASKED_MAX)
     running++
-    look().then(settle, (error) => {
+    search().then(settle, (error) => {
       failure = { error }
       settle()
     })
@@ -124,7 +124,7 @@ export async function* providersOf(
   delay(SEARCH_AFTER_MS, { signal }).then(
     () => {
       // A consumer that has enough providers doesn't ask for more, so the DHT isn't needed.
-      if (seen.size === 0) startLooking()
+      if (seen.size === 0) startSearch()
     },
     () => {},
   )
@@ -132,7 +132,7 @@ export async function* providersOf(
     while (true) {
       yield* found.splice(0)
       if (found.length > 0) continue
-      if (seen.size > 0 || running === 0) startLooking()
+      if (seen.size > 0 || running === 0) startSearch()
       if (running === 0) break
       await new Promise<void>((resolve) => {
         wake = resolve

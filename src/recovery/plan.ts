@@ -602,7 +602,7 @@ export function responseOf(
   own: readonly string[],
 ): OtherMember['response'] {
   if (lineage.at(-1) === own.at(-1))
-    return { kind: 'replica', last, isLeader: false, hasFailed: false, isLogDamaged: false }
+    return { kind: 'replica', last, isLeader: false, hasFailed: false, isLogCorrupt: false }
   return lineage.includes(own.at(-1)!)
     ? { kind: 'successor', hasLeader: false }
     : { kind: 'stranger' }

@@ -231,7 +231,7 @@ export function rewriter(
    * @throws the last error of any job, so that `diag workers` shows it
    */
   async function step(signal: AbortSignal): Promise<number> {
-    await look(signal)
+    await scan(signal)
     // Keep the pass moving, because a purge may be waiting for it and a restart would start it
     // over.
     if (round !== undefined) paced.noteChange()
@@ -241,7 +241,7 @@ export function rewriter(
     return POLL_MS
   }
 
-  async function look(signal: AbortSignal): Promise<void> {
+  async function scan(signal: AbortSignal): Promise<void> {
     const { overview, metadata, clock } = components
     const { index } = overview
     if (index === undefined) return

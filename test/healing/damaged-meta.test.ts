@@ -156,7 +156,7 @@ test.each(Object.keys(CASES))('damaged meta/: nothing needed is freed: %s', asyn
   // The next start rebuilds it. Nobody knows what LevelDB has dropped, so a person must confirm the
   // pins.
   dropCopy(it.path)
-  expect((await it.start()).meta.damage(), 'after a restart').toMatchObject(DAMAGED)
+  expect((await it.start()).meta.corruption(), 'after a restart').toMatchObject(DAMAGED)
 })
 
 test('damaged meta/: pins are still looked up if one copy has none at startup', async () => {
@@ -182,7 +182,7 @@ test('damaged meta/: is rebuilt at startup, and nothing is freed until an operat
   await rebuilt.references.pin(a.cid)
   await rebuilt.meta.close()
   const again = await start()
-  expect(again.meta.damage(), 'after a restart').toMatchObject(DAMAGED)
+  expect(again.meta.corruption(), 'after a restart').toMatchObject(DAMAGED)
   await again.meta.close()
   await (await start({ isAsked: true })).gc()
   expect(await store.has([OF_A.digest])).toEqual([true])
@@ -197,7 +197,7 @@ test('damaged meta/: losing all tables neither loses nor resurrects a root', asy
   await compact(path)
   for (const { name } of await liveTables(path)) rmSync(join(path, name))
   const { meta, references } = await start()
-  expect([meta.damage(), await pinsOf(references)]).toEqual([undefined, pins])
+  expect([meta.corruption(), await pinsOf(references)]).toEqual([undefined, pins])
   expect((await all(references.former({ of: 'a cluster' }))).flat()).toEqual<CID[]>([former])
 })
 
@@ -213,7 +213,7 @@ test('damaged meta/: the copies of the roots cover a corrupt block, without manu
   // As if it had been interrupted before its last step.
   renameSync(path, `${path}.repaired`)
   const { meta, references, gc } = await start()
-  expect(meta.damage()).toBeUndefined()
+  expect(meta.corruption()).toBeUndefined()
   // A pin with only one row may have a wrong end, so it gets none.
   expect((await pinsOf(references)).get(formatCid(b.cid))).toBeUndefined()
   expect(await meta.sublevel('wishes').has('99')).toBe(true)
@@ -256,7 +256,7 @@ test.each([
   writeFileSync(file, corrupt(readFileSync(file)))
   const after = await start()
   expect(await pinsOf(after.references)).toEqual(pins)
-  expect(after.meta.damage()).toBeUndefined()
+  expect(after.meta.corruption()).toBeUndefined()
 })
 
 test.each([

@@ -78,7 +78,7 @@ test('each corrupt block of a slice is replaced, whether or not another node has
     })
     await node.stop()
   }
-  expect(await collect(store.damaged())).toEqual([])
+  expect(await collect(store.corruptChunks())).toEqual([])
 })
 
 test.each([

@@ -165,7 +165,7 @@ describe('holders fetch their missing data', () => {
     it.members.push(other)
     await it.start()
     await eventually('it is here again', async () => (await it.store.has([digestOf(cid)]))[0])
-    expect(await collect(it.store.damaged())).toEqual([])
+    expect(await collect(it.store.corruptChunks())).toEqual([])
   })
 
   test('the files on a disk that fails while the node is running are fetched immediately', async () => {
@@ -304,7 +304,10 @@ describe('holders fetch their missing data', () => {
       it.store.damage(digest)
 
       await placeOn(...staying)
-      await eventually('it is found', async () => (await collect(it.store.damaged())).length === 1)
+      await eventually(
+        'it is found',
+        async () => (await collect(it.store.corruptChunks())).length === 1,
+      )
       expect(holders()).toEqual([...confirmed, 'other leaving'])
       await node.stop()
       it.members.push(other.store)

@@ -45,7 +45,7 @@ test('format: recorded volumes are read, changed and reclaimed', async () => {
   const part = await store.getPart(large.digest, { offset: 70_000, length: 9 })
   expect(Buffer.compare(part!, large.bytes.subarray(70_000, 70_009))).toBe(0)
   expect(await store.has([FREED.digest, PURGED.digest])).toEqual([false, false])
-  expect(await all(store.damaged())).toMatchObject([{ reason: 'recorded so' }])
+  expect(await all(store.corruptChunks())).toMatchObject([{ reason: 'recorded so' }])
   expect(await store.recount({ pace: async () => {} }), 'a count is wrong').toBe(false)
   expect([hasBytes(path, PURGED), store.unerased()]).toEqual([true, expect.anything()])
 

@@ -23,7 +23,7 @@ function replicaOf({ clusterId, boot }: Membership, path: string): Replica {
     },
     stop: async () => void open.splice(open.indexOf(clusterId), 1),
     runner: { status, onChange: () => () => {}, failed: new Promise(() => {}) },
-    damaged: new Promise(() => {}),
+    corrupt: new Promise(() => {}),
     machine: { range: async function* () {} },
   } as unknown as Replica
 }

@@ -252,8 +252,8 @@ test('page store: once there is a key, no stored data is readable without it', a
 
   // One page is damaged, and others were moved aside earlier.
   const files = levelDb(path, LEVEL)
-  const damaged = Buffer.concat([Buffer.from('p/'), Buffer.from([0, 0, 0, 0, 0, 0, 0, 1])])
-  await files.put(damaged, Uint8Array.of(0xff))
+  const corrupt = Buffer.concat([Buffer.from('p/'), Buffer.from([0, 0, 0, 0, 0, 0, 0, 1])])
+  await files.put(corrupt, Uint8Array.of(0xff))
   await files.close()
   mkdirSync(`${path}.damaged`)
 
@@ -262,7 +262,7 @@ test('page store: once there is a key, no stored data is readable without it', a
   expect(existsSync(`${path}.damaged`)).toBe(false)
   const missing = [...pages.keys()].filter((name) => store.intact(name) === undefined)
   expect(missing).toHaveLength(1)
-  expect([...store.damaged]).toEqual(missing)
+  expect([...store.corrupt]).toEqual(missing)
   await store.replace(missing.map((name) => ({ name, bytes: pages.get(name)! })))
   expect(contentOf(store, root)).toEqual(expected(state))
   await store.close()

@@ -116,7 +116,7 @@ test('a small put takes one round trip to the holders and one entry, and a small
     await Promise.all(peers.map(({ client }) => client.namespace.statPath({ path: '/' })))
     await Promise.all(placementSyncs.map((each) => each.settled()))
     // A listing first adds the new chunks to the index.
-    await Promise.all(stores.map((each) => each.damaged().next()))
+    await Promise.all(stores.map((each) => each.corruptChunks().next()))
     // A snapshot writes the state to the disk, which a timer would do during a later request.
     for (const machine of new Set(applying.splice(0))) await (await machine.snapshot()).close()
   })

@@ -29,7 +29,7 @@ export interface Disk {
   /** The state at the index of each snapshot that may be requested. */
   snapshots: Map<number, string[]>
   /** True when damage was found in the log, until it has healed. */
-  damaged: boolean
+  corrupt: boolean
 }
 
 export type Options = Partial<Omit<RaftInit, 'id' | 'start'>>
@@ -46,7 +46,7 @@ export function emptyDisk(configuration: Configuration): Disk {
     state: [],
     applied: 0,
     snapshots: new Map([[0, []]]),
-    damaged: false,
+    corrupt: false,
   }
 }
 
@@ -78,8 +78,8 @@ export class Member {
 
   /** Starts the node after a crash, with only what is on its disk. */
   start(): void {
-    const { hardState, snapshot, entries, applied, damaged } = this.disk
-    const healing = damaged ? `heal-${this.id}-${++this.#starts}` : undefined
+    const { hardState, snapshot, entries, applied, corrupt } = this.disk
+    const healing = corrupt ? `heal-${this.id}-${++this.#starts}` : undefined
     this.raft = new Raft({
       id: this.id,
       start: { hardState, snapshot, entries: [...entries], applied, ...(healing && { healing }) },
@@ -110,13 +110,13 @@ export class Member {
     disk.hardState = { ...disk.hardState, commit: Math.min(disk.hardState.commit, last) }
     disk.applied = disk.snapshot.index
     disk.state = [...(disk.snapshots.get(disk.applied) ?? [])]
-    disk.damaged = true
+    disk.corrupt = true
   }
 
-  persist({ hardState, snapshot, entries, healed, damaged }: Ready): void {
+  persist({ hardState, snapshot, entries, healed, corrupt }: Ready): void {
     const { disk } = this
-    if (healed) disk.damaged = false
-    if (damaged) disk.damaged = true
+    if (healed) disk.corrupt = false
+    if (corrupt) disk.corrupt = true
     if (hardState !== undefined) disk.hardState = hardState
     if (snapshot !== undefined) {
       disk.snapshot = snapshot

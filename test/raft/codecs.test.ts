@@ -59,7 +59,7 @@ test('raft codecs: golden bytes of records in the log', () => {
   const pack = `0100000000000000010000000000000006${ENTRIES_HEX}`
   const value = encodePack(key, { prevTerm: 1, commit: 6, entries: ENTRIES })
   expect(hex(value)).toBe(`${pack}f17eaea6`)
-  const hardState = { term: 5, vote: 'a:1', commit: 2 ** 40, damaged: true }
+  const hardState = { term: 5, vote: 'a:1', commit: 2 ** 40, corrupt: true }
   expect(hex(encodeHardState(hardState))).toBe(
     '0101000000000000000500000100000000006' + '13a31b9e28c87',
   )

@@ -13,14 +13,14 @@ export function summary({
   hardState: { term, vote },
   snapshot: { index },
   entries,
-  damaged,
-}: Pick<LogContents, 'hardState' | 'snapshot' | 'entries' | 'damaged'>): string {
+  corrupt,
+}: Pick<LogContents, 'hardState' | 'snapshot' | 'entries' | 'corrupt'>): string {
   const behind = entries.filter((entry) => entry.index > index)
   const data = behind.map((entry) => {
     const bytes = entry.kind === 'command' ? Buffer.from(entry.data).toString('latin1') : ''
     return `${entry.index}.${entry.term}.${bytes.slice(0, 12)}.${bytes.length}`
   })
-  return `${term} ${vote ?? '-'} ${index} ${damaged} ${data.join(',')}`
+  return `${term} ${vote ?? '-'} ${index} ${corrupt} ${data.join(',')}`
 }
 
 async function main(path: string, seed: number): Promise<void> {

@@ -146,7 +146,7 @@ test('log crash points: unfinished deletions never remove new records', async ()
     entries: [],
     snapshot: { meta: boot, generation: 1 },
     sync: true,
-    damaged: true,
+    corrupt: true,
   })
   for (let i = 1; i <= 5; i++) await store.save({ entries: commands(i, i, 1), sync: true })
   await compacting

@@ -74,7 +74,7 @@ test.skipIf(!mountable)(
     await store.close()
     const again = new LevelLogStore({}, { path })
     const contents = await again.open(BOOT)
-    expect(contents.damaged).toBe(false)
+    expect(contents.corrupt).toBe(false)
     expect(contents.hardState).toEqual(hardState)
     expect(plain(contents.entries.slice(0, kept.length))).toEqual(plain(kept))
     expect(contents.entries.length).toBeLessThanOrEqual(kept.length + 1)

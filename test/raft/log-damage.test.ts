@@ -118,7 +118,7 @@ function judge(found: LogContents | DpsError, whole: LogContents): 'whole' | 'da
   expect(found.hardState.commit).toBeLessThanOrEqual(last)
   const first = found.entries[0]?.index ?? last + 1
   expect(first).toBeLessThanOrEqual(found.snapshot.index + 1)
-  if (found.damaged) return 'damaged'
+  if (found.corrupt) return 'damaged'
   expect(found.snapshot).toEqual(whole.snapshot)
   expect(found.generation).toBe(whole.generation)
   return last === whole.entries.at(-1)!.index ? 'whole' : 'short'
@@ -143,7 +143,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
 
   test('log damage: the test image itself is intact', async () => {
     const { image, whole } = made
-    expect(whole.damaged).toBe(false)
+    expect(whole.corrupt).toBe(false)
     expect(filesOf(image).some((name) => name.endsWith('.ldb'))).toBe(true)
     const found = await openChanged(image, 'log.promises', (bytes) => bytes)
     expect(judge(found, whole)).toBe('whole')
@@ -155,7 +155,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
       const { image, whole } = made
       const files = filesOf(image)
       const total = files.reduce((sum, name) => sum + statSync(join(image, name)).size, 0)
-      const outcomes = { whole: 0, damaged: 0 }
+      const outcomes = { whole: 0, corrupt: 0 }
       for (const file of files) {
         const { size } = statSync(join(image, file))
         const many = Math.max(8, (FLIPS * size) / total)
@@ -168,10 +168,10 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
           const outcome = judge(found, whole)
           expect(outcome, `${file} at ${at}`).not.toBe('short')
           if (file === 'log.promises') expect(outcome).toBe('whole')
-          outcomes[outcome as 'whole' | 'damaged']++
+          outcomes[outcome as 'whole' | 'corrupt']++
         }
       }
-      expect(outcomes.damaged).toBeGreaterThan(10)
+      expect(outcomes.corrupt).toBeGreaterThan(10)
     },
     TIMEOUT_MS,
   )
@@ -226,7 +226,7 @@ test('log damage: a bad sector in the promises file loses nothing', async () => 
   onTestFinished(() => read.mockRestore())
   read.mockRejectedValueOnce(Object.assign(new Error('EIO'), { code: 'EIO' }))
   const store = new LevelLogStore({}, { path })
-  expect(await store.open(BOOT)).toMatchObject({ hardState: { term: 3 }, damaged: false })
+  expect(await store.open(BOOT)).toMatchObject({ hardState: { term: 3 }, corrupt: false })
   await store.close()
   expect(statSync(`${path}.promises`).ino, 'it is in new sectors').not.toBe(ino)
 })
@@ -242,9 +242,9 @@ test('log damage: an interrupted startup remembers the corruption', async () => 
   const signal = AbortSignal.abort(new Error('stopped'))
   await expect(new LevelLogStore({}, { path }).open(BOOT, { signal })).rejects.toThrow('stopped')
   const store = new LevelLogStore({}, { path })
-  const { damaged } = await store.open(BOOT)
+  const { corrupt } = await store.open(BOOT)
   await store.close()
-  expect(damaged).toBe(true)
+  expect(corrupt).toBe(true)
 })
 
 test('log damage: after a clean shutdown, a log truncated between two records is detected', async () => {
@@ -260,8 +260,8 @@ test('log damage: after a clean shutdown, a log truncated between two records is
   await store.close()
   truncateSync(file, size)
   const again = new LevelLogStore({}, { path })
-  const { damaged, entries } = await again.open(BOOT)
+  const { corrupt, entries } = await again.open(BOOT)
   await again.close()
   expect(entries.map(({ index }) => index)).toEqual([1, 2, 3])
-  expect(damaged).toBe(true)
+  expect(corrupt).toBe(true)
 })

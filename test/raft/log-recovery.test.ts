@@ -11,7 +11,7 @@ function pack(prevTerm: number, entries: Entry[], commit = 0): FoundPack {
 
 const bad = (first: number): FoundPack => ({ first, bytes: 100, pack: undefined })
 
-const HARD = { term: 9, vote: 'a:1', commit: 0, damaged: false }
+const HARD = { term: 9, vote: 'a:1', commit: 0, corrupt: false }
 const NO_SNAPSHOT = {
   meta: { index: 0, term: 0, configuration: BOOT },
   generation: 0,
@@ -26,15 +26,15 @@ function judge(found: Partial<Found>) {
       hardState: HARD,
       snapshot: NO_SNAPSHOT,
       promises: PROMISES,
-      damage: [],
+      corruptions: [],
       ...found,
     },
     BOOT,
   )!
-  const { damaged, commit, term, vote } = trusted.hardState
+  const { corrupt, commit, term, vote } = trusted.hardState
   return {
     indexes: trusted.entries.map(({ index }) => index),
-    damaged,
+    corrupt,
     commit,
     term,
     vote,
@@ -70,8 +70,8 @@ describe('log recovery: the chain', () => {
       span(1, 3),
       true,
     ],
-  ])('log recovery: %s', (_name, packs, indexes, damaged) => {
-    expect(judge({ packs })).toMatchObject({ indexes, damaged })
+  ])('log recovery: %s', (_name, packs, indexes, corrupt) => {
+    expect(judge({ packs })).toMatchObject({ indexes, corrupt })
   })
 
   test.each<[string, FoundPack[], number[], boolean]>([
@@ -99,8 +99,8 @@ describe('log recovery: the chain', () => {
       false,
     ],
     ['nothing behind it', [], [], false],
-  ])('log recovery: with a snapshot at 5, corruption %s', (_name, packs, indexes, damaged) => {
-    expect(judge({ packs, snapshot: from5 })).toMatchObject({ indexes, damaged })
+  ])('log recovery: with a snapshot at 5, corruption %s', (_name, packs, indexes, corrupt) => {
+    expect(judge({ packs, snapshot: from5 })).toMatchObject({ indexes, corrupt })
   })
 })
 
@@ -113,13 +113,13 @@ describe('log recovery: the witnesses', () => {
       hardState: 'missing',
       snapshot: 'missing',
       promises: undefined,
-      damage: [],
+      corruptions: [],
     }
     expect(trustedOf(nothing, BOOT)).toBeUndefined()
-    expect(() => trustedOf({ ...nothing, damage: ['a file'] }, BOOT)).toThrow('vote')
+    expect(() => trustedOf({ ...nothing, corruptions: ['a file'] }, BOOT)).toThrow('vote')
     expect(judge({ ...nothing, promises: PROMISES })).toMatchObject({
       indexes: [],
-      damaged: true,
+      corrupt: true,
       term: 9,
       vote: 'a:1',
     })
@@ -130,20 +130,20 @@ describe('log recovery: the witnesses', () => {
     expect(judge({ packs, hardState: older })).toMatchObject({
       term: 9,
       vote: 'a:1',
-      damaged: true,
+      corrupt: true,
     })
     const newer = { ...HARD, term: 10, vote: 'c:1' }
     expect(judge({ packs, hardState: newer })).toMatchObject({
       term: 10,
       vote: 'c:1',
-      damaged: false,
+      corrupt: false,
     })
     const unvoted = { ...HARD, vote: undefined }
-    expect(judge({ packs, hardState: unvoted })).toMatchObject({ vote: 'a:1', damaged: true })
+    expect(judge({ packs, hardState: unvoted })).toMatchObject({ vote: 'a:1', corrupt: true })
     const promises = { ...PROMISES, vote: undefined }
-    expect(judge({ packs, promises })).toMatchObject({ vote: 'a:1', damaged: false })
-    expect(judge({ packs, hardState: 'damaged' })).toMatchObject({ vote: 'a:1', damaged: true })
-    expect(judge({ packs, promises: undefined })).toMatchObject({ vote: 'a:1', damaged: false })
+    expect(judge({ packs, promises })).toMatchObject({ vote: 'a:1', corrupt: false })
+    expect(judge({ packs, hardState: 'damaged' })).toMatchObject({ vote: 'a:1', corrupt: true })
+    expect(judge({ packs, promises: undefined })).toMatchObject({ vote: 'a:1', corrupt: false })
   })
 
   test('log recovery: without a record of the vote, or with two different ones, the vote is lost', () => {
@@ -162,25 +162,25 @@ describe('log recovery: the witnesses', () => {
 
   test('log recovery: a missing entry that was durable or committed is data loss', () => {
     const kept = (index: number, term: number) => ({ ...PROMISES, kept: { index, term } })
-    expect(judge({ packs, promises: kept(6, 1) }).damaged).toBe(false)
-    expect(judge({ packs, promises: kept(7, 1) }).damaged).toBe(true)
-    expect(judge({ packs, promises: kept(6, 2) }).damaged).toBe(true)
-    expect(judge({ packs: [], snapshot: from5, promises: kept(5, 1) }).damaged).toBe(false)
+    expect(judge({ packs, promises: kept(6, 1) }).corrupt).toBe(false)
+    expect(judge({ packs, promises: kept(7, 1) }).corrupt).toBe(true)
+    expect(judge({ packs, promises: kept(6, 2) }).corrupt).toBe(true)
+    expect(judge({ packs: [], snapshot: from5, promises: kept(5, 1) }).corrupt).toBe(false)
     const beyond = judge({ packs, hardState: { ...HARD, commit: 9 } })
-    expect(beyond).toMatchObject({ damaged: true, commit: 6 })
+    expect(beyond).toMatchObject({ corrupt: true, commit: 6 })
     expect(judge({ packs }).commit).toBe(4)
     expect(judge({ snapshot: from5 }).commit).toBe(5)
   })
 
   test('log recovery: keeps the corruption marker, and the generation of a lost snapshot', () => {
-    expect(judge({ packs, hardState: { ...HARD, damaged: true } })).toMatchObject({
-      damaged: true,
+    expect(judge({ packs, hardState: { ...HARD, corrupt: true } })).toMatchObject({
+      corrupt: true,
       losses: [],
     })
     const promises = { ...PROMISES, generation: 7 }
     const found = judge({ packs, snapshot: 'damaged', promises })
-    expect(found).toMatchObject({ damaged: true, indexes: span(1, 6) })
+    expect(found).toMatchObject({ corrupt: true, indexes: span(1, 6) })
     expect(found.snapshot).toMatchObject({ generation: 7, meta: { index: 0, configuration: BOOT } })
-    expect(judge({ packs, promises }).damaged).toBe(true)
+    expect(judge({ packs, promises }).corrupt).toBe(true)
   })
 })

@@ -97,7 +97,7 @@ export interface Disk {
   snapshot: SnapshotMeta
   entries: Entry[]
   generation: number
-  damaged: boolean
+  corrupt: boolean
   states: Map<number, State>
 }
 
@@ -144,11 +144,11 @@ export class FakeLogStore implements LogStore {
     await this.#fakeProcess.step('log.open')
     const disk = this.#disk
     if (disk.snapshot.index === 0) disk.snapshot = { index: 0, term: 0, configuration: boot }
-    const { hardState, snapshot, generation, damaged } = disk
+    const { hardState, snapshot, generation, corrupt } = disk
     const last = Math.max(disk.entries.at(-1)?.index ?? 0, snapshot.index)
     const commit = Math.min(hardState.commit, last)
     const entries = [...disk.entries]
-    return { hardState: { ...hardState, commit }, snapshot, entries, generation, damaged }
+    return { hardState: { ...hardState, commit }, snapshot, entries, generation, corrupt }
   }
 
   async #alone<T>(work: () => Promise<T>): Promise<T> {
@@ -164,7 +164,7 @@ export class FakeLogStore implements LogStore {
       if (!sync) throw new Error('the runner writes only what must be synced')
       await this.#fakeProcess.step('log.save')
       const disk = this.#disk
-      if (healed) disk.damaged = false
+      if (healed) disk.corrupt = false
       if (hardState !== undefined) disk.hardState = hardState
       if (snapshot !== undefined) {
         disk.snapshot = snapshot.meta
@@ -495,7 +495,7 @@ export class World {
         snapshot: { index: 0, term: 0, configuration: this.boot },
         entries: [],
         generation: 0,
-        damaged: false,
+        corrupt: false,
         states: new Map(),
       }
       this.disks.set(id, disk)

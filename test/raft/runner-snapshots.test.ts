@@ -293,18 +293,18 @@ test('a corrupt log is repaired by the leader', async () => {
   const disk = world.disk(id)
   // The log now ends before the applied index, so the state itself must replace the lost entries.
   disk.entries = disk.entries.slice(0, 4)
-  disk.damaged = true
+  disk.corrupt = true
   await write(world, 5, 'y')
   world.isolate(id)
   const healing = await world.start(id)
   expect(healing.runner.status()).toMatchObject({ healing: true, applied: 11, lastIndex: 11 })
   await world.run(1_000)
   expect(healing.runner.status()).toMatchObject({ role: 'follower', healing: true })
-  expect(disk.damaged).toBe(true)
+  expect(disk.corrupt).toBe(true)
   world.cut.clear()
   await world.until(() => !healing.runner.status().healing)
   await world.settled()
-  expect(disk.damaged).toBe(false)
+  expect(disk.corrupt).toBe(false)
   expect(commandsOf(healing)).toEqual(commandsOf(leader))
 })
 
@@ -327,7 +327,7 @@ async function replacedLog(world: World): Promise<{ id: string; agreed: number }
     entries.push({ kind: 'command', index, term: 1, data })
   }
   disk.entries = entries
-  disk.damaged = true
+  disk.corrupt = true
   return { id: id!, agreed }
 }
 

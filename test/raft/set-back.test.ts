@@ -60,7 +60,7 @@ test('set back: a follower catches up automatically', () => {
   setBack()
   cluster.tick(3)
   expect(cluster.raft('c').status()).toMatchObject({ rollbacks: 1, healing: false })
-  expect(cluster.get('c').disk).toMatchObject({ state: ['old', 'x', 'y'], damaged: false })
+  expect(cluster.get('c').disk).toMatchObject({ state: ['old', 'x', 'y'], corrupt: false })
 })
 
 test('set back: after one heartbeat it elects no leader that is missing its entries, even after a restart', () => {

@@ -15,7 +15,7 @@ const LAST = { term: 3, index: 100 }
 const LATER = { term: 3, index: 200 }
 const NONE = { count: 0, sizeBytes: 0, examples: [] }
 const SOME = { count: 2, sizeBytes: 2048, examples: ['/new.jpg'] }
-const REPLICA = { last: LAST, isLeader: false, hasFailed: false, isLogDamaged: false }
+const REPLICA = { last: LAST, isLeader: false, hasFailed: false, isLogCorrupt: false }
 const SILENT = { kind: 'silent' } as const
 const ONLINE = { kind: 'replica', ...REPLICA } as const
 
@@ -152,13 +152,13 @@ const SITUATIONS: Record<string, Row> = {
     says: /advice: meta\/ is corrupt/,
   },
   'the log of a single node is corrupt': {
-    facts: { own: own({ isLogDamaged: true }) },
+    facts: { own: own({ isLogCorrupt: true }) },
     plan: 'take-over',
     says: /losses: this node's log was damaged/,
   },
   'the log is corrupt, and a leader repairs it': {
     facts: {
-      own: own({ isLogDamaged: true, others: [machine('pi', { ...ONLINE, isLeader: true })] }),
+      own: own({ isLogCorrupt: true, others: [machine('pi', { ...ONLINE, isLeader: true })] }),
     },
     plan: '',
   },

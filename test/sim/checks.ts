@@ -228,7 +228,7 @@ export class Checks {
       const disk = this.disks.get(voter)
       if (disk === undefined) continue
       // A damaged disk counts: it held the entry when it acknowledged it.
-      if (disk.damaged || this.rollbacks.has(voter) || disk.holds(index, term)) held++
+      if (disk.corrupt || this.rollbacks.has(voter) || disk.holds(index, term)) held++
     }
     return held > voters.length / 2
   }

@@ -19,7 +19,7 @@ export class DurableLog {
   generation = 0
   /** Contiguous. The first one's index is at most one higher than the snapshot's. */
   entries: Entry[] = []
-  damaged = false
+  corrupt = false
   /** True when the hard state can't be read. */
   lost = false
 
@@ -54,10 +54,10 @@ export class DurableLog {
     return own === undefined ? index <= (this.snapshot?.index ?? 0) : own === term
   }
 
-  apply({ hardState, entries, snapshot, healed, damaged }: LogBatch): void {
+  apply({ hardState, entries, snapshot, healed, corrupt }: LogBatch): void {
     if (hardState !== undefined) this.hardState = hardState
-    if (healed) this.damaged = false
-    if (damaged) this.damaged = true
+    if (healed) this.corrupt = false
+    if (corrupt) this.corrupt = true
     if (snapshot !== undefined) {
       this.snapshot = snapshot.meta
       this.generation = snapshot.generation
@@ -87,7 +87,7 @@ export class DurableLog {
     if ((this.entries.at(-1)?.index ?? 0) < (this.snapshot?.index ?? 0)) this.entries = []
     const { commit } = this.hardState
     this.hardState = { ...this.hardState, commit: Math.min(commit, this.last) }
-    this.damaged = true
+    this.corrupt = true
   }
 
   /**
@@ -98,7 +98,7 @@ export class DurableLog {
     this.entries = [...entries]
     const { commit } = this.hardState
     this.hardState = { ...this.hardState, commit: Math.min(commit, this.last) }
-    this.damaged = true
+    this.corrupt = true
   }
 }
 
@@ -122,9 +122,9 @@ export class SimLogStore implements LogStore {
     const durable = this.#durable
     await new Promise<void>((resolve) => this.#process.inputAfter(this.#disk.latencyUs(), resolve))
     if (durable.lost) throw new DpsError('DATA_LOSS', 'the simulated hard state is unreadable')
-    const { hardState, generation, damaged } = durable
+    const { hardState, generation, corrupt } = durable
     const snapshot = durable.snapshot ?? { index: 0, term: 0, configuration: boot }
-    return { hardState, snapshot, entries: [...durable.entries], generation, damaged }
+    return { hardState, snapshot, entries: [...durable.entries], generation, corrupt }
   }
 
   async save(batch: LogBatch): Promise<void> {

@@ -178,7 +178,7 @@ export class Nemesis {
     const leader = this.#simulation.leader()
     if (leader === undefined) return false
     const { voters } = leader.runner!.status().configuration
-    if (voters.length < 2 || hosts.some(({ log }) => log.damaged)) return false
+    if (voters.length < 2 || hosts.some(({ log }) => log.corrupt)) return false
     const { log } = victim
     victim.crash(false)
     const first = log.entries[0]?.index
@@ -197,7 +197,7 @@ export class Nemesis {
     const { hosts, checks } = this.#simulation
     const several = this.#random.chance(0.15)
     const victims = hosts.filter((host) => host === victim || (several && this.#random.chance(0.6)))
-    const isBusy = () => hosts.some(({ id, log }) => log.damaged || checks.rollbacks.has(id!))
+    const isBusy = () => hosts.some(({ id, log }) => log.corrupt || checks.rollbacks.has(id!))
     if (isBusy()) return false
     const rollbacks = victims.map((host) => host.backUp())
     this.#later(() => {

@@ -52,7 +52,7 @@ export class Rollbacks {
   /** Called when a process has ended. Only the mark on its disk outlives it. */
   ended(id: NodeId): void {
     const found = this.#of(id)
-    if (found !== undefined && !this.#checks.disks.get(id)!.damaged) found.isShown = false
+    if (found !== undefined && !this.#checks.disks.get(id)!.corrupt) found.isShown = false
   }
 
   /** Called before a core handles a message. */
@@ -122,6 +122,6 @@ function covers(disk: DurableLog, former: DurableLog): boolean {
     now.term > term || (now.term === term && (now.vote === vote || disk.lastTerm === term))
   const hasEntries = disk.holds(former.last, former.lastTerm) || disk.lastTerm > former.lastTerm
   // A damaged log had lost entries itself. A later leader's entries come after all of them.
-  const hasLost = !former.damaged || disk.damaged || disk.lastTerm > term
+  const hasLost = !former.corrupt || disk.corrupt || disk.lastTerm > term
   return hasVote && (former.last === 0 || hasEntries) && hasLost
 }

@@ -118,7 +118,7 @@ export class Simulation {
       if (host === undefined || !host.serving) return `${id} is not there`
       const { appliedIndex } = host.machine!
       if (appliedIndex < committed) return `${id} has applied ${appliedIndex} of ${committed}`
-      if (host.log.damaged) return `${id} has not healed`
+      if (host.log.corrupt) return `${id} has not healed`
     }
     return this.clients.finished ? undefined : this.clients.waiting
   }

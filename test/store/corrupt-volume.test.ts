@@ -121,7 +121,7 @@ test('corrupt volume: a flipped bit in the log loses one chunk, which no longer 
   expect(store.losses).toBeGreaterThan(0)
   expect(await unreadable(store, chunks)).toEqual([chunks.indexOf(hit)])
   await store.put([hit])
-  expect([await unreadable(store, chunks), await all(store.damaged())]).toEqual([[], []])
+  expect([await unreadable(store, chunks), await all(store.corruptChunks())]).toEqual([[], []])
 })
 
 test('corrupt volume: a table that was missing is used again when it returns', async () => {

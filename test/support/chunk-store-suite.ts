@@ -224,12 +224,12 @@ export function chunkStoreSuite(name: string, open: () => Promise<StoreUnderTest
       await expect(store.get(bad!.digest)).rejects.toMatchObject({ code: 'DATA_LOSS' })
       expect(await store.get(bad!.digest)).toBeUndefined()
       expect(await store.has([bad!.digest, good!.digest])).toEqual([false, true])
-      expect(await all(store.damaged())).toMatchObject([{ sizeBytes: 5000, kind: 'chunk' }])
+      expect(await all(store.corruptChunks())).toMatchObject([{ sizeBytes: 5000, kind: 'chunk' }])
       expect(await store.stats()).toMatchObject({ chunks: 1, bytes: 6000 })
       expect(await store.put([bad!])).toEqual([{ stored: true }])
       await store.barrier()
       expect((await store.get(bad!.digest))!.bytes.length).toBe(5000)
-      expect(await all(store.damaged())).toEqual([])
+      expect(await all(store.corruptChunks())).toEqual([])
       expect(await store.stats()).toMatchObject({ chunks: 2, bytes: 11_000 })
     })
 
@@ -263,7 +263,7 @@ export function chunkStoreSuite(name: string, open: () => Promise<StoreUnderTest
       await store.put([chunk])
       await store.quarantine(chunk.digest, 'a lie')
       expect(await store.has([chunk.digest])).toEqual([false])
-      expect(await all(store.damaged())).toMatchObject([{ reason: 'a lie' }])
+      expect(await all(store.corruptChunks())).toMatchObject([{ reason: 'a lie' }])
       expect(await store.put([chunk])).toEqual([{ stored: true }])
     })
 

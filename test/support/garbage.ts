@@ -20,7 +20,7 @@ export async function garbageOf(store: ChunkStore, references: References): Prom
     const unneeded = stored.filter((chunk, i) => !isReferenced[i] && sweep.mayFree(chunk))
     const names = (chunks: ChunkInfo[]) => chunks.map(({ digest }) => digestHex(digest)).sort()
     expect(names(found)).toEqual(names(unneeded))
-    const damaged = await search.garbageAmong(await all(store.damaged()))
+    const damaged = await search.garbageAmong(await all(store.corruptChunks()))
     return [...found, ...damaged.filter(sweep.mayFree)]
   } finally {
     sweep.end()

@@ -89,7 +89,7 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
           snapshot: { index: 0, term: 0, configuration: BOOT },
           entries: [],
           generation: 0,
-          damaged: false,
+          corrupt: false,
         })
       }
     })
@@ -111,7 +111,7 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
       const contents = await again(store, place)
       expect(contents.hardState).toEqual(hardState)
       expect(plain(contents.entries)).toEqual(plain(entries))
-      expect(contents.damaged).toBe(false)
+      expect(contents.corrupt).toBe(false)
     })
 
     scenario('what is not named stays as it was', async (store, place) => {
@@ -230,12 +230,12 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
           entries: [],
           snapshot: { meta: boot, generation: 3 },
           sync: true,
-          damaged: true,
+          corrupt: true,
         })
         for (let i = 1; i <= 20; i++) await store.save({ entries: commands(i, i, 6), sync: true })
         const contents = await again(store, place)
         expect(contents).toMatchObject({ hardState: reset, snapshot: boot, generation: 3 })
-        expect(contents.damaged).toBe(true)
+        expect(contents.corrupt).toBe(true)
         expectLog(contents, commands(1, 20, 6))
         const next = place.store()
         await next.open(BOOT)
@@ -244,11 +244,11 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
           snapshot: { meta: metaAt(30, 6), generation: 4 },
           sync: true,
         })
-        expect((await again(next, place)).damaged).toBe(true)
+        expect((await again(next, place)).corrupt).toBe(true)
         const last = place.store()
         await last.open(BOOT)
         await last.save({ entries: [], sync: true, healed: true })
-        expect((await again(last, place)).damaged).toBe(false)
+        expect((await again(last, place)).corrupt).toBe(false)
       },
     )
 
@@ -383,12 +383,12 @@ export function logStoreSuite(name: string, makePlace: () => Promise<LogPlace>):
           await place.end(store)
           store = place.store()
           const contents = await store.open(BOOT)
-          expect(contents).toMatchObject({ hardState, snapshot, generation, damaged: false })
+          expect(contents).toMatchObject({ hardState, snapshot, generation, corrupt: false })
           expectLog(contents, log)
         }
       }
       const contents = await again(store, place)
-      expect(contents).toMatchObject({ hardState, snapshot, generation, damaged: false })
+      expect(contents).toMatchObject({ hardState, snapshot, generation, corrupt: false })
       expectLog(contents, log)
     }
   })

@@ -14,7 +14,7 @@ import type {
   ChunkInfo,
   ChunkPutOptions,
   ChunkStore,
-  Damage,
+  CorruptChunk,
   NewChunk,
   PartOfChunk,
   StoredChunk,
@@ -32,7 +32,7 @@ interface Held {
 export class MemoryChunkStore implements ChunkStore {
   nextSequence = 1
   readonly #chunks = new Map<string, Held>()
-  readonly #damaged = new Map<string, Damage>()
+  readonly #damaged = new Map<string, CorruptChunk>()
   readonly #capacityBytes: number
   #bytes = 0
   #freedBytes = 0
@@ -147,7 +147,7 @@ export class MemoryChunkStore implements ChunkStore {
     yield* keys.map(([key]) => this.#info(digestOfKey(key))!)
   }
 
-  async *damaged(): AsyncGenerator<Damage> {
+  async *corruptChunks(): AsyncGenerator<CorruptChunk> {
     yield* [...this.#damaged.values()]
   }
 

@@ -22,7 +22,7 @@ export function rotateLog(env: NodeJS.ProcessEnv): void {
   const path = env[LOG_FILE_VARIABLE]
   delete env[LOG_FILE_VARIABLE]
   if (!path) return
-  const look = () => {
+  const rotateIfLarge = () => {
     try {
       if (statSync(path).size < LOG_BYTES_MAX) return
       try {
@@ -36,6 +36,6 @@ export function rotateLog(env: NodeJS.ProcessEnv): void {
       // Ignore the error, because the only place to report it is the log file itself.
     }
   }
-  look()
-  setInterval(look, MINUTE_MS).unref()
+  rotateIfLarge()
+  setInterval(rotateIfLarge, MINUTE_MS).unref()
 }

@@ -213,8 +213,8 @@ export class AuditLog {
    */
   #nowUs(): number {
     const nowUs = this.#clock.now() * 1000
-    const isSetBack = nowUs < this.#lastUs - CLOCK_TOLERANCE_MS * 1000
-    return isSetBack ? nowUs : Math.max(this.#lastUs + 1, nowUs)
+    const hasClockGoneBack = nowUs < this.#lastUs - CLOCK_TOLERANCE_MS * 1000
+    return hasClockGoneBack ? nowUs : Math.max(this.#lastUs + 1, nowUs)
   }
 
   #lineOf(call: AuditedCall, count?: number): string {

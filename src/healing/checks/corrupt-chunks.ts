@@ -4,7 +4,7 @@ import type { Fact } from '../../health/index.js'
 import type { ChunkStore, Disks } from '../../store/index.js'
 
 export interface CorruptChunksComponents {
-  store: Pick<ChunkStore, 'damaged' | 'nextSequence'>
+  store: Pick<ChunkStore, 'corruptChunks' | 'nextSequence'>
   disks: Pick<Disks, 'quarantinedCount' | 'isHanging' | 'areReadable'>
 }
 
@@ -71,7 +71,7 @@ export class CorruptChunks {
   async #scan(): Promise<void> {
     let first: { example: string; reason: string } | undefined
     let count = 0
-    for await (const { kind, digest, reason } of this.#components.store.damaged()) {
+    for await (const { kind, digest, reason } of this.#components.store.corruptChunks()) {
       first ??= { example: `${kind} ${formatCid(cidOf(kind, digest))}`, reason }
       count++
     }

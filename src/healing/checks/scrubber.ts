@@ -107,7 +107,7 @@ export class Scrubber implements Part {
     this.#components = components
     this.#periodMs = periodMs
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'scrub',
       share: SHARE,
       retryMinMs: RETRY_MS,
@@ -176,7 +176,7 @@ export class Scrubber implements Part {
    * @returns the delay until the next step in milliseconds, 0 if more chunks are already due, or
    *   undefined if scrubbing is paused
    */
-  async #look(signal: AbortSignal): Promise<number | undefined> {
+  async #step(signal: AbortSignal): Promise<number | undefined> {
     const { store, clock } = this.#components
     const progress = this.#progress
     if (progress.isPaused) return undefined

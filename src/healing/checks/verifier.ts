@@ -68,7 +68,7 @@ export interface RefetchOptions extends AbortOptions {
 export interface VerifierComponents {
   store: Pick<
     ChunkStore,
-    'get' | 'has' | 'list' | 'listStored' | 'stats' | 'damaged' | 'quarantine' | 'barrier'
+    'get' | 'has' | 'list' | 'listStored' | 'stats' | 'corruptChunks' | 'quarantine' | 'barrier'
   >
   references: Pick<References, 'keptRoots' | 'keptAmong' | 'areReferenced' | 'settle' | 'arePublic'>
   /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
@@ -137,7 +137,7 @@ interface Ref {
   kind: ChunkKind
 }
 
-interface Damage {
+interface Corruption {
   ref: Ref
   reason: string
   /** Roots that reference the chunk, limited to {@link FILES_MAX}. */
@@ -209,7 +209,7 @@ export class Verifier {
   async #neededCorruption(options: AbortOptions): Promise<ChunkInfo[]> {
     const { store, references } = this.#components
     const corrupt: ChunkInfo[] = []
-    for await (const chunk of store.damaged(options)) corrupt.push(chunk)
+    for await (const chunk of store.corruptChunks(options)) corrupt.push(chunk)
     if (corrupt.length === 0) return []
     // If the reference counts are incomplete, any chunk might be needed.
     const isCounted = await references.settle(options).then(
@@ -316,7 +316,7 @@ class VerifyRun {
   readonly #asked: CID | undefined
   /** Whether only the kept parts of that CID are verified. */
   #isSpread = false
-  readonly #corruptions = new Map<string, Damage>()
+  readonly #corruptions = new Map<string, Corruption>()
   /** Number of blocks visited under the roots so far. */
   followed = 0
   #checked = 0
@@ -343,7 +343,7 @@ class VerifyRun {
     if (this.#asked === undefined || this.#corruptions.size > 0) await this.#followKept(roots)
     const names = await this.#namesOfRoots()
     let repaired = 0
-    const repair = async (corruption: Damage) => {
+    const repair = async (corruption: Corruption) => {
       if (this.#repair) await this.#refetch(corruption, corruption.roots)
       // Frees memory, because a lost disk produces millions of these records.
       corruption.failed = undefined
@@ -378,7 +378,7 @@ class VerifyRun {
    * because a retry may succeed.
    */
   async #addKnownCorruption(): Promise<void> {
-    const known = this.#components.store.damaged(this.#options)
+    const known = this.#components.store.corruptChunks(this.#options)
     for await (const { digest, kind, reason } of known) {
       if ((await this.#check({ digest, kind })) !== undefined)
         this.#addCorruption({ digest, kind }, reason)
@@ -457,7 +457,7 @@ class VerifyRun {
     yield progress()
   }
 
-  #addCorruption(ref: Ref, reason: string): Damage {
+  #addCorruption(ref: Ref, reason: string): Corruption {
     const key = digestKey(ref.digest)
     const corruption = this.#corruptions.get(key) ?? { ref, reason, roots: [], repaired: false }
     this.#corruptions.set(key, corruption)
@@ -470,7 +470,7 @@ class VerifyRun {
    */
   async #followKept(roots?: Roots): Promise<void> {
     let batch: { ref: Ref; root: KeptRoot }[] = []
-    const look = async () => {
+    const checkBatch = async () => {
       const digests = batch.map(({ ref }) => ref.digest)
       const here = await this.#components.store.has(digests, this.#options)
       if (this.#isQuick) this.#checked += batch.length
@@ -488,10 +488,10 @@ class VerifyRun {
       for await (const ref of this.#walk(root)) {
         this.followed++
         batch.push({ ref, root })
-        if (batch.length >= LOOKUP_CHUNKS) await look()
+        if (batch.length >= LOOKUP_CHUNKS) await checkBatch()
       }
     }
-    await look()
+    await checkBatch()
   }
 
   /**
@@ -592,7 +592,7 @@ class VerifyRun {
   }
 
   /** Tries to fetch an intact copy of a chunk, and sets `damage.repaired` on success. */
-  async #refetch(corruption: Damage, roots: readonly KeptRoot[]): Promise<void> {
+  async #refetch(corruption: Corruption, roots: readonly KeptRoot[]): Promise<void> {
     const { ref } = corruption
     const { refetch, store } = this.#components
     if (refetch === undefined || corruption.repaired) return

@@ -55,7 +55,7 @@ export class Balancer {
    * index is still loading.
    */
   async status(options: AbortOptions = {}): Promise<BalanceStatus | undefined> {
-    return (await this.#look(TOLERANCE, options))?.status
+    return (await this.#survey(TOLERANCE, options))?.status
   }
 
   /**
@@ -65,9 +65,9 @@ export class Balancer {
   async *run(options: AbortOptions = {}): AsyncGenerator<BalanceStatus> {
     const { metadata } = this.#components
     while (true) {
-      const look = await this.#look(FINE_TOLERANCE, options)
-      if (look !== undefined) {
-        const { extents, status } = look
+      const survey = await this.#survey(FINE_TOLERANCE, options)
+      if (survey !== undefined) {
+        const { extents, status } = survey
         yield status
         if (extents.length === 0 && status.movingBytes === 0) return
         // If the leader has changed an extent in the meantime, the command skips that extent.
@@ -116,7 +116,7 @@ export class Balancer {
     }
   }
 
-  async #look(tolerance: number, options: AbortOptions) {
+  async #survey(tolerance: number, options: AbortOptions) {
     const { metadata, overview, members } = this.#components
     const { index, rate } = overview
     if (index === undefined) return undefined

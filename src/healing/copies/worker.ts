@@ -66,14 +66,14 @@ export function copiesWorker(components: CopiesWorkerComponents): PacedWorker {
   let lowest = { bytes: 0, atMs: 0 }
   let pausedUntilMs = 0
   let layoutDueMs: number | undefined
-  return leaderWorker(components, (signal) => look(signal), {
+  return leaderWorker(components, (signal) => step(signal), {
     name: 'extent-placement',
     task: 'place extents',
     slowsWhenIdle: true,
     retryMinMs: POLL_MS,
   })
 
-  async function look(signal: AbortSignal): Promise<number | undefined> {
+  async function step(signal: AbortSignal): Promise<number | undefined> {
     const { metadata, overview, members, clock } = components
     const { index } = overview
     if (index === undefined) return POLL_MS

@@ -117,7 +117,7 @@ export class FormerSlices implements Part {
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
     const context = { ...systemTime, log: this.#log }
-    this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
+    this.#worker = new PacedWorker(context, (signal) => this.#restoreAll(signal), {
       name: 'former-slices',
       follow: () => [
         // Called when the state is replaced, for example because this node has joined another
@@ -153,7 +153,7 @@ export class FormerSlices implements Part {
    * Tries to restore the files of all remaining slices.
    * @throws RESOURCE_EXHAUSTED or UNAVAILABLE if some files could not be restored yet
    */
-  async #look(signal: AbortSignal): Promise<undefined> {
+  async #restoreAll(signal: AbortSignal): Promise<undefined> {
     const { metadata, references } = this.#components
     const cluster = readCluster(await metadata.read({ stale: true, signal }))
     const slices = await this.#openSlices(cluster?.formerIds ?? [], signal)

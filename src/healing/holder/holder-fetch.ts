@@ -115,7 +115,7 @@ export interface HolderFetchComponents {
     | 'pin'
     | 'arePublic'
   >
-  store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
+  store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'corruptChunks'>
   hashes: HashPool
   /** Called with the number of bytes fetched to complete one of the cluster's files. */
   onStored?(bytes: number): void
@@ -528,7 +528,7 @@ export class HolderFetch implements Part {
     const { store, network } = this.#components
     const unreplaced = new Map<string, number>()
     let isReplaced = false
-    for await (const { digest, kind } of store.damaged({ signal })) {
+    for await (const { digest, kind } of store.corruptChunks({ signal })) {
       const cid = cidOf(kind, digest)
       const [members = []] = await network.membersWith([cid], { signal })
       const [from] = members
@@ -600,7 +600,7 @@ function restingStore({
     has: (digests, options) => store.has(digests, options),
     get: (digest, options) => store.get(digest, options),
     stats: (options) => store.stats(options),
-    damaged: (options) => store.damaged(options),
+    corruptChunks: (options) => store.corruptChunks(options),
   }
 }
 

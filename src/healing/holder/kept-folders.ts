@@ -155,7 +155,7 @@ export class KeptFolders implements Part {
   readonly #worker: PacedWorker
   readonly #folders = new Map<string, KeptFolder | undefined>()
   /** In-memory copy of the saved scans, keyed by folder path. */
-  readonly #looks = new Map<string, SavedScan>()
+  readonly #scans = new Map<string, SavedScan>()
   readonly #writes = new SerialQueue()
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
@@ -191,8 +191,8 @@ export class KeptFolders implements Part {
   async start(): Promise<void> {
     for await (const [path, value] of this.#components.table.iterator({})) {
       this.#folders.set(path, undefined)
-      const look = lookOf(value)
-      if (look !== undefined) this.#looks.set(path, look)
+      const scan = decodeScan(value)
+      if (scan !== undefined) this.#scans.set(path, scan)
     }
     if (this.#folders.size > 0) this.#begin(Infinity)
   }
@@ -230,7 +230,7 @@ export class KeptFolders implements Part {
     statEntry(await this.#components.metadata.read({ ...(signal && { signal }) }), placeOf(path))
     await this.#writes.run(async () => {
       await this.#components.table.put(path, NO_LOOK)
-      this.#looks.delete(path)
+      this.#scans.delete(path)
       this.#folders.set(path, undefined)
     })
     this.#begin()
@@ -255,7 +255,7 @@ export class KeptFolders implements Part {
     signal?.throwIfAborted()
     const wasKept = await this.#writes.run(async () => {
       // Discarding the saved scans ensures that the folder's files are released even after a crash.
-      if (this.#folders.has(path)) await this.#forgetLooks()
+      if (this.#folders.has(path)) await this.#forgetScans()
       await this.#components.table.del(path)
       return this.#folders.delete(path)
     })
@@ -313,7 +313,7 @@ export class KeptFolders implements Part {
     }
     const changed = this.#changed
     this.#changed = new Set()
-    if (performance.now() >= this.#checkAtMs) return this.#look(signal)
+    if (performance.now() >= this.#checkAtMs) return this.#scanAll(signal)
     const { metadata, references } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
@@ -335,17 +335,17 @@ export class KeptFolders implements Part {
   async #closeGap(signal: AbortSignal): Promise<void> {
     const view = await this.#components.metadata.read({ stale: true, signal })
     this.#hasGap = false
-    let isDue = [...this.#looks.values()].some(({ atMs }) => Math.abs(Date.now() - atMs) > CHECK_MS)
+    let isDue = [...this.#scans.values()].some(({ atMs }) => Math.abs(Date.now() - atMs) > CHECK_MS)
     try {
       for (const path of [...this.#folders.keys()]) {
-        const look = this.#looks.get(path)
+        const scan = this.#scans.get(path)
         const entry = entryAt(view, path)
         const { id = 0, version = 0 } = entry ?? {}
-        if (look?.id !== id || version < look.version || !isInHistory(view, look.position))
+        if (scan?.id !== id || version < scan.version || !isInHistory(view, scan.position))
           this.#checkAtMs = 0
-        else if (entry !== undefined && version > look.version) {
+        else if (entry !== undefined && version > scan.version) {
           isDue = true
-          const since = { version: look.version, folders: new Set(look.folders) }
+          const since = { version: scan.version, folders: new Set(scan.folders) }
           for await (const each of changedBelow(view, path, entry, since, { signal }))
             if (this.#changed.add(each).size >= CHANGED_MAX) break
           if (this.#changed.size >= CHANGED_MAX) this.#checkAtMs = 0
@@ -359,7 +359,7 @@ export class KeptFolders implements Part {
       this.#checkAtMs = 0
       return
     }
-    for (const [path, { files, sizeBytes }] of this.#looks) {
+    for (const [path, { files, sizeBytes }] of this.#scans) {
       if (this.#folders.get(path) === undefined)
         this.#report({ path, files, sizeBytes, missingFiles: 0, isBusy: isDue })
     }
@@ -434,11 +434,11 @@ export class KeptFolders implements Part {
     return files.filter((_, i) => !areKept[i])
   }
 
-  async #look(signal: AbortSignal): Promise<number | undefined> {
+  async #scanAll(signal: AbortSignal): Promise<number | undefined> {
     const { metadata, references } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const wanted = new Set<number>()
-    const looks = new Map<string, SavedScan>()
+    const scans = new Map<string, SavedScan>()
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let missing = 0
     let walkedMs = 0
@@ -472,16 +472,16 @@ export class KeptFolders implements Part {
         }
         missing += folder.missingFiles
         const { files, sizeBytes } = folder
-        looks.set(path, { atMs: Date.now(), position, id, version, folders, files, sizeBytes })
+        scans.set(path, { atMs: Date.now(), position, id, version, folders, files, sizeBytes })
         this.#report({ ...folder, isBusy: false })
       }
       const select = async (cids: CID[]) => cids.filter((cid) => !wanted.has(keyOf(cid)))
       // The saved scans are discarded because a rolled-back state could contain the files that are
       // about to be released. Errors are ignored, because releasing matters most when the disk is
       // full.
-      await this.#writes.run(() => this.#forgetLooks()).catch(() => {})
+      await this.#writes.run(() => this.#forgetScans()).catch(() => {})
       await references.releaseKept({ signal, select })
-      if (missing === 0 && wanted.size > SMALL_FILES_MAX) await this.#saveLooks(looks)
+      if (missing === 0 && wanted.size > SMALL_FILES_MAX) await this.#saveScans(scans)
     } finally {
       await lease.release()
     }
@@ -490,9 +490,9 @@ export class KeptFolders implements Part {
     return missing > 0 ? Math.max(RETRY_MS, restMs) : undefined
   }
 
-  async #forgetLooks(): Promise<void> {
-    const paths = [...this.#looks.keys()]
-    this.#looks.clear()
+  async #forgetScans(): Promise<void> {
+    const paths = [...this.#scans.keys()]
+    this.#scans.clear()
     for (const path of paths) await this.#components.table.put(path, NO_LOOK)
   }
 
@@ -500,14 +500,14 @@ export class KeptFolders implements Part {
    * Saves the results of a full scan. Errors are ignored, because a failed save only means more
    * reading at the next startup.
    */
-  async #saveLooks(looks: ReadonlyMap<string, SavedScan>): Promise<void> {
+  async #saveScans(scans: ReadonlyMap<string, SavedScan>): Promise<void> {
     const save = async () => {
       // If a folder was removed during the scan, its files have not been released yet, so nothing
       // is saved.
-      if ([...looks.keys()].some((path) => !this.#folders.has(path))) return
-      for (const [path, look] of looks) {
-        this.#looks.set(path, look)
-        await this.#components.table.put(path, Buffer.from(JSON.stringify(look)))
+      if ([...scans.keys()].some((path) => !this.#folders.has(path))) return
+      for (const [path, scan] of scans) {
+        this.#scans.set(path, scan)
+        await this.#components.table.put(path, Buffer.from(JSON.stringify(scan)))
       }
     }
     await this.#writes.run(save).catch(() => {})
@@ -570,19 +570,19 @@ function keyOf(cid: CID): number {
 }
 
 /** Parses a saved scan. Returns undefined if the value is empty or corrupt. */
-function lookOf(value: Uint8Array): SavedScan | undefined {
+function decodeScan(value: Uint8Array): SavedScan | undefined {
   try {
-    const look = JSON.parse(Buffer.from(value).toString()) as SavedScan
+    const scan = JSON.parse(Buffer.from(value).toString()) as SavedScan
     const numbers = [
-      look.atMs,
-      look.position.index,
-      look.id,
-      look.version,
-      look.files,
-      look.sizeBytes,
-      ...look.folders,
+      scan.atMs,
+      scan.position.index,
+      scan.id,
+      scan.version,
+      scan.files,
+      scan.sizeBytes,
+      ...scan.folders,
     ]
-    return numbers.every(Number.isFinite) ? look : undefined
+    return numbers.every(Number.isFinite) ? scan : undefined
   } catch {
     return undefined
   }

@@ -629,13 +629,13 @@ export class PlacementSync implements Part, LocalPlacements {
         const recorded = await this.#placed.recordedAmong(cids)
         if (recorded.length > 0) await this.#drop(recorded, options)
       })
-      const look = async (fileIds: readonly Uint8Array[]) => {
+      const classify = async (fileIds: readonly Uint8Array[]) => {
         for (const fileId of fileIds) {
           await (isPlacedOn(view, this.#peerId, fileId) ? placed : gone).add(cidOfBytes(fileId))
         }
       }
-      await look(contents)
-      for await (const fileIds of contentsOfExtents(view, extents, options)) await look(fileIds)
+      await classify(contents)
+      for await (const fileIds of contentsOfExtents(view, extents, options)) await classify(fileIds)
       await placed.flush()
       await gone.flush()
       end(true)

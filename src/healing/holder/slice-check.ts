@@ -55,7 +55,7 @@ export class SliceCheck {
     const after = this.#after
     const range = { ...options, ...(after !== undefined && { after }) }
     const slices: CID[] = []
-    let looked = 0
+    let visited = 0
     for await (const page of extentsPlacedOn(view, this.#peerId, range)) {
       for (const { extent, record } of page) {
         for (const { peerId, slice } of record.holders) {
@@ -63,7 +63,7 @@ export class SliceCheck {
           slices.push(cidOfBytes(record.coding!.slices[slice]!))
         }
         this.#after = extent
-        if (++looked === EXTENTS_MAX) return slices
+        if (++visited === EXTENTS_MAX) return slices
       }
     }
     this.#after = undefined

@@ -93,7 +93,7 @@ export interface LeasedSpace {
 }
 
 export interface CollectorComponents extends GarbageComponents {
-  store: Pick<ChunkStore, 'damaged' | 'collect' | 'reclaim' | 'stats'>
+  store: Pick<ChunkStore, 'corruptChunks' | 'collect' | 'reclaim' | 'stats'>
   references: GarbageComponents['references'] &
     Pick<
       References,
@@ -640,7 +640,7 @@ export class Collector implements Part {
    */
   async #quarantined(search: GarbageSearch, signal: AbortSignal): Promise<ChunkInfo[]> {
     const corrupt: ChunkInfo[] = []
-    for await (const chunk of this.#components.store.damaged({ signal })) corrupt.push(chunk)
+    for await (const chunk of this.#components.store.corruptChunks({ signal })) corrupt.push(chunk)
     return search.garbageAmong(corrupt)
   }
 

@@ -91,14 +91,14 @@ export class LastCopies extends WorkerPart implements Part {
   readonly #log: Log
   protected readonly worker: PacedWorker
   /** Peer ids of the members at the time of the last complete scan. */
-  #looked = ''
+  #scannedPeerIds = ''
 
   constructor(components: LastCopiesComponents, { peerId }: { peerId: string }) {
     super()
     this.#components = components
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
-    this.worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+    this.worker = new PacedWorker(components, (signal) => this.#step({ signal }), {
       name: 'last-copies',
       delayMs: POLL_MS,
       follow: () => [components.metadata.onApplied(() => this.worker.noteChange())],
@@ -191,11 +191,11 @@ export class LastCopies extends WorkerPart implements Part {
     return lost
   }
 
-  async #look(options: AbortOptions): Promise<number> {
+  async #step(options: AbortOptions): Promise<number> {
     const { metadata, overview } = this.#components
     const members = this.#components.members()
     const peerIds = [...members.keys()].sort().join()
-    if (peerIds === this.#looked || !members.has(this.#peerId)) return POLL_MS
+    if (peerIds === this.#scannedPeerIds || !members.has(this.#peerId)) return POLL_MS
     if (overview !== undefined && overview.index === undefined) return POLL_MS
     const view = await metadata.read(options)
     const isMember = (peerId: string) => members.has(peerId)
@@ -214,7 +214,7 @@ export class LastCopies extends WorkerPart implements Part {
       if (copiesCount(view, fileId, (peerId) => now.has(peerId)) === 0)
         await this.#rescue([fileId], options)
     }
-    this.#looked = peerIds
+    this.#scannedPeerIds = peerIds
     return POLL_MS
   }
 

@@ -23,7 +23,7 @@ interface ReplicaFacts {
   /** True if the replica has stopped after an error. */
   hasFailed: boolean
   /** True if the end of its log may be missing. It doesn't vote until a leader has repaired it. */
-  isLogDamaged: boolean
+  isLogCorrupt: boolean
 }
 
 /** What another member has responded. */
@@ -108,7 +108,7 @@ export function liveMembership(membership: ClusterMembership): MembershipSource 
     last: { term: status?.lastTerm ?? 0, index: status?.lastIndex ?? 0 },
     isLeader: status?.role === 'leader',
     hasFailed: status?.state === 'failed',
-    isLogDamaged: status?.healing === true,
+    isLogCorrupt: status?.healing === true,
     uncommitted: status === undefined ? 0 : status.lastIndex - status.committed,
     voters: members.configuration.voters,
     // After corruption, the new log lists only this node, and these come from `member.json`.
@@ -120,7 +120,7 @@ export function liveMembership(membership: ClusterMembership): MembershipSource 
 
 /** Describes the membership of a stopped node. */
 export async function savedMembership(
-  { membership: current, last, isLogDamaged }: SavedMetadata,
+  { membership: current, last, isLogCorrupt }: SavedMetadata,
   { view, losses }: SavedState,
 ): Promise<MembershipSource> {
   const records = await listNodes(view)
@@ -139,7 +139,7 @@ export async function savedMembership(
     last,
     isLeader: false,
     hasFailed: false,
-    isLogDamaged: isLogDamaged || losses.length > 0,
+    isLogCorrupt: isLogCorrupt || losses.length > 0,
     uncommitted: 0,
     voters,
     known: current.removed ? [] : known,
@@ -185,9 +185,9 @@ export async function inspectMembership(
   const peerId = peerOf(current.nodeId)
   const present = others.filter(({ response }) => response.kind !== 'silent')
   const holders = [peerId, ...present.map((each) => each.peerId)]
-  const { standing, last, isLeader, hasFailed, isLogDamaged, uncommitted } = source
+  const { standing, last, isLeader, hasFailed, isLogCorrupt, uncommitted } = source
   return {
-    ...{ peerId, lineage, standing, last, isLeader, hasFailed, isLogDamaged, uncommitted, others },
+    ...{ peerId, lineage, standing, last, isLeader, hasFailed, isLogCorrupt, uncommitted, others },
     isVoter: voters.includes(current.nodeId),
     state: state && {
       changedAtMs: state.mark.timeMs,
@@ -221,7 +221,7 @@ async function ask(
       last: { term: probe.lastTerm, index: probe.lastIndex },
       isLeader: probe.role === 'leader',
       hasFailed: probe.failed,
-      isLogDamaged: probe.healing,
+      isLogCorrupt: probe.healing,
     }
   } catch (error) {
     const { code } = toDpsError(error)

@@ -103,7 +103,7 @@ export function membershipWorker(
   /** The member that was the leader before this node took over. */
   let formerLeader: NodeId | undefined
   let prunedAtMs = 0
-  return new PacedWorker(components, (signal) => look(signal), {
+  return new PacedWorker(components, (signal) => reconcile(signal), {
     name: 'membership',
     retryMinMs: init.checkMs,
     onError: (err) => log.debug({ err }, 'membership check failed; retrying'),
@@ -114,7 +114,7 @@ export function membershipWorker(
    *
    * @returns the delay until the next check in milliseconds, or undefined to wait for `wake`
    */
-  async function look(signal: AbortSignal): Promise<number | undefined> {
+  async function reconcile(signal: AbortSignal): Promise<number | undefined> {
     const runner = components.runner()
     const status = runner?.status()
     if (runner === undefined || status === undefined || status.role !== 'leader') {

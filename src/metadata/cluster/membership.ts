@@ -214,7 +214,7 @@ export class ClusterMembership {
     this.failure = undefined
     await this.dir.update({ started: true })
     this.#components.current.replica = replica
-    void replica.damaged.then(() => this.#heal(replica))
+    void replica.corrupt.then(() => this.#heal(replica))
     void replica.runner.failed.then(async (error) => {
       // Free up space right away, so that commands that delete data don't wait longer than
       // necessary.

@@ -229,11 +229,11 @@ export async function readLog(path: string, boot: Configuration) {
 /** Waits until all applied entries are on disk. */
 function durable(machine: MetadataMachine): Promise<void> {
   return new Promise((resolve, reject) => {
-    const look = () => {
+    const settleIfDurable = () => {
       if (machine.failure !== undefined) reject(machine.failure)
       else if (machine.durableIndex === machine.appliedIndex) resolve()
     }
-    machine.onDurable(look)
-    look()
+    machine.onDurable(settleIfDurable)
+    settleIfDurable()
   })
 }

@@ -29,7 +29,7 @@ export interface SavedMetadata {
   clusterId: string
   membership: Membership
   /** True if the end of the log may be missing. */
-  isLogDamaged: boolean
+  isLogCorrupt: boolean
   /** True if the log is gone together with the record of its votes, so that the node can't start. */
   isLogLost: boolean
   /**
@@ -99,7 +99,7 @@ export async function readSavedMetadata(
     peerId: peerOf(nodeId),
     clusterId,
     membership,
-    isLogDamaged: found.damaged && found.remains?.closedAt === undefined,
+    isLogCorrupt: found.corrupt && found.remains?.closedAt === undefined,
     isLogLost: isLost,
     last: { term, index },
     open: (keys) => openSaved({ path, scratch, boot, log: found, keys }),
@@ -112,7 +112,7 @@ function lostLog(boot: Configuration, generation: number): SavedLog {
     snapshot: { index: 0, term: 0, configuration: boot },
     entries: [],
     generation,
-    damaged: true,
+    corrupt: true,
     remains: undefined,
   }
 }
@@ -146,7 +146,7 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
   const withLog = async (state: string, generation: number) => {
     const source = { state, generation, boot, entries: entriesOf(log) }
     const view = await openWithEntries(source, PARTS)
-    const isBehind = view.appliedIndex < Math.max(log.snapshot.index, log.damaged ? 1 : 0)
+    const isBehind = view.appliedIndex < Math.max(log.snapshot.index, log.corrupt ? 1 : 0)
     if (!isBehind) return { view, losses: lossesOfLog(log, view) }
     await view.close()
     throw new DpsError('DATA_LOSS', `the state in ${path} is missing, or older than its log`)
@@ -180,8 +180,8 @@ async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<Sav
   throw new DpsError('DATA_LOSS', failures.join('; '))
 }
 
-function lossesOfLog({ damaged, remains }: SavedLog, { appliedIndex }: MetadataMachine): string[] {
-  const isComplete = !damaged || appliedIndex === remains?.closedAt?.index
+function lossesOfLog({ corrupt, remains }: SavedLog, { appliedIndex }: MetadataMachine): string[] {
+  const isComplete = !corrupt || appliedIndex === remains?.closedAt?.index
   return isComplete
     ? []
     : ['the log of recent changes is damaged, so the latest changes may be missing']

@@ -72,7 +72,7 @@ function refusalOf(facts: MembershipFacts): TakeoverPlan['refusal'] {
   }
   // The other members can't repair this node, no matter how many of them are reachable.
   if (standing !== 'member') return undefined
-  if (others.length === 0 && !facts.isLogDamaged) {
+  if (others.length === 0 && !facts.isLogCorrupt) {
     const message = 'this node is the only member of its cluster, so there is nothing to recover'
     return { kind: 'unneeded', message }
   }
@@ -80,13 +80,13 @@ function refusalOf(facts: MembershipFacts): TakeoverPlan['refusal'] {
     response.kind === 'replica' ? [{ ...member, ...response }] : [],
   )
   const isLed = [facts, ...replicas].some(({ isLeader }) => isLeader)
-  if (isLed && facts.isLogDamaged) {
+  if (isLed && facts.isLogCorrupt) {
     const message = 'the cluster has a leader, which is repairing this node'
     return { kind: 'unneeded', message, hint: 'to see the progress, run: dps-node cluster status' }
   }
   const voters = [facts, ...others].filter(({ isVoter }) => isVoter).length
   const votes = [facts, ...replicas].filter(
-    ({ isVoter, hasFailed, isLogDamaged }) => isVoter && (isLed || !(hasFailed || isLogDamaged)),
+    ({ isVoter, hasFailed, isLogCorrupt }) => isVoter && (isLed || !(hasFailed || isLogCorrupt)),
   ).length
   if (votes >= majorityOf(voters)) {
     return {
@@ -106,7 +106,7 @@ function refusalOf(facts: MembershipFacts): TakeoverPlan['refusal'] {
   }
 }
 
-function lostChanges({ peerId, others, isVoter, isLogDamaged, state }: MembershipFacts): string[] {
+function lostChanges({ peerId, others, isVoter, isLogCorrupt, state }: MembershipFacts): string[] {
   if (others.length === 0) return []
   const voters = others.filter((each) => each.isVoter)
   const absent = titlesOf(voters.filter(({ response }) => response.kind !== 'replica'))
@@ -114,7 +114,7 @@ function lostChanges({ peerId, others, isVoter, isLogDamaged, state }: Membershi
   const revocations =
     'including revocations: users, tokens, links and devices that were removed since then will work again, and so will old passwords'
   // With exactly two voters, each of them has every acknowledged change, unless it was rolled back.
-  if (state && !isLogDamaged && isVoter && voters.length === 1 && voters[0]!.machine === peerId) {
+  if (state && !isLogCorrupt && isVoter && voters.length === 1 && voters[0]!.machine === peerId) {
     return [
       `the latest change on this node is from ${time}. If this machine was restored from a backup or an image, later changes will be lost, ${revocations}. Otherwise, no changes made so far will be lost`,
     ]
@@ -144,12 +144,12 @@ function lostFiles({ others, state }: MembershipFacts): string[] {
   ]
 }
 
-function doubts({ uncommitted, isLogDamaged, others }: MembershipFacts): string[] {
+function doubts({ uncommitted, isLogCorrupt, others }: MembershipFacts): string[] {
   const stopped = others.filter(({ response }) => response.kind === 'replica' && response.hasFailed)
   return [
     uncommitted > 0 &&
       `${plural(uncommitted, 'change')} that may never have been acknowledged will be applied`,
-    isLogDamaged && "this node's log was damaged, so changes that it had acknowledged may be lost",
+    isLogCorrupt && "this node's log was damaged, so changes that it had acknowledged may be lost",
     stopped.length > 0 &&
       `these members have stopped but are reachable: ${titlesOf(stopped).join(', ')}; restart them first, which may make a recovery unnecessary`,
   ].filter((each) => each !== false)

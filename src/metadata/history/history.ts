@@ -437,7 +437,7 @@ export class History {
       // because a rebuild needs it.
       const newest = blockAt(view, lastHeight(view))
       const isMissing = () => newest && !store.versions.some(({ index }) => index === newest.index)
-      for (let looks = 0; looks < STATE_POLLS_MAX && isMissing(); looks++)
+      for (let polls = 0; polls < STATE_POLLS_MAX && isMissing(); polls++)
         await delay(STATE_POLL_MS, options)
       const key = await this.#components.memberKeys?.current(view, options)
       yield* exportLines(view, store, { ...options, key })

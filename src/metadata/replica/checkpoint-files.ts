@@ -229,7 +229,7 @@ export interface RestoreInit {
   to: string
   /** The Raft configuration at log index 0. */
   boot: Configuration
-  log: Pick<LogContents, 'snapshot' | 'entries' | 'damaged'>
+  log: Pick<LogContents, 'snapshot' | 'entries' | 'corrupt'>
   /**
    * The index up to which the log's entries are known to be committed.
    *
@@ -258,7 +258,7 @@ export async function restoreState({
   const fit = fitOf(end, log)
   // A corrupt log may have lost the chain's last entry. In that case the replica knows that it is
   // missing entries.
-  if (fit === 'gap' || (fit === 'foreign' && !log.damaged))
+  if (fit === 'gap' || (fit === 'foreign' && !log.corrupt))
     throw new DpsError('DATA_LOSS', `${from} has no copy of the state that matches the log`)
   await rm(to, { recursive: true, force: true })
   const store = new LevelStateStore(to)

@@ -9,7 +9,7 @@
  *
  * A version becomes visible only after all of its pages are durable, and the newest version is
  * never removed. Callers must serialize all changes, and must not remove a version while `isRead`
- * is true. Pages that readers find corrupt are collected in `damaged` until they are replaced.
+ * is true. Pages that readers find corrupt are collected in `corrupt` until they are replaced.
  *
  * | key | value |
  * |---|---|
@@ -237,7 +237,7 @@ export class PageStore implements PageSource {
    * The pages that readers have found to be corrupt or missing, and that have not been replaced
    * yet.
    */
-  get damaged(): ReadonlySet<PageName> {
+  get corrupt(): ReadonlySet<PageName> {
     return this.#corrupt
   }
 

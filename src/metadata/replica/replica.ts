@@ -5,7 +5,7 @@
  *
  * Most of this file is about recovering from corruption. A state is never repaired while the
  * replica is running. Instead, corruption is recorded in a marker file and reported through
- * `damaged`, and the next start performs the repair. The marker is needed because that start might
+ * `corrupt`, and the next start performs the repair. The marker is needed because that start might
  * not read the corrupt record again. A state whose sealed root differs from the majority's is
  * handled in the same way if there is another voter, except that its checkpoint is discarded too,
  * because it was created from the same wrong state.
@@ -127,7 +127,7 @@ export class Replica implements Part {
   readonly #components: ReplicaComponents
   readonly #init: ReplicaInit
   /** Resolves when the state is found to be corrupt. The next start repairs it. */
-  readonly damaged: Promise<void>
+  readonly corrupt: Promise<void>
   #reportCorruption!: () => void
   /** Resolves once the corruption has been recorded on disk for the next start. */
   #noted: Promise<void> | undefined
@@ -156,7 +156,7 @@ export class Replica implements Part {
     this.#components = components
     this.#init = init
     this.clusterId = init.clusterId
-    this.damaged = new Promise((resolve) => {
+    this.corrupt = new Promise((resolve) => {
       this.#reportCorruption = resolve
     })
     const { sealing, clock, timers, log } = components
@@ -407,7 +407,7 @@ export class Replica implements Part {
    */
   async #markLogCorrupt(err: unknown): Promise<void> {
     this.#components.log.error({ component: 'metadata', err }, 'the log is corrupt')
-    await this.#withLog((log) => log.save({ entries: [], sync: true, damaged: true }))
+    await this.#withLog((log) => log.save({ entries: [], sync: true, corrupt: true }))
   }
 
   /**
@@ -474,7 +474,7 @@ export class Replica implements Part {
       entries: [],
       snapshot: { meta: { index: 0, term: 0, configuration: boot }, generation },
       sync: true,
-      damaged: true,
+      corrupt: true,
     })
   }
 }
@@ -493,10 +493,10 @@ function configurationIn({ snapshot, entries }: LogContents): Configuration {
  * Returns the index up to which this log's entries are final, meaning that no leader will ever
  * overwrite them.
  */
-function committedIn({ snapshot, entries, hardState, damaged }: LogContents, self: NodeId): number {
+function committedIn({ snapshot, entries, hardState, corrupt }: LogContents, self: NodeId): number {
   const { voters, learners } = snapshot.configuration
   const isAlone =
     [...voters, ...learners].join() === self && entries.every(({ kind }) => kind !== 'config')
   if (isAlone) return Number.POSITIVE_INFINITY
-  return damaged ? 0 : hardState.commit
+  return corrupt ? 0 : hardState.commit
 }

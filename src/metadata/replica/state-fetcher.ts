@@ -94,8 +94,8 @@ export class StateFetcher {
    * @throws UNAVAILABLE if some pages are not available from any member
    */
   async repairPages(store: PageStore, options: AbortOptions): Promise<void> {
-    while (store.damaged.size > 0) {
-      const names = [...store.damaged].slice(0, PAGES_AT_ONCE)
+    while (store.corrupt.size > 0) {
+      const names = [...store.corrupt].slice(0, PAGES_AT_ONCE)
       await store.replace(await this.#fetchAll(names, options))
     }
   }

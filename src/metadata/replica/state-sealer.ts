@@ -401,7 +401,7 @@ export class StateSealer implements Part {
     }
     const { others, pages } = this.#components
     const store = await pages.open()
-    if (others?.canAsk === true && store.damaged.size > 0) {
+    if (others?.canAsk === true && store.corrupt.size > 0) {
       const isRepaired = await this.#fetcher.repairPages(store, { signal }).then(
         () => true,
         () => false,

@@ -99,7 +99,7 @@ const UPTIME_ERROR_MS = 2_000
  */
 export class ClusterClock implements Clock {
   readonly #machine: MachineClock
-  readonly #look: () => ClusterTimeFacts | undefined
+  readonly #readFacts: () => ClusterTimeFacts | undefined
   readonly #timeline: Timeline
   /** True while this node is new to the cluster, and so has no record of earlier clock jumps. */
   #isNew: boolean
@@ -119,7 +119,7 @@ export class ClusterClock implements Clock {
    * The replicated state's timestamp when the clock last read it, and the steady time of that read.
    * Both may have been saved by an earlier process.
    */
-  #looked: Pick<SavedClock, 'stateMs' | 'steadyMs'>
+  #lastRead: Pick<SavedClock, 'stateMs' | 'steadyMs'>
   /**
    * A recent event (startup, joining a cluster, or the time going back) that affects how the next
    * time agreed by the voters is handled.
@@ -134,11 +134,15 @@ export class ClusterClock implements Clock {
   /**
    * Creates the clock, continuing from the `saved` state of an earlier process if there is one.
    *
-   * @param look returns the facts from the replica, or undefined while there is none
+   * @param readFacts returns the facts from the replica, or undefined while there is none
    */
-  constructor(machine: MachineClock, look: () => ClusterTimeFacts | undefined, saved?: SavedClock) {
+  constructor(
+    machine: MachineClock,
+    readFacts: () => ClusterTimeFacts | undefined,
+    saved?: SavedClock,
+  ) {
     this.#machine = machine
-    this.#look = look
+    this.#readFacts = readFacts
     this.#isNew = saved === undefined
     const [monotonicMs, uptimeMs] = [machine.monotonicMs(), machine.uptimeMs()]
     this.#compared = { clockMs: machine.now() - monotonicMs, uptimeMs: uptimeMs - monotonicMs }
@@ -153,7 +157,7 @@ export class ClusterClock implements Clock {
       steadyMs = saved.steadyMs + Math.max(0, Math.min(byUptimeMs, byClockMs))
     }
     this.#steadyOffsetMs = steadyMs - monotonicMs
-    this.#looked = saved ?? { steadyMs }
+    this.#lastRead = saved ?? { steadyMs }
     this.#timeline = new Timeline(
       saved?.timeline ?? { offsetMs: machine.now(), jumps: [], bornMs: 0 },
     )
@@ -171,7 +175,7 @@ export class ClusterClock implements Clock {
 
   /** Returns the current cluster time, in milliseconds since the Unix epoch. */
   now(): number {
-    const facts = this.#look()
+    const facts = this.#readFacts()
     const steadyMs = this.#steadyMs()
     if (facts !== undefined && facts.voters.length > 0) return this.#update(facts, steadyMs)
     return Math.max(this.#machine.now(), Math.floor(this.#timeline.now(steadyMs)))
@@ -215,14 +219,14 @@ export class ClusterClock implements Clock {
    */
   save(): SavedClock {
     const [steadyMs, uptimeMs] = [this.#steadyMs(), this.#machine.uptimeMs()]
-    const { stateMs } = this.#looked
+    const { stateMs } = this.#lastRead
     return { steadyMs, uptimeMs, stateMs, timeline: structuredClone(this.#timeline.state) }
   }
 
   /** Returns the voters whose clocks are wrong, as far as this node knows. */
   deviations(): ClockDeviation[] {
     this.now()
-    const facts = this.#look()
+    const facts = this.#readFacts()
     const agreed = this.#agreed
     if (facts === undefined || agreed === undefined) return []
     return [...this.#clocksOf(facts, this.#steadyMs())].flatMap(([nodeId, clockMs]) => {
@@ -260,7 +264,7 @@ export class ClusterClock implements Clock {
    */
   neededShift(foundedMs: number): TimeShift | undefined {
     const nowMs = this.now()
-    const stateMs = this.#look()?.stateMs ?? 0
+    const stateMs = this.#readFacts()?.stateMs ?? 0
     if (this.#agreed?.isFollowed !== true || nowMs < EARLIEST_MS) return undefined
     const { shift } = this.#timeline
     const agoMs = this.#steadyMs() - (shift?.atMs ?? 0)
@@ -328,10 +332,10 @@ export class ClusterClock implements Clock {
    * own, later time.
    */
   #compareWithState({ stateMs, unconfirmedMs = 0 }: ClusterTimeFacts, steadyMs: number): void {
-    const looked = this.#looked
-    this.#looked = { stateMs, steadyMs }
-    if (stateMs === 0 || stateMs === looked.stateMs) return
-    this.#timeline.compare(stateMs - unconfirmedMs - looked.steadyMs, steadyMs)
+    const lastRead = this.#lastRead
+    this.#lastRead = { stateMs, steadyMs }
+    if (stateMs === 0 || stateMs === lastRead.stateMs) return
+    this.#timeline.compare(stateMs - unconfirmedMs - lastRead.steadyMs, steadyMs)
   }
 
   /**

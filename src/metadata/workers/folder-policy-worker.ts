@@ -19,14 +19,14 @@ const SHARE = 0.5
  * that inherit it.
  */
 export function folderPolicyWorker(components: LeaderWorkerComponents): PacedWorker {
-  return leaderWorker(components, (signal) => look({ signal }), {
+  return leaderWorker(components, (signal) => step({ signal }), {
     name: 'folder-policies',
     task: 'apply folder policies',
     wakeOn: [PREFIX.changedFolders],
     share: SHARE,
   })
 
-  async function look(options: { signal: AbortSignal }): Promise<number | undefined> {
+  async function step(options: { signal: AbortSignal }): Promise<number | undefined> {
     const { metadata } = components
     const view = await metadata.read({ stale: true })
     const folders = await changedFolders(view, options)

@@ -94,7 +94,7 @@ function learnCommit(state: RaftState, commit: number, commitTerm: number): void
 }
 
 /**
- * Returns the commit index and its term. Both are 0 if the log is damaged, because the node then
+ * Returns the commit index and its term. Both are 0 if the log is corrupt, because the node then
  * can't tell what is committed.
  */
 function commitOf({ log, healing }: RaftState): { commit: number; commitTerm: number } {
@@ -123,7 +123,7 @@ export function onVoteRequest(state: RaftState, message: Message & { type: 'vote
   const { from, pre, lastIndex, lastTerm, term } = message
   const free = state.vote === undefined && state.leader === undefined
   const canVote = state.vote === from || free || (pre && term > state.term)
-  // A node with a damaged log can't tell whether the candidate's log is complete, so it grants the
+  // A node with a corrupt log can't tell whether the candidate's log is complete, so it grants the
   // vote as `uncompared`. The candidate then needs enough compared votes from others (see
   // `Tracker.voteResult`).
   const compared = state.healing === undefined

@@ -99,7 +99,7 @@ export function onAppend(
 
 /**
  * Handles a heartbeat: checks that this node still has the entries it acknowledged, advances the
- * commit index and replies. A node that is recovering a damaged log also asks the leader how far it
+ * commit index and replies. A node that is recovering a corrupt log also asks the leader how far it
  * must catch up.
  */
 export function onHeartbeat(state: RaftState, message: Message & { type: 'heartbeat' }): void {
@@ -111,10 +111,10 @@ export function onHeartbeat(state: RaftState, message: Message & { type: 'heartb
   const covered = state.healing === undefined ? 0 : (state.healing.target ?? acknowledged)
   if (isLost && acknowledged > covered) state.noticeRollback()
   const { healing } = state
-  // A damaged log may be shorter than the leader believes, so the leader's commit index may lie
+  // A corrupt log may be shorter than the leader believes, so the leader's commit index may lie
   // beyond its end.
   if (healing === undefined) log.commitTo(commit)
-  // A read round only confirms that no later term exists, so a node with a damaged log may reply to
+  // A read round only confirms that no later term exists, so a node with a corrupt log may reply to
   // it.
   const last = log.lastTerm === state.term && { held: log.idAt(log.last) }
   state.send(from, { type: 'heartbeatReply', round, ...last })
@@ -151,7 +151,7 @@ function onHealingTarget(state: RaftState, context: string, index: number): void
 }
 
 /**
- * Checks whether a node that is recovering a damaged log has caught up. Its log then holds every
+ * Checks whether a node that is recovering a corrupt log has caught up. Its log then holds every
  * committed entry that it ever acknowledged.
  */
 export function isHealed(state: RaftState): boolean {

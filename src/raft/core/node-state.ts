@@ -8,7 +8,7 @@ import { Tracker } from './tracker.js'
 import type { EntryId, Message, MessageBody, ReadState, Role } from './types.js'
 
 /**
- * Tracks the recovery of a damaged log. The recovery must complete before the node can vote
+ * Tracks the recovery of a corrupt log. The recovery must complete before the node can vote
  * normally or become leader.
  */
 export interface Healing {
@@ -67,7 +67,7 @@ export class RaftState {
   leader: NodeId | undefined
   /** Leader-only state. Set only while `role` is `leader`. */
   leadership: Leadership | undefined
-  /** Set while the node is recovering a damaged log. Invariant: a healing node is a follower. */
+  /** Set while the node is recovering a corrupt log. Invariant: a healing node is a follower. */
   healing: Healing | undefined
   /** Number of rollbacks of this node that were detected from peers' messages since startup. */
   rollbacks = 0
@@ -130,7 +130,7 @@ export class RaftState {
   }
 
   /**
-   * Whether this node is eligible to become leader: it is a voter, its log is neither damaged nor
+   * Whether this node is eligible to become leader: it is a voter, its log is neither corrupt nor
    * diverged, and no snapshot is being installed.
    */
   get promotable(): boolean {
@@ -202,7 +202,7 @@ export class RaftState {
 
   /**
    * Handles evidence from a peer that this node has lost entries, for example because its disk was
-   * restored from a backup. From then on, its log is treated as damaged. See
+   * restored from a backup. From then on, its log is treated as corrupt. See
    * docs/internals/cluster.md#rollback-and-divergence.
    */
   noticeRollback(): void {

@@ -22,7 +22,7 @@ export interface MemberProgressInit {
 export class MemberProgress {
   /**
    * Highest index known to be persisted on the member (`matchIndex`). Decreases only when the
-   * member reports a damaged log.
+   * member reports a corrupt log.
    */
   match = 0
   /** Index of the next entry to send (`nextIndex`). Invariant: match < next. */

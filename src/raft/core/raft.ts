@@ -96,7 +96,7 @@ export class Raft {
    * gets to report it.
    */
   #reported: { role: Role; leader: NodeId | undefined } = { role: 'follower', leader: undefined }
-  /** Whether the log's `damaged` flag is set on disk or in the current batch. */
+  /** Whether the log's `corrupt` flag is set on disk or in the current batch. */
   #marked: boolean
 
   constructor(init: RaftInit) {
@@ -522,7 +522,7 @@ export class Raft {
       readStates,
       mustSync,
       healed: marks && !this.#marked,
-      damaged: marks && this.#marked,
+      corrupt: marks && this.#marked,
     }
   }
 

@@ -21,7 +21,7 @@ export interface RaftStart {
    */
   applied: number
   /**
-   * A token that starts the node in healing mode. Set it when the log is damaged but the hard state
+   * A token that starts the node in healing mode. Set it when the log is corrupt but the hard state
    * is intact. The node may have lost entries that it acknowledged, so it doesn't become leader,
    * and its votes count as `uncompared`, until its log holds everything that a leader's log held
    * after this start. The token must never have been used before, so that a stale reply can't end

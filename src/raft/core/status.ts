@@ -29,7 +29,7 @@ export interface RaftStatus {
   logBytes: number
   snapshotIndex: number
   /**
-   * Whether the node is recovering a damaged log. Until the recovery is complete, it can't become
+   * Whether the node is recovering a corrupt log. Until the recovery is complete, it can't become
    * leader and its votes count as `uncompared`.
    */
   healing: boolean

@@ -7,7 +7,7 @@ import type { RaftSettings } from './settings.js'
 export type VoteResult = 'won' | 'lost' | 'pending'
 
 /**
- * A voter's response to a candidate. A voter with a damaged log grants its vote as `uncompared`:
+ * A voter's response to a candidate. A voter with a corrupt log grants its vote as `uncompared`:
  * its term and earlier votes are intact, but it may have lost entries that it acknowledged, so it
  * can't compare logs.
  */

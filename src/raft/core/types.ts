@@ -119,7 +119,7 @@ export type MessageBody =
       commitTerm: number
     }
   /**
-   * Grants a vote. `compared` is false if the voter's log is damaged, so that it could not be
+   * Grants a vote. `compared` is false if the voter's log is corrupt, so that it could not be
    * compared with the candidate's.
    */
   | { type: 'voteReply'; pre: boolean; granted: true; compared: boolean }
@@ -145,7 +145,7 @@ export type MessageBody =
   /**
    * Rejects the append whose `prevIndex` was `index`, because the logs don't match. They can't
    * match above `hintIndex`, where the sender's log has the term `hintTerm` (0 if unknown). `lost`
-   * means that the sender's log was damaged, so its earlier acknowledgements are no longer valid.
+   * means that the sender's log was corrupt, so its earlier acknowledgements are no longer valid.
    */
   | {
       type: 'appendReply'
@@ -228,13 +228,13 @@ export interface Ready {
    */
   mustSync: boolean
   /**
-   * True in the one batch in which a damaged log finishes recovering. That batch must also clear
-   * the `damaged` flag on disk.
+   * True in the one batch in which a corrupt log finishes recovering. That batch must also clear
+   * the `corrupt` flag on disk.
    */
   healed: boolean
   /**
    * True in the one batch after a peer has revealed that this node lost entries. That batch must
-   * also set the `damaged` flag on disk.
+   * also set the `corrupt` flag on disk.
    */
-  damaged: boolean
+  corrupt: boolean
 }

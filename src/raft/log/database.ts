@@ -99,7 +99,7 @@ export class LogDatabase {
       packs: [],
       hardState: 'missing',
       snapshot: 'missing',
-      damage: [...corruption],
+      corruptions: [...corruption],
       unknownKeys: [],
     }
     const iterator = this.#db.iterator({ fillCache: false })
@@ -167,7 +167,7 @@ function addRecord(found: FoundOnDisk, key: Uint8Array, value: Uint8Array): void
     found.snapshot = unlessCorrupt(() => decodeSnapshot(value)) ?? 'damaged'
   } else {
     found.unknownKeys.push(key)
-    found.damage.push(`a record with an unknown key: ${Buffer.from(key).toString('hex')}`)
+    found.corruptions.push(`a record with an unknown key: ${Buffer.from(key).toString('hex')}`)
   }
 }
 

@@ -102,7 +102,7 @@ export class LevelLogStore implements LogStore {
   #failure: DpsError | undefined
   readonly #packs = new PackTable()
   /** The hard state as currently stored in the database. */
-  #hardState: StoredHardState = { term: 0, vote: undefined, commit: 0, damaged: false }
+  #hardState: StoredHardState = { term: 0, vote: undefined, commit: 0, corrupt: false }
   #snapshot!: SnapshotRecord
   /** Position of the last entry, or of the snapshot if no entry follows it. */
   #last: Position = NO_POSITION
@@ -142,7 +142,7 @@ export class LevelLogStore implements LogStore {
       const promises = await this.#promisesFile.open()
       const reportCorruption = async () => {
         if (promises !== undefined)
-          await this.#promisesFile.write({ ...promises, isClosed: false, damaged: true })
+          await this.#promisesFile.write({ ...promises, isClosed: false, corrupt: true })
       }
       const found = await this.#database.open(promises !== undefined, reportCorruption, options)
       const trusted = trustedOf({ ...found, promises }, boot) ?? emptyLog(boot)
@@ -158,9 +158,9 @@ export class LevelLogStore implements LogStore {
       await this.#writeTrusted(trusted, found)
       this.#state = 'open'
       this.#deleteGarbage()
-      const { term, vote, commit, damaged } = hardState
+      const { term, vote, commit, corrupt } = hardState
       const { meta, generation } = snapshot
-      return { hardState: { term, vote, commit }, snapshot: meta, entries, generation, damaged }
+      return { hardState: { term, vote, commit }, snapshot: meta, entries, generation, corrupt }
     } catch (error) {
       await this.close()
       options.signal?.throwIfAborted()
@@ -204,9 +204,9 @@ export class LevelLogStore implements LogStore {
     const { hardState, entries, snapshot, sync } = batch
     const operations: LogOperation[] = []
     const before = this.#hardState
-    const damaged = batch.damaged ?? (before.damaged && batch.healed !== true)
-    const after = { ...before, ...hardState, damaged }
-    const marks = damaged !== before.damaged
+    const corrupt = batch.corrupt ?? (before.corrupt && batch.healed !== true)
+    const after = { ...before, ...hardState, corrupt }
+    const marks = corrupt !== before.corrupt
     const votes = after.term !== before.term || after.vote !== before.vote
     assert(after.term >= before.term, 'terms never decrease')
     assert(
@@ -368,7 +368,7 @@ export class LevelLogStore implements LogStore {
       const outdated = wasOpen && this.#failure === undefined && this.#unpromisedBytes > 0
       if (outdated) await this.#updatePromises(this.#last)
       if (wasOpen && this.#failure === undefined)
-        this.#noteEnd({ isClosed: !this.#hardState.damaged })
+        this.#noteEnd({ isClosed: !this.#hardState.corrupt })
     } finally {
       await this.#promisesFile.close()
     }
@@ -415,7 +415,7 @@ function positionOf({ index, term }: Position): Position {
 /** Returns the contents of a new log, with no vote cast and no entry acknowledged. */
 function emptyLog(boot: Configuration): Trusted {
   return {
-    hardState: { term: 0, vote: undefined, commit: 0, damaged: false },
+    hardState: { term: 0, vote: undefined, commit: 0, corrupt: false },
     snapshot: { meta: { ...NO_POSITION, configuration: boot }, generation: 0, first: 1 },
     packs: [],
     entries: [],

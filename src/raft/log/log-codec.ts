@@ -4,7 +4,7 @@
  * | key | value |
  * |---|---|
  * | `e` ‖ u64 index of the first entry | u8 version, u64 term of the preceding entry, u64 commit, entries |
- * | `h` | u8 version, u8 flags (1: damaged), u64 term, u64 commit, vote (a node id, or nothing) |
+ * | `h` | u8 version, u8 flags (1: corrupt), u64 term, u64 commit, vote (a node id, or nothing) |
  * | `s` | u8 version, u64 index, u64 term, u64 generation, u64 first index kept, `RaftConfiguration` |
  *
  * Each value ends with the CRC-32C of its key and value, which also detects a value stored under
@@ -50,7 +50,7 @@ export interface Pack {
 }
 
 export interface StoredHardState extends HardState {
-  damaged: boolean
+  corrupt: boolean
 }
 
 export interface SnapshotRecord {
@@ -98,12 +98,12 @@ export function encodePack(key: Uint8Array, { prevTerm, commit, entries }: Pack)
 export function decodePack(key: Uint8Array, value: Uint8Array): Pack {
   const body = bodyOf(key, value, PACK_HEADER_BYTES)
   const first = firstOfPackKey(key)
-  if (first === undefined) throw damaged('it has an invalid key')
+  if (first === undefined) throw corrupt('it has an invalid key')
   return parsed(() => {
     const prevTerm = readUint64(body, 1)
     const commit = readUint64(body, 9)
     const entries = decodeEntries(body.subarray(PACK_HEADER_BYTES), first, prevTerm)
-    if (entries.length === 0) throw damaged('it contains no entries')
+    if (entries.length === 0) throw corrupt('it contains no entries')
     return { prevTerm, commit, entries }
   })
 }
@@ -125,12 +125,12 @@ export function decodeLogSegment(first: number, bytes: Uint8Array): Entry[] {
   return decodePack(packKey(first), bytes).entries
 }
 
-/** Encodes the hard state record: the term, vote, commit index and `damaged` flag. */
-export function encodeHardState({ term, vote, commit, damaged }: StoredHardState): Uint8Array {
+/** Encodes the hard state record: the term, vote, commit index and `corrupt` flag. */
+export function encodeHardState({ term, vote, commit, corrupt }: StoredHardState): Uint8Array {
   const id = Buffer.from(vote ?? '')
   const value = Buffer.allocUnsafe(18 + id.length + CRC_BYTES)
   value[0] = LOG_VERSION
-  value[1] = damaged ? FLAG_CORRUPT : 0
+  value[1] = corrupt ? FLAG_CORRUPT : 0
   writeUint64(value, term, 2)
   writeUint64(value, commit, 10)
   value.set(id, 18)
@@ -149,7 +149,7 @@ export function decodeHardState(value: Uint8Array): StoredHardState {
     term: readUint64(body, 2),
     commit: readUint64(body, 10),
     vote: body.length === 18 ? undefined : nodeIdFrom(body.toString('utf8', 18)),
-    damaged: flags === FLAG_CORRUPT,
+    corrupt: flags === FLAG_CORRUPT,
   }))
 }
 
@@ -194,10 +194,10 @@ function withCrc(key: Uint8Array, value: Buffer): Uint8Array {
  */
 function bodyOf(key: Uint8Array, value: Uint8Array, bytesMin: number): Buffer {
   const end = value.length - CRC_BYTES
-  if (end < bytesMin) throw damaged('it is too short')
+  if (end < bytesMin) throw corrupt('it is too short')
   const buffer = Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   const body = buffer.subarray(0, end)
-  if (buffer.readUInt32BE(end) !== crcOf(key, body)) throw damaged('checksum mismatch')
+  if (buffer.readUInt32BE(end) !== crcOf(key, body)) throw corrupt('checksum mismatch')
   if (body[0] !== LOG_VERSION) throw newer(`version ${body[0]}`)
   return body
 }
@@ -214,11 +214,11 @@ function parsed<T>(parse: () => T): T {
   try {
     return parse()
   } catch (error) {
-    throw damaged(error instanceof Error ? error.message : String(error))
+    throw corrupt(error instanceof Error ? error.message : String(error))
   }
 }
 
-function damaged(why: string): DpsError {
+function corrupt(why: string): DpsError {
   return new DpsError('DATA_LOSS', `a record in the Raft log is corrupt: ${why}`)
 }
 

@@ -25,11 +25,11 @@ export interface LogContents {
    * Whether acknowledged entries may have been lost, in which case the replica must start in
    * `healing` mode. The flag persists across restarts until a batch with `healed` is saved.
    */
-  damaged: boolean
+  corrupt: boolean
 }
 
 /**
- * Additional information salvaged from a damaged log. Combined with the state machine's data, it
+ * Additional information salvaged from a corrupt log. Combined with the state machine's data, it
  * may prove that nothing was lost.
  */
 export interface LogRemains {
@@ -63,20 +63,20 @@ export interface LogBatch {
   snapshot?: { meta: SnapshotMeta; generation: number }
   /** Whether this batch, and everything saved before it, must survive power loss. */
   sync: boolean
-  /** If true, clears the `damaged` flag as part of this batch. */
+  /** If true, clears the `corrupt` flag as part of this batch. */
   healed?: boolean
   /**
-   * If true, sets the `damaged` flag, so that the replica starts in `healing` mode until a batch
+   * If true, sets the `corrupt` flag, so that the replica starts in `healing` mode until a batch
    * with `healed` is saved.
    */
-  damaged?: boolean
+  corrupt?: boolean
 }
 
 export interface LogStore {
   /**
    * Locks the log for this process and reads it. An empty directory yields the initial contents:
    * term 0, no vote and nothing committed. A record that was only partly written before a crash is
-   * removed. If earlier records have been lost, the result is marked `damaged` and contains the
+   * removed. If earlier records have been lost, the result is marked `corrupt` and contains the
    * entries before the corruption.
    *
    * @throws FAILED_PRECONDITION if another process is using the log, or a newer version wrote it
@@ -86,7 +86,7 @@ export interface LogStore {
   open(boot: Configuration, options?: AbortOptions): Promise<LogContents>
   /**
    * The information that could be salvaged if this `open` detected corruption. Later starts only
-   * know that the log is `damaged`.
+   * know that the log is `corrupt`.
    */
   readonly remains?: LogRemains | undefined
   /**

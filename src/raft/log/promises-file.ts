@@ -17,7 +17,7 @@
  * | 0 | 4 | `DPSP` |
  * | 4 | 1 | version: 1 |
  * | 5 | 1 | length of the vote, 0 for none |
- * | 6 | 1 | flags (1: damaged, 2: the log was closed) |
+ * | 6 | 1 | flags (1: corrupt, 2: the log was closed) |
  * | 7 | 1 | 0 |
  * | 8 | 8 | sequence number: the slot with the higher one is valid |
  * | 16 | 8 | term |
@@ -63,7 +63,7 @@ export interface Promises {
    * Whether the database was found to be corrupt. The database itself may not have recorded that
    * yet.
    */
-  damaged?: boolean
+  corrupt?: boolean
   /** Whether the log was closed cleanly, in which case `kept` is its last entry. */
   isClosed?: boolean
 }
@@ -183,7 +183,7 @@ export class PromisesFile {
 
 /** Encodes one 512-byte slot of the promises file, including its checksum. */
 export function encodePromises(sequence: number, promises: Promises): Buffer {
-  const { term, vote, kept, generation, damaged, isClosed } = promises
+  const { term, vote, kept, generation, corrupt, isClosed } = promises
   const slot = Buffer.alloc(SLOT_BYTES)
   const id = Buffer.from(vote ?? '')
   if (id.length > VOTE_BYTES_MAX) {
@@ -192,7 +192,7 @@ export function encodePromises(sequence: number, promises: Promises): Buffer {
   slot.writeUInt32BE(MAGIC)
   slot[4] = VERSION
   slot[5] = id.length
-  slot[6] = damaged ? FLAG_CORRUPT : isClosed ? FLAG_CLOSED : 0
+  slot[6] = corrupt ? FLAG_CORRUPT : isClosed ? FLAG_CLOSED : 0
   writeUint64(slot, sequence, 8)
   writeUint64(slot, term, 16)
   writeUint64(slot, kept.index, 24)
@@ -231,7 +231,7 @@ export function decodePromises(slot: Buffer): { sequence: number; promises: Prom
             : nodeIdFrom(slot.toString('utf8', AT_VOTE, AT_VOTE + voteBytes)),
         kept: { index: readUint64(slot, 24), term: readUint64(slot, 32) },
         generation: readUint64(slot, 40),
-        ...(slot[6] === FLAG_CORRUPT && { damaged: true }),
+        ...(slot[6] === FLAG_CORRUPT && { corrupt: true }),
         ...(slot[6] === FLAG_CLOSED && { isClosed: true }),
       },
     }

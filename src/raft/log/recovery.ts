@@ -4,7 +4,7 @@
  * An entry is trusted if its record is intact and an unbroken chain of records connects it to the
  * snapshot. (Each record stores the term of the preceding entry, and index and term identify an
  * entry.) Corruption below the snapshot doesn't matter. Corruption above it truncates the log at
- * that point, and the replica is marked `damaged`.
+ * that point, and the replica is marked `corrupt`.
  */
 import { DpsError } from '../../base/index.js'
 import type { Configuration } from '../core/configuration.js'
@@ -26,7 +26,7 @@ export interface Found {
   snapshot: SnapshotRecord | 'missing' | 'damaged'
   promises: Promises | undefined
   /** Human-readable descriptions of the corruption found while reading. */
-  damage: string[]
+  corruptions: string[]
 }
 
 export interface Trusted {
@@ -47,13 +47,13 @@ export interface Trusted {
  * @throws DATA_LOSS if neither the database nor the promises file has a reliable record of the vote
  */
 export function trustedOf(found: Found, boot: Configuration): Trusted | undefined {
-  const { packs, promises, damage } = found
+  const { packs, promises, corruptions } = found
   const empty = packs.length === 0 && found.hardState === 'missing' && found.snapshot === 'missing'
-  if (empty && promises === undefined && damage.length === 0) return undefined
-  const losses = [...damage]
-  if (promises?.damaged)
+  if (empty && promises === undefined && corruptions.length === 0) return undefined
+  const losses = [...corruptions]
+  if (promises?.corrupt)
     losses.push('data that was found to be corrupt during an earlier, interrupted start')
-  const { term, vote, damaged, ...hardState } = hardStateOf(found, losses)
+  const { term, vote, corrupt, ...hardState } = hardStateOf(found, losses)
   const snapshot = snapshotOf(found, boot, losses)
   const base = snapshot.meta
   const run = trustedRun(packs, snapshot, losses)
@@ -72,7 +72,7 @@ export function trustedOf(found: Found, boot: Configuration): Trusted | undefine
       term,
       vote,
       commit: Math.max(base.index, Math.min(commit, last.index)),
-      damaged: damaged || losses.length > 0,
+      corrupt: corrupt || losses.length > 0,
     },
     snapshot,
     packs: run,
@@ -89,7 +89,7 @@ function hardStateOf({ hardState, promises }: Found, losses: string[]): StoredHa
   if (typeof hardState === 'string') {
     if (promises === undefined) throw lost(`the term and vote record is ${hardState}`)
     losses.push(`the term and vote record (${hardState})`)
-    return { term: promises.term, vote: promises.vote, commit: 0, damaged: true }
+    return { term: promises.term, vote: promises.vote, commit: 0, corrupt: true }
   }
   if (promises === undefined) return hardState
   const { term, vote } = promises
@@ -97,7 +97,7 @@ function hardStateOf({ hardState, promises }: Found, losses: string[]): StoredHa
     if (hardState.vote !== undefined) throw lost(`it contains two different votes in term ${term}`)
   } else if (term <= hardState.term) return hardState
   losses.push(`the latest term and vote (the database has term ${hardState.term})`)
-  return { ...hardState, term, vote, damaged: true }
+  return { ...hardState, term, vote, corrupt: true }
 }
 
 function snapshotOf({ snapshot, promises }: Found, boot: Configuration, losses: string[]) {

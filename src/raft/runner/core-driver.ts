@@ -207,7 +207,7 @@ export class CoreDriver {
   }
 
   async #save(ready: Ready): Promise<void> {
-    const { hardState = this.#deferred, entries, snapshot, healed, damaged } = ready
+    const { hardState = this.#deferred, entries, snapshot, healed, corrupt } = ready
     const { log, clock, receiver, metrics } = this.#components
     // Entries that were already handed out belong to the old state, so wait until they have been
     // applied.
@@ -219,7 +219,7 @@ export class CoreDriver {
       ...(snapshot && {
         snapshot: { meta: snapshot, generation: receiver.generation(snapshot) },
       }),
-      ...(damaged && { damaged }),
+      ...(corrupt && { corrupt }),
       entries,
       healed,
       sync: true,

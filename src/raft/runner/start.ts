@@ -27,7 +27,7 @@ export class MismatchError extends DpsError {
 
 /**
  * Determines a replica's starting state from the contents of its disk. If the state machine's data
- * has to replace a damaged log, that is first recorded in the log store.
+ * has to replace a corrupt log, that is first recorded in the log store.
  *
  * @param nonce unique to this start, and used to identify its healing requests
  * @throws MismatchError if the log and the state machine contradict each other
@@ -38,7 +38,7 @@ export async function raftStart(
   nonce: string,
 ): Promise<RaftStart> {
   const applied = machine.appliedIndex
-  if (!contents.damaged) return startOf(contents, applied)
+  if (!contents.corrupt) return startOf(contents, applied)
   const state = await metaOf(machine)
   const start = corruptStartOf(contents, state, nonce)
   if (start.snapshot !== contents.snapshot) {
@@ -54,7 +54,7 @@ export async function raftStart(
 }
 
 /**
- * Returns the intact entries of a damaged log that directly follow the applied state. A gap before
+ * Returns the intact entries of a corrupt log that directly follow the applied state. A gap before
  * them doesn't matter, because those entries have been applied.
  */
 function entriesAfter({ index, term }: SnapshotMeta, tail: readonly Entry[]): Entry[] {
@@ -102,7 +102,7 @@ export function startOf({ hardState, snapshot, entries }: Found, applied: number
 }
 
 /**
- * Computes the starting state, in healing mode, from a damaged log. Has no side effects.
+ * Computes the starting state, in healing mode, from a corrupt log. Has no side effects.
  *
  * @param state describes what the state machine holds
  * @returns the starting state. Its snapshot is `state` if the log doesn't contain the applied

@@ -518,7 +518,7 @@ export class ChunkLog {
   async clear(range: SequenceRange, { signal }: AbortOptions = {}): Promise<void> {
     for (const { volume, from, to } of this.volumes.within(range)) {
       if (await this.volumes.deleteIfWithin(volume, { from, to })) continue
-      for (let at = from; at < to && volume.damage === undefined; at += CLEAR_BYTES_MAX) {
+      for (let at = from; at < to && volume.corruption === undefined; at += CLEAR_BYTES_MAX) {
         signal?.throwIfAborted()
         const step = { from: at, to: Math.min(to, at + CLEAR_BYTES_MAX) }
         await this.volumes.use(volume, (db) => this.#clearIn(volume, db, step), step)

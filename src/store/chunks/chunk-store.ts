@@ -42,7 +42,7 @@ export interface PartOfChunk {
  * Describes a chunk whose record was found to be corrupt. The chunk is removed from the index
  * before it is reported.
  */
-export interface Damage extends ChunkInfo {
+export interface CorruptChunk extends ChunkInfo {
   reason: string
 }
 
@@ -205,7 +205,7 @@ export interface ChunkStore {
   listStored(options: SkipOptions & { from: number; to: number }): AsyncIterable<ChunkInfo>
 
   /** Lists the chunks that were found to be corrupt and have not been stored again since. */
-  damaged(options?: AbortOptions): AsyncIterable<Damage>
+  corruptChunks(options?: AbortOptions): AsyncIterable<CorruptChunk>
 
   /**
    * Quarantines a chunk whose bytes don't match its digest. This removes it from the index, so that

@@ -41,7 +41,7 @@ import {
   type ChunkInfo,
   type ChunkPutOptions,
   type ChunkStore,
-  type Damage,
+  type CorruptChunk,
   isAlmostFull,
   type NewChunk,
   type PartOfChunk,
@@ -70,7 +70,7 @@ export interface LevelChunkStoreComponents {
   /**
    * Called for every corrupt record that is found. If omitted, the corruption is logged instead.
    */
-  onCorruption?(damage: Damage): void
+  onCorruption?(corruption: CorruptChunk): void
   /** Tracks all reads and writes to detect a hung disk. */
   stalls?: StallWatch
 }
@@ -156,7 +156,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly serviceId = 'store'
   readonly #init: LevelChunkStoreInit
   readonly #log: Log
-  readonly #onCorruption: ((damage: Damage) => void) | undefined
+  readonly #onCorruption: ((corruption: CorruptChunk) => void) | undefined
   readonly #space: DiskSpace
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
@@ -245,7 +245,7 @@ export class LevelChunkStore implements ChunkStore, Part {
    */
   corruptVolumes(): DpsError[] {
     return this.#databases.log.volumes.damaged.map(
-      ({ damage }) => new DpsError('DATA_LOSS', damage!.message, { hint: REPAIR_HINT }),
+      ({ corruption }) => new DpsError('DATA_LOSS', corruption!.message, { hint: REPAIR_HINT }),
     )
   }
 
@@ -261,7 +261,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.losses
   }
 
-  /** Number of chunks that {@link damaged} would list. Reading it does no I/O. */
+  /** Number of chunks that {@link corruptChunks} would list. Reading it does no I/O. */
   get quarantinedCount(): number {
     return this.#databases.index.quarantinedCount
   }
@@ -274,15 +274,15 @@ export class LevelChunkStore implements ChunkStore, Part {
     const { log, index } = this.#databases
     const { toErase } = index
     if (toErase.length === 0) return undefined
-    const damage = toErase.map((place) => log.volumes.of(place)?.damage).find(Boolean)
-    if (damage !== undefined)
-      return new DpsError('DATA_LOSS', damage.message, { hint: REPAIR_HINT })
+    const corruption = toErase.map((place) => log.volumes.of(place)?.corruption).find(Boolean)
+    if (corruption !== undefined)
+      return new DpsError('DATA_LOSS', corruption.message, { hint: REPAIR_HINT })
     const waiting = `${log.volumes.path} has not been rewritten yet`
     return this.#reclaimProblem ?? new DpsError('UNAVAILABLE', waiting)
   }
 
   #isInCorruptVolume({ sequence }: Location): boolean {
-    return this.#databases.log.volumes.of(sequence)?.damage !== undefined
+    return this.#databases.log.volumes.of(sequence)?.corruption !== undefined
   }
 
   /** The sequence number that the next record will get. */
@@ -611,11 +611,11 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   /** Lists the quarantined chunks, each with the reason for its quarantine. */
-  async *damaged(options: AbortOptions = {}): AsyncGenerator<Damage> {
+  async *corruptChunks(options: AbortOptions = {}): AsyncGenerator<CorruptChunk> {
     await this.#settle(options)
-    for await (const damage of this.#databases.index.quarantined()) {
+    for await (const corruption of this.#databases.index.quarantined()) {
       options.signal?.throwIfAborted()
-      yield { ...infoOf(damage), reason: damage.reason }
+      yield { ...infoOf(corruption), reason: corruption.reason }
     }
   }
 
@@ -716,7 +716,7 @@ export class LevelChunkStore implements ChunkStore, Part {
             indexedBelow: () => this.#firstUnindexed(),
             reindex: (region) => this.#reindex(region, options),
             settle: () => this.#settle(options),
-            damaged: async (digest, { at, reason }) => {
+            onCorrupt: async (digest, { at, reason }) => {
               await this.#databases.index.quarantine(digest, at, reason)
               this.#reportCorruption(digest, at, reason)
             },

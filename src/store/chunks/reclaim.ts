@@ -15,7 +15,7 @@ import type { ChunkLog, NewRecord } from './chunk-log.js'
 import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
 import { type Location, recordBytes, recordOfKey, type SequenceRange } from './keys.js'
-import type { Damaged, RecordReader } from './record-reader.js'
+import type { CorruptRecord, RecordReader } from './record-reader.js'
 import { GRADE, REGION_BYTES, RegionChanges, regionOf } from './regions.js'
 
 /** Free space, in bytes, that is left for the databases when live records are copied. */
@@ -59,7 +59,7 @@ export interface ReclaimComponents {
   indexedBelow(): number
   /** Makes all earlier puts durable and indexes them. */
   settle(): Promise<void>
-  damaged(digest: Digest, read: Damaged): Promise<void>
+  onCorrupt(digest: Digest, read: CorruptRecord): Promise<void>
   /** Repairs the index entries and counters of a region. */
   reindex(region: number): Promise<void>
 }
@@ -164,7 +164,7 @@ async function sparseRanges(
 ): Promise<SparseRange[]> {
   const { databases, indexedBelow, freeBytes, isAlmostFull } = components
   const { log, index } = databases
-  const erasable = index.toErase.filter((place) => log.volumes.of(place)?.damage === undefined)
+  const erasable = index.toErase.filter((place) => log.volumes.of(place)?.corruption === undefined)
   const erased = new Set(erasable.map(regionOf))
   const sparse = await index.reclaimCandidates(isAlmostFull ? GRADE.holey : GRADE.sparse)
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
@@ -236,7 +236,7 @@ async function clearRange(
   const deadBytes = await index.cleared(
     regions.filter((region) => !isCorrupt(log, region)),
     // A volume may have been found to be corrupt in the meantime.
-    places.filter(({ volume }) => volume?.damage === undefined).map(({ place }) => place),
+    places.filter(({ volume }) => volume?.corruption === undefined).map(({ place }) => place),
   )
   await databases.checkpoint(indexedBelow())
   return Math.max(0, deadBytes - movedBytes)
@@ -314,7 +314,7 @@ async function copyLive(
       const read = await reads.read(digest, at)
       if (read === undefined || read.at.sequence !== at.sequence) continue
       if (!('bytes' in read)) {
-        await components.damaged(digest, read)
+        await components.onCorrupt(digest, read)
         continue
       }
       if (isTight && bytes + recordBytes(at.sizeBytes) > TIGHT_COPY_BYTES_AT_ONCE) await copy()

@@ -24,12 +24,12 @@ const SMALL_READS_MAX = 128
  */
 const QUICK_BYTES_MAX = 16 * 1024
 
-export interface Damaged {
+export interface CorruptRecord {
   at: Location
   reason: string
 }
 
-export type ReadResult = { at: Location; bytes: Uint8Array } | Damaged
+export type ReadResult = { at: Location; bytes: Uint8Array } | CorruptRecord
 
 /** Reads and verifies chunk records, and follows records that a concurrent reclaim has moved. */
 export class RecordReader {

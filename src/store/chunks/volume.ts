@@ -54,7 +54,7 @@ export class Volume {
    * The error that makes the whole volume unusable, if it is missing or its repair failed. The next
    * startup tries to use the volume again.
    */
-  damage: DpsError | undefined
+  corruption: DpsError | undefined
   /**
    * Size of the volume on disk, in bytes, while it is closed. Undefined if it has not been
    * measured.
@@ -226,7 +226,7 @@ export class Volume {
   }
 
   /**
-   * Converts an error like `levelError`, and sets {@link damage} if the error means that the volume
+   * Converts an error like `levelError`, and sets {@link corruption} if the error means that the volume
    * is corrupt or unreadable.
    */
   noteFailure(error: unknown): DpsError {
@@ -236,7 +236,7 @@ export class Volume {
         })
       : levelError(error, this.path)
     const failure = this.#unlessAway(found)
-    if (failure.code === 'DATA_LOSS') this.damage ??= failure
+    if (failure.code === 'DATA_LOSS') this.corruption ??= failure
     return failure
   }
 

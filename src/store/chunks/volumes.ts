@@ -12,7 +12,7 @@
  * that file. A repaired volume accepts no more appends, because LevelDB would delete a missing
  * table that reappears while the volume is open.
  *
- * A volume that is missing or can't be repaired is marked as damaged, and nothing in it is deleted.
+ * A volume that is missing or can't be repaired is marked as corrupt, and nothing in it is deleted.
  * The list of volumes is saved with each index checkpoint, so that startup notices a missing volume
  * without opening any of the others.
  */
@@ -35,7 +35,7 @@ import { Volume } from './volume.js'
  * Size, in bytes, of one volume's range of sequence numbers. A full volume has about 1,400 tables.
  */
 export const VOLUME_BYTES = 32 * 1024 ** 3
-/** Hint for errors that report a damaged volume. */
+/** Hint for errors that report a corrupt volume. */
 export const REPAIR_HINT = 'stop the node, then run: dps-node verify --repair'
 /**
  * How long a volume other than the last one stays open after its last use. The delay avoids
@@ -70,14 +70,14 @@ export interface VolumeMetadata {
    * unknown.
    */
   sizes: [number, number][]
-  /** The first sequence number of each damaged volume. */
+  /** The first sequence number of each corrupt volume. */
   damaged: number[]
 }
 
 export interface VolumesStart {
   /**
    * The volume metadata from the last checkpoint. A volume that is listed there but missing from
-   * the disk counts as damaged.
+   * the disk counts as corrupt.
    */
   notes?: VolumeMetadata | undefined
   /**
@@ -159,10 +159,10 @@ export class Volumes {
 
   /** The volumes that are unusable because they are missing or could not be repaired. */
   get damaged(): Volume[] {
-    return this.#all.filter(({ damage }) => damage !== undefined)
+    return this.#all.filter(({ corruption }) => corruption !== undefined)
   }
 
-  /** The volume sizes and the list of damaged volumes, to be saved with a checkpoint. */
+  /** The volume sizes and the list of corrupt volumes, to be saved with a checkpoint. */
   get notes(): VolumeMetadata {
     return {
       sizes: this.#all.map(({ first, closedBytes = 0 }) => [first, closedBytes]),
@@ -187,7 +187,7 @@ export class Volumes {
     this.#all = this.#all.filter((each) => present.has(each.first) || !cleared.includes(each))
     for (const volume of this.#all) {
       if (present.has(volume.first)) volume.closedBytes = sizes.get(volume.first) || undefined
-      else volume.damage = new DpsError('DATA_LOSS', `${volume.path} is missing`)
+      else volume.corruption = new DpsError('DATA_LOSS', `${volume.path} is missing`)
     }
     const last = this.#all.at(-1)
     const isOpen = last !== undefined && (await this.#openLast(last))
@@ -205,14 +205,14 @@ export class Volumes {
    * @returns false if the volume is missing or corrupt
    */
   async #openLast(volume: Volume): Promise<boolean> {
-    if (volume.damage !== undefined) return false
+    if (volume.corruption !== undefined) return false
     try {
       await volume.open({ ...this.#layout, createIfMissing: true })
       return true
     } catch (error) {
       if (isCorruption(error)) return false
       const failure = volume.noteFailure(error)
-      if (volume.damage === undefined) throw failure
+      if (volume.corruption === undefined) throw failure
       return false
     }
   }
@@ -247,11 +247,11 @@ export class Volumes {
 
   /**
    * Checks whether a record with this sequence number must go into a new volume, because the last
-   * one is full or damaged.
+   * one is full or corrupt.
    */
   isBeyondLast(sequence: number): boolean {
-    const { first, damage } = this.last
-    return this.#startOf(sequence) > first || damage !== undefined
+    const { first, corruption } = this.last
+    return this.#startOf(sequence) > first || corruption !== undefined
   }
 
   #startOf(sequence: number): number {
@@ -288,10 +288,10 @@ export class Volumes {
     const wasOpen = volume.isOpen
     try {
       const value = await volume.read(key, sizeBytes)
-      if (value !== undefined || wasOpen || volume.damage !== undefined) return value
+      if (value !== undefined || wasOpen || volume.corruption !== undefined) return value
     } catch (error) {
       const mayHelp = isCorruption(error) && !(error.cause instanceof CorruptRecordError)
-      if (!mayHelp || volume.damage !== undefined) throw error
+      if (!mayHelp || volume.corruption !== undefined) throw error
     }
     const from = sequenceOfKey(key)
     // If a full disk prevents the open, let that error propagate, because the record's state is
@@ -375,9 +375,9 @@ export class Volumes {
     this.#closeTimer = setTimeout(close, CLOSE_AFTER_MS).unref()
   }
 
-  /** Returns the parts of a sequence range that lie in damaged volumes. */
+  /** Returns the parts of a sequence range that lie in corrupt volumes. */
   corruptWithin(range: SequenceRange): SequenceRange[] {
-    return this.within(range).filter(({ volume }) => volume.damage !== undefined)
+    return this.within(range).filter(({ volume }) => volume.corruption !== undefined)
   }
 
   /** Splits a sequence range by volume, and returns each part together with its volume. */
@@ -393,7 +393,7 @@ export class Volumes {
 
   /**
    * Yields batches of record keys in a range of one volume, skipping markers. Stops early if the
-   * volume is damaged.
+   * volume is corrupt.
    *
    * @param options.trustsNewTables skips verification of the tables that were written since the
    *   volume was opened. Such a listing may be incomplete, so nothing may be deleted because it was
@@ -404,7 +404,7 @@ export class Volumes {
     { from, to }: SequenceRange,
     { trustsNewTables = false } = {},
   ): AsyncGenerator<Uint8Array[]> {
-    while (from < to && volume.damage === undefined) {
+    while (from < to && volume.corruption === undefined) {
       const isTrusted = trustsNewTables && volume.isWrittenSinceOpen(from)
       // Verify one table at a time, because the caller may need only the first keys. A corrupt
       // MANIFEST is detected by the next call.
@@ -435,7 +435,7 @@ export class Volumes {
     ]) {
       for await (const _ of this.keys(volume, outside)) return false
     }
-    if (volume.damage !== undefined) return false
+    if (volume.corruption !== undefined) return false
     await this.#using.run(async () => {
       if (!this.#all.includes(volume)) return
       await volume.delete()
@@ -451,7 +451,7 @@ export class Volumes {
    */
   async check(): Promise<void> {
     for (const volume of this.#all) {
-      if (volume !== this.last && volume.damage === undefined) {
+      if (volume !== this.last && volume.corruption === undefined) {
         await this.#using.run(async () => {
           await volume.close()
           if (!(await retryLostFiles(volume.path))) return
@@ -463,7 +463,7 @@ export class Volumes {
   }
 
   async #check(volume: Volume): Promise<void> {
-    if (volume.damage === undefined) await this.#unlessCorrupt(volume, async () => {})
+    if (volume.corruption === undefined) await this.#unlessCorrupt(volume, async () => {})
   }
 
   #unlessCorrupt<T>(
@@ -472,7 +472,7 @@ export class Volumes {
     range?: SequenceRange,
   ): Promise<T | undefined> {
     return this.use(volume, work, range).catch((error) => {
-      if (volume.damage === undefined) throw error
+      if (volume.corruption === undefined) throw error
       return undefined
     })
   }
@@ -480,10 +480,10 @@ export class Volumes {
   /** Deletes the corrupt files that repairs have set aside in any volume. */
   deleteLostFiles(): Promise<void> {
     return this.#using.run(async () => {
-      for (const { path, damage } of this.#all) {
+      for (const { path, corruption } of this.#all) {
         await deleteLostFiles(path).catch((error) => {
           // An unreadable volume must not prevent chunks from being erased in the other volumes.
-          if (damage === undefined) throw error
+          if (corruption === undefined) throw error
         })
       }
     })

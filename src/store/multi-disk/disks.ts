@@ -43,7 +43,7 @@ import { cidOf, formatCid } from '../../content/index.js'
 import type { Fact } from '../../health/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
-import type { ChunkInfo, Damage } from '../chunks/chunk-store.js'
+import type { ChunkInfo, CorruptChunk } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
@@ -74,7 +74,7 @@ import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
 export interface DisksComponents {
   log: Log
   metrics?: Metrics
-  onCorruption?(corruption: Damage): void
+  onCorruption?(corruption: CorruptChunk): void
 }
 
 export interface DisksInit {
@@ -155,7 +155,7 @@ interface Disk {
   isReadOnly?: boolean
   stalls: StallWatch
   /** The pending check, while it is waiting for the disk to respond. */
-  looking?: Promise<DiskCheck> | undefined
+  pendingCheck?: Promise<DiskCheck> | undefined
   /**
    * The last warning about the disk's marker, so that an unrepairable marker isn't logged on every
    * check.
@@ -215,7 +215,9 @@ export class Disks implements Part {
     let sequence = 0
     const check = async () => {
       await this.#changing.run(() => this.#check())
-      const hasTrouble = this.#disks.some(({ opened, looking }) => !opened || looking !== undefined)
+      const hasTrouble = this.#disks.some(
+        ({ opened, pendingCheck }) => !opened || pendingCheck !== undefined,
+      )
       if (hasTrouble || sequence !== this.#sequence.next) this.#watcher.noteChange()
       sequence = this.#sequence.next
       return init.checkMs ?? CHECK_MS
@@ -618,7 +620,7 @@ export class Disks implements Part {
     open: ReadonlyMap<Disk, Opened>,
   ): Promise<never> {
     if (signal?.aborted) throw error
-    await this.#changing.run(() => this.#lookAtAll(path))
+    await this.#changing.run(() => this.#checkAllMarkers(path))
     const [gone] = [...open].find(([disk, opened]) => opened !== disk.opened) ?? []
     throw gone === undefined ? error : goneMeanwhile(path, this.#list.pathOf(gone.listed))
   }
@@ -656,7 +658,7 @@ export class Disks implements Part {
       const what = `${path} was not erased: ${corruption.message}`
       throw new DpsError('FAILED_PRECONDITION', what, { hint: corruption.hint! })
     }
-    await this.#lookAtAll(path)
+    await this.#checkAllMarkers(path)
     if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
     this.#assertErasable(disk, opened, uncopied)
     await this.#remove(disk)
@@ -697,10 +699,10 @@ export class Disks implements Part {
    *
    * @param path the path of the disk that is being retired, for the error message
    */
-  async #lookAtAll(path: string): Promise<void> {
+  async #checkAllMarkers(path: string): Promise<void> {
     for (const each of this.#disks) {
       if (each.opened === undefined) continue
-      const found = (await this.#look(each)) ?? (await lateAnswer(each))
+      const found = (await this.#checkMarker(each)) ?? (await lateAnswer(each))
       if (found === undefined) {
         const what = `${path} was not erased: ${this.#list.pathOf(each.listed)} is not responding`
         throw new DpsError('FAILED_PRECONDITION', what, {
@@ -900,7 +902,7 @@ export class Disks implements Part {
   async #check(): Promise<void> {
     void this.#rootStalls.probe()
     for (const disk of this.#disks) {
-      const found = await this.#look(disk)
+      const found = await this.#checkMarker(disk)
       if (disk.opened !== undefined) await this.#closeBroken(disk, disk.opened, found)
       if (found?.id !== undefined && found.id !== disk.listed.id)
         await this.#relocate(disk.listed.path)
@@ -915,20 +917,20 @@ export class Disks implements Part {
    *
    * @returns undefined if the disk is not responding
    */
-  async #look(disk: Disk): Promise<DiskCheck | undefined> {
+  async #checkMarker(disk: Disk): Promise<DiskCheck | undefined> {
     const { stalls } = disk
     // Don't start another call while one is pending, because each hung call blocks a thread.
-    if (disk.looking !== undefined || stalls.problem() !== undefined) return undefined
+    if (disk.pendingCheck !== undefined || stalls.problem() !== undefined) return undefined
     const read = async () => {
       await stalls.probe()
       disk.isReadOnly = await stalls.track(isOnReadOnlyMount(this.#list.pathOf(disk.listed)))
       return { id: await stalls.track(this.#pollMarker(disk)) }
     }
-    const looking = read().finally(() => {
-      disk.looking = undefined
+    const pendingCheck = read().finally(() => {
+      disk.pendingCheck = undefined
     })
-    disk.looking = looking
-    return withDeadline(this.#init.checkMs ?? CHECK_MS, 'a disk', () => looking).catch(
+    disk.pendingCheck = pendingCheck
+    return withDeadline(this.#init.checkMs ?? CHECK_MS, 'a disk', () => pendingCheck).catch(
       () => undefined,
     )
   }
@@ -1039,8 +1041,8 @@ function goneMeanwhile(retiring: string, gone: string): DpsError {
  * Waits for a disk's pending check to finish, in case the disk is spinning up. Gives up after the
  * hang timeout.
  */
-function lateAnswer({ looking, stalls }: Disk) {
-  return withDeadline(stalls.hangAfterMs, 'a disk', async () => looking).catch(() => undefined)
+function lateAnswer({ pendingCheck, stalls }: Disk) {
+  return withDeadline(stalls.hangAfterMs, 'a disk', async () => pendingCheck).catch(() => undefined)
 }
 
 function hasNewCorruption({ store, reportedLosses }: Opened): boolean {

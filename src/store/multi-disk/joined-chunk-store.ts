@@ -36,7 +36,7 @@ import type {
   ChunkInfo,
   ChunkPutOptions,
   ChunkStore,
-  Damage,
+  CorruptChunk,
   NewChunk,
   PartOfChunk,
   ReclaimOptions,
@@ -462,11 +462,11 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /** Lists the quarantined chunks that have not been stored again on any disk. */
-  async *damaged(options: AbortOptions = {}): AsyncGenerator<Damage> {
+  async *corruptChunks(options: AbortOptions = {}): AsyncGenerator<CorruptChunk> {
     const only = this.#only
     for (const { store } of this.#members) {
       if (only === undefined && store.problem() !== undefined) continue
-      for await (const corruption of store.damaged(options)) {
+      for await (const corruption of store.corruptChunks(options)) {
         // The chunk may have been stored again on another disk.
         const [isWhole] = only === undefined ? await this.has([corruption.digest]) : []
         if (!isWhole) yield corruption
@@ -607,7 +607,7 @@ export class JoinedChunkStore implements ChunkStore {
       // Garbage collection may have freed these chunks on all disks since the listing started.
       const isListed = await disk.store.has(absent.map(({ digest }) => digest))
       const quarantined = new Set<string>()
-      for await (const { digest } of disk.store.damaged()) quarantined.add(digestKey(digest))
+      for await (const { digest } of disk.store.corruptChunks()) quarantined.add(digestKey(digest))
       const found = absent.find(
         ({ digest }, i) => isListed[i] || quarantined.has(digestKey(digest)),
       )
@@ -655,7 +655,7 @@ export class JoinedChunkStore implements ChunkStore {
     yield await copy(batch)
     // A copy may have been found to be corrupt since it was read.
     for (const { store } of this.#targetsOf(disk))
-      for await (const info of store.damaged()) yield await copy([info])
+      for await (const info of store.corruptChunks()) yield await copy([info])
     await this.barrier()
     // Count only the unreadable chunks that are still stored. The rest have been garbage collected
     // in the meantime.
@@ -695,12 +695,12 @@ export class JoinedChunkStore implements ChunkStore {
  */
 async function* withQuarantined(store: ChunkStore): AsyncGenerator<ChunkInfo> {
   const first = new Set<string>()
-  for await (const info of store.damaged()) {
+  for await (const info of store.corruptChunks()) {
     first.add(digestKey(info.digest))
     yield info
   }
   yield* store.list()
-  for await (const info of store.damaged()) if (!first.has(digestKey(info.digest))) yield info
+  for await (const info of store.corruptChunks()) if (!first.has(digestKey(info.digest))) yield info
 }
 
 function noDisk(): DpsError {

@@ -50,7 +50,7 @@ export type MetaDb = ReopeningLevel<string, Uint8Array> & {
    * Returns the error for any corruption detected by this process or an earlier one. No chunk may
    * be freed until the database is repaired.
    */
-  damage(): DpsError | undefined
+  corruption(): DpsError | undefined
   /**
    * Verifies the tables now, either all of them or those that overlap the given key ranges.
    *
@@ -137,12 +137,12 @@ export async function openMeta(
       for await (const [key, value] of bytesTable(db, name).iterator())
         yield [name, base64(key), base64(value)]
     }
-    if (mark.damage !== undefined) throw mark.damage
+    if (mark.corruption !== undefined) throw mark.corruption
   }
   const copy = new RootsCopy(path, rootRows)
   const [{ scrub }, closeLevel] = [scrubbed, scrubbed.close.bind(scrubbed)]
   const db: MetaDb = Object.assign(scrubbed as ReopeningLevel<string, Uint8Array>, {
-    damage: () => mark.damage,
+    corruption: () => mark.corruption,
     // Flush the copy first, because the rows can't be read once closing has started.
     close: () => copy.flush().then(closeLevel),
     scrub: (options) => mark.after(scrub(options)),
@@ -156,7 +156,7 @@ export async function openMeta(
 class CorruptionMark {
   readonly #path: string
   readonly #log: Log
-  damage: DpsError | undefined
+  corruption: DpsError | undefined
   saved: Promise<void> | undefined
 
   constructor(path: string, log: Log) {
@@ -171,7 +171,7 @@ class CorruptionMark {
   }
 
   note(message: string): DpsError {
-    if (this.saved !== undefined) return this.damage!
+    if (this.saved !== undefined) return this.corruption!
     this.saved = writeFileDurably(join(this.#path, CORRUPT_FILE), message)
     this.saved.catch((err) =>
       this.#log.warn({ component: 'store', err }, 'could not record that meta/ is corrupt'),
@@ -186,13 +186,13 @@ class CorruptionMark {
    */
   async after(check: Promise<void>): Promise<void> {
     await check.finally(() => {
-      if (this.damage !== undefined) throw this.damage
+      if (this.corruption !== undefined) throw this.corruption
     })
   }
 
   #set(corruption: DpsError): DpsError {
     this.#log.error({ component: 'store', hint: corruption.hint }, corruption.message)
-    this.damage = corruption
+    this.corruption = corruption
     return corruption
   }
 }

@@ -223,18 +223,18 @@ export class ReferenceCounts {
     const done: string[] = []
     const deltas = new Map<string, { delta: number; manifestDelta: number }>()
     let bytes = 0
-    const looked = rows.filter((_, i) => {
+    const selected = rows.filter((_, i) => {
       bytes += infos[i]?.sizeBytes ?? 0
       return i === 0 || bytes <= ROUND_MANIFEST_BYTES_MAX
     })
     // Read the manifests concurrently, so that their database calls are batched.
     const manifests = await Promise.all(
-      looked.map(([digest]) => {
+      selected.map(([digest]) => {
         const entry = entries.get(digestKey(digest))!
         return isWanted(entry) === entry.expanded ? undefined : this.#children(digest)
       }),
     )
-    for (const [i, [digest]] of looked.entries()) {
+    for (const [i, [digest]] of selected.entries()) {
       const key = digestKey(digest)
       const entry = entries.get(key)!
       const wanted = isWanted(entry)
@@ -273,7 +273,7 @@ export class ReferenceCounts {
     }
     const newWork = await this.#write(entries, touched, done)
     const released = [...deltas.values()].some(({ delta }) => delta < 0)
-    return { last: looked.at(-1)![0], newWork, released, unreadable }
+    return { last: selected.at(-1)![0], newWork, released, unreadable }
   }
 
   async #write(

@@ -833,7 +833,7 @@ export class References implements Part {
       mayFree: (chunk) =>
         chunk.sequence < firstNewSequence &&
         this.#keepers.areNone &&
-        this.#meta.damage() === undefined &&
+        this.#meta.corruption() === undefined &&
         // Every pin written before the sweep started must have been counted, because its lease may
         // have been released. Later pins are protected by their leases.
         this.#settledChanges >= changes &&

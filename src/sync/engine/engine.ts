@@ -200,7 +200,7 @@ interface Pass extends Memory {
    * Options for the next scan. Undefined if that scan only checks the results of the previous sync
    * round.
    */
-  look: RescanOptions | undefined
+  rescanOptions: RescanOptions | undefined
   transfers: Transfers
   /** Large downloads in progress. See `LocalActionsComponents`. */
   downloads: Map<Promise<void>, DiskClaim>
@@ -292,7 +292,7 @@ export class SyncEngine {
       options,
       progress,
       answer: undefined,
-      look: options,
+      rescanOptions: options,
       transfers: new Transfers((item) => markStale(pass, item, undefined), options),
       downloads: new Map(),
       lost: new Set(),
@@ -393,9 +393,9 @@ export class SyncEngine {
     await this.#takeAnswer(pass, options.answer)
     if (this.#init.ignore?.length || state.facts.ignore?.length) await this.#saveOwnPatterns(pass)
     for (;;) {
-      const [isFirst, isFull] = [pass.look !== undefined, pass.look?.isFull]
-      await this.#takeAnswer(pass, pass.look?.answer)
-      pass.look = undefined
+      const [isFirst, isFull] = [pass.rescanOptions !== undefined, pass.rescanOptions?.isFull]
+      await this.#takeAnswer(pass, pass.rescanOptions?.answer)
+      pass.rescanOptions = undefined
       const halt =
         (await this.#scanLocal(pass, isFirst)) ??
         this.#checkRevision(pass) ??
@@ -783,14 +783,14 @@ export class SyncEngine {
       ...[...failed.list(), ...busy.list()].map(({ retryInMs }) => retryInMs),
     ]
     const waiting = new AbortController()
-    const onLook = (look: RescanOptions) => {
-      pass.look = look
-      if (look.isFull) stale.set(state.tree.root, true)
+    const onRescan = (rescanOptions: RescanOptions) => {
+      pass.rescanOptions = rescanOptions
+      if (rescanOptions.isFull) stale.set(state.tree.root, true)
       round.interrupt()
     }
     const minMs = Math.min(ROUND_MS, plan.pending.items * UNDISTURBED_MS_PER_ITEM)
     const wait = { minMs, maxMs: leastOf(waits) ?? Infinity, signal: waiting.signal }
-    options.nextRescan?.(wait).then(onLook, () => {})
+    options.nextRescan?.(wait).then(onRescan, () => {})
     try {
       await round.run(actions, plan.unread.filter(isLongRead))
     } finally {

@@ -152,7 +152,7 @@ export class LivePair {
    * user has answered a question.
    */
   wake(): void {
-    this.#lookWithin(REMOTE_WAIT_MS)
+    this.#rescanWithin(REMOTE_WAIT_MS)
   }
 
   /**
@@ -226,10 +226,10 @@ export class LivePair {
   #onHint(path: string | undefined): void {
     if (path === undefined) this.#scannedAtMs = 0
     else this.#sync.hint(path)
-    this.#lookWithin(this.#localWaitMs)
+    this.#rescanWithin(this.#localWaitMs)
   }
 
-  #lookWithin(delayMs: number): void {
+  #rescanWithin(delayMs: number): void {
     this.#hints.given++
     this.#checkAtMs = Math.min(this.#checkAtMs, performance.now() + delayMs)
     this.#worker.wakeWithin(delayMs)
@@ -244,10 +244,10 @@ export class LivePair {
     await delay(Math.max(minMs, REMOTE_WAIT_MS), { signal })
     while (performance.now() < Math.min(endMs, this.#checkAtMs))
       await delay(REMOTE_WAIT_MS, { signal })
-    return this.#beginLook()
+    return this.#beginRescan()
   }
 
-  #beginLook(): RescanOptions {
+  #beginRescan(): RescanOptions {
     this.#checkAtMs = Infinity
     this.#hints.seen = this.#hints.given
     const markerStamp = this.#stampOfMarker()
@@ -265,7 +265,11 @@ export class LivePair {
   async #step(signal: AbortSignal): Promise<number> {
     let report: PassReport
     try {
-      report = await this.#sync.pass({ ...this.#beginLook(), signal, nextRescan: this.#nextRescan })
+      report = await this.#sync.pass({
+        ...this.#beginRescan(),
+        signal,
+        nextRescan: this.#nextRescan,
+      })
     } catch (error) {
       // The pass may have failed before its scan.
       if (!this.#watcher.isWatching) this.#scannedAtMs = 0

@@ -62,9 +62,9 @@ async function until<T>(
   const ending = new AbortController()
   const end = () =>
     ending.abort(signal?.reason ?? new DpsError('CANCELLED', 'the file moved to cold storage'))
-  const look = async () => isOver() && end()
+  const endIfOver = async () => isOver() && end()
   // `isOver` throws if the state has been closed.
-  const timer = setInterval(() => look().catch(() => {}), COOLED_POLL_MS)
+  const timer = setInterval(() => endIfOver().catch(() => {}), COOLED_POLL_MS)
   signal?.addEventListener('abort', end)
   try {
     return await work({ signal: ending.signal })

@@ -94,7 +94,7 @@ export class Vaults implements Part {
     this.#components = components
     this.#worker = new PacedWorker(
       { ...systemTime, log: components.log },
-      (signal) => this.#look({ signal }),
+      (signal) => this.#step({ signal }),
       {
         name: this.serviceId,
         follow: () => [
@@ -230,7 +230,7 @@ export class Vaults implements Part {
     return client?.activity(vault, options).catch(() => undefined)
   }
 
-  async #look(options: AbortOptions): Promise<number | undefined> {
+  async #step(options: AbortOptions): Promise<number | undefined> {
     const { metadata, repositories, memberKeys } = this.#components
     const view = await metadata.read({ stale: true })
     const vaults = listVaults(view)

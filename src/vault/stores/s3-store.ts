@@ -174,9 +174,9 @@ export class S3Store implements DeletingStore {
    */
   async create({ isLocked, needsBucket, ...options }: StoreCreateOptions): Promise<void> {
     const { bucket: Bucket, prefix: Prefix, endpoint } = this.#init
-    const look = new ListObjectsV2Command({ Bucket, Prefix, MaxKeys: 1 })
+    const probe = new ListObjectsV2Command({ Bucket, Prefix, MaxKeys: 1 })
     try {
-      await this.#send((call) => this.#client.send(look, call), options)
+      await this.#send((call) => this.#client.send(probe, call), options)
     } catch (error) {
       if (answerOf(error).name !== 'NoSuchBucket') throw error
       if (needsBucket) {

@@ -240,8 +240,8 @@ export const SERVICE_BUGS: readonly Bug[] = [
     story: 'A postponed commit index is written together with its old term and vote.',
     patches: patch(
       'raft/runner/core-driver.ts',
-      'const { hardState = this.#deferred, entries, snapshot, healed, damaged } = ready',
-      `const { hardState: newest, entries, snapshot, healed, damaged } = ready
+      'const { hardState = this.#deferred, entries, snapshot, healed, corrupt } = ready',
+      `const { hardState: newest, entries, snapshot, healed, corrupt } = ready
     const hardState = this.#deferred ?? newest`,
     ),
     by: 'durable-promise',

@@ -120,10 +120,10 @@ export class CoreHost {
 
   #start(boot: Configuration): RaftStart {
     const { log, state } = this
-    const { hardState, damaged } = log
+    const { hardState, corrupt } = log
     const snapshot = log.snapshot ?? { index: 0, term: 0, configuration: boot }
     const contents = { hardState, snapshot, entries: [...log.entries] }
-    if (!damaged) return startOf(contents, state.index)
+    if (!corrupt) return startOf(contents, state.index)
     const start = corruptStartOf(contents, state, `${this.id}/${this.lives}`)
     if (start.snapshot !== snapshot) {
       log.apply({ entries: [], snapshot: { meta: state, generation: 0 }, sync: true })
@@ -156,7 +156,7 @@ export class CoreHost {
   }
 
   #persist(batch: Ready): void {
-    const { hardState = this.#deferred, entries, snapshot, healed, damaged, mustSync } = batch
+    const { hardState = this.#deferred, entries, snapshot, healed, corrupt, mustSync } = batch
     this.#deferred = mustSync ? undefined : hardState
     if (!mustSync) return
     const first = entries[0]
@@ -166,7 +166,7 @@ export class CoreHost {
       ...(snapshot && { snapshot: { meta: snapshot, generation: 0 } }),
       entries,
       healed,
-      damaged,
+      corrupt,
       sync: true,
     })
     if (snapshot === undefined) return

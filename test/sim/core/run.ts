@@ -252,7 +252,7 @@ class CoreRun {
   }
 
   get #isCorrupt(): boolean {
-    return this.hosts.some(({ id, log }) => log.damaged || this.checks.rollbacks.has(id))
+    return this.hosts.some(({ id, log }) => log.corrupt || this.checks.rollbacks.has(id))
   }
 
   /** In a reckless run, several hosts may be set back at once. */
@@ -357,7 +357,7 @@ class CoreRun {
       const { raft, log } = this.#host(id)
       const { applied } = raft.status()
       if (applied < index) return `${id} has applied ${applied} of ${index}`
-      if (log.damaged) return `${id} has not healed`
+      if (log.corrupt) return `${id} has not healed`
     }
     return undefined
   }

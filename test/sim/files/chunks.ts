@@ -89,7 +89,7 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
       }
       for (const { digest, bytes } of chunks) archive.set(digestKey(digest), bytes.slice())
       const damaged = new Set<string>()
-      for await (const { digest } of store.damaged()) damaged.add(digestKey(digest))
+      for await (const { digest } of store.corruptChunks()) damaged.add(digestKey(digest))
       const results = await store.put(chunks, options)
       const stored = chunks.filter((_, i) => results[i]!.stored).map(({ digest }) => digest)
       disk.stored(stored, damaged)
@@ -127,9 +127,9 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
       await check()
       yield* store.listStored(options)
     },
-    damaged: async function* () {
+    corruptChunks: async function* () {
       await check()
-      yield* store.damaged()
+      yield* store.corruptChunks()
     },
     quarantine: async (digest, reason) => {
       await check()

@@ -74,7 +74,7 @@ export class MetaOnDisk extends AbstractLevel<Uint8Array, string, Uint8Array> {
     return undefined
   }
 
-  damage(): undefined {
+  corruption(): undefined {
     return undefined
   }
 

@@ -232,17 +232,17 @@ const damagedVoter: Scenario = {
     'Two of three nodes had an entry, and one of them lost it to damage. Its vote must not make the third node the leader.',
   run(stage) {
     const leader = stage.leader()
-    const [damaged, without] = stage.others(leader)
+    const [corrupt, without] = stage.others(leader)
     stage.mustWrite(leader)
     stage.recover()
     stage.isolate(without!)
     const index = leader.log.last + 1
     stage.mustWrite(leader)
-    damaged!.crash(true)
+    corrupt!.crash(true)
     leader.crash(true)
-    damaged!.log.damage(index)
+    corrupt!.log.damage(index)
     stage.heal()
-    damaged!.start()
+    corrupt!.start()
     stage.forMs(3_000)
     leader.start()
     stage.recover()
@@ -279,13 +279,13 @@ const healing: Scenario = {
     'One of three nodes is offline, and one lost its log. The remaining two must wait without sending many messages.',
   run(stage) {
     const leader = stage.leader()
-    const [away, damaged] = stage.others(leader)
+    const [away, corrupt] = stage.others(leader)
     for (let at = 0; at < 3; at++) stage.mustWrite(leader)
     stage.recover()
-    damaged!.crash(true)
-    damaged!.log.damage(2)
+    corrupt!.crash(true)
+    corrupt!.log.damage(2)
     stage.isolate(away!)
-    damaged!.start()
+    corrupt!.start()
     const { network } = stage.simulation
     const before = network.sent
     stage.forMs(2_000)

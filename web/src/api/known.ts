@@ -47,7 +47,7 @@ export async function uploadOrCopyExisting(
     last = sentBytes
     options.onProgress(sentBytes)
   }
-  const look = async () => {
+  const copyIfKnown = async () => {
     const bytesPerMs = (last - (first ?? 0)) / MEASURE_MS
     const leftMs = (file.size - last) / bytesPerMs
     if (leftMs < (2 * file.size * 1000) / HASHED_BYTES_PER_S) return
@@ -55,7 +55,7 @@ export async function uploadOrCopyExisting(
     if (isKnown) ending.abort()
   }
   // If the lookup fails, the upload simply continues.
-  const timer = setTimeout(() => void look().catch(() => {}), MEASURE_MS)
+  const timer = setTimeout(() => void copyIfKnown().catch(() => {}), MEASURE_MS)
   try {
     await send({ signal, onProgress })
   } catch (error) {

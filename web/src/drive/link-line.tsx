@@ -71,12 +71,12 @@ function Breakage({ link, creator }: { link: Link; creator: string | undefined }
     async (signal) => (await statIfThere(path, { signal })) !== undefined,
     `${path} ${suspendedPaths}`,
   )
-  const mayLook = mayUse(useStore(person), path)
+  const mayStat = mayUse(useStore(person), path)
   const reason = () => {
     if (suspendedPaths.length > 0)
       return 'It stopped working when the shared item was deleted or renamed. To share what has this name now, create a new link.'
     if (isThere === undefined) return ''
-    if (!isThere && mayLook)
+    if (!isThere && mayStat)
       return 'The shared item was deleted or has another name. Restoring a deleted folder repairs its link; otherwise, create a new link.'
     return creator === undefined
       ? 'You no longer have the access that it gives, or the item was replaced. Remove the link.'
