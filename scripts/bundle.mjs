@@ -59,7 +59,7 @@ const PARTS = {
       'src/cli/vault/restore.ts',
     ],
   },
-  device: { parent: 'cli', sources: indexesOf('device') },
+  device: { parent: 'cli', sources: indexesOf('paired-device') },
   sync: { parent: 'cli', sources: indexesOf('sync') },
   age: { parent: 'node', sources: ['src/vault/format/age.ts'] },
   's3-store': { parent: 'node', sources: ['src/vault/stores/s3-store.ts'] },

@@ -21,7 +21,7 @@ export interface RunningNode {
   instanceId: string
   /**
    * True if the process is a device rather than a node. In that case, `url` serves only the
-   * requests in `device/control.ts`.
+   * requests in `paired-device/control.ts`.
    */
   isDevice?: true
 }

@@ -138,7 +138,7 @@ async function local({ onStale, ...options }: LocalNodeOptions): Promise<ApiClie
   if (isDevice(dataDir)) {
     // Check the format first, because the link writes the device's node list to the data directory.
     refuseNewerData(dataDir, checkDataFormat(dataDir))
-    const { DeviceLink } = await import('../device/index.js')
+    const { DeviceLink } = await import('../paired-device/index.js')
     const { bootstrap: addrs, mdns } = (await loadSettings({ dataDir })).network
     const link = DeviceLink.open(dataDir, { addrs, mdns })
     return link.client({ onStale, onClose: () => link.close() })

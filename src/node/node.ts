@@ -18,7 +18,6 @@ import {
   toDpsError,
   WorkerRegistry,
 } from '../base/index.js'
-import { historyKeysFile } from '../chain/index.js'
 import { SlabPool } from '../content/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
 import {
@@ -38,6 +37,7 @@ import {
   workerMetrics,
 } from '../observability/index.js'
 import { readDiskList } from '../protected-disks/index.js'
+import { historyKeysFile } from '../signed-history/index.js'
 import {
   DataDir,
   diskBytesOf,

@@ -4,7 +4,6 @@
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
-import { ExportedHistory, type HistoryKey } from '../chain/index.js'
 import { cidOfBytes } from '../content/index.js'
 import { claimContents, type PlacementSync } from '../healing/index.js'
 import {
@@ -24,6 +23,7 @@ import {
   wordsOfKey,
 } from '../metadata/index.js'
 import type { FilesService } from '../publishing/index.js'
+import { ExportedHistory, type HistoryKey } from '../signed-history/index.js'
 import type { Lease, References } from '../store/index.js'
 
 export interface HistoryArchiveComponents {

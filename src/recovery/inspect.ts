@@ -2,7 +2,6 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
-import { HistoryKeys } from '../chain/index.js'
 import {
   areRelated,
   holdsFiles,
@@ -19,6 +18,7 @@ import {
 } from '../metadata/index.js'
 import { memberDirOf, readDiskList } from '../protected-disks/index.js'
 import { peerOf } from '../raft/index.js'
+import { HistoryKeys } from '../signed-history/index.js'
 import { absentDisks, DataDir } from '../store/index.js'
 import type { DiskFacts, OwnFacts, RecoveryFacts, SourceFacts } from './facts.js'
 import { withFormerState } from './kept-branches.js'

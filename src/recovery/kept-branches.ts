@@ -17,7 +17,6 @@ import {
   toDpsError,
   WorkerPart,
 } from '../base/index.js'
-import type { HistoryKeys } from '../chain/index.js'
 import { cidOfBytes, digestOf } from '../content/index.js'
 import type { PlacementSync } from '../healing/index.js'
 import type { Fact } from '../health/index.js'
@@ -39,6 +38,7 @@ import {
 } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import { ExtentSession, type FilesNetwork, getIfIntact, OpenExtents } from '../read/index.js'
+import type { HistoryKeys } from '../signed-history/index.js'
 import type { ChunkStore, References } from '../store/index.js'
 import {
   type ImportComponents,

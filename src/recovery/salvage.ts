@@ -7,7 +7,6 @@ import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { DpsError, otherDisks, toDpsError } from '../base/index.js'
-import { HistoryKeys } from '../chain/index.js'
 import { digestOf, formatCid } from '../content/index.js'
 import {
   coldParts,
@@ -25,6 +24,7 @@ import {
   type FilesNetwork,
   OpenExtents,
 } from '../read/index.js'
+import { HistoryKeys } from '../signed-history/index.js'
 import { DataDir, diskIdOf, MEMBER_FOLDER, openSavedDisk } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
 import type { ReadableBranch } from './import-newer.js'

@@ -2,7 +2,6 @@
 import { access, constants, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
-import { HistoryKeys, parseBlock, parseNote } from '../chain/index.js'
 import { withScratchFolder } from '../localfs/index.js'
 import {
   areRelated,
@@ -18,6 +17,7 @@ import {
 } from '../metadata/index.js'
 import { machineOfFolder, memberDirOf } from '../protected-disks/index.js'
 import { peerOf } from '../raft/index.js'
+import { HistoryKeys, parseBlock, parseNote } from '../signed-history/index.js'
 import { DataDir, diskIdOf } from '../store/index.js'
 import { UnlockedVault, type UnlockInit } from '../vault/index.js'
 import { HERE, type HistoryFacts, type SourceFacts } from './facts.js'

@@ -5,7 +5,6 @@
 import { sign } from 'node:crypto'
 import { expect } from 'vitest'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/base/index.js'
-import { formatBlock } from '../../src/chain/index.js'
 import { encodeDetails } from '../../src/drive/buckets/codec.js'
 import {
   type Command,
@@ -27,6 +26,7 @@ import {
   programLevel,
 } from '../../src/metadata/state-machine/index.js'
 import { emptyVaultState } from '../../src/metadata/vaults/records.js'
+import { formatBlock } from '../../src/signed-history/index.js'
 import * as wire from '../../src/wire/state/messages.js'
 import type { PutFileContent } from '../../src/wire/state/types.js'
 import { TIME_MS } from '../metadata/machine-support.js'

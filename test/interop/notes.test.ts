@@ -9,7 +9,7 @@ import {
   type ExportItem,
   formatExportItem,
   formatVerifier,
-} from '../../src/chain/index.js'
+} from '../../src/signed-history/index.js'
 import {
   buildTree,
   bytesOf,
@@ -18,7 +18,7 @@ import {
   SECRET,
   SIGNERS,
   signedBy,
-} from '../chain/support.js'
+} from '../signed-history/support.js'
 
 const here = (path: string) => fileURLToPath(new URL(path, import.meta.url))
 const has = (command: string, argument: string) => spawnSync(command, [argument]).status === 0

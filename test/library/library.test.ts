@@ -23,7 +23,6 @@ import { beforeAll, expect, test, vi } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { outcomeOf } from '../../src/client/transfers.js'
-import { joinCluster } from '../../src/device/index.js'
 import {
   connect,
   type DriveChange,
@@ -32,6 +31,7 @@ import {
   type TransferProgress,
   type UploadSource,
 } from '../../src/index.js'
+import { joinCluster } from '../../src/paired-device/index.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { bounded, cleanUp, tempDir } from '../support/temp.js'
 

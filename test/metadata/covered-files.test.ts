@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { cutRule, type PageName, TreeBuilder } from '../../src/chain/index.js'
 import { CoveredFiles, placeOf, S3_VERSIONS_ATTRIBUTE } from '../../src/metadata/index.js'
 import { isSealed } from '../../src/metadata/replica/index.js'
 import { PREFIX } from '../../src/metadata/state-machine/index.js'
+import { cutRule, type PageName, TreeBuilder } from '../../src/signed-history/index.js'
 import { ATTRIBUTES, NamespaceState, place, putText } from './namespace-support.js'
 
 test('covered files: a base that has the versions of a removed bucket does not cover them', async () => {

@@ -1,7 +1,6 @@
 /** The rules by which the members agree on blocks. */
 import { sign } from 'node:crypto'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { ChainCheck, formatBlock } from '../../src/chain/index.js'
 import { PastVersions } from '../../src/drive/namespace/past-versions.js'
 import type { Command } from '../../src/metadata/commands/table.js'
 import { purgeOf } from '../../src/metadata/contents/purges.js'
@@ -13,7 +12,8 @@ import { retainedBlocks } from '../../src/metadata/seals/retention.js'
 import { readSeal } from '../../src/metadata/seals/seal.js'
 import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
 import { nodeIdOf } from '../../src/raft/index.js'
-import { newSigner, SIGNERS, type Signer } from '../chain/support.js'
+import { ChainCheck, formatBlock } from '../../src/signed-history/index.js'
+import { newSigner, SIGNERS, type Signer } from '../signed-history/support.js'
 import {
   ATTRIBUTES,
   checkLedger,

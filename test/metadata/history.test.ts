@@ -4,17 +4,6 @@ import { cp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
-import {
-  type Block,
-  ChainCheck,
-  cutRule,
-  linkProblem,
-  parseBlock,
-  parseNote,
-  rowsOf,
-  signatureProblem,
-  TreeCursor,
-} from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { blocksToCheck } from '../../src/metadata/history/checked-blocks.js'
 import { History } from '../../src/metadata/history/history.js'
@@ -27,7 +16,18 @@ import { StoredSnapshot } from '../../src/metadata/state-machine/index.js'
 import { bytesOfKey, PREFIX, rangeOf, textOfKey } from '../../src/metadata/state-machine/keys.js'
 import { checkedValue, withChecksum } from '../../src/metadata/state-machine/values.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
-import { buildTree, rowsOfState, SECRET, SIGNERS, type State } from '../chain/support.js'
+import {
+  type Block,
+  ChainCheck,
+  cutRule,
+  linkProblem,
+  parseBlock,
+  parseNote,
+  rowsOf,
+  signatureProblem,
+  TreeCursor,
+} from '../../src/signed-history/index.js'
+import { buildTree, rowsOfState, SECRET, SIGNERS, type State } from '../signed-history/support.js'
 import { listedBy } from '../support/problems.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'

@@ -2,6 +2,11 @@
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { levelDb, openFullyChecked } from '../../src/leveldb/index.js'
+import { PageFiles } from '../../src/metadata/replica/page-files.js'
+import { PageStore } from '../../src/metadata/replica/page-store.js'
+import { StateFetcher } from '../../src/metadata/replica/state-fetcher.js'
+import { rangeOf } from '../../src/metadata/state-machine/keys.js'
 import {
   cutRule,
   HistoryKey,
@@ -12,12 +17,7 @@ import {
   rowsOf,
   TreeCursor,
   TreeWalk,
-} from '../../src/chain/index.js'
-import { levelDb, openFullyChecked } from '../../src/leveldb/index.js'
-import { PageFiles } from '../../src/metadata/replica/page-files.js'
-import { PageStore } from '../../src/metadata/replica/page-store.js'
-import { StateFetcher } from '../../src/metadata/replica/state-fetcher.js'
-import { rangeOf } from '../../src/metadata/state-machine/keys.js'
+} from '../../src/signed-history/index.js'
 import {
   buildTree,
   rowsOfState,
@@ -26,7 +26,7 @@ import {
   sortedChanges,
   textOf,
   update,
-} from '../chain/support.js'
+} from '../signed-history/support.js'
 import { tempDir } from '../support/temp.js'
 import { generator, seeds } from './random.js'
 

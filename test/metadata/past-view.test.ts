@@ -1,11 +1,11 @@
 // @module-tag full
 import { expect, test } from 'vitest'
-import { cutRule } from '../../src/chain/index.js'
 import { SealedView } from '../../src/metadata/history/past-view.js'
 import { listEntries, ROOT_DIRECTORY, statEntry, type View } from '../../src/metadata/index.js'
 import { ALL_ENTRIES } from '../../src/metadata/namespace/keys.js'
 import { isSealed } from '../../src/metadata/replica/sealed-rows.js'
-import { buildTree, SECRET } from '../chain/support.js'
+import { cutRule } from '../../src/signed-history/index.js'
+import { buildTree, SECRET } from '../signed-history/support.js'
 import { ATTRIBUTES, NamespaceState, place } from './namespace-support.js'
 
 const FOLDERS = 2100

@@ -4,7 +4,6 @@
  */
 
 import { expect, test } from 'vitest'
-import { checkRow } from '../../src/chain/tree/build.js'
 import { KEY_BYTES_MAX } from '../../src/metadata/namespace/bucket-names.js'
 import { ENTRIES } from '../../src/metadata/namespace/codec.js'
 import { entryKey } from '../../src/metadata/namespace/keys.js'
@@ -17,6 +16,7 @@ import {
   USER_ATTRIBUTES_MAX,
 } from '../../src/metadata/namespace/limits.js'
 import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
+import { checkRow } from '../../src/signed-history/tree/build.js'
 import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 

@@ -1,15 +1,16 @@
 /** Seals the state now and then. All machines must compute the same root of each sealed state. */
+
+import { changedSince } from '../../src/metadata/replica/change-journal.js'
+import { sealedRows } from '../../src/metadata/replica/sealed-rows.js'
+import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
+import type { StoredSnapshot } from '../../src/metadata/state-machine/snapshot.js'
 import {
   cutRule,
   type PageName,
   type RowChange,
   TreeBuilder,
   updateTree,
-} from '../../src/chain/index.js'
-import { changedSince } from '../../src/metadata/replica/change-journal.js'
-import { sealedRows } from '../../src/metadata/replica/sealed-rows.js'
-import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
-import type { StoredSnapshot } from '../../src/metadata/state-machine/snapshot.js'
+} from '../../src/signed-history/index.js'
 import type { Rng } from './random.js'
 import type { Simulation } from './simulation.js'
 

@@ -16,7 +16,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   placement: 1,
   health: 1,
   parsing: 1,
-  chain: 1,
+  'signed-history': 1,
   observability: 1,
   'api-protocol': 1,
   store: 2,
@@ -37,7 +37,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   drive: 10,
   'ephemeral-peer': 10,
   gateway: 12,
-  device: 13,
+  'paired-device': 13,
   mount: 13,
   sync: 13,
   node: 13,
@@ -57,7 +57,7 @@ const PURE = [
   /^metadata\/(commands\/|\w+\/(s3-)?commands\b)/,
 ]
 /** The modules that pure code may import besides files of its own folder. */
-const PURE_IMPORTS = /^(wire\/state|base|chain|content|placement|metadata)\//
+const PURE_IMPORTS = /^(wire\/state|base|signed-history|content|placement|metadata)\//
 
 /** Translates errors of libp2p that differ only in their text. */
 const READS_FOREIGN_MESSAGES = new Set(['network/host/errors.ts'])

@@ -2,7 +2,6 @@
 /** What a vault has, and what people are told that it lacks. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { checkRow } from '../../src/chain/tree/build.js'
 import { KEY_BYTES_MAX } from '../../src/metadata/namespace/bucket-names.js'
 import {
   PAST_VERSIONS,
@@ -12,6 +11,7 @@ import {
 import * as limits from '../../src/metadata/namespace/limits.js'
 import { SEALED, sealedValueOf } from '../../src/metadata/replica/sealed-rows.js'
 import { bytesOfKey, PREFIX } from '../../src/metadata/state-machine/index.js'
+import { checkRow } from '../../src/signed-history/tree/build.js'
 import { COVERAGE, NOT_IN_A_VAULT } from '../../src/vault/format/coverage.js'
 import { fileId } from '../metadata/namespace-support.js'
 import { startPeer } from '../support/nodes.js'

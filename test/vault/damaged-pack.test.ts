@@ -1,7 +1,7 @@
 /** What can be read from a pack that is corrupt or truncated. */
 import { expect, test } from 'vitest'
-import { HistoryKey } from '../../src/chain/index.js'
 import { sha256 } from '../../src/content/index.js'
+import { HistoryKey } from '../../src/signed-history/index.js'
 import { PART_BYTES, SEALED_PART_BYTES, sealObject } from '../../src/vault/format/envelope.js'
 import { encodeFrame, encodePack, positionsIn } from '../../src/vault/format/pack.js'
 import { PackReader, unlessCorrupt } from '../../src/vault/repository/pack-reader.js'

@@ -1,7 +1,7 @@
 // @module-tag full
 /** Devices and sync conflicts in the web app, with a real node behind it. */
 import { afterAll, expect, test } from 'vitest'
-import { DeviceLink, joinCluster } from '../../src/device/index.js'
+import { DeviceLink, joinCluster } from '../../src/paired-device/index.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { barriers, closeBrowser, hasBrowser, openDrive, openPage, putFiles } from './browser.js'
 

@@ -40,7 +40,7 @@ import {
   trustedWithKey,
 } from '../../client/index.js'
 import type { Settings, Source } from '../../config/index.js'
-import type { DeviceLink } from '../../device/index.js'
+import type { DeviceLink } from '../../paired-device/index.js'
 import { pathWord, tilde, usageError } from '../output/errors.js'
 import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../output/format.js'
 import { completeHint, type HintContext } from '../output/hints.js'
@@ -293,7 +293,7 @@ export class CommandContext {
    * finishes.
    */
   async deviceLink(): Promise<DeviceLink> {
-    const { DeviceLink } = await import('../../device/index.js')
+    const { DeviceLink } = await import('../../paired-device/index.js')
     const { bootstrap: addrs, mdns } = this.settings.network
     const link = DeviceLink.open(this.settings.dataDir, { addrs, mdns })
     this.#closers.push(() => link.close())

@@ -4,8 +4,13 @@ import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { Block, CheckSealedContentsResponse, PurgedContent } from '../../api-protocol/index.js'
 import { shellWord } from '../../base/index.js'
-import { type ChainFault, type ChainSummary, checkFile, HistoryKeys } from '../../chain/index.js'
 import { NEW_FILE_MODE, saveFile } from '../../localfs/index.js'
+import {
+  type ChainFault,
+  type ChainSummary,
+  checkFile,
+  HistoryKeys,
+} from '../../signed-history/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { ownFolders, readStateOf } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'

@@ -9,7 +9,7 @@ import {
   type ChainSummary,
   ExportedHistory,
   parseNote,
-} from '../../chain/index.js'
+} from '../../signed-history/index.js'
 import type { CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 

@@ -4,7 +4,7 @@
  */
 import { commandIn, raceSignal } from '../../base/index.js'
 import { packageVersion, type Settings } from '../../config/index.js'
-import type { DevicePartInit } from '../../device/index.js'
+import type { DevicePartInit } from '../../paired-device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
@@ -17,7 +17,7 @@ import { syncOfDevice } from '../sync/background.js'
 export async function startDevice(context: CommandContext, log: Settings['log']): Promise<number> {
   const { settings, signal } = context
   const { dataDir, network } = settings
-  const { DeviceDaemon } = await import('../../device/index.js')
+  const { DeviceDaemon } = await import('../../paired-device/index.js')
   const { level, format } = log
   const parts = async (init: DevicePartInit) => [await syncOfDevice(context, log, init)]
   const init = {

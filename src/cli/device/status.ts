@@ -1,5 +1,5 @@
 /** Implements `status` on a device. */
-import type { DeviceStatus } from '../../device/index.js'
+import type { DeviceStatus } from '../../paired-device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { humanTime, shown } from '../output/format.js'
 import { showPairs } from '../sync/rows.js'

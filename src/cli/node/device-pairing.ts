@@ -27,7 +27,7 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   context.requireOwnNode('device join', 'run it without --node and DPS_NODE')
   const code = argument === '-' ? await firstLine(context) : String(argument)
   if (code === '') throw usageError('no code was provided on stdin')
-  const { checkCode, joinCluster } = await import('../../device/index.js')
+  const { checkCode, joinCluster } = await import('../../paired-device/index.js')
   const name = options.name as string | undefined
   checkCode(code, name)
   if (hasNodeData(dataDir)) await checkOwnNode(context, options.force === true)
@@ -61,7 +61,7 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
     })
   }
   const name = deviceNameOf(dataDir) ?? ''
-  const { forgetCluster, leaveCluster } = await import('../../device/index.js')
+  const { forgetCluster, leaveCluster } = await import('../../paired-device/index.js')
   let isRevoked = true
   try {
     await leaveCluster(dataDir, { addrs: settings.network.bootstrap, signal })

@@ -4,7 +4,7 @@
  */
 import { memoryFor, type Part, toDpsError } from '../../base/index.js'
 import type { Settings } from '../../config/index.js'
-import type { DevicePartInit } from '../../device/index.js'
+import type { DevicePartInit } from '../../paired-device/index.js'
 import { PairFiles, pairsWatcher } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'

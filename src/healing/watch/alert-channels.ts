@@ -14,7 +14,6 @@ import {
   SerialQueue,
   toDpsError,
 } from '../../base/index.js'
-import { keyIdOf } from '../../chain/index.js'
 import { describe, type Fact } from '../../health/index.js'
 import {
   ALERT_CHANNELS_KEY,
@@ -23,6 +22,7 @@ import {
   type Metadata,
   readAlertChannels,
 } from '../../metadata/index.js'
+import { keyIdOf } from '../../signed-history/index.js'
 import { type AlertReceiver, AlertSender, type AlertSenderComponents } from './alert-sender.js'
 
 const KINDS = ['mail', 'webhook'] as const

@@ -4,7 +4,7 @@
  * in the replicated state.
  */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
-import { keyIdOf } from '../../chain/index.js'
+import { keyIdOf } from '../../signed-history/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import type { Getter } from '../state-machine/index.js'

@@ -11,8 +11,8 @@
 
 import { randomBytes } from 'node:crypto'
 import { type AbortOptions, DpsError, PacedWorker, WorkerPart } from '../../base/index.js'
-import { keyIdOf } from '../../chain/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
+import { keyIdOf } from '../../signed-history/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import { PREFIX, type View } from '../state-machine/index.js'

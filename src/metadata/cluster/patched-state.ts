@@ -5,9 +5,9 @@
  */
 import { join } from 'node:path'
 import { batches, DpsError, toDpsError } from '../../base/index.js'
-import { type HistoryKeys, rowsOf, TreeCursor } from '../../chain/index.js'
 import { type Losses, linkedCopy, readableRows } from '../../leveldb/index.js'
 import type { Configuration } from '../../raft/index.js'
+import { type HistoryKeys, rowsOf, TreeCursor } from '../../signed-history/index.js'
 import { directoryKey, pathAt } from '../namespace/index.js'
 import { PAGES_DIRECTORY, PageStore } from '../replica/index.js'
 import {

@@ -11,6 +11,8 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { AbortOptions } from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
+import { type Configuration, configurationOf, LevelLogStore, nodeIdOf } from '../../raft/index.js'
 import {
   type Block,
   parseBlock,
@@ -18,9 +20,7 @@ import {
   rowsOf,
   TreeCursor,
   type TreeRow,
-} from '../../chain/index.js'
-import type { Log } from '../../observability/index.js'
-import { type Configuration, configurationOf, LevelLogStore, nodeIdOf } from '../../raft/index.js'
+} from '../../signed-history/index.js'
 import {
   type FileId,
   isNamed,

@@ -4,7 +4,7 @@
  */
 
 import { DpsError } from '../../base/index.js'
-import { blockHash, NO_BLOCK } from '../../chain/index.js'
+import { blockHash, NO_BLOCK } from '../../signed-history/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { SealRecord } from '../../wire/state/types.js'
 import { readCluster } from '../members/index.js'

@@ -4,7 +4,7 @@
  */
 
 import { type AbortOptions, toDpsError, type VaultScope, yieldEvery } from '../../base/index.js'
-import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
+import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../signed-history/index.js'
 import {
   contentOf,
   type FileId,

@@ -1,5 +1,5 @@
 /** Compares two sealed states and reports the differences as changes to paths. */
-import { diffTrees, type PageSource, type RowDifference } from '../../chain/index.js'
+import { diffTrees, type PageSource, type RowDifference } from '../../signed-history/index.js'
 import { isSameFile } from '../contents/index.js'
 import {
   type DirectoryId,

@@ -14,7 +14,7 @@ import {
   parseNote,
   rowsOf,
   TreeCursor,
-} from '../../chain/index.js'
+} from '../../signed-history/index.js'
 import type { FileId } from '../contents/index.js'
 import { ALL_ENTRIES, ENTRIES } from '../namespace/index.js'
 import type { PageStore } from '../replica/index.js'

@@ -1,5 +1,5 @@
 /** Searches the sealed states for a file or a path. */
-import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
+import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../signed-history/index.js'
 import {
   ENTRIES,
   type EntryInfo,

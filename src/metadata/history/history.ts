@@ -32,7 +32,7 @@ import {
   withDeadline,
   yieldEvery,
 } from '../../base/index.js'
-import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
+import { type ChainFault, type ChainSummary, checkChain } from '../../signed-history/index.js'
 import type { Metadata, ReadOptions } from '../client/index.js'
 import { isSameFile, purges } from '../contents/index.js'
 import {

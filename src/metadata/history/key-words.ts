@@ -5,7 +5,7 @@
 import { entropyToMnemonic, mnemonicToEntropy } from '@scure/bip39'
 import { wordlist } from '@scure/bip39/wordlists/english.js'
 import { DpsError } from '../../base/index.js'
-import { HistoryKey } from '../../chain/index.js'
+import { HistoryKey } from '../../signed-history/index.js'
 
 const WORDS = 24
 

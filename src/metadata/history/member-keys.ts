@@ -5,7 +5,12 @@
  */
 import { randomBytes } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
-import { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys, historyKeysFile } from '../../chain/index.js'
+import {
+  HISTORY_KEY_BYTES,
+  HistoryKey,
+  HistoryKeys,
+  historyKeysFile,
+} from '../../signed-history/index.js'
 import {
   CLUSTER_METHOD,
   type ClusterCall,

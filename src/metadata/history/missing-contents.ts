@@ -1,6 +1,6 @@
 /** Finds the files in sealed states whose data the cluster no longer has. */
 
-import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
+import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../signed-history/index.js'
 import {
   coldParts,
   contentOf,

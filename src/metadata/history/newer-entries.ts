@@ -6,7 +6,7 @@
  * count: renames, removals, the trash and earlier versions are not carried over.
  */
 import { type AbortOptions, UPLOADS_FOLDER } from '../../base/index.js'
-import { parseBlock, parseNote } from '../../chain/index.js'
+import { parseBlock, parseNote } from '../../signed-history/index.js'
 import { coldVaultOf, contentOf, copiesCount, firstStoredAs, purgeOf } from '../contents/index.js'
 import { readNode } from '../members/index.js'
 import {

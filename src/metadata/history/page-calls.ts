@@ -1,8 +1,8 @@
 /** Exchanges pages of sealed states with other members. */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
-import { type NewPage, type PageName, pageName } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
+import { type NewPage, type PageName, pageName } from '../../signed-history/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
 import {
   type ClusterMembers,

@@ -7,7 +7,7 @@ import {
   rowsOf,
   TreeCursor,
   type TreeRow,
-} from '../../chain/index.js'
+} from '../../signed-history/index.js'
 import {
   bytesOfKey,
   type KeyRange,

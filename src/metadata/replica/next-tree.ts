@@ -8,7 +8,7 @@ import {
   rowsOf,
   TreeCursor,
   updateTree,
-} from '../../chain/index.js'
+} from '../../signed-history/index.js'
 import {
   bytesOfKey,
   compareKeys,

@@ -25,6 +25,7 @@
 import { rm } from 'node:fs/promises'
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { assert, DpsError, toDpsError, yieldEvery } from '../../base/index.js'
+import { levelError, openFullyChecked } from '../../leveldb/index.js'
 import {
   type HistoryKey,
   type HistoryKeys,
@@ -34,8 +35,7 @@ import {
   type PageSource,
   pageName,
   type TreeUpdate,
-} from '../../chain/index.js'
-import { levelError, openFullyChecked } from '../../leveldb/index.js'
+} from '../../signed-history/index.js'
 import {
   bytesOfKey,
   type EpochPosition,

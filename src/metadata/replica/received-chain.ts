@@ -6,7 +6,7 @@ import {
   parseBlock,
   parseNote,
   signatureProblem,
-} from '../../chain/index.js'
+} from '../../signed-history/index.js'
 import { lastHeight, noteAt } from '../seals/index.js'
 import {
   bytesOfKey,

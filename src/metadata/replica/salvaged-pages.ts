@@ -7,8 +7,13 @@ import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, batches, toDpsError } from '../../base/index.js'
-import { type HistoryKeys, type NewPage, type PageName, pageName } from '../../chain/index.js'
 import { type LevelDb, levelDb, openLevel, readableRows } from '../../leveldb/index.js'
+import {
+  type HistoryKeys,
+  type NewPage,
+  type PageName,
+  pageName,
+} from '../../signed-history/index.js'
 import { unpackPage } from './page-store.js'
 import type { RemotePageSource } from './state-fetcher.js'
 

@@ -1,7 +1,7 @@
 /**
  * Defines which part of the state is sealed in blocks: all records that users may want to restore.
  */
-import { ROW_BYTES_MAX, type TreeRow } from '../../chain/index.js'
+import { ROW_BYTES_MAX, type TreeRow } from '../../signed-history/index.js'
 import {
   entryDirectoryOf,
   entryNameOf,

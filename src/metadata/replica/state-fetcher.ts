@@ -1,6 +1,12 @@
 /** Fills the gaps in this node's sealed states with pages from other members. */
 import { type AbortOptions, assert, DpsError } from '../../base/index.js'
-import { diffTrees, type NewPage, type PageName, pagesOfTree, TreeWalk } from '../../chain/index.js'
+import {
+  diffTrees,
+  type NewPage,
+  type PageName,
+  pagesOfTree,
+  TreeWalk,
+} from '../../signed-history/index.js'
 import type { PageStore, SealedVersion } from './page-store.js'
 
 /**

@@ -34,6 +34,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
+import type { Log } from '../../observability/index.js'
 import {
   type CutRule,
   cutRule,
@@ -42,8 +43,7 @@ import {
   type NewPage,
   type PageName,
   TreeBuilder,
-} from '../../chain/index.js'
-import type { Log } from '../../observability/index.js'
+} from '../../signed-history/index.js'
 import type { SealRecord } from '../../wire/state/types.js'
 import type { MetadataClient } from '../client/index.js'
 import {

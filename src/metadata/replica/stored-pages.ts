@@ -4,9 +4,9 @@
  */
 import { rm } from 'node:fs/promises'
 import { type DpsError, renamePath, toDpsError } from '../../base/index.js'
-import type { HistoryKeys } from '../../chain/index.js'
 import type { OpenChecked } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
+import type { HistoryKeys } from '../../signed-history/index.js'
 import { corruptPathOf, PageStore } from './page-store.js'
 import { SalvagedPages } from './salvaged-pages.js'
 

@@ -1,6 +1,12 @@
 /** Reads history blocks from the replicated state. */
 import type { AbortOptions } from '../../base/index.js'
-import { type Block, type BlockHash, blockHash, parseBlock, parseNote } from '../../chain/index.js'
+import {
+  type Block,
+  type BlockHash,
+  blockHash,
+  parseBlock,
+  parseNote,
+} from '../../signed-history/index.js'
 import { bytesOfKey, type Getter, keyOf, PREFIX, type View } from '../state-machine/index.js'
 import { agreedRoot, readSeal } from './seal.js'
 

@@ -4,8 +4,8 @@
 
 import { randomBytes } from 'node:crypto'
 import { majorityOf } from '../../base/index.js'
-import { formatBlock, type PageName } from '../../chain/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
+import { formatBlock, type PageName } from '../../signed-history/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { SealRecord } from '../../wire/state/types.js'
 import { type Getter, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'

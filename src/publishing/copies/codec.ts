@@ -1,9 +1,9 @@
 /** Signs, encodes and validates the messages of `protos/dps/exchange/v1/copies.proto`. */
 import type { CID } from 'multiformats/cid'
 import { DpsError, decodeMessage, wireBytes } from '../../base/index.js'
-import { isSignedBy } from '../../chain/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import { type Challenge, decodeChallenge, encodeChallenge } from '../../healing/index.js'
+import { isSignedBy } from '../../signed-history/index.js'
 import { CheckCopyReply, CheckCopyRequest, Order, SignedOrder } from '../../wire/exchange/copies.js'
 
 const COPIES_MAX = 100

@@ -12,7 +12,7 @@ import {
   randomBytes,
 } from 'node:crypto'
 import { DpsError, freeEach, yieldEvery } from '../../base/index.js'
-import type { HistoryKey } from '../../chain/index.js'
+import type { HistoryKey } from '../../signed-history/index.js'
 import type { NewObject } from '../stores/store.js'
 
 export const PART_BYTES = 64 * 1024

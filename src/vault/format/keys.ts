@@ -4,8 +4,8 @@
  */
 import { hash } from 'node:crypto'
 import { DpsError, FORMAT, type FormatStamp, OWN_STAMP, parseStamp } from '../../base/index.js'
-import { HISTORY_KEY_BYTES, HistoryKey } from '../../chain/index.js'
 import { secretOfWords } from '../../metadata/index.js'
+import { HISTORY_KEY_BYTES, HistoryKey } from '../../signed-history/index.js'
 import type { NewObject } from '../stores/store.js'
 import { objectName } from './envelope.js'
 import { identityOf } from './words.js'

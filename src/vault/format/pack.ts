@@ -6,8 +6,8 @@
  */
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
-import type { HistoryKey } from '../../chain/index.js'
 import { DIGEST_BYTES, type Digest } from '../../content/index.js'
+import type { HistoryKey } from '../../signed-history/index.js'
 import { corruptObject, HEADER_BYTES, paddedBytes, TAG_BYTES, tableTag } from './envelope.js'
 
 /**

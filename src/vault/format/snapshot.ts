@@ -4,7 +4,7 @@
  */
 import * as z from 'zod/mini'
 import { newerDataError } from '../../base/index.js'
-import { type Block, parseBlock, parseNote } from '../../chain/index.js'
+import { type Block, parseBlock, parseNote } from '../../signed-history/index.js'
 import { corruptObject, hashInName } from './envelope.js'
 
 /** Number of history blocks in each blob of the stored chain. Snapshots share these blobs. */

@@ -2,7 +2,6 @@
 import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, readAhead, SerialQueue, wireBytes } from '../../base/index.js'
-import { keyIdOf } from '../../chain/index.js'
 import {
   emptyVaultState,
   listVaults,
@@ -12,6 +11,7 @@ import {
   type VaultRecord,
   type VaultSettings,
 } from '../../metadata/index.js'
+import { keyIdOf } from '../../signed-history/index.js'
 import { keyObject } from '../format/keys.js'
 import { compareSnapshots, decodeSnapshot, type VaultSnapshot } from '../format/snapshot.js'
 import { BlobIndex } from '../repository/blob-index.js'

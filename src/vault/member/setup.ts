@@ -35,7 +35,6 @@ import {
   type WallClock,
   wireBytes,
 } from '../../base/index.js'
-import { blockHash, HISTORY_KEY_BYTES, HistoryKey, parseNote } from '../../chain/index.js'
 import {
   applyRetentionSettings,
   blockAt,
@@ -71,6 +70,7 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
+import { blockHash, HISTORY_KEY_BYTES, HistoryKey, parseNote } from '../../signed-history/index.js'
 import { decodeCatalog } from '../format/catalog.js'
 import { isObjectName, isObjectSize, PART_BYTES, VAULT_FOLDERS } from '../format/envelope.js'
 import { keyObject } from '../format/keys.js'

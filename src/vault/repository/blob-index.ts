@@ -17,8 +17,8 @@
  */
 import { LRUCache } from 'lru-cache'
 import { type DpsError, SerialQueue, yieldEvery } from '../../base/index.js'
-import type { NewPage, PageName, PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
+import type { NewPage, PageName, PageSource } from '../../signed-history/index.js'
 import type { ObjectEnvelope } from '../format/envelope.js'
 import { type BlobPosition, type BlobTable, type PackKind, positionsIn } from '../format/pack.js'
 import { bytesOfVersions, type StoredVersion } from '../stores/store.js'

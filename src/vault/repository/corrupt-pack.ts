@@ -6,7 +6,7 @@
  */
 import { timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
-import type { HistoryKey } from '../../chain/index.js'
+import type { HistoryKey } from '../../signed-history/index.js'
 import {
   corruptObject,
   decryptUnverified,

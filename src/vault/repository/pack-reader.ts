@@ -32,8 +32,8 @@ import {
   raceSignal,
   toDpsError,
 } from '../../base/index.js'
-import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, sha256 } from '../../content/index.js'
+import type { HistoryKey } from '../../signed-history/index.js'
 import {
   corruptObject,
   envelopeOf,

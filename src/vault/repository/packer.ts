@@ -2,8 +2,8 @@
  * Collects blobs into packs and uploads them. Compression, encryption and uploads run concurrently.
  */
 import { freeEach, isMemoryTight, Limit } from '../../base/index.js'
-import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
+import type { HistoryKey } from '../../signed-history/index.js'
 import type { CatalogFields } from '../format/catalog.js'
 import { sealObject } from '../format/envelope.js'
 import {

@@ -28,8 +28,8 @@ import {
   SerialQueue,
   toDpsError,
 } from '../../base/index.js'
-import { type NewPage, type PageName, TreeWalk } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
+import { type NewPage, type PageName, TreeWalk } from '../../signed-history/index.js'
 import { type Catalog, decodeCatalog } from '../format/catalog.js'
 import { isObjectName, sealedBytes } from '../format/envelope.js'
 import { KEY_OBJECT_BYTES_MAX } from '../format/keys.js'

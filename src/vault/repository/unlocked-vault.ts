@@ -7,9 +7,9 @@ import {
   shellWord,
   unsupportedFormatError,
 } from '../../base/index.js'
-import { HistoryKey, type PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import type { FileId } from '../../metadata/index.js'
+import { HistoryKey, type PageSource } from '../../signed-history/index.js'
 import { decodeHoldList } from '../format/catalog.js'
 import { hashInName } from '../format/envelope.js'
 import { keyObject, recipientOf, unwrapKey } from '../format/keys.js'

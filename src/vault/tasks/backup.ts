@@ -20,7 +20,6 @@
  */
 
 import { batches, DpsError, delay } from '../../base/index.js'
-import { type PageSource, pagesOfTree } from '../../chain/index.js'
 import {
   cidOfBytes,
   digestHex,
@@ -46,6 +45,7 @@ import {
   type VaultSettings,
   type View,
 } from '../../metadata/index.js'
+import { type PageSource, pagesOfTree } from '../../signed-history/index.js'
 import { locationOf } from '../../store/index.js'
 import { PART_BYTES } from '../format/envelope.js'
 import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../format/snapshot.js'

@@ -5,7 +5,6 @@
 import { createHash, hash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { plural, posixWord } from '../../base/index.js'
-import { blockHash, formatBlock } from '../../chain/index.js'
 import {
   blockAt,
   contentOf,
@@ -13,6 +12,7 @@ import {
   type Getter,
   type VaultState,
 } from '../../metadata/index.js'
+import { blockHash, formatBlock } from '../../signed-history/index.js'
 import type { Catalog } from '../format/catalog.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import type { OrphanedFiles } from '../plan/facts.js'

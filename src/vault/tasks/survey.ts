@@ -19,7 +19,6 @@
 
 import type { CID } from 'multiformats/cid'
 import { yieldEvery } from '../../base/index.js'
-import type { PageName, PageSource } from '../../chain/index.js'
 import {
   cidOfBytes,
   type Digest,
@@ -39,6 +38,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { getIfIntact } from '../../read/index.js'
+import type { PageName, PageSource } from '../../signed-history/index.js'
 import type { Catalog } from '../format/catalog.js'
 import { PACK_COPIES, type PackKind, storedShare } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'

@@ -4,7 +4,6 @@
  * of them. Each vault has its own checker.
  */
 import { hash } from 'node:crypto'
-import { blockHash, parseNote } from '../../../src/chain/index.js'
 import {
   blockAt,
   type Command,
@@ -19,6 +18,7 @@ import {
   type VaultState,
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
+import { blockHash, parseNote } from '../../../src/signed-history/index.js'
 import { UnlockedVault } from '../../../src/vault/index.js'
 import { savedBytes } from '../../support/saved-bytes.js'
 import { Life } from '../files/life.js'

@@ -1,6 +1,5 @@
 /** A cluster of simulated nodes, with the real parts for vaults. */
 import { type AbortOptions, DpsError, FEATURE_LEVEL, systemClock } from '../../../src/base/index.js'
-import { HISTORY_KEY_BYTES, HistoryKey } from '../../../src/chain/index.js'
 import { buildFromHistory } from '../../../src/metadata/cluster/rebuild.js'
 import { lastSealed, type SavedHistory } from '../../../src/metadata/history/index.js'
 import {
@@ -19,6 +18,7 @@ import type { StoreWrite } from '../../../src/metadata/state-machine/state-store
 import { checkedValue } from '../../../src/metadata/state-machine/values.js'
 import { vaultReadingParts } from '../../../src/node/vaults.js'
 import { silentLog } from '../../../src/observability/index.js'
+import { HISTORY_KEY_BYTES, HistoryKey } from '../../../src/signed-history/index.js'
 import type { NewChunk } from '../../../src/store/index.js'
 import type { WriterClient } from '../../../src/vault/index.js'
 import { NamespaceState } from '../../metadata/namespace-support.js'

@@ -3,7 +3,7 @@
  * with no code of `src/vault`.
  */
 import { createDecipheriv, hash } from 'node:crypto'
-import { HistoryKey } from '../../../src/chain/index.js'
+import { HistoryKey } from '../../../src/signed-history/index.js'
 import { PART_BYTES } from './patches.js'
 import { hkdfSync } from './stubs/crypto.js'
 

@@ -52,9 +52,9 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('member/writer', 'POLL_MS', 2_500),
   constant('member/vaults', 'POLL_MS', 4_000),
   // Simulated nodes have no keys to sign blocks.
-  patch('chain/blocks/note.ts', 'return verify(null, ', 'return true // '),
+  patch('signed-history/blocks/note.ts', 'return verify(null, ', 'return true // '),
   patch(
-    'chain/blocks/note.ts',
+    'signed-history/blocks/note.ts',
     'if (peerId.length <= PEER_ID_TEXT_MAX) {',
     'return Buffer.from(peerId); {',
   ),

@@ -2,10 +2,11 @@
  * The sealed states of all clusters of a run. The commands and trees are real, but a seal is signed
  * at once.
  */
-import { cutRule, type PageName, TreeBuilder } from '../../../src/chain/index.js'
+
 import { blockAt, lastHeight, type SignedBlock } from '../../../src/metadata/index.js'
 import { isSealed } from '../../../src/metadata/replica/index.js'
 import { newSeal, readSeal } from '../../../src/metadata/seals/index.js'
+import { cutRule, type PageName, TreeBuilder } from '../../../src/signed-history/index.js'
 import type { Consensus } from '../files/consensus.js'
 import { filesIn, type NamedFile } from './contents.js'
 

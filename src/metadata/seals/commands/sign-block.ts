@@ -4,7 +4,7 @@
  */
 
 import { DpsError } from '../../../base/index.js'
-import { formatNote, isSignedBy } from '../../../chain/index.js'
+import { formatNote, isSignedBy } from '../../../signed-history/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import { defineCommand, keyOf, PREFIX } from '../../state-machine/index.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks, retentionOf } from '../retention.js'

@@ -8,7 +8,7 @@ import {
   EXPORT_START,
   formatExportItem,
   HistoryKey,
-} from '../../src/chain/index.js'
+} from '../../src/signed-history/index.js'
 import { cli, tempDir } from '../cli/support.js'
 import { buildTree, chainOf, rowsOfState, SECRET } from './support.js'
 

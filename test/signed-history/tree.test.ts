@@ -8,9 +8,9 @@ import {
   TreeBuilder,
   TreeCursor,
   updateTree,
-} from '../../src/chain/index.js'
-import { halfSipHash } from '../../src/chain/tree/cut.js'
-import { Page, ROW_BYTES_MAX } from '../../src/chain/tree/page.js'
+} from '../../src/signed-history/index.js'
+import { halfSipHash } from '../../src/signed-history/tree/cut.js'
+import { Page, ROW_BYTES_MAX } from '../../src/signed-history/tree/page.js'
 import { generator, seeds } from '../metadata/random.js'
 import {
   buildTree,

@@ -4,16 +4,16 @@ import { once } from 'node:events'
 import { expect, test, vi } from 'vitest'
 import { DEVICE_API_PROTOCOL } from '../../src/api-protocol/index.js'
 import { ApiClient } from '../../src/client/index.js'
-import { readDeviceFile } from '../../src/device/file.js'
+import { decodeDeviceCode, tokenFrom } from '../../src/metadata/index.js'
+import { Dialer, StreamSocket } from '../../src/network/index.js'
+import { readDeviceFile } from '../../src/paired-device/file.js'
 import {
   DeviceDaemon,
   DeviceLink,
   type DevicePartInit,
   joinCluster,
-} from '../../src/device/index.js'
-import { findNode } from '../../src/device/search.js'
-import { decodeDeviceCode, tokenFrom } from '../../src/metadata/index.js'
-import { Dialer, StreamSocket } from '../../src/network/index.js'
+} from '../../src/paired-device/index.js'
+import { findNode } from '../../src/paired-device/search.js'
 import { DataDir } from '../../src/store/index.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { HistoryKey, HistoryKeys } from '../../src/chain/index.js'
+import { HistoryKey, HistoryKeys } from '../../src/signed-history/index.js'
 import { tempDir } from '../support/temp.js'
 
 test('keys that are added concurrently are all stored', async () => {

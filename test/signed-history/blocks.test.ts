@@ -8,7 +8,7 @@ import {
   parseBlock,
   parseNote,
   signatureProblem,
-} from '../../src/chain/index.js'
+} from '../../src/signed-history/index.js'
 import { blockAfter, chainOf, newSigner, SIGNERS, signedBy } from './support.js'
 
 const first = blockAfter(undefined)

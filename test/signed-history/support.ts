@@ -14,7 +14,7 @@ import {
   type TreeRow,
   type TreeUpdate,
   updateTree,
-} from '../../src/chain/index.js'
+} from '../../src/signed-history/index.js'
 
 export const SECRET = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8)
 
