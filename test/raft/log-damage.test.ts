@@ -107,7 +107,7 @@ async function openChanged(image: string, file: string, change: Change) {
  * Checks that everything found is correct. @returns whether it is complete, reported as damaged, or
  * too short
  */
-function judge(found: LogContents | DpsError, whole: LogContents): 'whole' | 'damaged' | 'short' {
+function judge(found: LogContents | DpsError, whole: LogContents): 'whole' | 'corrupt' | 'short' {
   if (found instanceof DpsError) throw found
   const { term, vote } = whole.hardState
   expect(found.hardState).toMatchObject({ term, vote })
@@ -118,7 +118,7 @@ function judge(found: LogContents | DpsError, whole: LogContents): 'whole' | 'da
   expect(found.hardState.commit).toBeLessThanOrEqual(last)
   const first = found.entries[0]?.index ?? last + 1
   expect(first).toBeLessThanOrEqual(found.snapshot.index + 1)
-  if (found.corrupt) return 'damaged'
+  if (found.corrupt) return 'corrupt'
   expect(found.snapshot).toEqual(whole.snapshot)
   expect(found.generation).toBe(whole.generation)
   return last === whole.entries.at(-1)!.index ? 'whole' : 'short'
@@ -198,7 +198,7 @@ describe.each(['entries', 'vote'] as const)('a log that ends with %s', (endsWith
     for (const file of filesOf(image)) {
       const outcome = judge(await openChanged(image, file, () => undefined), whole)
       const torn = /\d\.log$/.test(file)
-      expect(outcome, file).toBe(file === 'log.promises' ? 'whole' : torn ? outcome : 'damaged')
+      expect(outcome, file).toBe(file === 'log.promises' ? 'whole' : torn ? outcome : 'corrupt')
     }
   })
 })
