@@ -28,6 +28,7 @@ import { misreadings, newSamples, type Sample } from './samples.js'
 const FINGERPRINTS: Record<string, string> = {
   'cluster-0.2.tar.gz': 'e7f96fb5c78ddfe7b867f05bb87c071d85e1058139c100aaaaf82cf8f8244cd2',
   'cluster-0.3.tar.gz': '8f8d9460cd006d552429cb1c784406d4e1474543d5c295ea407901d86088d65c',
+  'cluster-0.4.tar.gz': 'dfb38dd9c863c66f0bd40578a2f7755b9a410bd8c088ce8905fb4bd506adb2a7',
   'data-dir-format-5.tar.gz': '49bcba3aceccddf1817decc07d656ce4dd63366e4db3edfdc7185bf3f0fcb891',
   'data-dir-format-6.tar.gz': '0b695be24de62ab590be0b11bbd98586a040b0a86c463ee4ade3326639f91dfe',
   'log-1.jsonl': '55e72c2064ca6b5ae4321af9ec2629e65df25b695561e01ad546bca3084b8c11',
@@ -42,6 +43,7 @@ const FINGERPRINTS: Record<string, string> = {
   'protos-0.2.0.binpb.gz': '703b7e620e356be16be16ded968787a97ed02d30bd70e9a7b12e3f3dc7a29ef9',
   'protos-0.2.binpb.gz': '6af9f6fb139b5e1f3d662d0866c818a1a635b28b19e56c758503f5a27cfea026',
   'protos-0.3.binpb.gz': 'f1eaf5eee859146ebacb7e77468aa584250d33f0e7ee5f7274838dda8b73ada7',
+  'protos-0.4.binpb.gz': '2c2a1068cf2d24e5ea4705254dbdc4bd6097331f350ed08459c924fd58129640',
   'samples-10.jsonl': '0c36466f53a56abd46f788b408753b3ea56928456d4a5759acc64927d17be9a6',
   'samples-11.jsonl': 'c0508fe6ea53cd545eaa7f455db4d78cc3894885d80370af9efa1e835567456a',
   'samples-12.jsonl': '691ac437d55849639578c6a20e54544c1f81d9b2a05919516f3c71dcdc55fef5',

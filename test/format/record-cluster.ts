@@ -34,6 +34,8 @@ export interface ClusterFacts {
   /** The path and query of requests to S3, each with a part of its answer. */
   s3Answers: Record<string, string>
   published: string
+  /** Commands, each with a part of its output. Absent before 0.4. */
+  outputs?: Record<string, string>
 }
 
 /** The fixture is opened for years, and nothing in it may expire. */
@@ -79,6 +81,7 @@ export async function recordCluster(to: string): Promise<void> {
     ...(await addFiles(home)),
     ...(await addPeople(home)),
     ...(await addBuckets(home)),
+    outputs: await addGrants(home),
   }
   await addDevice(home)
   await home.add('--overflow')
@@ -135,6 +138,9 @@ async function addFiles(home: Home): Promise<Pick<ClusterFacts, 'tree' | 'publis
     'synced/folder/deleted': 'deleted',
   })
   await home.ok(`put -r ${source}/ /files`)
+  // These files arrive together, so they are erasure coded as one bundle.
+  writeTree(source, { 'coded/photos/1': chunks(3, 70), 'coded/photos/2': chunks(3, 80) })
+  await home.ok(`put -r ${source}/coded/photos /files/coded/photos`)
   writeTree(source, { 'letters/ä.txt': 'second' })
   await home.ok(`put ${source}/letters/ä.txt /files/letters/ä.txt`)
   await home.ok('history seal')
@@ -168,6 +174,25 @@ async function addPeople(home: Home): Promise<Pick<ClusterFacts, 'password' | 't
   const { port } = server.address() as AddressInfo
   await monitor.setAlertChannel({ webhook: `http://127.0.0.1:${port}/alerts` })
   return { password, token, link }
+}
+
+/** Adds a permission that has moved with its folder, and one whose folder was replaced. */
+async function addGrants(home: Home): Promise<Record<string, string>> {
+  const commands = [
+    'user add kid --display-name Zoë --path /family --read-path /family/photos --read-path /trip',
+    'mv /family/photos /family/pictures',
+    'mv /trip /journey',
+    'rm -r /journey',
+    'mkdir /journey',
+  ]
+  for (const command of commands) await home.ok(command)
+  const outputs = {
+    'user ls': '/family/pictures',
+    'user ls --json': '"displayName":"Zoë","suspendedPaths":["/journey"]',
+  }
+  for (const [command, part] of Object.entries(outputs))
+    expect(await home.ok(command)).toContain(part)
+  return outputs
 }
 
 async function addBuckets({ peer }: Home): Promise<Pick<ClusterFacts, 's3Key' | 's3Answers'>> {

@@ -131,6 +131,7 @@ describe.each(fixtureNames('cluster'))('format: %s', (name) => {
       'alerts ls': '127.0.0.1',
       'device ls': 'laptop',
       audit: 'mira',
+      ...facts.outputs,
     }
     for (const [command, part] of Object.entries(answers))
       expect(await home.ok(command), command).toContain(part)

@@ -68,7 +68,7 @@ describe.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(`an update from ${RELEA
     const words = await run(server, 'vault', 'add', 'usb', vault.location)
     await run(server, 'vault', 'run')
     const limited = ['token', 'create', 'script', '--path', '/laptop', '--json']
-    const { secret } = JSON.parse(await run(server, ...limited))
+    const { token } = JSON.parse(await run(server, ...limited))
     const laptop = await pairDevice(server, { bin })
     const synced = tempDir()
     await laptop.ok(['sync', 'add', synced, '/laptop'])
@@ -85,7 +85,7 @@ describe.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(`an update from ${RELEA
     })
     const edits = new Writer('edit', async (name) => {
       await writeFile(join(synced, name), name)
-      const isSynced = async () => (await read(server, `/laptop/${name}`, secret)) === name
+      const isSynced = async () => (await read(server, `/laptop/${name}`, token)) === name
       return eventually(`${name} is synced`, isSynced, { everyMs: WRITE_EVERY_MS })
     })
     const loadContinues = () => Promise.all([uploads.goesOn(), edits.goesOn()])
@@ -112,7 +112,9 @@ describe.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(`an update from ${RELEA
 
     await server.ok(['put', '-', '/laptop/new'], { input: 'new' })
     await expect.poll(() => localTree(synced)).toEqual({ ...edits.confirmed, new: 'new' })
-    expect(await run(server, 'status')).toContain('An older version of dps-node is running on laptop')
+    expect(await run(server, 'status')).toContain(
+      'An older version of dps-node is running on laptop',
+    )
     await untilSafe(server)
     for (const command of ['verify', 'history verify', 'vault run', 'vault check --all'])
       await run(server, ...command.split(' '))
@@ -133,7 +135,7 @@ describe.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(`an update from ${RELEA
     await run(spare, 'recover', '--force')
     await files.check(spare)
     await writeFile(join(synced, 'last'), 'last')
-    await expect.poll(() => read(spare, '/laptop/last', secret)).toBe('last')
+    await expect.poll(() => read(spare, '/laptop/last', token)).toBe('last')
     for (const { log } of [server, spare]) expect(log).not.toContain('the state machine stopped')
   })
 })
