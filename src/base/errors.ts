@@ -264,7 +264,8 @@ export function shellWord(word: string): string {
 
 /**
  * Quotes a word for `sh` if necessary. The state machine uses this instead of {@link shellWord} on
- * every platform, because its hints are stored by all replicas.
+ * every platform, because its hints are stored by all replicas. Old logs replay with it, so its
+ * output must never change.
  */
 export function posixWord(word: string): string {
   const isPlain = /^[\p{L}\p{N}_@%+=:./~-]+$/u.test(word)

@@ -14,7 +14,7 @@ import {
   type Method,
   REQUEST_ID_HEADER,
 } from '../api-protocol/index.js'
-import { DpsError } from '../base/index.js'
+import { Deadline, DpsError } from '../base/index.js'
 import { CallLink, type PendingCall, uptimeMs } from './call-link.js'
 import { decode, encode } from './codec.js'
 
@@ -67,7 +67,7 @@ export class UnaryClient {
       if (body.length > CALL_BYTES_MAX - HEAD_BYTES_MAX)
         return resolve(this.#init.callByHttp(method, message, options))
       const settle = () => {
-        clearTimeout(timer)
+        deadline?.clear()
         signal?.removeEventListener('abort', onAbort)
         if (this.#waiting.size > 0) this.#sendWaiting()
       }
@@ -104,13 +104,16 @@ export class UnaryClient {
       // The node enforces the deadline itself, and its error is more informative. The client
       // applies only an idle timeout, because the request and response may take a long time on a
       // slow connection.
-      const onDeadline = () => {
-        const silentMs = call.link?.heardAtMs ? uptimeMs() - call.link.heardAtMs : Infinity
-        const leftMs = timeoutMs! + GRACE_MS - silentMs
-        if (leftMs > 0) timer = setTimeout(onDeadline, leftMs)
-        else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `timed out after ${timeoutMs} ms`))
+      let deadline: Deadline | undefined
+      const waitAtMost = (leftMs: number) => {
+        deadline = new Deadline(leftMs)
+        deadline.onExpired(() => {
+          const silentMs = call.link?.heardAtMs ? uptimeMs() - call.link.heardAtMs : Infinity
+          if (silentMs < timeoutMs! + GRACE_MS) waitAtMost(timeoutMs! + GRACE_MS - silentMs)
+          else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `timed out after ${timeoutMs} ms`))
+        })
       }
-      let timer = timeoutMs === undefined ? undefined : setTimeout(onDeadline, timeoutMs + GRACE_MS)
+      if (timeoutMs !== undefined) waitAtMost(timeoutMs + GRACE_MS)
       signal?.addEventListener('abort', onAbort, { once: true })
       this.#send(call)
     })

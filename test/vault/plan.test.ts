@@ -73,7 +73,7 @@ function planned({ snapshots = [NEWEST], catalogs = [], ...given }: Given): stri
     nowMs: NOW_MS,
     retention: { allMs: 10 * DAY_MS, hourlyMs: 0, dailyMs: 0, weeklyMs: 0, monthlyMs: 0 },
     unreadable: [],
-    damage: 'none',
+    corruption: 'none',
     isPurging: false,
     orphans: NO_ORPHANS,
     ...given,
@@ -120,12 +120,12 @@ describe('prune: snapshots and packs', () => {
     ['the current complete one stays', { snapshots: [{ ...OLD, isCurrent: true }, NEWEST] }, []],
     ['so does the last complete one', { snapshots: [OLD, { ...NEWEST, isComplete: false }] }, []],
     ['the end of a branch never expires', { snapshots: [BRANCH, NEWEST] }, []],
-    ['unrepaired damage keeps all snapshots', { snapshots, damage: 'unrepaired' }, []],
+    ['unrepaired damage keeps all snapshots', { snapshots, corruption: 'unrepaired' }, []],
     ['so does a lost file', { snapshots, lostPaths: ['/a'] }, []],
     ['so does a broken snapshot', { snapshots, brokenSnapshots: ['newest'] }, []],
     [
       'but not a loss that is known',
-      { snapshots, lostPaths: ['/a'], damage: 'known-losses' },
+      { snapshots, lostPaths: ['/a'], corruption: 'known-losses' },
       ['drop old: expired'],
     ],
     [
@@ -318,7 +318,7 @@ describe('vault prune --abandoned', () => {
       { snapshots: [BRANCH, { ...NEWEST, isComplete: false }] },
       [],
     ],
-    ['nor while there is damage', { snapshots: [BRANCH, NEWEST], damage: 'unrepaired' }, []],
+    ['nor while there is damage', { snapshots: [BRANCH, NEWEST], corruption: 'unrepaired' }, []],
     [
       'foreign holds',
       { catalogs, holds: { ...HOLDS, files: 2 } },

@@ -146,7 +146,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     const writer = new SavedFilesWriter(context, files, out)
     const present = covered.filter((path) => !absent.includes(path))
     await writer.write(present, { allowsAnyLink: true }).finally(() => threads.close())
-    const { size: damagedPacks } = vault.repository.damaged
+    const { size: damagedPacks } = vault.repository.corruptPacks
     if (damagedPacks > 0)
       context.noteAsIs(
         `warning: found ${count(damagedPacks, 'damaged pack')} in the vault; the intact data was restored`,

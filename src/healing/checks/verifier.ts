@@ -591,7 +591,7 @@ class VerifyRun {
     }
   }
 
-  /** Tries to fetch an intact copy of a chunk, and sets `damage.repaired` on success. */
+  /** Tries to fetch an intact copy of a chunk, and sets `corruption.repaired` on success. */
   async #refetch(corruption: Corruption, roots: readonly KeptRoot[]): Promise<void> {
     const { ref } = corruption
     const { refetch, store } = this.#components

@@ -36,7 +36,7 @@ export interface Trusted {
   entries: Entry[]
   /**
    * Descriptions of the data found to be lost during this start. If there are any,
-   * `hardState.damaged` is set.
+   * `hardState.corrupt` is set.
    */
   losses: string[]
 }

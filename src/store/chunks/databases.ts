@@ -164,7 +164,7 @@ export class Databases {
    * which files are still complete.
    */
   get losses(): number {
-    return this.#losses + this.#log.volumes.damaged.length
+    return this.#losses + this.#log.volumes.corrupt.length
   }
 
   /**

@@ -244,7 +244,7 @@ export class LevelChunkStore implements ChunkStore, Part {
    * Nothing in these volumes is deleted.
    */
   corruptVolumes(): DpsError[] {
-    return this.#databases.log.volumes.damaged.map(
+    return this.#databases.log.volumes.corrupt.map(
       ({ corruption }) => new DpsError('DATA_LOSS', corruption!.message, { hint: REPAIR_HINT }),
     )
   }

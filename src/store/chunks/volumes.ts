@@ -158,7 +158,7 @@ export class Volumes {
   }
 
   /** The volumes that are unusable because they are missing or could not be repaired. */
-  get damaged(): Volume[] {
+  get corrupt(): Volume[] {
     return this.#all.filter(({ corruption }) => corruption !== undefined)
   }
 
@@ -166,7 +166,7 @@ export class Volumes {
   get notes(): VolumeMetadata {
     return {
       sizes: this.#all.map(({ first, closedBytes = 0 }) => [first, closedBytes]),
-      damaged: this.damaged.map(({ first }) => first),
+      damaged: this.corrupt.map(({ first }) => first),
     }
   }
 

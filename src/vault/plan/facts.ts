@@ -37,7 +37,7 @@ export interface Inventory {
    * - `known-losses`: a backup has repaired what it could and reported the rest, and a complete
    *   snapshot exists.
    */
-  readonly damage: 'none' | 'unrepaired' | 'known-losses'
+  readonly corruption: 'none' | 'unrepaired' | 'known-losses'
   /** True if files have been purged from the drive since the last prune. */
   readonly isPurging: boolean
 }

@@ -202,13 +202,13 @@ export function planDrops(inventory: Inventory, rules: PruneRules, hasLosses: bo
 }
 
 function snapshotDrops(
-  { snapshots, nowMs, retention, damage }: Inventory,
+  { snapshots, nowMs, retention, corruption }: Inventory,
   { force, abandoned }: PruneRules,
   hasLosses: boolean,
 ): DropStep[] {
   // Until a backup has repaired the corruption, any older snapshot may hold the last copy of a
   // file.
-  const isUnsafe = damage === 'unrepaired' || (hasLosses && damage !== 'known-losses')
+  const isUnsafe = corruption === 'unrepaired' || (hasLosses && corruption !== 'known-losses')
   if (isUnsafe && !force) return []
   const timesMs = snapshots.map(({ timeMs }) => timeMs)
   const expired = new Set(expiredSnapshots(timesMs, nowMs, retention))

@@ -106,7 +106,7 @@ export class Repository extends VaultObjects {
    * The names of the packs in which corruption was found. Reads still try their blobs, but new
    * snapshots treat those blobs as absent.
    */
-  readonly damaged = new Set<string>()
+  readonly corruptPacks = new Set<string>()
   /**
    * The corrupt packs whose tables can't be read. A restore on an empty machine would find none of
    * their blobs, even if the local index lists them.
@@ -304,15 +304,16 @@ export class Repository extends VaultObjects {
     const gone = indexed.filter(isGone)
     if (gone.length > 0) await this.noteLoss()
     await index.remove(gone)
-    for (const name of this.damaged)
-      if (name.startsWith(prefix) && isGone(name)) this.damaged.delete(name)
+    for (const name of this.corruptPacks)
+      if (name.startsWith(prefix) && isGone(name)) this.corruptPacks.delete(name)
     const isIndexed = (name: string) => {
       const pack = index.pack(name)
       if (pack === undefined || pack.isSalvaged) return false
       return this.versionsOf(name).some(({ sizeBytes }) => sizeBytes === sealedBytes(pack))
     }
     const unread = names.filter(
-      (name) => isFull || this.damaged.has(name) || this.blindSpots.has(name) || !isIndexed(name),
+      (name) =>
+        isFull || this.corruptPacks.has(name) || this.blindSpots.has(name) || !isIndexed(name),
     )
     const read = async (name: string) => {
       const reading = reader.table(name, options)
@@ -354,8 +355,8 @@ export class Repository extends VaultObjects {
 
   /** Marks a pack as corrupt. This counts as a new loss unless the pack was already marked. */
   async noteCorrupt(name: string): Promise<void> {
-    if (this.damaged.has(name)) return
-    this.damaged.add(name)
+    if (this.corruptPacks.has(name)) return
+    this.corruptPacks.add(name)
     await this.noteLoss()
   }
 
@@ -386,7 +387,7 @@ export class Repository extends VaultObjects {
    * may still delete it.
    */
   isReliable(name: string): boolean {
-    return !this.damaged.has(name) && !this.#doomed.has(name)
+    return !this.corruptPacks.has(name) && !this.#doomed.has(name)
   }
 
   /**
@@ -585,7 +586,7 @@ export class Repository extends VaultObjects {
         this.hidden.add(name)
         this.blindSpots.delete(name)
         this.catalogs.delete(name)
-        this.damaged.delete(name)
+        this.corruptPacks.delete(name)
       }
       await this.index.remove(names)
     })

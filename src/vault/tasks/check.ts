@@ -86,7 +86,7 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
   const { repository, report, options } = turn
   const packs = await repository.packNames()
   const chosen = new Set([
-    ...repository.damaged,
+    ...repository.corruptPacks,
     ...(isAll ? packs : await sampleOf(packs, SAMPLE_PACKS)),
   ])
   for (const name of chosen) {
@@ -95,7 +95,7 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
     // that.
     if (!repository.isListed(name)) continue
     const bytes = await repository.readWhole(name, options)
-    if (bytes && repository.index.pack(name)) repository.damaged.delete(name)
+    if (bytes && repository.index.pack(name)) repository.corruptPacks.delete(name)
     else await repository.noteCorrupt(name)
     turn.doneBytes += bytes?.length ?? 0
     report.checkedPacks++
@@ -191,7 +191,7 @@ export function findingsOf(
   // is not reported again.
   const isTreated = turn.vault.state.damage?.isTreated !== false
   const known = isTreated ? turn.vault.state.damagedPacks : []
-  const corrupt = [...turn.repository.damaged].filter((name) => !known.includes(name))
+  const corrupt = [...turn.repository.corruptPacks].filter((name) => !known.includes(name))
   const lostCatalogs = foreignCatalogs(turn).unreadable.filter(
     (name) =>
       turn.vault.state.foreignCatalogs.includes(name) && !turn.repository.blindSpots.has(name),

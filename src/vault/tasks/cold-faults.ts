@@ -138,7 +138,7 @@ async function firstMissing(
     })
   try {
     for await (const { kind, digest } of treeBlocks(root, read, { ...options, skip: eachOnce() })) {
-      if (repository.copiesOf(digest).every(({ pack }) => repository.damaged.has(pack.name)))
+      if (repository.copiesOf(digest).every(({ pack }) => repository.corruptPacks.has(pack.name)))
         await read(cidOf(kind, digest))
       await pass()
     }

@@ -289,7 +289,7 @@ export async function isListed(
       if (isReliably && !packs.some((name) => repository.isReliable(name))) return false
       if (packs.length === 0) return false
       // The table of a corrupt pack still lists the blobs that were lost, so read this one.
-      if (packs.every((name) => repository.damaged.has(name)))
+      if (packs.every((name) => repository.corruptPacks.has(name)))
         await repository.read(digest, turn.options)
       await turn.yield()
     }

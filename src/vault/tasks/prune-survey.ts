@@ -278,7 +278,8 @@ async function readInventory(turn: VaultTurn, rules: PruneRules, isPurging: bool
       ...foreign.valid.map(({ name }) => ({ name, isObsolete: false })),
     ],
     ...doubts,
-    damage: damage?.isTreated === false ? 'unrepaired' : hasKnownLosses ? 'known-losses' : 'none',
+    corruption:
+      damage?.isTreated === false ? 'unrepaired' : hasKnownLosses ? 'known-losses' : 'none',
     isPurging,
   }
   return { inventory, snapshots, catalogs: foreign.valid }

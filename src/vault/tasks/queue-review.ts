@@ -35,7 +35,7 @@ export function isReviewedUpTo({ repository }: VaultTurn, last: string | undefin
   const reviewed = repository.index.note('reviewed')
   const known = new Set(reviewed?.damaged)
   // Another member may have found more corruption.
-  return reviewed?.last === last && [...repository.damaged].every((name) => known.has(name))
+  return reviewed?.last === last && [...repository.corruptPacks].every((name) => known.has(name))
 }
 
 /**
@@ -43,5 +43,5 @@ export function isReviewedUpTo({ repository }: VaultTurn, last: string | undefin
  * known to be corrupt.
  */
 export function noteReviewed({ repository }: VaultTurn, last: string): Promise<void> {
-  return repository.index.setNote('reviewed', { last, damaged: [...repository.damaged] })
+  return repository.index.setNote('reviewed', { last, damaged: [...repository.corruptPacks] })
 }

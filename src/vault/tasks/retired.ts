@@ -144,7 +144,7 @@ async function readReplacements(
     await pace()
     const name = repository.copiesOf(digest)[0]?.pack.name
     if (name === undefined || proven.has(name)) continue
-    if (repository.damaged.has(name)) {
+    if (repository.corruptPacks.has(name)) {
       if (await repository.read(digest, options).catch(unlessCorrupt)) continue
       // The corruption may have spread. Only a survey can tell whether it affects needed data.
       if ((await reviewQueue(turn)) !== 'whole') await repository.noteLoss()

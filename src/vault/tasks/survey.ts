@@ -198,7 +198,7 @@ export class Survey {
       this.lacksBlobs = true
       // If no pack is corrupt, a missing manifest was either never uploaded or pruned by its own
       // cluster.
-      if (repository.damaged.size > 0) this.isExhaustive = false
+      if (repository.corruptPacks.size > 0) this.isExhaustive = false
     }
   }
 
@@ -386,7 +386,7 @@ export class Survey {
     options.signal.throwIfAborted()
     await this.#pace()
     const copies = repository.copiesOf(digest)
-    const isSuspect = ({ pack }: BlobCopy) => repository.damaged.has(pack.name)
+    const isSuspect = ({ pack }: BlobCopy) => repository.corruptPacks.has(pack.name)
     const chosen: BlobCopy[] = []
     for (const copy of copies) {
       if (chosen.length === PACK_COPIES[kind]) break

@@ -278,7 +278,7 @@ export class VaultTurn {
     const { repository, options } = this
     await this.view()
     repository.reader.clearCache()
-    for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
+    for (const name of this.#vault.state.damagedPacks) repository.corruptPacks.add(name)
     repository.refused ??= this.#vault.state.failures.find(({ refused }) => refused)?.refused
     await repository.readCatalogs({ ...options, isFull })
     const { catalog } = this.#vault.state
@@ -440,7 +440,7 @@ export class VaultTurn {
   }
 
   async #note(changes: Partial<VaultState>, retired: string[], isDeleted: boolean): Promise<void> {
-    const damagedPacks = [...this.repository.damaged].slice(0, CORRUPT_PACKS_MAX)
+    const damagedPacks = [...this.repository.corruptPacks].slice(0, CORRUPT_PACKS_MAX)
     const state = {
       ...this.#vault.state,
       damagedPacks,
