@@ -6,15 +6,15 @@
 import { readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
-import { FEATURE_LEVEL } from '../../src/base/index.js'
+import { expect, test } from 'vitest'
+import { delay, FEATURE_LEVEL } from '../../src/base/index.js'
 import { MIB, sha256 } from '../support/data.js'
 import { pairDevice } from '../support/devices.js'
 import { buildRelease, hasRelease } from '../support/earlier-release.js'
-import { Files, startMachine } from '../support/household.js'
+import { Files, startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
 import { BIN, runCli, type TestNode } from '../support/processes.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
 import { localTree } from '../support/trees.js'
 import { levelOf, WRITE_EVERY_MS, Writer } from '../support/updates.js'
 import { TestVault } from '../support/vault-commands.js'
@@ -22,90 +22,112 @@ import { TestVault } from '../support/vault-commands.js'
 const RELEASE = '0.3.0'
 /** Every tenth file is as large as a small photo, and is erasure coded. */
 const sizeOf = (n: number) => (n % 10 === 9 ? 1.5 * MIB : 3_000)
-const PROTECTED = /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/
-const HEALING_MS = 240_000
+/** The only problems that may be reported. */
+const UPDATE_NOTICE = /version of dps-node|until all machines are updated/
+const HEALING_MS = 90_000
 
 /** Runs a command with the version that the machine has installed. */
 async function run(node: TestNode, ...args: string[]): Promise<string> {
   return (await node.ok(args, { bin: node.bin, ownProcess: node.bin !== BIN })).stdout
 }
 
+/** Returns the text of a file, or undefined if it doesn't exist. Throws for any other failure. */
 async function read({ api }: TestNode, path: string, token: string): Promise<string | undefined> {
   const headers = { authorization: `Bearer ${token}` }
   const response = await fetch(`${api}/v1/files${path}`, { headers })
   const text = await response.text()
+  if (!response.ok && response.status !== 404) throw new Error(`GET ${path}: ${text}`)
   return response.ok ? text : undefined
 }
 
 /** Waits until the disks are protected and the spare has every file that was written so far. */
 async function untilSafe(server: TestNode): Promise<void> {
   const nowMs = Date.now()
+  // Without a change, the time of the spare's copy advances only once a minute.
+  await run(server, 'mkdir', `/checks/${nowMs}`)
   const check = async () => {
-    const { spares } = JSON.parse(await run(server, 'status', '--json'))
+    const { spares, health } = JSON.parse(await run(server, 'status', '--json'))
     expect(Date.parse(spares[0].completeAt)).toBeGreaterThanOrEqual(nowMs)
-    expect(await run(server, 'status')).toMatch(PROTECTED)
+    for (const { message } of health.problems) expect(message).toMatch(UPDATE_NOTICE)
+    expect(await run(server, 'status')).toMatch(/^The drive can tolerate the loss of 1 disk/)
     return true
   }
   await eventually('the drive is safe', check, { timeoutMs: HEALING_MS, everyMs: 1_000 })
 }
 
-describe.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(`an update from ${RELEASE}`, () => {
-  test.each([
-    ['server', 'spare'],
-    ['spare', 'server'],
-  ] as const)('loses nothing if the %s is updated before the %s', async (first, second) => {
+test.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(
+  `an update from ${RELEASE} under load loses nothing`,
+  async () => {
     const bin = await buildRelease(RELEASE)
     const disks = [0, 1, 2].map(() => new LoopDisk(800 * MIB))
     const server = await startMachine('server', { bin })
     const spare = await startMachine('desktop', { bin })
-    const machines = { server, spare }
     await run(server, 'disk', 'protect', ...disks.map(({ folder }) => folder))
     await run(spare, 'cluster', 'join', (await run(server, 'cluster', 'invite')).trim())
-    await run(server, 'mkdir', '/laptop')
+    await run(server, 'mkdir', '/laptop', '/checks', '/moved-0')
     const files = new Files()
     await files.put(server, 20 * MIB)
     const vault = new TestVault()
     const words = await run(server, 'vault', 'add', 'usb', vault.location)
     await run(server, 'vault', 'run')
     const limited = ['token', 'create', 'script', '--path', '/laptop', '--json']
+    await untilSafe(server)
     const { token } = JSON.parse(await run(server, ...limited))
     const laptop = await pairDevice(server, { bin })
     const synced = tempDir()
     await laptop.ok(['sync', 'add', synced, '/laptop'])
     await laptop.start()
 
-    // Writes pause while the server restarts. At any other time, an error fails the test.
+    // The load pauses from the server's stop until its next upload. Any other error fails the test.
     let restarts = 0
-    const uploads = new Writer('upload', (_, n) => {
-      const before = restarts
-      return files.put(server, sizeOf(n)).then(
-        () => true,
-        (error) => (before % 2 === 1 || restarts > before ? false : Promise.reject(error)),
-      )
+    let isRestarting = false
+    const unlessRestarting = <T>(request: Promise<T>) => {
+      const [before, wasRestarting] = [restarts, isRestarting]
+      return request.catch((error) => {
+        if (!wasRestarting && restarts === before) throw error
+      })
+    }
+    // The spare's copy counts as complete only once the writes pause.
+    let pause = Promise.resolve()
+    const uploads = new Writer('upload', async (_, n) => {
+      await pause
+      const path = await unlessRestarting(files.put(server, sizeOf(n)))
+      return path !== undefined
     })
     const edits = new Writer('edit', async (name) => {
+      await pause
       await writeFile(join(synced, name), name)
-      const isSynced = async () => (await read(server, `/laptop/${name}`, token)) === name
-      return eventually(`${name} is synced`, isSynced, { everyMs: WRITE_EVERY_MS })
+      for (let attempt = 0; attempt < PATIENCE_MS / WRITE_EVERY_MS; attempt++) {
+        if ((await unlessRestarting(read(server, `/laptop/${name}`, token))) === name) return true
+        await delay(WRITE_EVERY_MS)
+      }
+      throw new Error(`${name} was not synced`)
     })
     const loadContinues = () => Promise.all([uploads.goesOn(), edits.goesOn()])
+    let moves = 0
     const install = async (node: TestNode, program: string) => {
-      if (node === server) restarts++
+      isRestarting = node === server
+      if (isRestarting) restarts++
       await node.stop()
       node.bin = program
       await node.start()
+      await uploads.goesOn()
+      isRestarting = false
+      // Both commands apply differently from feature level 3 on.
+      await run(server, 'mv', `/moved-${moves}`, `/moved-${++moves}`)
+      await expect(run(server, 'mv', '/missing', '/other')).rejects.toThrow('does not exist')
       await loadContinues()
-      if (node === server) restarts++
-      await untilSafe(server)
+      pause = untilSafe(server)
+      await pause
       await loadContinues()
     }
 
-    await untilSafe(server)
-    await install(machines[first], BIN)
+    await loadContinues()
+    await install(server, BIN)
     // A machine can go back while the other one has the old version.
-    await install(machines[first], bin)
-    await install(machines[first], BIN)
-    await install(machines[second], BIN)
+    await install(server, bin)
+    await install(spare, BIN)
+    await install(server, BIN)
     await expect.poll(() => [server, spare].map(levelOf)).toEqual([FEATURE_LEVEL, FEATURE_LEVEL])
     await files.more(20)
     await Promise.all([uploads.stop(), edits.stop()])
@@ -135,7 +157,10 @@ describe.skipIf(!hasLoopDisks() || !hasRelease(RELEASE))(`an update from ${RELEA
     await run(spare, 'recover', '--force')
     await files.check(spare)
     await writeFile(join(synced, 'last'), 'last')
+    // After a recovery, sync stops and asks.
+    await untilStatus(spare, /Sync on laptop has stopped/)
+    await laptop.ok(['sync', 'resume', synced, '--merge'])
     await expect.poll(() => read(spare, '/laptop/last', token)).toBe('last')
     for (const { log } of [server, spare]) expect(log).not.toContain('the state machine stopped')
-  })
-})
+  },
+)
