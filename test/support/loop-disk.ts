@@ -27,6 +27,7 @@ export class LoopDisk {
   #mountPoint: string
   readonly #image: string
   readonly #sizeBytes: number
+  #hasFailed = false
 
   /** @param mountPoint where to mount the disk. By default, it gets a folder of its own */
   constructor(sizeBytes: number, mountPoint?: string) {
@@ -55,6 +56,7 @@ export class LoopDisk {
    */
   fail(): void {
     run('python3', '-c', SHUTDOWN, this.#mountPoint)
+    this.#hasFailed = true
   }
 
   /** Makes the file system read-only, as the kernel does after an error. */
@@ -77,6 +79,9 @@ export class LoopDisk {
   }
 
   mount(mountPoint = this.#mountPoint): void {
+    // An open file or another test's mount namespace keeps a failed file system alive, and `mount`
+    // would reuse it for the same image.
+    if (this.#hasFailed) this.#overwriteWith(this.#image)
     this.#mountPoint = mountPoint
     run('mount', '-o', 'loop', this.#image, mountPoint)
   }
@@ -85,8 +90,6 @@ export class LoopDisk {
   unplug(): void {
     this.fail()
     this.unmount()
-    // An open file keeps the failed file system alive, and `mount` would reuse it for this image.
-    this.#overwriteWith(this.#image)
   }
 
   /** Copies the mounted disk to a crash-consistent image, and returns the path of the image. */
@@ -111,12 +114,14 @@ export class LoopDisk {
   #overwriteWith(image: string): void {
     run('cp', '--sparse=always', image, `${this.#image}.new`)
     renameSync(`${this.#image}.new`, this.#image)
+    this.#hasFailed = false
   }
 
   /** Mounts a new, empty disk in the same place. */
   replace(): void {
     this.unmount()
     rmSync(this.#image, { force: true })
+    this.#hasFailed = false
     run('truncate', '-s', String(this.#sizeBytes), this.#image)
     run('mkfs.ext4', '-q', '-m', '0', this.#image)
     this.mount()
