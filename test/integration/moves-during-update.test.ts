@@ -22,6 +22,9 @@ test.skipIf(!hasRelease('0.3.0'))(
     await ok('mkdir /secret /links /lost')
     for (const path of ['/links', '/lost']) await ok(`share ${path}`)
 
+    await current.ok(['put', '-', '/scan.pdf'], { input: 'first' })
+    for (const command of ['share /scan.pdf', 'rm /scan.pdf']) await ok(command)
+
     expect((await ok('mv /trip /journey')).stderr).toContain('still refer to the old path')
     await ok('mv /lost /elsewhere')
     await ok('rm -r /family/photos')
@@ -37,6 +40,7 @@ test.skipIf(!hasRelease('0.3.0'))(
     old.bin = BIN
     await old.start()
     await eventually('the rename is accepted', async () => (await run(rename)).code === 0)
+    await current.ok(['put', '-', '/scan.pdf'], { input: 'private' })
     await ok('mv /links /moved')
     await ok('mkdir /trip')
     for (const node of cluster.nodes) {
@@ -50,6 +54,7 @@ test.skipIf(!hasRelease('0.3.0'))(
     expect(links.sort()).toEqual([
       ['/lost', true],
       ['/moved', undefined],
+      ['/scan.pdf', true],
     ])
   },
 )

@@ -173,15 +173,16 @@ async function rowOf(context: CommandContext, token: Token): Promise<string[]> {
 /** Explains why a link is broken. */
 async function breakageOf(context: CommandContext, link: Token): Promise<string> {
   if (link.expiresAtMs > 0 && link.expiresAtMs <= Date.now()) return 'it has expired'
-  if (link.suspendedPaths.length > 0) return 'it does not apply to what has this name now'
+  const [suspended] = link.suspendedPaths
   const { client } = await context.running()
   const isMissing = await client.namespace
-    .statPath({ path: link.paths[0] ?? '/' }, { signal: context.signal })
+    .statPath({ path: suspended ?? link.paths[0] ?? '/' }, { signal: context.signal })
     .then(
       () => false,
       (error) => toDpsError(error).code === 'NOT_FOUND',
     )
-  return isMissing
-    ? 'what it shared was deleted or renamed'
+  if (isMissing) return 'what it shared was deleted or renamed'
+  return suspended !== undefined
+    ? 'it does not apply to what has this name now'
     : 'its creator has lost access, or what it shared was replaced'
 }
