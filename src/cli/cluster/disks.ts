@@ -106,7 +106,6 @@ export const diskProtect: CliCommand = async (context, given, { dryRun, force })
   )
 }
 
-/** A node of version 0.3.0 responds to the preview with an error that names the unknown method. */
 function describeChange({ layout, beforeBytes, afterBytes, filesBytes }: CapacityChange): string {
   const capacity = `Capacity for files: ${humanBytes(beforeBytes)} before, about ${humanBytes(afterBytes)} after (${humanBytes(filesBytes)} in use).`
   return layout === '' ? capacity : `${layout}.\n${capacity}`

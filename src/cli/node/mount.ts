@@ -28,7 +28,9 @@ const CACHE_BYTES = 256 * 1024 * 1024
  */
 export const mount: CliCommand = async (context, [given], options) => {
   if (process.platform !== 'linux') {
-    throw new DpsError('UNIMPLEMENTED', 'folders can only be mounted on Linux')
+    throw new DpsError('UNIMPLEMENTED', 'folders can only be mounted on Linux', {
+      hint: 'on this system, use WebDAV or sync instead',
+    })
   }
   if (options.serve !== undefined) return await serve(context, options)
   if (given === undefined || given === 'ls') return await list(context)

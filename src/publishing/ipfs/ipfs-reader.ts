@@ -84,7 +84,9 @@ export class IpfsReader {
     if (code === HASH_IDENTITY) return digest
     if (code !== CODE_SHA256) {
       const message = `the block ${cid} can't be verified: hash function 0x${code.toString(16)} is not supported`
-      throw new DpsError('UNIMPLEMENTED', message)
+      throw new DpsError('UNIMPLEMENTED', message, {
+        hint: 'fetch it with an IPFS program, such as Kubo',
+      })
     }
     // IPFS nodes don't send the empty block.
     if (compareDigests(digest, EMPTY) === 0) return new Uint8Array()
