@@ -79,6 +79,7 @@ export class StateTransaction implements Getter {
   #write(key: KeyText, value: StateValue | undefined, isNew: boolean): void {
     const bytesMax = RECORD_BYTES_MAX - key.length
     if (value !== undefined && value.bytesMax > bytesMax && value.bytes.length > bytesMax) {
+      // The result of an item may store this text, so it must never change.
       throw new DpsError('INVALID_ARGUMENT', `too large a record: ${showKey(key).slice(0, 64)}`)
     }
     const fresh = this.writes.get(key)?.fresh ?? isNew
