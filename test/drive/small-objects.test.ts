@@ -261,6 +261,8 @@ describe('a series of small objects', () => {
 
 test('the holders store an object while the previous one is being committed', async () => {
   const { world, metadata, put } = await start()
+  // After a slow commit, as on a hard disk or a busy machine, puts wait for each other instead.
+  vi.useFakeTimers({ toFake: ['performance'] })
   await put('logs', 'first')
   await put('logs', 'second')
   const { execute } = metadata
