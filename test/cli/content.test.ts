@@ -1,3 +1,4 @@
+// @module-tag slow
 import { lstat, mkdir, readdir, readFile, readlink, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -228,9 +229,7 @@ describe('get', () => {
     expect(await readdir(join(cwd, 'out', 'deep', 'er'))).toEqual(['top'])
   })
 
-  test('get: batches small files, and downloads a file separately if the batch cannot read it', {
-    tags: 'slow',
-  }, async () => {
+  test('get: batches small files, and downloads a file separately if the batch cannot read it', async () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`f${i}`, `text ${i}`]))
     const files = treeFiles({ ...many, large: 'x'.repeat(40_000) })
     const calls = new Set<unknown>()
@@ -758,7 +757,6 @@ describe('publish', () => {
   // Other systems allow only shorter targets.
   test.runIf(process.platform === 'linux')(
     'publish: rejects a folder that is too large for one request before uploading anything',
-    { tags: 'slow' },
     async () => {
       const files: Partial<ContentFiles> = {
         // biome-ignore lint/correctness/useYield: it fails before the first event

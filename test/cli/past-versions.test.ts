@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The commands `undo`, `versions`, `restore` and `trash`, with a namespace behind the API. */
 import { expect, test } from 'vitest'
 import { DEFAULT_RETENTION } from '../../src/metadata/seals/retention.js'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import fc from 'fast-check'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
@@ -96,9 +97,7 @@ const edits = fc.array(
   { minLength: 1, maxLength: 12 },
 )
 
-test('compose: after any edits, the file equals a byte array that was edited the same way', {
-  tags: 'slow',
-}, async () => {
+test('compose: after any edits, the file equals a byte array that was edited the same way', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(2 * MIB), edits, async (length, list) => {
       const store = new Store()

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { chmod, lstat, mkdir, symlink, utimes, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { setImmediate } from 'node:timers/promises'

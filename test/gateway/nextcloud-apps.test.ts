@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * The requests of Nextcloud's phone apps, with answers read as the apps read them. Nobody has run
  * the apps: this follows the sources of NextcloudKit (July 2026), the iOS app and the Android

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The WebDAV service of whole nodes. `test/interop/s3.test.ts` has programs of other projects. */
 import { chmodSync, writeFileSync } from 'node:fs'
 import { request as httpRequest } from 'node:http'
@@ -107,9 +108,7 @@ test('a rejected LOCK of a new name leaves no file behind', async () => {
   expect(await list('/names/')).toEqual(['/dav/names/'])
 })
 
-test("locks are released when their holder loses write access, and other users' locks remain", {
-  tags: 'slow',
-}, async () => {
+test("locks are released when their holder loses write access, and other users' locks remain", async () => {
   const { client, node } = peers[0]!
   const password = 'correct horse battery'
   const body =
@@ -199,9 +198,7 @@ test('a folder is listed even if a program has stored invalid data as its proper
   }
 })
 
-test('after too many guesses, even the correct password is rejected, except from a known address', {
-  tags: 'slow',
-}, async () => {
+test('after too many guesses, even the correct password is rejected, except from a known address', async () => {
   const password = 'correct horse staple'
   await peers[0]!.client.access.setUser({ name: 'bea', isNew: true, password, role: 'reader' })
   const status = (localAddress: string, guess: string) =>

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A purge that can't be finished at once, with a whole node in this process. */
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'

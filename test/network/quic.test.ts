@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Hosts that listen on QUIC. They have the same rules and limits as on TCP. */
 import { once } from 'node:events'
 import os from 'node:os'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Connections between two members that only a third one can reach. */
 
 import { noise } from '@chainsafe/libp2p-noise'
@@ -83,7 +84,7 @@ test('relay: interoperates with other circuit relay v2 implementations', async (
   expect(connection.limits).toBeUndefined()
 })
 
-test('relay: a slow receiver slows down the sender', { tags: 'slow' }, async () => {
+test('relay: a slow receiver slows down the sender', async () => {
   const { a, b, streams } = await apart()
   const sender = await a.host.openStream(b.host.peerId, PROTOCOL)
   const receiver = await eventually('a stream', () => streams[0])
@@ -133,9 +134,7 @@ test('relay: forwards the last bytes of a sender that finished while paused', as
   expect(received).toBe(1000)
 })
 
-test('relay: a direct connection takes over when it becomes possible, and no call fails', {
-  tags: 'slow',
-}, async () => {
+test('relay: a direct connection takes over when it becomes possible, and no call fails', async () => {
   const { a, b } = await apart()
   let answer = () => {}
   const mayAnswer = new Promise<void>((resolve) => {

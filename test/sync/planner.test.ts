@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The planner of two-way sync, without a disk or a cluster. See `Editor.edit` for the notation. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'

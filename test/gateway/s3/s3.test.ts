@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The S3 service of a whole node. `test/interop/s3.test.ts` has programs of other projects. */
 import { createHash, createHmac, randomBytes } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
