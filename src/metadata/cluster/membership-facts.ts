@@ -187,7 +187,15 @@ export async function inspectMembership(
   const holders = [peerId, ...present.map((each) => each.peerId)]
   const { standing, last, isLeader, hasFailed, isLogCorrupt, uncommitted } = source
   return {
-    ...{ peerId, lineage, standing, last, isLeader, hasFailed, isLogCorrupt, uncommitted, others },
+    peerId,
+    lineage,
+    standing,
+    last,
+    isLeader,
+    hasFailed,
+    isLogCorrupt,
+    uncommitted,
+    others,
     isVoter: voters.includes(current.nodeId),
     state: state && {
       changedAtMs: state.mark.timeMs,
