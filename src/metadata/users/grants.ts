@@ -256,8 +256,10 @@ export function bindHolders(context: ApplyContext, keys: readonly KeyText[], isN
     if (holder === undefined || readGrants(view, key) !== undefined) continue
     const { paths, readOnlyPaths = [] } = holder.folders
     // An older link may have lost its file long ago, so a new file of that name doesn't count as a save.
-    const isVacant = !isNew && paths.some((path) => isMissing(view, path))
-    const isBroken = holder.isLink && (isVacant || isDisplaced(view, view.get(key)!.record(TOKENS)))
+    const isBroken =
+      holder.isLink &&
+      ((!isNew && paths.some((path) => isMissing(view, path))) ||
+        isDisplaced(view, view.get(key)!.record(TOKENS)))
     // The bucket or prefix of an S3 key may be created at any time.
     const isS3Key = key.startsWith(PREFIX.s3Keys)
     const mayPrecede = isS3Key || (isNew && !holder.isLink)
