@@ -87,7 +87,7 @@ const config = defineConfig({
   test: {
     // Keeps compiled sources in node_modules, which saves most of the time before the first test.
     experimental: { fsModuleCache: true },
-    reporters: [tier === 'quick' ? 'minimal' : 'default', './scripts/test-summary.mjs'],
+    reporters: ['./scripts/test-summary.mjs', tier === 'quick' ? 'minimal' : 'default'],
     sequence: { sequencer: PlannedSequencer },
     coverage: {
       include: ['src/**/*.ts'],

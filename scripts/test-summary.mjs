@@ -1,6 +1,7 @@
 /**
  * A reporter for vitest. It shows the progress of `npm test`. After a run it lists the skipped
- * tests, and what this machine is missing for them.
+ * tests and, for the other tiers, what this machine is missing for them. It comes before vitest's
+ * own reporter, so that the result is the last thing that a run prints.
  *
  * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes
  * them into that file, after the line `passed failed skipped`. If `DPS_TEST_RECORD` is set, it
@@ -39,9 +40,10 @@ export default class TestSummary {
     const isSelected = ({ tags }) => tagsFilter.every((filter) => matches(filter, tags))
     const skipped = testsThat('skipped').filter(isSelected)
     // Tests that `-t` leaves out count as skipped too.
-    if (skipped.length > 0 && !testNamePattern) printSkipped(skipped)
+    if (!testNamePattern) printSkipped(skipped)
     if (tagsFilter.includes(TIERS.quick))
-      console.log('For the other tiers, run: npm run test:slow, npm run test:full\n')
+      console.log('For the other tiers, run: npm run test:slow, npm run test:full')
+    else if (skipped.length > 0 && !testNamePattern) printMissingNeeds()
     // New durations would move files between this shard and the next one.
     if (process.env.DPS_TEST_RECORD && !testNamePattern && !shard) recordDurations(files)
     const misplaced = misplacedTests(files)
@@ -105,6 +107,9 @@ function printSkipped(tests) {
       `SKIPPED  ${test.module.relativeModuleId} > ${test.fullName}${note ? ` (${note})` : ''}`,
     )
   }
+}
+
+function printMissingNeeds() {
   const missing = missingNeeds()
   if (missing.length > 0)
     console.log('\nThe full tests need programs that this machine is missing:')

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { createClient } from '@connectrpc/connect'
 import { createGrpcTransport } from '@connectrpc/connect-node'
 import { expect, test } from 'vitest'
@@ -33,6 +34,8 @@ test('health: callers without a token can neither send large messages nor starve
   const large = 'x'.repeat(100_000)
   await expect(health.check({ service: large })).rejects.toMatchObject({ code: 8 })
   const stop = new AbortController()
+  // Connect adds a listener for each call, and this test keeps 33 calls open on purpose.
+  setMaxListeners(0, stop.signal)
   const watch = () => health.watch({}, { signal: stop.signal })[Symbol.asyncIterator]().next()
   const first = await Promise.all(Array.from({ length: 32 }, watch))
   expect(first.every(({ done }) => !done)).toBe(true)
