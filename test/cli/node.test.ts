@@ -75,13 +75,14 @@ describe('status and id', () => {
 
   test('status: fits on one screen', async () => {
     const plain = (await run({ status: async () => STATUS }, 'status')).stdout
-    expect(plain).toContain('Cluster    c1\nPeers')
-    expect(plain).not.toContain('Announcing')
+    expect(plain).toContain('Version    dps-node 0.1.0, up 1m 01s\nPeers')
+    expect(plain).not.toMatch(/Announcing|hybrid|Cluster|chunk/)
     const { stdout } = await run({ status: async () => STATUS }, 'status', '--verbose')
     expect(stdout.split('\n')).toEqual([
       'The drive can tolerate the loss of 1 machine',
       `Peer       ${PEER} (alpha)`,
-      'Mode       hybrid, up 1m 01s, dps-node 0.1.0',
+      'Version    dps-node 0.1.0, up 1m 01s',
+      'Mode       hybrid',
       'Cluster    c1 (voter), leader none',
       `Address    ${ADDR}`,
       'Peers      1 connected',
@@ -94,14 +95,24 @@ describe('status and id', () => {
   })
 
   test('status: explains disk usage on this node', async () => {
-    const space = { filesBytes: 2048, versionsBytes: 1024, garbageBytes: 512 }
-    const { stdout } = await run(
-      { status: async () => ({ ...STATUS, space, spaceAgeMs: 61_000 }) as never },
-      'status',
+    const output = async (garbageBytes: number, ...flags: string[]) => {
+      const space = { filesBytes: 2048, versionsBytes: 1024, garbageBytes }
+      const status = async () => ({ ...STATUS, space, spaceAgeMs: 61_000 }) as never
+      return (await run({ status }, 'status', ...flags)).stdout
+    }
+    expect(await output(512, '--verbose')).toContain(
+      'Space      3.5 KiB on this node: files 2.0 KiB, versions and trash 1.0 KiB, reclaimable 512 B (measured 1m 01s ago)\n',
     )
-    expect(stdout).toContain(
-      'Space      3.5 KiB on this node: files 2.0 KiB, versions and trash 1.0 KiB, garbage 512 B (measured 1m 01s ago)\n',
-    )
+    expect(await output(512)).not.toContain('reclaimable')
+    expect(await output(2 ** 20)).toContain('reclaimable 1.0 MiB')
+  })
+
+  test.each([
+    ['local_only', 'none, because networking is turned off'],
+    ['cluster_only', "1 connected; only this drive's machines can fetch its files"],
+  ] as const)('status: explains the mode %s in plain words', async (mode, text) => {
+    const { stdout } = await run({ status: async () => ({ ...STATUS, mode }) }, 'status')
+    expect(stdout).toContain(`Peers      ${text}\n`)
   })
 
   test('status: reports the size of the trash and its retention period', async () => {
@@ -135,8 +146,8 @@ describe('status and id', () => {
       cluster: { id: '', leader: PEER, role: 'voter' as const },
       online: false,
     }
-    const { stdout } = await run({ status: async () => status }, 'status')
-    expect(stdout).toContain('Cluster    only this node\n')
+    const { stdout } = await run({ status: async () => status }, 'status', '--verbose')
+    expect(stdout).toContain('not running\nMode       hybrid\nCluster    single node\n')
     expect(stdout).not.toContain('Peers')
   })
 

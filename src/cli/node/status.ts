@@ -157,14 +157,17 @@ type SpaceUse = NonNullable<StatusResponse['space']>
 /** Age, in milliseconds, after which `status` notes how long ago the space usage was measured. */
 const SPACE_FRESH_MS = 5_000
 
+/** Even an empty database has some reclaimable bytes, which are not worth a mention. */
+const TRACE_BYTES = 2 ** 20
+
 const SPACE_PARTS = [
   ['filesBytes', 'files'],
   ['versionsBytes', 'versions and trash'],
   ['historyBytes', 'history'],
   ['uploadsBytes', 'unfinished uploads'],
   ['cacheBytes', 'cache'],
-  ['garbageBytes', 'garbage'],
-  ['metadataBytes', 'metadata'],
+  ['garbageBytes', 'reclaimable'],
+  ['metadataBytes', 'file index'],
   ['ballastBytes', 'reserve for a full disk'],
 ] as const
 
@@ -174,12 +177,14 @@ function spaceJson(space: SpaceUse) {
 
 /**
  * Formats the breakdown of used space, for example `1.5 GiB on this node: files 1.2 GiB, cache 300
- * MiB`. Empty categories are omitted.
+ * MiB`. Empty categories are omitted, and without `--verbose` so is a trace of reclaimable space.
  */
-function spaceLine(space: SpaceUse, ageMs: number): string {
+function spaceLine(space: SpaceUse, ageMs: number, isVerbose: boolean): string {
   const used = SPACE_PARTS.filter(([field]) => space[field] > 0)
   const totalBytes = used.reduce((sum, [field]) => sum + space[field], 0)
-  const parts = used.map(([field, name]) => `${name} ${humanBytes(space[field])}`)
+  const parts = used
+    .filter(([field]) => isVerbose || field !== 'garbageBytes' || space[field] >= TRACE_BYTES)
+    .map(([field, name]) => `${name} ${humanBytes(space[field])}`)
   const age = ageMs > SPACE_FRESH_MS ? ` (measured ${humanTime(ageMs)} ago)` : ''
   return `${humanBytes(totalBytes)} on this node: ${parts.join(', ')}${age}`
 }
@@ -208,16 +213,19 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   if (headline.length > 0) context.line(shown(headline.join('. ')))
   row('Peer', `${answer.peerId}${answer.name === '' ? '' : ` (${shown(answer.name)})`}`)
   const state = answer.online ? `up ${humanTime(answer.uptimeMs)}` : 'not running'
-  row('Mode', `${answer.mode}, ${state}, dps-node ${answer.version}`)
-  row('Cluster', context.verbose ? clusterLine(answer) : answer.cluster?.id || 'only this node')
-  if (context.verbose) for (const addr of answer.addrs) row('Address', addr)
+  row('Version', `dps-node ${answer.version}, ${state}`)
+  if (context.verbose) {
+    row('Mode', answer.mode)
+    row('Cluster', clusterLine(answer))
+    for (const addr of answer.addrs) row('Address', addr)
+  }
   if (answer.reachability !== undefined) {
     const { reachable, detail, router } = answer.reachability
     const word = reachable === undefined ? 'unknown' : reachable ? 'yes' : 'no'
     row('Reachable', `${word}: ${shown(detail)}`)
     if (router !== '') row('Router', shown(router))
   }
-  if (answer.online) row('Peers', `${grouped(answer.peers)} connected`)
+  if (answer.online) row('Peers', peersLine(answer))
   for (const disk of answer.disks) {
     const skipped = answer.skippedDisks.find(({ path }) => path === disk.path)
     if (skipped !== undefined) {
@@ -236,8 +244,9 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     row('Disk', `${tilde(disk.path)}  ${space} of ${humanBytes(disk.capacityBytes)}${marks}`)
   }
   for (const vault of answer.vaults) if (vault.isOverflow) row('Overflow', overflowText(vault))
-  if (answer.space !== undefined) row('Space', spaceLine(answer.space, answer.spaceAgeMs))
-  if (content !== undefined) {
+  if (answer.space !== undefined)
+    row('Space', spaceLine(answer.space, answer.spaceAgeMs, context.verbose))
+  if (content !== undefined && context.verbose) {
     row('Content', `${humanBytes(content.bytes)} in ${count(content.chunks, 'chunk')}`)
   }
   if (past !== undefined && (past.isPartial || past.removed + past.replaced > 0))
@@ -274,6 +283,12 @@ function verdictOf(context: CommandContext, answer: StatusResponse): [string, nu
   if (problems.length === 0) return online ? ['ok', 32] : [context.hint(NOT_RUNNING), 33]
   const isAboutSync = problems.some(({ serviceId }) => serviceId === 'sync')
   return [isAboutSync ? 'sync needs attention' : 'ok, with warnings', 33]
+}
+
+function peersLine({ mode, peers }: StatusResponse): string {
+  if (mode === 'local_only') return 'none, because networking is turned off'
+  const limit = mode === 'cluster_only' ? "; only this drive's machines can fetch its files" : ''
+  return `${grouped(peers)} connected${limit}`
 }
 
 function clusterLine({ peerId, online, cluster }: StatusResponse): string {
