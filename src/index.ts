@@ -47,5 +47,11 @@ export {
 export { type LoadOptions, loadSettings, type Settings } from './config/index.js'
 export type * from './library/index.js'
 export { connect, EmbeddedPeer, startPeer } from './library/index.js'
-export { createNode, type DpsNode, type Mode, type NodeSettings } from './node/index.js'
+export {
+  createNode,
+  type DpsNode,
+  type Mode,
+  type NodeSettings,
+  type SwarmState,
+} from './node/index.js'
 export type { LogLevel } from './observability/index.js'

@@ -54,6 +54,8 @@ const ERROR_REASONS = {
    * the data instead.
    */
   NEEDS_UPLOAD: 'local',
+  /** The node can't listen on a port, because another program is using it. */
+  PORT_IN_USE: 'local',
   /**
    * Stored data or a peer uses a different format version than this program. The data is not
    * damaged, and nothing was changed.

@@ -80,6 +80,7 @@ export type SectionName = Exclude<
   | 'repair'
   | 'acceptsLoss'
   | 'reportsDamage'
+  | 'reportsPeers'
   | 'commandForm'
 >
 

@@ -68,7 +68,7 @@ import {
 } from './host/peers.js'
 import { loadTransports } from './host/quic.js'
 import { type DialAddress, dial, pingOn } from './host/reach.js'
-import { type DialTarget, Redialler } from './host/redial.js'
+import { type DialTarget, Redialler, type WantedPeer } from './host/redial.js'
 import type { ReservedStream } from './host/reserved.js'
 import { describeSearch } from './host/search-report.js'
 import { type HostStore, openHostStore } from './host/store.js'
@@ -379,6 +379,11 @@ export class Host implements Part, StreamOpener {
       bootstrap: (this.#init.bootstrap ?? []).flatMap((addr) => this.#redial.describe(addr) ?? []),
       known: this.known().flatMap(({ peerId }) => this.#redial.describe(peerId) ?? []),
     })
+  }
+
+  /** Returns the state of the bootstrap peers, and of peers that the user has connected to. */
+  wanted(): WantedPeer[] {
+    return this.#redial.wanted()
   }
 
   /** Reports whether the search for peers on the local network is broken. */

@@ -10,7 +10,7 @@
  * await node.start()
  */
 export { createNode } from './create.js'
-export type { DpsNode } from './node.js'
+export type { DpsNode, SwarmState } from './node.js'
 export {
   hostNameAsName,
   isHost,

@@ -57,10 +57,25 @@ import { registerProblemSources } from './problems.js'
 import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
 
+/** A snapshot of a node's connections. */
+export interface SwarmState {
+  /**
+   * The connected peers. `agent` and `name` are what a peer claims about itself, and are missing
+   * until it has identified itself.
+   */
+  peers: { peerId: string; addr: string; agent?: string; name?: string }[]
+  /**
+   * The peers that the node keeps dialling, such as its bootstrap addresses. `error` says why the
+   * latest attempt failed.
+   */
+  wanted: { target: string; isConnected: boolean; error: string | undefined }[]
+}
+
 /**
  * A complete dps-node peer. It can be started only once; a stopped node cannot be restarted.
  *
- * Until `start` has resolved, `peerId`, `api`, `createLogin` and `addrs` throw FAILED_PRECONDITION.
+ * Until `start` has resolved, `peerId`, `api`, `createLogin`, `addrs` and `swarm` throw
+ * FAILED_PRECONDITION.
  */
 export class DpsNode {
   /** A random UUID that distinguishes this run of the node from earlier and later ones. */
@@ -128,6 +143,12 @@ export class DpsNode {
    */
   addrs(): string[] {
     return this.#parts().host?.addrs() ?? []
+  }
+
+  /** Returns the node's current connections. They are empty if the node runs without a network. */
+  swarm(): SwarmState {
+    const { host } = this.#parts()
+    return { peers: host?.peers() ?? [], wanted: host?.wanted() ?? [] }
   }
 
   /**
@@ -370,7 +391,7 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       maxPendingInbound: network.maxPendingInbound,
       inbound: { perSecond: network.inboundPerSecond },
       dialTimeoutMs: network.dialTimeoutMs,
-      redial: { timeoutMs: network.dialTimeoutMs },
+      redial: { timeoutMs: network.dialTimeoutMs, warns: settings.reportsPeers !== true },
     },
   )
 }

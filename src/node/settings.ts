@@ -36,6 +36,11 @@ export interface NodeSettings {
    */
   reportsDamage?: boolean
   /**
+   * Suppresses warnings about unreachable bootstrap peers, because the command reports them itself.
+   * Set by `start` on a terminal.
+   */
+  reportsPeers?: boolean
+  /**
    * How the user invoked the program, so that the web app can show commands in the same form. Set
    * by `start`.
    */

@@ -98,6 +98,7 @@ describe('start', () => {
       `  dps-node web --data-dir ${dataDir}`,
       `  dps-node web --lan --data-dir ${dataDir}`,
       `  dps-node put FILE --data-dir ${dataDir}`,
+      `  dps-node publish FILE --data-dir ${dataDir}`,
       `  dps-node cluster invite --data-dir ${dataDir}`,
       '  dps-node --help',
       '',

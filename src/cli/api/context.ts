@@ -172,6 +172,11 @@ export class CommandContext {
     return { program, nodeFlag, ...(isSingleExecutable() && { executable: ownExecutable() }) }
   }
 
+  /** The command-line arguments, without the program name. */
+  get argv(): readonly string[] {
+    return this.#hints.argv
+  }
+
   /** Whether the command prints JSON instead of human-readable text. */
   get json(): boolean {
     return this.settings.output.json

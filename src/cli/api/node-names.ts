@@ -39,3 +39,6 @@ export function displayName(
   const host = members.find(({ peerId }) => peerId === machine)?.name || machine
   return shown(`${host} (${diskPath === '' ? 'one of its disks' : `disk ${diskPath}`})`)
 }
+
+/** Checks whether a text ends with the internal name that a disk member announces to its peers. */
+export const isDiskName = (text: string) => /-disk\d+$/.test(text)

@@ -8,6 +8,7 @@ import type { DevicePartInit } from '../../paired-device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
+import { READY_LINE } from '../output/ready-line.js'
 import { syncOfDevice } from '../sync/background.js'
 
 /**
@@ -62,7 +63,7 @@ function announceReady(context: CommandContext, name: string): void {
     '',
     `Version    dps-node ${packageVersion()}`,
     `Data       ${shown(tilde(context.settings.dataDir))}`,
-    'Daemon is ready',
+    READY_LINE,
   ]
   for (const line of lines) context.line(line)
 }

@@ -1,4 +1,5 @@
 /** The `init` command, which creates the data directory. */
+import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { DpsError } from '../../base/index.js'
 import { findRunningNode, hasDataDir } from '../../client/index.js'
@@ -61,7 +62,13 @@ export async function ensureDataDir(settings: Settings): Promise<boolean> {
   await DataDir.checkPool(dataDir)
   if (created) {
     const directory = await DataDir.open(dataDir, { create: true })
-    await directory.close()
+    const { identity, firstStart } = directory.paths
+    try {
+      // A node that has kept its identity through a reset also keeps its ports.
+      if (!existsSync(identity)) await writeFile(firstStart, '', { mode: 0o600 })
+    } finally {
+      await directory.close()
+    }
   }
   // If settings were lost, don't write a new file, because later starts would no longer detect the
   // loss.

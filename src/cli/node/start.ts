@@ -3,12 +3,14 @@ import {
   cgroupMemory,
   commandIn,
   DpsError,
+  delay,
   humanBytes,
   MEMORY_BYTES_MIN,
   memoryFor,
   needsClone,
   raceSignal,
   setMemoryBudget,
+  toDpsError,
 } from '../../base/index.js'
 import { findRunningNode, isDevice } from '../../client/index.js'
 import {
@@ -19,47 +21,54 @@ import {
   saveSetting,
   updateConfigCopy,
 } from '../../config/index.js'
-import type { DpsNode } from '../../node/index.js'
+import type { DpsNode, SwarmState } from '../../node/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { diskMemberSpawner } from '../api/disk-member-spawner.js'
 import { startDevice } from '../device/start.js'
 import { keepHeapSmallIfTight } from '../local/garbage.js'
 import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
-import { columns, shown } from '../output/format.js'
+import { columns, localTime, shown } from '../output/format.js'
+import { READY_LINE } from '../output/ready-line.js'
 import { superviseSync } from '../sync/background.js'
+import { isDetached, ownerExited, startInBackground } from './background.js'
 import { serveDisk } from './disk-member.js'
 import { ensureDataDir } from './init.js'
+import { PeerReporter } from './peer-reporter.js'
+import { anotherPeerCommand, startOnFreePorts } from './ports.js'
 import { remoteAccessLines } from './remote-access.js'
 
+const EXIT_IN_USE = 11
+/** Interval at which the connections are checked for changes to report. */
+const REPORT_MS = 500
+/** How long `--background` waits for the first response of the bootstrap peers. */
+const JOIN_MS = 5_000
+const JOIN_POLL_MS = 50
+
 /**
- * Implements `start`: runs the node or device of the data directory in the foreground, together
- * with background sync, until it is stopped.
+ * Implements `start`: runs the node or device of the data directory, together with background sync,
+ * until it is stopped.
  */
 export const start: CliCommand = async (context, _, options) => {
   if (options.diskMember) return await serveDisk(context)
-  const { settings, signal } = context
-  await limitMemory(context)
+  const { settings } = context
+  const detaches = options.background === true && !isDetached(context)
+  if (!detaches) await limitMemory(context)
   // Ignore write errors on stdout. It may be redirected to a file on a full disk, and the node must
   // run in order to free space there.
   context.out.isEssential = false
   const asDevice = isDevice(settings.dataDir)
-  const hasLanFlag = context.sources.get('api.lan') === 'flag'
   if (!asDevice) checkMode(settings)
-  else if (hasLanFlag) context.refuseDevice('start --lan')
+  else if (hasLanFlag(context)) context.refuseDevice('start --lan')
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
-    const hint = hasLanFlag
-      ? settings.api.lan
-        ? 'to open the running node to your network, run: dps-node web --lan'
-        : 'to close the running node to your network, run: dps-node web --no-lan'
-      : 'stop it with: dps-node stop, or choose another data directory with: --data-dir DIR'
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      `a ${asDevice ? 'device' : 'node'} is already running on ${tilde(settings.dataDir)}`,
-      { exitCode: 11, hint },
-    )
+    const message = `a ${asDevice ? 'device' : 'node'} is already running on ${tilde(settings.dataDir)}`
+    // Like a service manager, succeed if there is nothing to do. Settings would not take effect.
+    if (!detaches || hasSettingFlags(context)) throw await inUseError(context, message)
+    context.noteAsIs(`note: ${message}`)
+    return 0
   }
   if (!asDevice) await ensureDataDir(settings)
+  if (detaches) return await startInBackground(context)
   // Don't fall back to the defaults. They could expose the node to the network, or let it delete
   // data that the lost settings retained.
   const corruption = await lostSettingsError(settings.dataDir, { ignoresEdits: true })
@@ -68,36 +77,68 @@ export const start: CliCommand = async (context, _, options) => {
   if (loss === undefined) await updateConfigCopy(settings.dataDir)
   else context.noteAsIs(`warning: ${loss.message}; ${loss.hint}`)
   if (asDevice) return await startDevice(context, logOf(context))
+  return await runNode(context)
+}
+
+const hasLanFlag = ({ sources }: CommandContext) => sources.get('api.lan') === 'flag'
+
+const hasSettingFlags = ({ sources }: CommandContext) =>
+  [...sources].some(([key, source]) => source === 'flag' && !key.startsWith('output.'))
+
+/** Creates the error for a data directory that another process is using. */
+async function inUseError(context: CommandContext, message: string) {
+  const hint = hasLanFlag(context)
+    ? context.settings.api.lan
+      ? 'to open the running node to your network, run: dps-node web --lan'
+      : 'to close the running node to your network, run: dps-node web --no-lan'
+    : `start another peer with: ${await anotherPeerCommand(context)}; or stop this one with: dps-node stop`
+  return new DpsError('FAILED_PRECONDITION', message, { exitCode: EXIT_IN_USE, hint })
+}
+
+async function startNode(context: CommandContext, settings: Settings): Promise<DpsNode> {
   const { createNode } = await import('../../node/index.js')
   const node = await createNode({
     ...settings,
     log: logOf(context),
     commandForm: context.commandForm,
+    reportsPeers: context.err.isTTY,
     spawnDiskMember: diskMemberSpawner(context),
     save: (key, value) => saveForNextStart(context, key, value),
   })
   try {
     // Signals don't interrupt startup, because a partially started node can't be stopped cleanly.
     await node.start()
+    return node
   } catch (error) {
     await node.stop().catch(() => {})
-    throw error
+    const { exitCode, message } = toDpsError(error)
+    throw exitCode === EXIT_IN_USE ? await inUseError(context, message) : error
   }
+}
+
+async function runNode(context: CommandContext): Promise<number> {
+  const { signal } = context
+  const { started: node, notice } = await startOnFreePorts(context, (settings) =>
+    startNode(context, settings),
+  )
+  let reporting: NodeJS.Timeout | undefined
   let code = EXIT_INTERRUPTED
   const stopSync = superviseSync(context, logOf(context))
   try {
     if (!signal.aborted) {
-      if (hasLanFlag) await keepLan(context)
-      await announceReady(context, node)
+      if (hasLanFlag(context)) await keepLan(context)
+      await announceReady(context, node, notice)
+      if (context.err.isTTY) reporting = reportPeers(context, node)
       // On this event, `bin/load.cjs` caches the compiled code for the next start.
       process.emit('dps-node-ready' as 'exit', 0)
       code = 0
-      await raceSignal(node.stopped, signal)
+      await raceSignal(Promise.race([node.stopped, ownerExited(context)]), signal)
     }
   } catch (error) {
     // A signal is the normal way to stop a node. The caller reports all other errors.
     if (!signal.aborted) throw error
   } finally {
+    clearInterval(reporting)
     await stopSync()
     await node.stop().catch((error) => {
       throw new StopError(error)
@@ -172,17 +213,62 @@ function logOf({ settings: { log }, sources, err, verbose }: CommandContext): Se
   return err.isTTY && !isChosen ? { ...log, level: 'warn' } : log
 }
 
-async function announceReady(context: CommandContext, node: DpsNode): Promise<void> {
+/** Prints the changes of the node's connections to stderr, until the returned timer is cleared. */
+function reportPeers(context: CommandContext, node: DpsNode): NodeJS.Timeout {
+  const reporter = new PeerReporter()
+  return setInterval(() => {
+    for (const line of reporter.report(node.swarm(), performance.now())) {
+      const time = localTime(Date.now()).slice(11, 19)
+      context.noteAsIs(context.json ? line : `${time}  ${line}`)
+    }
+  }, REPORT_MS)
+}
+
+/**
+ * Waits a few seconds until each bootstrap peer has responded or failed, so that the next command
+ * of a script finds the swarm. Returns lines that describe the outcome.
+ */
+async function awaitSwarm({ signal }: CommandContext, node: DpsNode): Promise<string[]> {
+  const isPending = ({ isConnected, error }: SwarmState['wanted'][number]) => !isConnected && !error
+  const isSettled = ({ peers, wanted }: SwarmState) =>
+    !wanted.some(isPending) && peers.every(({ agent }) => agent !== undefined)
+  const untilMs = performance.now() + JOIN_MS
+  while (!isSettled(node.swarm()) && performance.now() < untilMs)
+    await delay(JOIN_POLL_MS, { signal })
+  const swarm = node.swarm()
+  const silent = swarm.wanted.filter(isPending)
+  return [
+    ...new PeerReporter().report(swarm, performance.now()),
+    ...silent.map(({ target }) => `warning: ${shown(target)} has not responded yet; still trying`),
+  ]
+}
+
+/** @param notice a line to print first, which says that default ports were replaced */
+async function announceReady(
+  context: CommandContext,
+  node: DpsNode,
+  notice: string | undefined,
+): Promise<void> {
   const { peerId } = node
   const addrs = node.addrs()
   const remote = await node.addressForOthers()
+  const outcome = isDetached(context) ? await awaitSwarm(context, node) : undefined
   if (context.json) {
     const forOthers = remote && { url: remote.url, ca: remote.ca }
-    context.value({ event: 'ready', peerId, addrs, api: node.api.url, ...forOthers })
+    const notes = notice !== undefined && { notice }
+    context.value({ event: 'ready', peerId, addrs, api: node.api.url, ...forOthers, ...notes })
+    return
+  }
+  if (notice !== undefined) context.line(notice)
+  if (outcome !== undefined) {
+    const address = bootstrapAddress(addrs)
+    context.line(address === undefined ? `Peer ID    ${peerId}` : `Address    ${address}`)
+    for (const line of [...outcome, READY_LINE]) context.line(line)
     return
   }
   const { commandForm: form, out, settings } = context
   const { mode } = settings.node
+  const isOpen = mode !== 'local_only' && mode !== 'cluster_only'
   // Print a login code only on a terminal, because piped output may end up in a log file.
   const drive = out.isTTY ? node.createLogin() : settings.api.publicUrl || node.api.url
   const next = [
@@ -193,8 +279,9 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
           'web --no-lan',
           'close it to your network; otherwise it stays open after restarts',
         ],
-    ['put FILE', 'store a file'],
-    ...(mode === 'local_only' ? [] : [['cluster invite', 'add another machine to the drive']]),
+    ['put FILE', 'store a file in the drive'],
+    isOpen && ['publish FILE', 'let other peers fetch a file by its CID'],
+    mode !== 'local_only' && ['cluster invite', 'add another machine to the drive'],
     ['--help', 'see more commands'],
   ]
     .filter((row) => row !== false)
@@ -202,7 +289,7 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
   const folder = needsFolder(form.program) ? `, in ${shown(tilde(context.io.cwd))}` : ''
   const lines = [`Your drive ${context.bold(drive)}`, '', `In another terminal${folder}:`]
   lines.push(...columns(next), '')
-  const bootstrap = mode === 'cluster_only' ? undefined : bootstrapAddress(addrs)
+  const bootstrap = isOpen ? bootstrapAddress(addrs) : undefined
   if (bootstrap !== undefined) {
     const where = needsClone(form) ? ' in their clone' : ''
     lines.push(
@@ -223,7 +310,7 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
     // Print this last, because the QR code fills the screen.
     lines.push('', ...(await remoteAccessLines(context, remote, login)), '')
   }
-  lines.push('Daemon is ready')
+  lines.push(READY_LINE)
   for (const line of lines) context.line(line)
 }
 

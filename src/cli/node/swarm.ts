@@ -6,7 +6,7 @@
 import { DpsError } from '../../base/index.js'
 import type { SwarmPeer } from '../../gateway/index.js'
 import type { CliCommand } from '../api/context.js'
-import { memberNames } from '../api/node-names.js'
+import { isDiskName, memberNames } from '../api/node-names.js'
 import { canonicalCid } from '../api/target.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
@@ -33,9 +33,9 @@ export const swarmPeers: CliCommand = async (context) => {
     // The address ends with the peer id, which the first column already shows.
     return context.out.isTTY ? addr.replace(`/p2p/${peerId}`, '') : addr
   }
-  // Disk members announce their internal names.
-  const isNamed = ({ agent }: SwarmPeer) => /-disk\d+$/.test(agent)
-  const names = peers.some(isNamed) ? (await memberNames(context)).names : undefined
+  const names = peers.some(({ agent }) => isDiskName(agent))
+    ? (await memberNames(context)).names
+    : undefined
   const agentOf = ({ peerId, agent }: SwarmPeer) => {
     const name = names?.get(peerId)
     return name === undefined ? agent : agent.replace(/ name\/.*/, () => ` name/${name}`)

@@ -5,6 +5,10 @@
 
 /** The help notes of each command, keyed by the command's full name, such as `policy set`. */
 export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
+  start: [
+    'Another peer on the same machine needs only its own --data-dir. If the default ports are in use at its first start, it picks free ones and saves them in config.toml. Its ports never change by themselves after that.',
+    'With --background, the log is written to background.log in the data directory. If the node is already running and no settings are given, the command succeeds without doing anything. To start at boot, see "service install".',
+  ],
   put: ['On a device, --ttl works only for single files.'],
   cp: [
     'The copy shares its stored data with the original, but counts towards quotas. Folders are never merged.',

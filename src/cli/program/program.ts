@@ -128,6 +128,8 @@ export function buildProgram(init: ProgramInit): Command {
       const options = input.at(-2) as Options
       init.invoke({ command, spec: { load, lenient }, args, options })
     })
+  const afterHelp = (name: string, example: string) =>
+    notesText(init.notes?.[name] ?? [], helpWidth()) + exampleText(program, example)
   let only = NEED_ALL.includes(init.first ?? '') ? undefined : init.first
   const leaf = (parent: Command, usage: string, doc: string, example: string): Command => {
     const isWanted = only === undefined || parent !== program || usage.split(' ')[0] === only
@@ -135,10 +137,7 @@ export function buildProgram(init: ProgramInit): Command {
     return parent
       .command(usage)
       .description(doc)
-      .addHelpText('after', ({ command }) => {
-        const notes = init.notes?.[pathOf(command).join(' ')] ?? []
-        return notesText(notes, helpWidth()) + exampleText(program, example)
-      })
+      .addHelpText('after', ({ command }) => afterHelp(pathOf(command).join(' '), example))
   }
   const group = (name: string, doc: string, example: string, parent = program): Command => {
     const command = leaf(parent, name, doc, example).helpCommand(false)
@@ -161,7 +160,7 @@ export function buildProgram(init: ProgramInit): Command {
 
   const build: Build = { program, act, leaf, group }
   const addAll = () => {
-    if (only === undefined || only === 'start') addStart(build)
+    if (only === undefined || only === 'start') addStart(build, afterHelp)
     addNodeCommands(build)
     addLocalCommands(build)
     addContentCommands(build)
@@ -219,13 +218,17 @@ function termOf(command: Command): string {
  */
 const UNEXPECTED = 'unexpected'
 
-function addStart({ program, act }: Build): void {
+function addStart(
+  { program, act }: Build,
+  afterHelp: (name: string, example: string) => string,
+): void {
   const start = program
     .command(`start [${UNEXPECTED}...]`, { isDefault: true })
     .description('start the node (the default command)')
     .usage('[options]')
-    .addHelpText('after', exampleText(program, 'start --name attic'))
+    .addHelpText('after', () => afterHelp('start', 'start --name attic'))
     .addOption(new Option('--disk-member').hideHelp())
+    .option('--background', 'return once the node is ready, and leave it running until "stop"')
     .addOption(
       new SettingOption(
         '--listen <multiaddr>',

@@ -458,6 +458,7 @@ function listenError(cause: NodeJS.ErrnoException, host: string, port: number): 
   if (cause.code === 'EADDRINUSE') {
     return new DpsError('FAILED_PRECONDITION', `api: ${where} is in use by another program`, {
       cause,
+      reason: 'PORT_IN_USE',
       hint: 'choose another address with --api HOST:PORT; port 0 picks any free port',
     })
   }

@@ -93,7 +93,8 @@ const LISTEN_REASONS: [RegExp, (addr: string) => DpsErrorParts][] = [
     /EADDRINUSE|already in use/,
     (addr) => ({
       message: `port ${portOf(addr)} is in use (${addr})`,
-      hint: 'stop the program that is using it, or choose another port with --listen (0 picks a free one); for a second node on this machine, add both --listen /ip4/0.0.0.0/tcp/4102 --api 127.0.0.1:4182',
+      hint: 'stop the program that is using it, or choose another port with --listen (0 picks a free one)',
+      reason: 'PORT_IN_USE',
     }),
   ],
   [
@@ -115,6 +116,7 @@ const LISTEN_REASONS: [RegExp, (addr: string) => DpsErrorParts][] = [
 interface DpsErrorParts {
   message: string
   hint: string
+  reason?: 'PORT_IN_USE'
 }
 
 /**
@@ -130,8 +132,8 @@ export function listenError(thrown: unknown, listen: readonly string[]): DpsErro
     const line = text.slice(at, at + 500)
     for (const [pattern, parts] of LISTEN_REASONS) {
       if (!pattern.test(line)) continue
-      const { message, hint } = parts(addr)
-      return new DpsError('FAILED_PRECONDITION', message, { cause: thrown, hint })
+      const { message, ...options } = parts(addr)
+      return new DpsError('FAILED_PRECONDITION', message, { cause: thrown, ...options })
     }
   }
   return new DpsError('FAILED_PRECONDITION', `cannot listen on ${listen.join(', ')}`, {

@@ -2,7 +2,7 @@
  * Redials important peers indefinitely. libp2p gives up after five failures, but a swarm that was
  * down overnight must reconnect in the morning.
  */
-import { backoffMs, Deadline, type Random } from '../../base/index.js'
+import { backoffMs, Deadline, DpsError, type Random } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 
 export interface DialTarget {
@@ -54,6 +54,21 @@ export interface RedialInit {
    * @default 8
    */
   enoughPeers?: number
+  /**
+   * Whether an unreachable `always` target is logged as a warning. Turn it off if the caller reports
+   * {@link Redialler.wanted} itself.
+   * @default true
+   */
+  warns?: boolean
+}
+
+/** The state of a bootstrap peer, or of a peer that the user explicitly connected to. */
+export interface WantedPeer {
+  /** The address that the user gave, or the peer id. */
+  target: string
+  isConnected: boolean
+  /** Why the latest attempt failed. Undefined if none has failed since the last connection. */
+  error: string | undefined
 }
 
 /** Maximum number of concurrent dial attempts. */
@@ -87,6 +102,7 @@ export class Redialler {
   readonly #maxMs: number
   readonly #timeoutMs: number
   readonly #enoughPeers: number
+  readonly #warns: boolean
   readonly #states = new Map<string, State>()
   readonly #stopping = new AbortController()
   #running = 0
@@ -97,6 +113,7 @@ export class Redialler {
     this.#maxMs = init.maxMs ?? 60_000
     this.#timeoutMs = init.timeoutMs ?? 15_000
     this.#enoughPeers = init.enoughPeers ?? 8
+    this.#warns = init.warns ?? true
   }
 
   /**
@@ -174,6 +191,17 @@ export class Redialler {
     return state.error ?? `${key} has not responded yet`
   }
 
+  /** Returns the state of each `always` target that the user has not disconnected. */
+  wanted(): WantedPeer[] {
+    return [...this.#states.values()]
+      .filter(({ target, isSuspended }) => target.keep === 'always' && !isSuspended)
+      .map(({ target, error }) => ({
+        target: target.key,
+        isConnected: this.#isConnected(target),
+        error,
+      }))
+  }
+
   /** Checks whether the peer is a bootstrap peer or one that the user explicitly connected to. */
   isWanted(peerId: string): boolean {
     return this.#of(peerId).some(
@@ -231,7 +259,11 @@ export class Redialler {
     if (this.#running >= PARALLEL_MAX) return this.#schedule(state, this.#minMs)
     this.#running += 1
     state.dialling = true
-    const deadline = new Deadline(this.#timeoutMs, { signal: this.#stopping.signal })
+    const deadline = new Deadline(this.#timeoutMs, {
+      signal: this.#stopping.signal,
+      errorOf: () =>
+        new DpsError('DEADLINE_EXCEEDED', `cannot connect to ${target.key}: timed out`),
+    })
     const { signal } = deadline
     try {
       target.peerId = await this.#parts.dial(target, signal)
@@ -241,7 +273,8 @@ export class Redialler {
     } catch (err) {
       state.failures += 1
       // Warn once per outage rather than once per attempt.
-      const level = state.failures === 1 && target.keep === 'always' ? 'warn' : 'debug'
+      const isNews = state.failures === 1 && target.keep === 'always'
+      const level = isNews && this.#warns ? 'warn' : 'debug'
       if (!this.#stopping.signal.aborted) {
         const { message } = err instanceof Error ? err : { message: String(err) }
         state.error = message

@@ -71,6 +71,10 @@ export interface DataDirPaths {
   mounts: string
   /** Folder with this node's audit log. */
   audit: string
+  /** Empty file that exists until the node has first listened, and allows it to pick free ports. */
+  firstStart: string
+  /** File with the log of a node that was started with `--background`. */
+  log: string
 }
 
 /** Name of the data directory in the folder of a protected disk. */
@@ -128,6 +132,8 @@ export class DataDir {
       vaults: join(root, 'vaults'),
       mounts: join(root, 'mounts'),
       audit: join(root, 'audit'),
+      firstStart: join(root, 'first-start'),
+      log: join(root, 'background.log'),
     }
   }
 
@@ -275,6 +281,7 @@ export class DataDir {
         paths.vaults,
         paths.mounts,
         paths.audit,
+        paths.log,
         paths.api,
         PROBE_FOLDER,
         paths.version,
@@ -300,7 +307,8 @@ export class DataDir {
  * prepared `config.toml` or identity, the sync configuration, leftovers from an interrupted first
  * start, and `lost+found` on a freshly formatted disk.
  */
-const EXPECTED = /^(config\.toml|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
+const EXPECTED =
+  /^(background\.log|config\.toml|first-start|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
 
 type PoolOptions = Pick<PoolGuardInit, 'acceptsLoss' | 'isDevice'>
 
