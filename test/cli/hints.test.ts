@@ -93,10 +93,8 @@ test('hints: every command and option in the source code exists', async () => {
   let commands = 0
   const broken: string[] = []
   for (const [file, text] of sources()) {
-    // Help and completion are made from the commands themselves. The demo
-    // shows each command on a line of its own.
-    if (/^wire\/|^cli\/(program\/|output\/hints|node\/demo)|^base\/command-form/.test(file))
-      continue
+    // Help and completion are made from the commands themselves.
+    if (/^wire\/|^cli\/(program\/|output\/hints)|^base\/command-form/.test(file)) continue
     // Parsing takes most of the time.
     if (!/dps-node [a-z]|: --?[a-z]/.test(text)) continue
     for (const each of textsOf(file, text)) {

@@ -85,9 +85,11 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'demo',
-      'start a temporary cluster on this machine to try things out; Ctrl-C deletes it',
-      'demo --nodes 5',
-    ).option('--nodes <n>', 'number of nodes (default: 3)', wholeNumber('--nodes', 1, 9)),
-    async () => (await import('../node/demo.js')).demo,
+      'take a tour of the DHT, Raft and the history with temporary peers on this machine, which then keep running until Ctrl-C',
+      'demo --exit',
+    )
+      .option('--exit', 'exit after the tour')
+      .option('--nodes <n>', 'number of peers (default: 3)', wholeNumber('--nodes', 3, 9)),
+    async () => (await import('../demo/demo.js')).demo,
   )
 }

@@ -1,0 +1,57 @@
+/** The `demo` command, which shows a tour on temporary peers and then leaves them to the user. */
+
+import { commandIn, delay } from '../../base/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { pathWord } from '../output/errors.js'
+import { count } from '../output/format.js'
+import { Sandbox } from './sandbox.js'
+import { tour } from './tour.js'
+
+const PEERS = 3
+const POLL_MS = 500
+
+/**
+ * Implements `demo`: runs the tour, keeps its peers running until Ctrl-C unless `--exit` is given,
+ * and then deletes all of their data.
+ */
+export const demo: CliCommand = async (context, _args, options) => {
+  const { signal } = context
+  const sandbox = await Sandbox.create(context, (options.nodes as number | undefined) ?? PEERS)
+  context.onClose(() => sandbox.remove())
+  await tour(sandbox)
+  if (options.exit === true) return
+  await announce(context, sandbox)
+  // Ctrl-C is the normal way to exit. The demo also ends when the user has stopped all peers.
+  while (!signal.aborted && sandbox.peers.some((peer) => sandbox.pidOf(peer) !== undefined))
+    await delay(POLL_MS, { signal }).catch(() => {})
+}
+
+async function announce(context: CommandContext, sandbox: Sandbox): Promise<void> {
+  const { folder, peers } = sandbox
+  const [first, last] = [peers[0]!, peers.at(-1)!]
+  const { url: login } = await sandbox.query<{ url: string }>(first, ['web', '--print'])
+  if (context.json) {
+    const nodes = []
+    for (const peer of peers) {
+      const { peerId } = await sandbox.query<{ peerId: string }>(peer, ['id'])
+      nodes.push({ ...peer, peerId, api: sandbox.apiOf(peer) })
+    }
+    context.value({ event: 'ready', folder, nodes, login })
+    return
+  }
+  const on = ({ dataDir }: typeof first, words: string) =>
+    commandIn({ program: context.io.program, nodeFlag: ` --data-dir ${pathWord(dataDir)}` }, words)
+  const lines = [
+    '',
+    `The ${count(peers.length, 'peer')} are still running. This address logs you in to their drive, once:`,
+    `  ${context.bold(login)}`,
+    '',
+    'Try in another terminal:',
+    `  echo hello | ${on(first, 'put - /hello.txt')}`,
+    `  ${on(last, 'cat /hello.txt')}`,
+    `  ${on(last, 'web')}`,
+    '',
+    'Press Ctrl-C to stop the peers and delete their files.',
+  ]
+  for (const line of lines) context.line(line)
+}
