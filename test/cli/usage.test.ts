@@ -67,10 +67,13 @@ describe('help', () => {
     expect(Object.keys(OTHER_NAMES).filter((name) => !exists(name))).toEqual([])
   })
 
-  test("help: starts with ten existing commands, using the caller's invocation", async () => {
+  test("help: shows the swarm and the drive on one screen, using the caller's invocation", async () => {
     const { stdout } = await cli(['--help'], { program: 'npx dps-node' })
-    const daily = /^Start here:\n(.*?)\n\n/ms.exec(stdout)![1]!.split('\n')
-    expect(daily).toHaveLength(10)
+    const lines = stdout.trimEnd().split('\n')
+    expect(lines.length).toBeLessThan(24)
+    expect(lines.filter((line) => line.length > 80)).toEqual([])
+    expect(stdout).toMatch(/swarm.*--bootstrap.*publish.*drive.*web/s)
+    const daily = lines.filter((line) => line.startsWith('  '))
     for (const line of daily) {
       const name = /^ {2}([a-z]+(?: [a-z]+)?)/.exec(line)![1]!
       const help = await cli(['help', ...name.split(' ')], { program: 'npx dps-node' })

@@ -4,20 +4,28 @@
  */
 import { Command, Help } from 'commander'
 import { isSingleExecutable } from '../../base/index.js'
-import { columns } from '../output/format.js'
 
-const START_HERE = [
-  ['start', 'run dps-node on this machine until Ctrl-C'],
-  ['web', 'open your drive in a browser'],
-  ['put <file> [path]', 'upload a file to the drive, or a folder with -r'],
-  ['ls [path]', 'list a folder in the drive'],
-  ['get <path|cid>', 'download a file or folder'],
-  ['sync add <dir> <path>', 'keep a local folder in sync with the drive'],
-  ['undo', 'undo the last change'],
-  ['status', 'show whether your files are safe'],
-  ['device invite', 'let a laptop use and sync with the drive'],
-  ['cluster invite', 'let another machine join the drive and store copies'],
-]
+/** The everyday commands under their headings. With the other lines, they fit into 80x24. */
+const EVERYDAY = {
+  'Exchange files with a swarm of peers': [
+    ['start', 'run a peer until Ctrl-C (the default command)'],
+    ['start --bootstrap <addr>', 'run a peer and join a swarm through this multiaddr'],
+    ['publish <file>', 'offer a file to other peers, and print its CID'],
+    ['get <cid|ticket|path>', 'download from the swarm or from your drive'],
+    ['demo', 'watch three peers use the DHT, Raft and the history'],
+  ],
+  'Keep one drive on all of your machines': [
+    ['web', 'open your drive in a browser'],
+    ['put <file> [path]', 'upload a file to the drive, or a folder with -r'],
+    ['ls [path]', 'list a folder in the drive'],
+    ['undo', 'undo the last change'],
+    ['sync add <dir> <path>', 'keep a local folder in sync with the drive'],
+    ['device invite', 'let a laptop use and sync with the drive'],
+    ['cluster invite', 'let another machine join and store copies'],
+    ['status', 'show whether your files are safe'],
+    ['recover', "get the drive back if it doesn't work or lost files"],
+  ],
+}
 
 /**
  * Returns the text of `--help`, which lists the everyday commands.
@@ -25,41 +33,35 @@ const START_HERE = [
  * @param program the command that the user ran this program with, such as `npx dps-node`
  */
 export function firstHelp(program: string): string {
-  const more = [
-    [`${program} help all`, 'list all commands and the global options'],
-    [`${program} help put`, "show one command's options and an example"],
-    [`${program} recover`, "get the drive back if it doesn't work, or is missing files"],
-    ...(isSingleExecutable()
-      ? [[`${program} --licenses`, 'show the licences of bundled software']]
-      : []),
-  ]
-  const indented = (rows: string[][]) => columns(rows).map((line) => `  ${line}`)
+  const width = Math.max(
+    ...Object.values(EVERYDAY).flatMap((rows) => rows.map(([usage]) => usage!.length)),
+  )
+  const sections = Object.entries(EVERYDAY).flatMap(([title, rows]) => [
+    `${title}:`,
+    ...rows.map(([usage, what]) => `  ${usage!.padEnd(width)}  ${what}`),
+    '',
+  ])
+  const licences = isSingleExecutable() ? ', --licenses' : ''
   return [
     `Usage: ${program} [command] [options]`,
     '',
-    'Peer-to-peer storage: one drive on all of your machines.',
-    'Without a command, it starts the node.',
-    '',
-    'Start here:',
-    ...indented(START_HERE),
-    '',
-    'More:',
-    ...indented(more),
+    ...sections,
+    `More: ${program} help all, ${program} help <command>${licences}`,
     '',
   ].join('\n')
 }
 
 /** Maps each heading of `help all` to the commands listed under it, separated by spaces. */
 export const SUBJECTS: Readonly<Record<string, string>> = {
+  'This node': 'start stop status id service config disk init reset diag',
+  'Publishing and peers': 'publish pin swarm routing ping',
   Files: 'put get cat ls stat du find mkdir mv cp rm expire events',
-  'Earlier versions and backup': 'undo versions restore trash history purge vault recover salvage',
+  'Earlier versions and backup': 'undo versions restore trash history purge vault recover',
   'Devices and other programs': 'web sync device mount umount connect s3',
   People: 'user token share quota audit',
-  'This node': 'start stop status service config disk init reset id gc diag bench',
-  Cluster: 'cluster node alerts',
-  'Copies and repair': 'policy repair rebalance scrub verify',
-  'Content and peers': 'publish pin swarm routing ping',
+  Cluster: 'cluster node policy alerts',
   Other: 'demo version completion help',
+  Maintenance: 'repair verify salvage rebalance scrub gc bench',
 }
 
 /**
