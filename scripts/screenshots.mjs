@@ -40,7 +40,7 @@ const SIZES = {
 const folder = mkdtempSync(join(tmpdir(), 'dps-screenshots-'))
 
 async function takePictures(browser, { run }, scene) {
-  for (const [ending, size] of Object.entries(SIZES)) {
+  for (const [ending, size] of Object.entries(scene.sizes ?? SIZES)) {
     const context = await browser.newContext({ ...size, reducedMotion: 'reduce' })
     const page = await context.newPage()
     await page.goto(

@@ -72,6 +72,18 @@ export const SCENES = [
     },
   },
   {
+    // docs/images/drive.png and drive-dark.png
+    name: 'readme',
+    sizes: { '': { viewport: { width: 1360, height: 720 }, deviceScaleFactor: 1.5 } },
+    show: async (page) => {
+      await open(page, HOUSE, 'Drawings')
+      await page.getByRole('button', { name: 'Not now' }).click()
+      await row(page, 'Site meeting').click()
+      await page.getByRole('heading', { name: 'Stored on' }).waitFor()
+      await page.locator('.markdown').waitFor()
+    },
+  },
+  {
     name: 'menu',
     show: async (page) => {
       await open(page, HOUSE, 'Drawings')

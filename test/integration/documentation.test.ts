@@ -102,6 +102,8 @@ test('documentation: the first steps in the README work', async () => {
     laptop: { dataDir: join(tempDir(), 'laptop'), home: homeWithLetter() },
   }
   const adapt = replacing({
+    // `first-peers.test.ts` runs this block, because it needs the default ports.
+    '```sh\nnpx dps-node --background': '```text\n',
     'get dps1…': 'get dps1… --listen /ip4/127.0.0.1/tcp/0',
     '/media/usb': tempDir(),
   })

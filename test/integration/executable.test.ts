@@ -114,7 +114,7 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     await laptop.sh('mkdir Documents; echo a letter >Documents/letter.txt')
     await Promise.all([first.sh('started'), second.sh('started')])
     const adapt = (page: string) =>
-      /^## Quick start$.*?(?=^## )/ms
+      /^## Your drive$.*?(?=^## )/ms
         .exec(page)![0]
         .replaceAll('npx dps-node', 'dps-node')
         .replaceAll('/media/usb/vault', './usb-disk')
