@@ -28,7 +28,7 @@ async function startDemo(isLast: (event: Record<string, string>) => boolean) {
   throw new Error(`it ended: ${log}`)
 }
 
-test('demo: the tour shows each part, its peers stay usable, and Ctrl-C deletes them', async () => {
+test('demo: the tour shows each part, its peers stay usable, and stopping them ends it', async () => {
   const { demo, ended, events } = await startDemo(({ event }) => event === 'ready')
   const { folder, nodes, login } = events.at(-1)
   const [a, , c] = nodes
@@ -57,17 +57,20 @@ test('demo: the tour shows each part, its peers stay usable, and Ctrl-C deletes 
   expect(put.code, put.stderr).toBe(0)
   const cat = await runCli(['cat', '/hello.txt', '--data-dir', c.dataDir])
   expect(cat.stdout, cat.stderr).toBe('hello')
-  demo.kill('SIGINT')
+  for (const { dataDir } of nodes) await runCli(['stop', '--data-dir', dataDir])
   expect(await ended).toEqual([0, null])
   expect(existsSync(folder)).toBe(false)
   expect(pids.filter(isAlive)).toEqual([])
 })
 
-test.for(['SIGINT', 'SIGKILL'] as const)('demo: no peer outlives a %s', async (signal) => {
-  const { demo, ended, events, temp } = await startDemo(({ event }) => event === 'command')
-  const { pid } = readApiFile(events.at(-1).command.split(' ').at(-1))!
-  demo.kill(signal)
-  await ended
-  await eventually('the first peer has exited', () => !isAlive(pid))
-  if (signal === 'SIGINT') expect(readdirSync(temp)).toEqual([])
-})
+test.for(['SIGINT', 'SIGHUP', 'SIGKILL'] as const)(
+  'demo: no peer outlives a %s',
+  async (signal) => {
+    const { demo, ended, events, temp } = await startDemo(({ event }) => event === 'command')
+    const { pid } = readApiFile(events.at(-1).command.split(' ').at(-1))!
+    demo.kill(signal)
+    await ended
+    await eventually('the first peer has exited', () => !isAlive(pid))
+    if (signal !== 'SIGKILL') expect(readdirSync(temp)).toEqual([])
+  },
+)

@@ -18,12 +18,15 @@ export const demo: CliCommand = async (context, _args, options) => {
   const { signal } = context
   const sandbox = await Sandbox.create(context, (options.nodes as number | undefined) ?? PEERS)
   context.onClose(() => sandbox.remove())
+  // Closing the terminal must delete the files too.
+  if (process.platform !== 'win32') process.once('SIGHUP', () => process.kill(process.pid))
   await tour(sandbox)
   if (options.exit === true) return
   await announce(context, sandbox)
   // Ctrl-C is the normal way to exit. The demo also ends when the user has stopped all peers.
-  while (!signal.aborted && sandbox.peers.some((peer) => sandbox.pidOf(peer) !== undefined))
-    await delay(POLL_MS, { signal }).catch(() => {})
+  const isRunning = async () =>
+    (await Promise.all(sandbox.peers.map((peer) => sandbox.pidOf(peer)))).some(Boolean)
+  while (!signal.aborted && (await isRunning())) await delay(POLL_MS, { signal }).catch(() => {})
 }
 
 async function announce(context: CommandContext, sandbox: Sandbox): Promise<void> {

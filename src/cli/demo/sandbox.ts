@@ -8,6 +8,7 @@ import { DpsError, delay, isAlive, shellWord } from '../../base/index.js'
 import { readApiFile } from '../../client/index.js'
 import { configPathOf } from '../../config/index.js'
 import type { CommandContext } from '../api/context.js'
+import { processUsing } from '../api/node-process.js'
 import { ownCommand } from '../api/own-command.js'
 import { OWNER_VARIABLE } from '../node/background.js'
 
@@ -90,7 +91,7 @@ export class Sandbox {
   }
 
   /**
-   * Runs a command on a peer, prints it with its output, and returns the output.
+   * Runs a command on a peer, prints it with its output, and returns its stdout.
    *
    * @throws INTERNAL if the command doesn't meet the expectation
    */
@@ -100,7 +101,7 @@ export class Sandbox {
     const args = [...words, '--data-dir', peer.dataDir]
     const command = [context.io.program, ...args.map(shellWord)].join(' ')
     if (!context.json) context.line(context.bold(`$ ${command}`))
-    const { code, output } = await this.#repeat(
+    const { code, output, stdout } = await this.#repeat(
       args,
       ({ code, output }) => !retries || (code === exitCode && output.includes(prints)),
     )
@@ -109,7 +110,7 @@ export class Sandbox {
     if (code !== exitCode)
       throw tourError(`its last command exited with ${code} instead of ${exitCode}`)
     if (!output.includes(prints)) throw tourError(`its last command did not print ${prints}`)
-    return output
+    return stdout
   }
 
   /**
@@ -132,9 +133,8 @@ export class Sandbox {
   }
 
   /** Returns the process id of a peer, or undefined if it is not running. */
-  pidOf({ dataDir }: Peer): number | undefined {
-    const pid = readApiFile(dataDir)?.pid
-    return pid !== undefined && isAlive(pid) ? pid : undefined
+  pidOf({ dataDir }: Peer): Promise<number | undefined> {
+    return processUsing(dataDir)
   }
 
   /** Returns the URL of a running peer's API. */
@@ -144,7 +144,7 @@ export class Sandbox {
 
   /** Kills a peer without a shutdown, like a power cut, and waits until it has exited. */
   async kill(peer: Peer): Promise<void> {
-    const pid = this.pidOf(peer)
+    const pid = await this.pidOf(peer)
     if (pid === undefined) return
     try {
       process.kill(pid, 'SIGKILL')

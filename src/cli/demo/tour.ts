@@ -13,6 +13,8 @@ interface ClusterStatus {
   members: { peerId: string; name: string; role: string; state: string }[]
 }
 
+const isOnline = ({ state }: { state: string }) => state === 'online'
+
 /**
  * Starts the peers and runs all steps. The peers are running and form a cluster afterwards.
  *
@@ -30,8 +32,13 @@ async function startSwarm(sandbox: Sandbox): Promise<void> {
   await sandbox.step('Start a swarm: each peer is a process, and joins through a multiaddr')
   let bootstrap: string[] = []
   for (const peer of sandbox.peers) {
-    const prints = bootstrap.length === 0 ? '' : 'connected'
-    const output = await sandbox.run(peer, ['start', '--background', ...bootstrap], { prints })
+    const output = await sandbox.run(peer, ['start', '--background', ...bootstrap])
+    if (bootstrap.length > 0) {
+      await sandbox.query<{ peers: number }>(peer, ['status'], {
+        what: `${peer.name} had joined the swarm`,
+        isMet: ({ peers }) => peers > 0,
+      })
+    }
     bootstrap = ['--bootstrap', wordIn(output, /\/ip4\/[\d.]+\/tcp\/\d+/)]
   }
 }
@@ -75,18 +82,22 @@ async function killLeader(sandbox: Sandbox): Promise<void> {
   const victim = peers.find((peer) => peer.name === name)!
   const survivor = peers.findLast((peer) => peer !== victim)!
   sandbox.say(
-    `The leader is ${name}. Its process ${sandbox.pidOf(victim)} is now killed, without a warning.`,
+    `The leader is ${name}. Its process ${await sandbox.pidOf(victim)} is now killed, without a warning.`,
   )
   await sandbox.kill(victim)
   await sandbox.query<ClusterStatus>(survivor, ['cluster', 'status'], {
     what: 'the other peers had elected a leader and noticed the failure',
     isMet: (status) =>
       status.leader !== null &&
-      status.members.some(({ peerId, state }) => peerId === leader && state !== 'online'),
+      status.members.some((member) => member.peerId === leader && !isOnline(member)),
   })
   await sandbox.run(survivor, ['cluster', 'status'])
   await sandbox.run(survivor, ['cat', '/notes.txt'], { prints: STORED })
   await sandbox.run(victim, ['start', '--background'])
+  await sandbox.query<ClusterStatus>(victim, ['cluster', 'status'], {
+    what: `${name} had rejoined the cluster`,
+    isMet: (status) => status.leader !== null && status.members.every(isOnline),
+  })
 }
 
 async function verifyChain(sandbox: Sandbox): Promise<void> {
