@@ -71,10 +71,14 @@ test('peer reports: a flapping peer is muted until it is stable, without hiding 
   ])
 })
 
-test('peer reports: each reason why a bootstrap address fails is given once', () => {
+test('peer reports: each reason why a bootstrap address fails is given once for each outage', () => {
   const reporter = new PeerReporter()
   const lines = [undefined, 'refused', 'refused', 'timed out', 'refused'].flatMap((error) =>
     reporter.report({ peers: [], wanted: [{ target: ADDR, isConnected: false, error }] }, 0),
   )
   expect(lines).toEqual(['warning: refused; still trying', 'warning: timed out; still trying'])
+  const at = (ms: number, error?: string) =>
+    reporter.report({ peers: [], wanted: [{ target: ADDR, isConnected: !error, error }] }, ms)
+  expect([at(1), at(2, 'refused'), at(10 * MINUTE)].flat()).toEqual([])
+  expect(at(11 * MINUTE, 'refused')).toHaveLength(1)
 })

@@ -142,6 +142,17 @@ describe.skipIf(!canMakeLan())('first peers', () => {
     expect(await ok('dps-node --background --data-dir ~/"my peer"')).toContain('already running')
   })
 
+  test('--background says what went wrong and what it has opened', async () => {
+    const { ok } = newMachine()
+    const text = await ok('dps-node --background --lan --bootstrap 127.0.0.1:9')
+    expect(text).toMatch(/^Drive +https:.*open to other machines/m)
+    expect(text.match(/connection refused/g)).toHaveLength(1)
+    await ok('dps-node stop; chmod 644 ~/.dps/identity.key')
+    const json = await ok('dps-node --background --json --log-format json --bootstrap 127.0.0.1:9')
+    const said = jsonLines(json).map(({ warning, message }) => warning ?? message)
+    expect(said.join('\n')).toMatch(/readable by other users.*connection refused/s)
+  })
+
   test('terminals say who connects and leaves, and why a bootstrap address fails', async () => {
     const { ok, terminal } = newMachine()
     const first = terminal('dps-node --name anna --no-mdns')

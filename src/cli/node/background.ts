@@ -23,6 +23,8 @@ const DETACHED_VARIABLE = '_DPS_DETACHED'
  */
 export const OWNER_VARIABLE = '_DPS_OWNER_PID'
 const OWNER_POLL_MS = 1_000
+/** Matches the warnings of the command and of the logger, as text and as JSON. */
+const WARNING = /^(\{")?warning\b|^\[[^\]]+\] (WARN|ERROR)|^\{"level":"(warn|error)"/
 
 /** Checks whether this is the detached process of `start --background`. */
 export const isDetached = ({ io }: CommandContext) => io.env[DETACHED_VARIABLE] !== undefined
@@ -77,7 +79,7 @@ export async function startInBackground(context: CommandContext): Promise<number
   const bytes = readFileSync(logPath)
   // The log may have been rotated in the meantime.
   const logged = bytes.toString('utf8', logStart > bytes.length ? 0 : logStart).match(/.+/g) ?? []
-  for (const line of logged) if (!isReady || /^(\{")?warning\b/.test(line)) context.err.line(line)
+  for (const line of logged) if (!isReady || WARNING.test(line)) context.err.line(line)
   if (!isReady) {
     if (code && logged.length > 0) return code
     throw new DpsError('INTERNAL', 'the node exited before it was ready', {

@@ -36,8 +36,8 @@ export class PeerReporter {
   readonly #peers = new Map<string, Peer>()
   /** Peers that had not identified themselves at the last report. */
   #unidentified = new Set<string>()
-  /** The errors that were reported for each address. */
-  readonly #errors = new Set<string>()
+  /** For each failing address, the errors that were reported and when it last failed. */
+  readonly #outages = new Map<string, { errors: Set<string>; failedAtMs: number }>()
   #budgetLines = BURST_LINES
   #reportedAtMs = 0
 
@@ -54,9 +54,11 @@ export class PeerReporter {
     const lines = this.#budgetLines < 1 ? [] : this.#describeChanges()
     this.#budgetLines -= lines.length
     for (const { target, error } of wanted) {
-      if (error === undefined || this.#errors.has(`${target} ${error}`)) continue
-      this.#errors.add(`${target} ${error}`)
-      lines.push(`warning: ${shown(error)}; still trying`)
+      const { errors = new Set<string>(), failedAtMs = 0 } = this.#outages.get(target) ?? {}
+      if (error !== undefined) {
+        if (!errors.has(error)) lines.push(`warning: ${shown(error)}; still trying`)
+        this.#outages.set(target, { errors: errors.add(error), failedAtMs: nowMs })
+      } else if (nowMs - failedAtMs >= STABLE_MS) this.#outages.delete(target)
     }
     return lines
   }

@@ -14,6 +14,7 @@ import { dirname, join } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { type Settings, type Source, saveSetting } from '../../config/index.js'
 import { type CommandContext, dataDirFlag } from '../api/context.js'
+import { pathWord } from '../output/errors.js'
 
 /**
  * The range of replacement ports, which is below the ephemeral ports of all systems. They are
@@ -25,6 +26,7 @@ const PROBES_MAX = 50
 /** Maximum number of starts. Another process can take a free port before the node binds it. */
 const STARTS_MAX = 5
 
+const ALL_SOURCES: readonly Source[] = ['default', 'file', 'env', 'flag']
 const MULTIADDR = /^\/ip[46]\/([^/]+)\/(tcp|udp)\/(\d+)/
 const HOST_PORT = /^\[?(.*?)\]?:(\d+)$/
 
@@ -33,6 +35,8 @@ interface FreePorts {
   listen?: string[]
   api?: string
 }
+
+const isEmpty = ({ listen, api }: FreePorts) => listen === undefined && api === undefined
 
 /**
  * Calls `start` with the node's settings. At the first start of a data directory, default ports
@@ -60,8 +64,10 @@ export async function startOnFreePorts<T>(
       if (reason !== 'PORT_IN_USE') throw error
       const fixed = ALL_SOURCES.filter((source) => !movable.includes(source))
       const free = await freePorts(context, fixed)
-      if (free.listen === undefined && free.api === undefined) {
-        if (movable.length > 0 && starts < STARTS_MAX) continue
+      if (isEmpty(free)) {
+        // Another process may have taken a movable port since the probe.
+        const tried = { settings: withPorts(settings, moved), sources: context.sources }
+        if (starts < STARTS_MAX && !isEmpty(await freePorts(tried, movable))) continue
         throw error
       }
       const command = commandFor(context, settings.dataDir, free)
@@ -78,8 +84,6 @@ export async function startOnFreePorts<T>(
     return { started, notice: noticeOf(settings, moved) }
   }
 }
-
-const ALL_SOURCES: readonly Source[] = ['default', 'file', 'env', 'flag']
 
 /**
  * Returns the user's `start` command for a new data directory, for use in a hint. Ports that the
@@ -103,7 +107,11 @@ function isWritable(folder: string): boolean {
 }
 
 /** Returns the user's command line with this data directory and these ports. */
-function commandFor({ argv }: CommandContext, dataDir: string, { listen, api }: FreePorts): string {
+function commandFor(
+  { argv, io }: CommandContext,
+  dataDir: string,
+  { listen, api }: FreePorts,
+): string {
   const replaced = ['--data-dir', ...(listen ? ['--listen'] : []), ...(api ? ['--api'] : [])]
   const kept = argv.filter(
     (word, at) => !replaced.includes(word.split('=')[0]!) && !replaced.includes(argv[at - 1] ?? ''),
@@ -112,12 +120,13 @@ function commandFor({ argv }: CommandContext, dataDir: string, { listen, api }: 
     ...(listen ?? []).flatMap((addr) => ['--listen', addr]),
     ...(api ? ['--api', api] : []),
   ]
-  return ['dps-node', ...[...kept, ...ports].map(shellWord)].join(' ') + dataDirFlag(dataDir)
+  const dirFlag = io.env.DPS_PATH ? ` --data-dir ${pathWord(dataDir)}` : dataDirFlag(dataDir)
+  return ['dps-node', ...[...kept, ...ports].map(shellWord)].join(' ') + dirFlag
 }
 
 /** Finds replacements for the ports that are in use, among the settings from these sources. */
 async function freePorts(
-  { settings, sources }: CommandContext,
+  { settings, sources }: Pick<CommandContext, 'settings' | 'sources'>,
   wanted: readonly Source[],
 ): Promise<FreePorts> {
   const isWanted = (key: string) => wanted.includes(sources.get(key) ?? 'default')

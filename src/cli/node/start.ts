@@ -24,6 +24,7 @@ import {
 import type { DpsNode, SwarmState } from '../../node/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { diskMemberSpawner } from '../api/disk-member-spawner.js'
+import { processUsing } from '../api/node-process.js'
 import { startDevice } from '../device/start.js'
 import { keepHeapSmallIfTight } from '../local/garbage.js'
 import { needsFolder } from '../output/called-as.js'
@@ -60,10 +61,11 @@ export const start: CliCommand = async (context, _, options) => {
   const asDevice = isDevice(settings.dataDir)
   if (!asDevice) checkMode(settings)
   else if (hasLanFlag(context)) context.refuseDevice('start --lan')
-  if ((await findRunningNode(settings.dataDir)) !== undefined) {
+  // `findNode` waits for a node that is still starting.
+  if ((await (detaches ? context.findNode() : findRunningNode(settings.dataDir))) !== undefined) {
     const message = `a ${asDevice ? 'device' : 'node'} is already running on ${tilde(settings.dataDir)}`
     // Like a service manager, succeed if there is nothing to do. Settings would not take effect.
-    if (!detaches || hasSettingFlags(context)) throw await inUseError(context, message)
+    if (!detaches || hasSettingFlags(context)) throw await alreadyRunning(context, message)
     context.noteAsIs(`note: ${message}`)
     return 0
   }
@@ -85,15 +87,23 @@ const hasLanFlag = ({ sources }: CommandContext) => sources.get('api.lan') === '
 const hasSettingFlags = ({ sources }: CommandContext) =>
   [...sources].some(([key, source]) => source === 'flag' && !key.startsWith('output.'))
 
-/** Creates the error for a data directory that another process is using. */
-async function inUseError(context: CommandContext, message: string) {
-  const hint = hasLanFlag(context)
-    ? context.settings.api.lan
+const inUseError = (message: string, hint: string, cause?: unknown) =>
+  new DpsError('FAILED_PRECONDITION', message, { exitCode: EXIT_IN_USE, hint, cause })
+
+/** Creates the error for a data directory whose node or device is running. */
+async function alreadyRunning(context: CommandContext, message: string): Promise<DpsError> {
+  const { dataDir, api } = context.settings
+  if (isDevice(dataDir)) return inUseError(message, 'stop it with: dps-node stop')
+  const hint = !hasLanFlag(context)
+    ? `start another peer with: ${await anotherPeerCommand(context)}; or stop this one with: dps-node stop`
+    : api.lan
       ? 'to open the running node to your network, run: dps-node web --lan'
       : 'to close the running node to your network, run: dps-node web --no-lan'
-    : `start another peer with: ${await anotherPeerCommand(context)}; or stop this one with: dps-node stop`
-  return new DpsError('FAILED_PRECONDITION', message, { exitCode: EXIT_IN_USE, hint })
+  return inUseError(message, hint)
 }
+
+/** Checks whether this command tells the user about peers, on a terminal or in its log. */
+const reportsPeers = (context: CommandContext) => context.err.isTTY || isDetached(context)
 
 async function startNode(context: CommandContext, settings: Settings): Promise<DpsNode> {
   const { createNode } = await import('../../node/index.js')
@@ -101,7 +111,7 @@ async function startNode(context: CommandContext, settings: Settings): Promise<D
     ...settings,
     log: logOf(context),
     commandForm: context.commandForm,
-    reportsPeers: context.err.isTTY,
+    reportsPeers: reportsPeers(context),
     spawnDiskMember: diskMemberSpawner(context),
     save: (key, value) => saveForNextStart(context, key, value),
   })
@@ -112,7 +122,9 @@ async function startNode(context: CommandContext, settings: Settings): Promise<D
   } catch (error) {
     await node.stop().catch(() => {})
     const { exitCode, message } = toDpsError(error)
-    throw exitCode === EXIT_IN_USE ? await inUseError(context, message) : error
+    if (exitCode !== EXIT_IN_USE || !(await processUsing(settings.dataDir))) throw error
+    const hint = `wait for it to exit, or start another peer with: ${await anotherPeerCommand(context)}`
+    throw inUseError(message, hint, error)
   }
 }
 
@@ -127,8 +139,10 @@ async function runNode(context: CommandContext): Promise<number> {
   try {
     if (!signal.aborted) {
       if (hasLanFlag(context)) await keepLan(context)
-      await announceReady(context, node, notice)
-      if (context.err.isTTY) reporting = reportPeers(context, node)
+      const reporter = new PeerReporter()
+      const joined = isDetached(context) ? await awaitSwarm(context, node, reporter) : undefined
+      await announceReady(context, node, { notice, joined })
+      if (reportsPeers(context)) reporting = reportPeers(context, node, reporter)
       // On this event, `bin/load.cjs` caches the compiled code for the next start.
       process.emit('dps-node-ready' as 'exit', 0)
       code = 0
@@ -214,8 +228,11 @@ function logOf({ settings: { log }, sources, err, verbose }: CommandContext): Se
 }
 
 /** Prints the changes of the node's connections to stderr, until the returned timer is cleared. */
-function reportPeers(context: CommandContext, node: DpsNode): NodeJS.Timeout {
-  const reporter = new PeerReporter()
+function reportPeers(
+  context: CommandContext,
+  node: DpsNode,
+  reporter: PeerReporter,
+): NodeJS.Timeout {
   return setInterval(() => {
     for (const line of reporter.report(node.swarm(), performance.now())) {
       const time = localTime(Date.now()).slice(11, 19)
@@ -226,9 +243,15 @@ function reportPeers(context: CommandContext, node: DpsNode): NodeJS.Timeout {
 
 /**
  * Waits a few seconds until each bootstrap peer has responded or failed, so that the next command
- * of a script finds the swarm. Returns lines that describe the outcome.
+ * of a script finds the swarm. Warns about those that are not connected, and returns lines about
+ * the connected peers.
  */
-async function awaitSwarm({ signal }: CommandContext, node: DpsNode): Promise<string[]> {
+async function awaitSwarm(
+  context: CommandContext,
+  node: DpsNode,
+  reporter: PeerReporter,
+): Promise<string[]> {
+  const { signal } = context
   const isPending = ({ isConnected, error }: SwarmState['wanted'][number]) => !isConnected && !error
   const isSettled = ({ peers, wanted }: SwarmState) =>
     !wanted.some(isPending) && peers.every(({ agent }) => agent !== undefined)
@@ -236,23 +259,28 @@ async function awaitSwarm({ signal }: CommandContext, node: DpsNode): Promise<st
   while (!isSettled(node.swarm()) && performance.now() < untilMs)
     await delay(JOIN_POLL_MS, { signal })
   const swarm = node.swarm()
-  const silent = swarm.wanted.filter(isPending)
-  return [
-    ...new PeerReporter().report(swarm, performance.now()),
-    ...silent.map(({ target }) => `warning: ${shown(target)} has not responded yet; still trying`),
-  ]
+  const lines = reporter.report(swarm, performance.now())
+  for (const { target } of swarm.wanted.filter(isPending))
+    lines.push(`warning: ${shown(target)} has not responded yet; still trying`)
+  const isWarning = (line: string) => line.startsWith('warning: ')
+  for (const line of lines.filter(isWarning)) context.noteAsIs(line)
+  return lines.filter((line) => !isWarning(line))
 }
 
-/** @param notice a line to print first, which says that default ports were replaced */
+/**
+ * Prints that the node is ready, and how to use it.
+ *
+ * @param news.notice a line that says that default ports were replaced
+ * @param news.joined lines about the connected peers. Set only for `--background`, which prints less
+ */
 async function announceReady(
   context: CommandContext,
   node: DpsNode,
-  notice: string | undefined,
+  { notice, joined }: { notice: string | undefined; joined: string[] | undefined },
 ): Promise<void> {
   const { peerId } = node
   const addrs = node.addrs()
   const remote = await node.addressForOthers()
-  const outcome = isDetached(context) ? await awaitSwarm(context, node) : undefined
   if (context.json) {
     const forOthers = remote && { url: remote.url, ca: remote.ca }
     const notes = notice !== undefined && { notice }
@@ -260,10 +288,11 @@ async function announceReady(
     return
   }
   if (notice !== undefined) context.line(notice)
-  if (outcome !== undefined) {
+  if (joined !== undefined) {
     const address = bootstrapAddress(addrs)
     context.line(address === undefined ? `Peer ID    ${peerId}` : `Address    ${address}`)
-    for (const line of [...outcome, READY_LINE]) context.line(line)
+    if (remote !== undefined) context.line(`Drive      ${remote.url}, open to other machines`)
+    for (const line of [...joined, READY_LINE]) context.line(line)
     return
   }
   const { commandForm: form, out, settings } = context

@@ -41,12 +41,12 @@ export function firstHelp(program: string): string {
     ...rows.map(([usage, what]) => `  ${usage!.padEnd(width)}  ${what}`),
     '',
   ])
-  const licences = isSingleExecutable() ? ', --licenses' : ''
   return [
     `Usage: ${program} [command] [options]`,
     '',
     ...sections,
-    `More: ${program} help all, ${program} help <command>${licences}`,
+    `More: ${program} help all, ${program} help <command>`,
+    ...(isSingleExecutable() ? [`Licences of bundled software: ${program} --licenses`] : []),
     '',
   ].join('\n')
 }

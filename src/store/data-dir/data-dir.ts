@@ -295,7 +295,8 @@ export class DataDir {
         }
       }
       if (!identity) return
-      for (const key of [`${paths.identity}.copy`, paths.identity]) await rm(key, { force: true })
+      for (const file of [paths.firstStart, `${paths.identity}.copy`, paths.identity])
+        await rm(file, { force: true })
     } finally {
       await lock.release()
     }
