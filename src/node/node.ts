@@ -63,7 +63,13 @@ export interface SwarmState {
    * The connected peers. `agent` and `name` are what a peer claims about itself, and are missing
    * until it has identified itself.
    */
-  peers: { peerId: string; addr: string; agent?: string; name?: string }[]
+  peers: {
+    peerId: string
+    addr: string
+    direction: 'inbound' | 'outbound'
+    agent?: string
+    name?: string
+  }[]
   /**
    * The peers that the node keeps dialling, such as its bootstrap addresses. `error` says why the
    * latest attempt failed.

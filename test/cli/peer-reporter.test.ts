@@ -7,7 +7,7 @@ const ADDR = '/ip4/192.168.1.5/tcp/4101'
 
 function peer(name: string): SwarmState['peers'][number] {
   const peerId = `12D3KooW${name.padEnd(44, 'x')}`
-  return { peerId, name, agent: 'dps-node', addr: `${ADDR}/p2p/${peerId}` }
+  return { peerId, name, agent: 'dps-node', direction: 'outbound', addr: `${ADDR}/p2p/${peerId}` }
 }
 
 const swarm = (...peers: SwarmState['peers']): SwarmState => ({ peers, wanted: [] })
@@ -17,7 +17,7 @@ test('peer reports: a peer is reported once when it connects, and once when it l
   const states = [swarm(), swarm(peer('anna')), swarm(peer('anna')), swarm(), swarm()]
   expect(states.map((state, at) => reporter.report(state, at * 500))).toEqual([
     [],
-    [`Peer 12D3KooWanna (anna) connected, at ${ADDR}`],
+    [`Peer 12D3KooWanna (anna) connected at ${ADDR}`],
     [],
     ['Peer 12D3KooWanna (anna) left'],
     [],
@@ -26,10 +26,10 @@ test('peer reports: a peer is reported once when it connects, and once when it l
 
 test('peer reports: a peer without a name waits one round, and disks are not peers', () => {
   const reporter = new PeerReporter()
-  const { peerId, addr } = peer('anna')
-  const state = swarm({ peerId, addr }, peer('nas-disk1'))
+  const { peerId, addr, direction } = peer('anna')
+  const state = swarm({ peerId, addr, direction }, peer('nas-disk1'))
   expect(reporter.report(state, 0)).toEqual([])
-  expect(reporter.report(state, 500)).toEqual([`Peer 12D3KooWanna connected, at ${ADDR}`])
+  expect(reporter.report(state, 500)).toEqual([`Peer 12D3KooWanna connected at ${ADDR}`])
 })
 
 test("peer reports: a peer's name can't control the terminal", () => {

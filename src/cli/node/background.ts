@@ -23,6 +23,7 @@ const DETACHED_VARIABLE = '_DPS_DETACHED'
  */
 export const OWNER_VARIABLE = '_DPS_OWNER_PID'
 const OWNER_POLL_MS = 1_000
+const INFO = /^\[[^\]]+\] INFO|^\{"level":"info"/
 /** Matches the warnings of the command and of the logger, as text and as JSON. */
 const WARNING = /^(\{")?warning\b|^\[[^\]]+\] (WARN|ERROR)|^\{"level":"(warn|error)"/
 
@@ -79,7 +80,8 @@ export async function startInBackground(context: CommandContext): Promise<number
   const bytes = readFileSync(logPath)
   // The log may have been rotated in the meantime.
   const logged = bytes.toString('utf8', logStart > bytes.length ? 0 : logStart).match(/.+/g) ?? []
-  for (const line of logged) if (!isReady || WARNING.test(line)) context.err.line(line)
+  for (const line of logged)
+    if (isReady ? WARNING.test(line) : !INFO.test(line)) context.err.line(line)
   if (!isReady) {
     if (code && logged.length > 0) return code
     throw new DpsError('INTERNAL', 'the node exited before it was ready', {

@@ -22,7 +22,8 @@ const STABLE_MS = 5 * MINUTE_MS
 
 interface Peer {
   label: string
-  addr: string
+  /** Where the peer is, such as `at /ip4/192.168.1.5/tcp/4101`. */
+  place: string
   isConnected: boolean
   /** What the user was last told about the peer. */
   said: 'connected' | 'absent' | 'flapping'
@@ -67,7 +68,7 @@ export class PeerReporter {
     const waited = this.#unidentified
     this.#unidentified = new Set(peers.flatMap(({ peerId, agent }) => (agent ? [] : peerId)))
     const connected = new Set(peers.map(({ peerId }) => peerId))
-    for (const { peerId, name, agent, addr } of peers) {
+    for (const { peerId, name, agent, addr, direction } of peers) {
       // Wait one round for the name of a new peer.
       if (!this.#peers.has(peerId) && !agent && !waited.has(peerId)) continue
       if (isDiskName(name ?? '')) continue
@@ -79,7 +80,12 @@ export class PeerReporter {
         changedAtMs: nowMs,
         ...this.#peers.get(peerId),
         label: name === undefined ? id : `${id} (${shown(name)})`,
-        addr: shown(addr.replace(`/p2p/${peerId}`, '')),
+        // The port of an incoming connection is temporary, and useless for --bootstrap.
+        place: shown(
+          direction === 'inbound'
+            ? `from ${addr.split('/')[2]}`
+            : `at ${addr.replace(`/p2p/${peerId}`, '')}`,
+        ),
       })
     }
     for (const [peerId, peer] of this.#peers) {
@@ -112,8 +118,8 @@ function stateOf({ changes, isConnected }: Peer): Peer['said'] {
   return isConnected ? 'connected' : 'absent'
 }
 
-function lineOf({ label, addr, said }: Peer): string {
-  if (said === 'connected') return `Peer ${label} connected, at ${addr}`
+function lineOf({ label, place, said }: Peer): string {
+  if (said === 'connected') return `Peer ${label} connected ${place}`
   if (said === 'absent') return `Peer ${label} left`
   return `Peer ${label} keeps connecting and leaving, and will be reported when that stops`
 }

@@ -71,7 +71,8 @@ export async function startOnFreePorts<T>(
         throw error
       }
       const command = commandFor(context, settings.dataDir, free)
-      const hint = `stop the program that is using it, or use another port this time: ${command}`
+      const keys = [free.listen && 'network.listen', free.api && 'api.listen'].filter(Boolean)
+      const hint = `stop the program or other peer that is using it, or use another port this time: ${command}; to change it permanently, set ${keys.join(' and ')} in config.toml`
       throw new DpsError(code, message, { reason, hint, cause: error })
     }
     try {
@@ -80,6 +81,7 @@ export async function startOnFreePorts<T>(
     } catch (error) {
       const { message } = toDpsError(error)
       context.noteAsIs(`warning: the ports were not saved, and may change at a restart: ${message}`)
+      return { started, notice: undefined }
     }
     return { started, notice: noticeOf(settings, moved) }
   }

@@ -17,6 +17,8 @@ const REASON_OF_ERRNO: Record<string, string> = {
   ECONNRESET: 'connection reset',
   EHOSTUNREACH: 'no route to host',
   ENETUNREACH: 'network unreachable',
+  ENOTFOUND: 'its name is unknown',
+  EAI_AGAIN: 'its name could not be looked up',
   ETIMEDOUT: 'connection timed out',
 }
 
@@ -80,6 +82,7 @@ function reasonOf(thrown: unknown, code: ErrorCode): string {
   ) {
     return 'a different peer responded at this address'
   }
+  if (thrown.message === 'Can not dial self') return 'it is the address of this peer itself'
   const errno = (thrown as NodeJS.ErrnoException).code
   return (
     REASON_OF_NAME[thrown.name] ??
