@@ -166,6 +166,14 @@ groups:
           summary: "File data on a disk is corrupt, and has not been replaced yet."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsChunksIrreparable
+        expr: max by (job, code) (dps_problem{code="chunks-irreparable"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "File data on a disk is corrupt, and no connected machine or disk can replace it."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsGcHalted
         expr: max by (job, code) (dps_problem{code="gc-halted"}) > 0
         for: 30s

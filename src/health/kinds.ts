@@ -258,6 +258,17 @@ const KINDS = {
       `${example} is damaged: ${reason}${count > 1 ? `. ${count} chunks are damaged in total` : ''}`,
     hint: () => 'run: dps-node verify --repair',
   }),
+  'chunks-irreparable': store<{ count: number; example: string; reason: string }>({
+    summary: 'File data on a disk is corrupt, and no connected machine or disk can replace it.',
+    id: 'chunks-corrupt/MEMBER',
+    ...FATAL,
+    notifiedWith: DISK_OUTAGES,
+    action: 'review',
+    message: ({ count, example, reason }) =>
+      `${example} is damaged: ${reason}${count > 1 ? `. ${count} chunks are damaged in total` : ''}`,
+    hint: () =>
+      `no other copy is available. To try again, run: dps-node verify --repair; ${LIST_FILES}`,
+  }),
   'gc-halted': store({
     summary: 'Garbage collection has found an inconsistency, and has stopped.',
     action: 'restart',
@@ -566,7 +577,7 @@ const KINDS = {
     action: 'start-machine',
     message: () => "Some deleted files or earlier versions can't be read",
     hint: () =>
-      'they can be restored if the machines that store them come back online; list them: dps-node trash ls',
+      'they can be restored if the disks or machines that store them come back. Otherwise this ends when they expire, or when you delete them with "trash empty"; list them: dps-node trash ls',
   }),
   'version-outdated': drive<{ newest: string; older: readonly (Named & { version: string })[] }>({
     summary: 'The machines run different versions.',

@@ -158,6 +158,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     discovery: swarm?.discovery,
     reputation: swarm?.reputation,
     swarm: swarm?.network,
+    network,
     parts,
     background,
   }

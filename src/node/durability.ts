@@ -49,6 +49,7 @@ import {
   Policies,
   ProblemList,
   PurgedContents,
+  Rescue,
   refetcher,
   rewriteBacklog,
   Scrubber,
@@ -305,7 +306,14 @@ export function durabilityPlane(
     log,
     ...systemTime,
   })
+  const reading = { store, network: data.network, writes: paths.writes }
+  const lostHere = () => reportOf(peerId)?.lost ?? []
+  const rescue = new Rescue(
+    { ...reading, metadata, overview, members, lostHere, log, ...systemTime },
+    { peerId },
+  )
   const copies = new CopiesService({
+    ...reading,
     peerId,
     isDiskMember: settings.diskOf !== undefined,
     metadata,
@@ -454,6 +462,7 @@ export function durabilityPlane(
       metadata,
       overview,
       store,
+      isDamaged: (extent) => rescue.isDamaged(extent),
       collected: () => collector.exclusive(async () => {}),
       log,
       ...systemTime,
@@ -467,7 +476,7 @@ export function durabilityPlane(
     ...(settings.offline
       ? []
       : [scrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
-    ...(settings.offline ? [] : [purged, lastCopies, spares]),
+    ...(settings.offline ? [] : [purged, lastCopies, rescue, spares]),
     ...offSite.parts,
     ...(settings.offline ? [] : [problems, alerts]),
   ]
@@ -492,7 +501,11 @@ export function durabilityPlane(
     alerts,
     safeguards,
     problems,
-    corruptChunks: new CorruptChunks({ store, disks: storage.disks }),
+    corruptChunks: new CorruptChunks({
+      store,
+      disks: storage.disks,
+      irreparableChunks: paths.irreparableChunks,
+    }),
     offSite,
     purged,
     parts,

@@ -144,6 +144,7 @@ export interface NamespaceParts {
   /** Reports the files that should be stored on this node but that no connected member can send. */
   facts(): Fact[]
   lostContents: HolderFetch['lostContents']
+  irreparableChunks(): HolderFetch['irreparableChunks']
   onUnreplaced: HolderFetch['onUnreplaced']
   /**
    * Returns whether this node may still be restoring files after a rebuild, and whether it has run
@@ -333,9 +334,11 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     noteIncomplete: async (cids, options) => {
       const { appliedIndex } = await metadata.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })
+      holderFetch.wake()
     },
     facts: () => holderFetch.facts({ isAlone: cluster.others().length === 0 }),
     lostContents: () => holderFetch.lostContents(),
+    irreparableChunks: () => holderFetch.irreparableChunks,
     onUnreplaced: (listener) => holderFetch.onUnreplaced(listener),
     restoring: () => ({
       ...((placementSync.isComparing || formerSlices.isRestoring) && { isRestoring: true }),

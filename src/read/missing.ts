@@ -32,11 +32,12 @@ export interface Missing {
  *
  * @param options.lease protects the blocks that are found from garbage collection
  * @param options.reads also reads the chunks, which detects and quarantines corrupt ones
+ * @param options.onMissing is called for each missing block
  */
 export async function missingOf(
   cid: CID,
   store: Pick<ChunkStore, 'get' | 'has'>,
-  options: AbortOptions & { lease?: Lease; reads?: boolean } = {},
+  options: AbortOptions & { lease?: Lease; reads?: boolean; onMissing?(digest: Digest): void } = {},
 ): Promise<Missing | undefined> {
   const { signal } = options
   const missing: Missing = { chunks: 0, sizeBytes: 0, isAll: true, isRoot: false }
@@ -47,6 +48,7 @@ export async function missingOf(
     missing.isAll = false
     missing.isRoot = block.equals(cid)
     missing.example = digestOf(block)
+    options.onMissing?.(missing.example)
     throw new DpsError('NOT_FOUND', `${formatCid(block)} is not stored on this node`)
   }
   try {
@@ -60,6 +62,7 @@ export async function missingOf(
       for (const [i, { digest, sizeBytes }] of chunks.entries()) {
         if (here[i]) continue
         missing.example ??= Uint8Array.from(digest)
+        options.onMissing?.(digest)
         missing.chunks++
         missing.sizeBytes += sizeBytes
       }

@@ -191,6 +191,20 @@ export class SlicedExtent {
   }
 
   /**
+   * Returns the digest keys of the chunks that no connected member has, and that can't be
+   * reconstructed because too few shards of their stripe remain.
+   */
+  lostChunks(): Set<string> {
+    const lost = this.map.parity.flatMap((_, at) => {
+      const { shards, dataShards } = stripeAt(this.map, at)
+      const keys = shards.map(({ digest }) => digestKey(digest))
+      const missing = keys.filter((key) => this.#missing.has(key))
+      return keys.length - missing.length < dataShards ? missing : []
+    })
+    return new Set(lost)
+  }
+
+  /**
    * Returns a block of this extent, reconstructing it from parity if no holder provides it.
    *
    * @throws NOT_FOUND if the block is not in this extent

@@ -127,6 +127,8 @@ export interface RewriterComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   /** Provides the index of extents, which is undefined until the state has been read. */
   overview: { readonly index: Extents | undefined }
+  /** Checks whether part of an extent is lost. Such an extent is never rewritten as a whole. */
+  isDamaged?(extent: ExtentNumber): boolean
   /** Resolves when this node's running garbage collection, if any, has finished. */
   collected?(): Promise<void>
   /**
@@ -336,6 +338,7 @@ export function rewriter(
     const jobs = numbers.flatMap((extent): ExtentJob | never[] => {
       const record = extentOf(view, extent)
       if (record === undefined || !isTurn(record, extent, online)) return []
+      if (components.isDamaged?.(extent)) return []
       const { version, coding, sizeBytes } = record
       const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
       // The key includes the erasure code, because a policy's code can change too, and the number

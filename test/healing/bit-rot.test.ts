@@ -7,6 +7,7 @@ import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { parseCid } from '../../src/content/index.js'
+import { ReadableFiles } from '../../src/healing/copies/readable-files.js'
 import { Verifier } from '../../src/healing/index.js'
 import { Write } from '../../src/write/write.js'
 import { cli } from '../cli/support.js'
@@ -82,6 +83,8 @@ test('corruption on a node that is not a holder, as in a kept folder, is not dat
   const damaged = vi.spyOn(Verifier.prototype, 'corruptRoots')
   cleanUp(() => damaged.mockRestore())
   damaged.mockResolvedValue([parseCid(entry!.cid)])
+  const readable = vi.spyOn(ReadableFiles.prototype, 'has').mockResolvedValue(false)
+  cleanUp(() => readable.mockRestore())
   expect(await run(holder, 'repair', 'ls')).toMatchObject({ code: 3 })
   expect(await run(other, 'repair', 'ls')).toMatchObject({ code: 0 })
 })

@@ -1,11 +1,14 @@
 import { type AbortOptions, withDeadline } from '../../base/index.js'
-import { cidOf, formatCid } from '../../content/index.js'
+import { cidOf, digestKey, formatCid } from '../../content/index.js'
 import type { Fact } from '../../health/index.js'
 import type { ChunkStore, Disks } from '../../store/index.js'
+import type { IrreparableChunks } from '../holder/remains.js'
 
 export interface CorruptChunksComponents {
   store: Pick<ChunkStore, 'corruptChunks' | 'nextSequence'>
   disks: Pick<Disks, 'quarantinedCount' | 'isHanging' | 'areReadable'>
+  /** Returns the chunks that no member could replace. The result is the same until they change. */
+  irreparableChunks(): IrreparableChunks
 }
 
 /** Maximum time that a health check waits for the list of quarantined chunks. */
@@ -22,6 +25,7 @@ export class CorruptChunks {
   #facts: Fact[] = []
   /** Identifies the contents of the store at the last scan. */
   #version = ''
+  #irreparable: IrreparableChunks | undefined
   /** The running scan. Callers share it, because a scan that hangs on a disk blocks a thread. */
   #scanning: Promise<void> | undefined
   #scannedMs = Number.NEGATIVE_INFINITY
@@ -51,7 +55,10 @@ export class CorruptChunks {
   #scanIfChanged(): void {
     const { store, disks } = this.#components
     const version = `${disks.quarantinedCount} ${store.nextSequence} ${disks.areReadable}`
-    if (version === this.#version || this.#scanning !== undefined) return
+    const irreparable = this.#components.irreparableChunks()
+    const isSame = version === this.#version && irreparable === this.#irreparable
+    if (isSame || this.#scanning !== undefined) return
+    this.#irreparable = irreparable
     this.#version = version
     if (disks.quarantinedCount === 0) {
       this.#facts = []
@@ -71,10 +78,14 @@ export class CorruptChunks {
   async #scan(): Promise<void> {
     let first: { example: string; reason: string } | undefined
     let count = 0
+    let code: 'chunks-corrupt' | 'chunks-irreparable' = 'chunks-irreparable'
     for await (const { kind, digest, reason } of this.#components.store.corruptChunks()) {
+      const need = this.#irreparable?.get(digestKey(digest))
+      if (need === 'past') continue
+      if (need === undefined) code = 'chunks-corrupt'
       first ??= { example: `${kind} ${formatCid(cidOf(kind, digest))}`, reason }
       count++
     }
-    this.#facts = first === undefined ? [] : [{ code: 'chunks-corrupt', count, ...first }]
+    this.#facts = first === undefined ? [] : [{ code, count, ...first }]
   }
 }

@@ -11,6 +11,7 @@ import { headroomOf, type PlacedBytes, sharesOf, spaceToRewrite } from '../../pl
 import { needsRewrite } from '../../write/index.js'
 import { bytesPerHolder } from './health.js'
 import { type CopyMember, countedMembers, isConverting } from './members.js'
+import { isBeyondRepair } from './readable-files.js'
 
 /**
  * Size, in bytes, up to which a backlog is ignored. New small files are always waiting to be
@@ -68,7 +69,9 @@ export function lacksMembersToCode(
 /** Returns the groups that have to be rewritten, or none if they are small in total. */
 export function rewriteBacklog({ groups, members, policyOf }: BacklogInput): ExtentGroup[] {
   const nodes = takersOf(members).length
-  const backlog = groups.filter((group) => needsRewrite(group, policyOf, nodes))
+  const backlog = groups.filter(
+    (group) => needsRewrite(group, policyOf, nodes) && !isBeyondRepair(group, members),
+  )
   return sizeOf(backlog) > BACKLOG_BYTES_MIN ? backlog : []
 }
 

@@ -10,6 +10,7 @@ import {
   contentOf,
   copiesCount,
   entriesInScope,
+  extentWith,
   type FileId,
   failuresToleratedByPolicy,
   type Getter,
@@ -31,6 +32,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
+import { mayBeCompleted } from './plan.js'
 import { explainRebuild, type UnfinishedRebuild } from './summary.js'
 
 const LOST_PAGE = 1000
@@ -92,6 +94,11 @@ export interface EndangeredInput {
    * reported as unavailable rather than lost.
    */
   withBadDisk?: readonly string[]
+  /**
+   * Checks the chunks of a file that the replicated state counts as unreadable. Without it, all files
+   * of a damaged extent are listed.
+   */
+  isReadable?(fileId: FileId): Promise<boolean>
 }
 
 /**
@@ -107,9 +114,9 @@ export async function* endangeredFiles(
   { scope, ...options }: AbortOptions & ScopeOptions = {},
 ): AsyncGenerator<EndangeredFile[]> {
   const { view } = input
-  const strictly = judgeOf(input, policiesOf(view), { hidesPaths: scope !== undefined })
-  const judge: typeof strictly = (fileId, policy) => {
-    const found = strictly(fileId, policy)
+  const strictly = fileJudgeOf(input, { hidesPaths: scope !== undefined })
+  const judge: typeof strictly = async (fileId, policy) => {
+    const found = await strictly(fileId, policy)
     const mayReturn = found?.state === 'lost' && !found.vault && input.withBadDisk?.length
     return mayReturn ? { ...found, state: 'unavailable' } : found
   }
@@ -117,32 +124,34 @@ export async function* endangeredFiles(
   const top = statEntry(view, { directoryId: ROOT_DIRECTORY, names })
   if (top.directoryId === undefined) {
     const { fileId, sizeBytes, version } = top
-    const found = fileId && isInScope(scope, path) ? judge(fileId, top.policy!) : undefined
+    const found = fileId && isInScope(scope, path) ? await judge(fileId, top.policy!) : undefined
     if (found !== undefined) yield [{ ...found, path: pathOfNames(names), sizeBytes, version }]
     return
   }
   if (scope !== undefined) {
     for await (const page of entriesInScope(view, { below: top.directoryId, scope, ...options })) {
-      const files = page.flatMap(({ fileId, policy, path, sizeBytes, version }) => {
-        const found = fileId && judge(fileId, policy!)
-        return found === undefined ? [] : { ...found, path, sizeBytes, version }
-      })
+      const files: EndangeredFile[] = []
+      for (const { fileId, policy, path, sizeBytes, version } of page) {
+        const found = fileId && (await judge(fileId, policy!))
+        if (found !== undefined) files.push({ ...found, path, sizeBytes, version })
+      }
       if (files.length > 0) yield files
     }
     return
   }
   for await (const page of KeptFiles.current(view, top.directoryId, options)) {
-    const files = page.flatMap(({ names: own, path, fileId, sizeBytes, entry }) => {
+    const files: EndangeredFile[] = []
+    for (const { names: own, path, fileId, sizeBytes, entry } of page) {
       // The file's folder may have been moved out of the path during the scan.
-      if (names.some((name, at) => name !== own[at])) return []
-      const found = judge(fileId, entry.policy!)
-      return found === undefined ? [] : { ...found, path, sizeBytes, version: entry.version }
-    })
+      if (names.some((name, at) => name !== own[at])) continue
+      const found = await judge(fileId, entry.policy!)
+      if (found !== undefined) files.push({ ...found, path, sizeBytes, version: entry.version })
+    }
     if (files.length > 0) yield files
   }
   if (names.length > 0) return
   for await (const { fileId, policy, sizeBytes } of clusterPins(view, options)) {
-    const found = judge(fileId, policy)
+    const found = await judge(fileId, policy)
     if (found !== undefined) yield [{ ...found, path: '', sizeBytes, version: 0 }]
   }
 }
@@ -166,7 +175,7 @@ export async function* lostVersions(
   { scope, caller, ...options }: AbortOptions & ScopeOptions & CallerOptions,
 ): AsyncGenerator<LostVersion[]> {
   const couldRead = pastAccess(input.view, caller)
-  const judge = judgeOf(input, policiesOf(input.view))
+  const judge = fileJudgeOf(input)
   const top = namesOfPath(path)
   const kept = await KeptFiles.read(input.view, options)
   async function* entries(): AsyncGenerator<LostVersion> {
@@ -174,7 +183,7 @@ export async function* lostVersions(
       for (const file of page) {
         const { names, fileId, kind, entry } = file
         const isBelow = top.every((name, at) => name === names[at])
-        if (!isBelow || judge(fileId, entry.policy!)?.state !== 'lost') continue
+        if (!isBelow || (await judge(fileId, entry.policy!))?.state !== 'lost') continue
         // Moving a folder into the scope must not reveal its earlier history.
         const ownPath = kept.endedPathOf(file) ?? file.path
         if (!(caller ? couldRead(ownPath, file.untilIndex) : isInScope(scope, ownPath))) continue
@@ -229,6 +238,16 @@ export function whyUnreadable(
   return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
 }
 
+/** Like {@link judgeOf}, but a file whose own chunks are all readable is only at risk. */
+function fileJudgeOf(input: EndangeredInput, options?: { hidesPaths: boolean }) {
+  const judge = judgeOf(input, policiesOf(input.view), options)
+  return async (fileId: FileId, policy: string): Promise<ReturnType<typeof judge>> => {
+    const found = judge(fileId, policy)
+    if (found === undefined || found.state === 'at-risk' || found.vault) return found
+    return (await input.isReadable?.(fileId)) ? { ...found, state: 'at-risk' } : found
+  }
+}
+
 function judgeOf(
   { view, observed = view, members, lost, rebuild }: EndangeredInput,
   policyOf: PolicyLookup,
@@ -243,6 +262,12 @@ function judgeOf(
     const member = counted.get(peerId)
     return member?.answers === true && !member.overlaps && !member.isDoubtful
   }
+  const isMember = (peerId: string) => members.has(peerId)
+  const mayReturn = (part: FileId) => {
+    if (coldVaultOf(view, part) !== undefined || copiesCount(view, part, isMember) > 0) return true
+    const { holders = [], coding } = extentWith(view, part) ?? {}
+    return mayBeCompleted({ holders, needed: coding?.needed ?? 0 }, members)
+  }
   const stateOf = (fileId: FileId, policy: string): EndangeredFile['state'] | undefined => {
     if (coldVaultOf(view, fileId) !== undefined) return undefined
     if (storedAs(view, fileId).some((part) => reported.has(keyOf(part)))) return 'lost'
@@ -251,7 +276,8 @@ function judgeOf(
     const hasNoHolder = (part: FileId) =>
       coldVaultOf(view, part) === undefined && holdersOf(view, part).length === 0
     if (rebuild !== undefined && storedAs(view, fileId).some(hasNoHolder)) return 'unavailable'
-    if (copiesCount(view, fileId, (peerId) => members.has(peerId)) === 0) return 'lost'
+    if (copiesCount(view, fileId, isMember) === 0)
+      return storedAs(view, fileId).every(mayReturn) ? 'unavailable' : 'lost'
     if (copiesCount(view, fileId, answers) === 0) return 'unavailable'
     return counted.size > 1 && failuresToleratedByPolicy(policyOf(policy)) > 0
       ? 'at-risk'

@@ -19,7 +19,7 @@ import {
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import type { PastFiles } from './past-groups.js'
-import { failuresToleratedBy, isWaitingForSpace } from './plan.js'
+import { failuresToleratedBy, isWaitingForSpace, mayBeCompleted } from './plan.js'
 import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from './summary.js'
 
 export interface FilesHealth {
@@ -159,20 +159,20 @@ export function filesHealth(input: HealthInput): FilesHealth {
   let lacksRoom = false
   const behind = new Set<CopyMember>()
   const isPresent = ({ peerId, state }: Group['holders'][number]) =>
-    state === 'pending' || members.get(peerId)?.answers === true
+    state === 'pending' || members.get(peerId)?.answers !== false
   const weaknesses = new Set<Outlook['weakness']>()
   for (const group of groups) {
     const { holders, extents } = group
     let now = failuresToleratedNow(group, members)
     health.extents += extents
-    const past = isOnlyPast(group.policies) ? 'all' : input.pastGroups?.get(group)
-    if (now < 0 && past === 'all') {
+    const past = input.pastGroups?.get(group)
+    if (past === 'all' || (now < 0 && isOnlyPast(group.policies))) {
       isPastUnreadable = true
       continue
     }
-    // Lost files that were given up share their extent with others, which are still readable.
-    if (now < 0 && past === 'missing' && holders.every(isPresent)) {
-      isPastUnreadable = true
+    // The current files of a damaged extent are readable, and are waiting to be rescued.
+    if (now < 0 && past !== undefined && holders.every(isPresent)) {
+      isPastUnreadable ||= past === 'missing'
       now = 0
     }
     const promised = lasting(group.policies)
@@ -182,7 +182,9 @@ export function filesHealth(input: HealthInput): FilesHealth {
     if (claimed(now) === 0)
       weaknesses.add(Math.min(now, promised) === 0 ? weaknessOf(group, policyOf) : 'doubt')
     if (holders.length === 0 && rebuild !== undefined) isUnrestored = true
-    else isLost ||= now < 0 && failuresToleratedNow(group, allBack) < 0
+    else
+      isLost ||=
+        now < 0 && failuresToleratedNow(group, allBack) < 0 && !mayBeCompleted(group, members)
     const later = now < 0 ? now : Math.max(now, failuresToleratedLater(group, input))
     const copies = Math.min(copiesWanted(group.policies, policyOf), staying.length)
     // As with full copies, a single member is not expected to provide redundancy.

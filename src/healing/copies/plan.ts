@@ -41,6 +41,24 @@ export function failuresToleratedBy(
   return (counted || Math.min(1, lossesToDestroy(readable, needed))) - 1
 }
 
+/**
+ * Checks whether the return of its offline holders could make an erasure-coded extent readable. A
+ * holder is pending as soon as it has lost one chunk, but the rest of its slice is still useful.
+ */
+export function mayBeCompleted(
+  {
+    holders,
+    needed,
+  }: { holders: readonly Pick<GroupHolder, 'peerId' | 'state'>[]; needed: number },
+  members: CopiesInput['members'],
+): boolean {
+  const left = holders.filter(({ peerId }) => members.has(peerId))
+  const isAway = left.some(
+    ({ peerId, state }) => state !== 'pending' && !members.get(peerId)!.answers,
+  )
+  return needed > 0 && isAway && left.length >= needed
+}
+
 function isReadable(
   { peerId, state, isComplete }: GroupHolder,
   members: CopiesInput['members'],

@@ -52,9 +52,10 @@ import { asMachines, type NodeOverview } from './machines.js'
 import { type CopyMember, needsRepair } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { HistoryOnlyGroups } from './past-groups.js'
+import { ReadableFiles, type ReadableFilesComponents } from './readable-files.js'
 import type { UnfinishedRebuild } from './summary.js'
 
-export interface CopiesServiceComponents {
+export interface CopiesServiceComponents extends ReadableFilesComponents {
   /** Peer id of this node. */
   peerId: string
   /** Whether this node is the member of a protected disk. */
@@ -97,7 +98,13 @@ export class CopiesService {
 
   constructor(components: CopiesServiceComponents) {
     this.#components = components
-    this.#pastGroups = new HistoryOnlyGroups(components)
+    this.#pastGroups = new HistoryOnlyGroups({
+      ...components,
+      readableFiles: (view) => {
+        const lost = this.#losses().flatMap(({ lost }) => lost)
+        return new ReadableFiles(components, { view, members: components.members(), lost })
+      },
+    })
     measure(components.metrics, () => this.health())
   }
 
@@ -110,12 +117,18 @@ export class CopiesService {
     const groups = index.groups()
     const members = this.#components.members()
     const losses = this.#losses()
+    const losers = new Set(losses.map(({ peerId }) => peerId))
+    // A last holder stays confirmed, so the state counts an extent with its lost files as readable.
+    const mayBeLost = ({ holders, needed }: HealthInput['groups'][number]) =>
+      needed === 0 &&
+      holders.some(({ state }) => state === 'pending') &&
+      holders.every(({ peerId, state }) => state === 'pending' || losers.has(peerId))
     const health = this.#healthOf({
       groups,
       hasLosses: losses.some(({ lostCount }) => lostCount > 0),
       hasPastLosses: losses.some(({ lost, lostCount }) => lost.length > lostCount),
       pastGroups: this.#pastGroups.among(
-        groups.filter((group) => failuresToleratedNow(group, members) < 0),
+        groups.filter((group) => failuresToleratedNow(group, members) < 0 || mayBeLost(group)),
       ),
     })
     const state = this.#components.state()
@@ -144,7 +157,7 @@ export class CopiesService {
       isPlacedOn(input.view, peerId, fileId) && isLastHolder(input.view, peerId, fileId)
     const unreported = await this.#unreportedLosses(input.view, options)
     const lost = [...input.lost, ...unreported.filter(isLast)]
-    for await (const files of endangeredFiles({ ...input, lost }, path, options))
+    for await (const files of endangeredFiles(this.#byFile(input, lost, options), path, options))
       yield { files, unlisted: [] }
     const unlisted = losses
       .map(({ node, lost, lostCount }) => ({ node, files: lostCount - lost.length }))
@@ -166,7 +179,13 @@ export class CopiesService {
     const unreported = await this.#unreportedLosses(input.view, options)
     const isIntact = health && health.unreadable !== 'lost' && !health.isPastUnreadable
     if (isIntact && unreported.length === 0) return
-    yield* lostVersions({ ...input, lost: [...input.lost, ...unreported] }, path, options)
+    yield* lostVersions(this.#byFile(input, [...input.lost, ...unreported], options), path, options)
+  }
+
+  /** Completes the input of a listing, so that it judges each file by its own chunks. */
+  #byFile(input: EndangeredInput, lost: Uint8Array[], options: AbortOptions): EndangeredInput {
+    const files = new ReadableFiles(this.#components, { ...input, lost }, options)
+    return { ...input, lost, isReadable: (fileId) => files.has(fileId) }
   }
 
   /**
@@ -253,7 +272,7 @@ export class CopiesService {
     return records().flatMap(({ peerId }) => {
       const { lost = [], lostCount = 0 } = reportOf(peerId) ?? {}
       if (lostCount + lost.length === 0) return []
-      return { node: memberTitle(records(), peerId), lost, lostCount }
+      return { peerId, node: memberTitle(records(), peerId), lost, lostCount }
     })
   }
 
@@ -314,7 +333,9 @@ export class CopiesService {
     const lost = this.#losses().flatMap(({ lost }) => lost)
     const isLost = lost.some((each) => parts.some((part) => Buffer.compare(part, each) === 0))
     const { failuresTolerated, isPastUnreadable } = this.#healthOf({ groups, hasLosses: isLost })
-    return isPastUnreadable ? -1 : failuresTolerated
+    if (failuresTolerated >= 0 && !isPastUnreadable) return failuresTolerated
+    const input = { view: state, members: this.#components.members(), lost }
+    return (await new ReadableFiles(this.#components, input, options).has(cid.bytes)) ? 0 : -1
   }
 
   /**

@@ -64,6 +64,7 @@ import type { ChunkStore, Lease, References } from '../../store/index.js'
 import { Confirmations } from './confirmations.js'
 import type { PlacementSync } from './placement-sync.js'
 import { rebuildSlice } from './rebuild-slice.js'
+import { type IrreparableChunks, Remains } from './remains.js'
 import { SliceCheck } from './slice-check.js'
 
 /**
@@ -114,6 +115,9 @@ export interface HolderFetchComponents {
     | 'suspendedLeases'
     | 'pin'
     | 'arePublic'
+    | 'changes'
+    | 'settle'
+    | 'areReferenced'
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'corruptChunks'>
   hashes: HashPool
@@ -179,6 +183,9 @@ export class HolderFetch implements Part {
   #lacksRoom = false
   readonly #confirmations: Confirmations
   readonly #sliceCheck: SliceCheck
+  readonly #remains: Remains
+  /** Number of failed fetches so far. */
+  #failedCount = 0
   /** Monotonic time of the next check for corrupt chunks. */
   #corruptAtMs = Number.NEGATIVE_INFINITY
   /**
@@ -194,6 +201,7 @@ export class HolderFetch implements Part {
     this.#peerId = peerId
     this.#confirmations = new Confirmations(components, peerId)
     this.#sliceCheck = new SliceCheck(components, peerId)
+    this.#remains = new Remains(components)
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
     const context = { ...systemTime, log: this.#log }
@@ -231,6 +239,11 @@ export class HolderFetch implements Part {
     this.#slabs.close()
   }
 
+  /** Looks for incomplete objects right away. */
+  wake(): void {
+    this.#worker.wake()
+  }
+
   /**
    * Sets the listener that is called, at most once per chunk, when a corrupt chunk has been
    * unavailable from all members for a minute.
@@ -241,12 +254,20 @@ export class HolderFetch implements Part {
 
   /**
    * Reports the files that should be on this node but that no peer could send during the last
-   * attempt.
+   * attempt. Those that only deleted files and earlier versions need are left out.
    */
   facts({ isAlone = false } = {}): Fact[] {
-    const count = this.#failures.size
-    if (this.#lacksRoom && count > 0) return [{ code: 'no-space-for-copies', count }]
-    const named = [...this.#failures.values()].slice(0, NAMED_MAX)
+    const all = [...this.#failures.values()]
+    void this.#remains.refresh(
+      all.map(({ cid }) => cid),
+      [...this.#unreplaced.keys()],
+      this.#failedCount,
+    )
+    if (this.#lacksRoom && all.length > 0)
+      return [{ code: 'no-space-for-copies', count: all.length }]
+    const reported = this.#reported()
+    const count = reported.length
+    const named = reported.slice(0, NAMED_MAX)
     const examples = named.flatMap(({ cid, missing, paths, isUnsearched = false }) => {
       // The failure is reported shortly, once its paths have been looked up.
       if (paths === undefined) return []
@@ -254,6 +275,15 @@ export class HolderFetch implements Part {
     })
     const isKnown = examples.length > 0 || count > NAMED_MAX
     return isKnown ? [{ code: 'files-incomplete', count, examples, isAlone }] : []
+  }
+
+  #reported(): Failure[] {
+    return [...this.#failures.values()].filter(({ cid }) => !this.#remains.isPast(cid))
+  }
+
+  /** See {@link Remains.chunks}. */
+  get irreparableChunks(): IrreparableChunks {
+    return this.#remains.chunks
   }
 
   /**
@@ -500,6 +530,7 @@ export class HolderFetch implements Part {
   }
 
   #failed(cid: CID, missing: Missing): void {
+    this.#failedCount++
     const key = keyOf(cid)
     const before = this.#failures.get(key)
     const attempts = (before?.attempts ?? 0) + 1
@@ -511,7 +542,7 @@ export class HolderFetch implements Part {
 
   /** Looks up one path for each failed file that is reported individually. */
   async #findPaths(signal: AbortSignal): Promise<void> {
-    const failures = [...this.#failures.values()].slice(0, NAMED_MAX)
+    const failures = this.#reported().slice(0, NAMED_MAX)
     if (failures.every(({ paths }) => paths !== undefined)) return
     const view = await this.#components.metadata.read({ stale: true, signal })
     const cids = failures.map(({ cid }) => cid)
