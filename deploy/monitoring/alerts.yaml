@@ -174,6 +174,30 @@ groups:
           summary: "File data on a disk is corrupt, and no connected machine or disk can replace it."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsDiskScrubbing
+        expr: max by (job, code) (dps_problem{code="disk-scrubbing"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "Damaged data was found on a disk, and the rest of that disk is being checked."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
+      - alert: DpsDiskScrubPaused
+        expr: max by (job, code) (dps_problem{code="disk-scrub-paused"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "Damaged data was found on a disk, but the check of the rest of that disk is paused."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
+      - alert: DpsDiskUnreliable
+        expr: max by (job, code) (dps_problem{code="disk-unreliable"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "A disk has had repeated errors, the latest within 30 days, and should be replaced."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsGcHalted
         expr: max by (job, code) (dps_problem{code="gc-halted"}) > 0
         for: 30s

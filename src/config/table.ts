@@ -81,6 +81,7 @@ export type SectionName = Exclude<
   | 'acceptsLoss'
   | 'reportsDamage'
   | 'reportsPeers'
+  | 'isRecovering'
   | 'commandForm'
 >
 
@@ -488,7 +489,7 @@ const TABLE: Table = {
   scrub: {
     periodMs: {
       key: 'scrub.period',
-      doc: 'How often each stored chunk is read and checked for damage. If set to never, chunks are checked only by `dps-node scrub run`.',
+      doc: 'How often each stored chunk is read and checked for damage. If set to never, a disk is checked only by `dps-node scrub run`, or after damage was found on it.',
       fallback: 30 * 24 * HOUR_MS,
       shape: duration({ word: 'never', minMs: HOUR_MS, maxMs: 365 * 24 * HOUR_MS }),
     },

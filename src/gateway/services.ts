@@ -226,7 +226,10 @@ export type ClusterControl = Pick<
   | 'setNode'
 >
 
-export type RecoveryControl = Pick<RunningRecovery, 'inspect' | 'kept' | 'importNewer'>
+export type RecoveryControl = Pick<
+  RunningRecovery,
+  'inspect' | 'kept' | 'importNewer' | 'noteRecovery'
+>
 
 export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>
 

@@ -44,6 +44,7 @@ export function describe(fact: Fact, place?: Place): DescribedProblem {
     action,
     message: redactSecrets(kind.message(fact as never)),
     hint: kind.hint(fact as never),
+    ...('count' in fact && { count: fact.count }),
   }
 }
 

@@ -27,3 +27,4 @@ export {
   type Problem,
 } from './problem.js'
 export { ProblemSources } from './sources.js'
+export { subjectOf } from './subject.js'

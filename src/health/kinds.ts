@@ -35,6 +35,7 @@ type Row<Args> = Defaults & Pick<ProblemKind<Args>, 'summary' | 'action' | 'mess
 /** Returns a function that completes the rows of one section of the table. */
 function section(defaults: Defaults & Pick<ProblemKind, 'origin' | 'serviceId' | 'id'>) {
   return <Args = unknown>(row: Row<Args>): ProblemKind<Args> => ({
+    title: row.summary.replace(/\.$/, ''),
     severity: 'warning',
     audience: 'readers',
     failsHealth: false,
@@ -44,6 +45,8 @@ function section(defaults: Defaults & Pick<ProblemKind, 'origin' | 'serviceId' |
     supersededBy: [],
     supersededAnywhereBy: [],
     notifiedWith: [],
+    worseThan: [],
+    isRecoveryStep: false,
     ...defaults,
     ...row,
   })
@@ -74,6 +77,8 @@ const DISK_OUTAGES = [
   'disk-unavailable',
   'disk-silent',
 ]
+/** These share an id, so that the repair of the known damage is not announced as the end. */
+const DAMAGE = { id: 'chunks-corrupt/MEMBER', weakensCopies: true } as const
 const OUTAGES = [...DISK_OUTAGES, 'machine-offline', 'no-leader']
 /** A member with one of these problems no longer follows the cluster. */
 const DETACHED = ['removed', 'taken-over', 'diverged', 'replica-stopped']
@@ -81,6 +86,13 @@ const DETACHED = ['removed', 'taken-over', 'diverged', 'replica-stopped']
 type Caused = { cause: Cause }
 type Named = { name: string }
 type OnDisk = { disk: string }
+type DiskErrors = OnDisk & {
+  count: number
+  otherDisks?: readonly string[]
+  /** The outlets put the path of a protected disk before the message. */
+  isProtected?: boolean
+}
+type DiskScrub = DiskErrors & { done: number }
 type OfVault = { subject: string }
 type OfBackup = OfVault & {
   /** Time of the newest complete backup, or 0 if there is none. */
@@ -115,6 +127,7 @@ const KINDS = {
   }),
   'disk-not-restored': disk<OnDisk & { subject: string }>({
     summary: 'A protected disk still belongs to the drive, but its machine no longer has it.',
+    title: 'A disk is missing',
     action: 'mount-disk',
     message: ({ disk }) => `the disk that was previously at ${disk} is missing`,
     hint: ({ subject }) =>
@@ -122,17 +135,20 @@ const KINDS = {
   }),
   'disk-stopped': disk<OnDisk & Caused>({
     summary: "The process of a protected disk can't start, or has exited.",
+    title: 'A disk is not working',
     action: 'check-disk',
     message: ({ disk, cause }) => `the disk holding ${disk} is not working: ${cause.message}`,
     hint: checkDisk,
   }),
   'disk-foreign': disk({
     summary: 'A protected disk belongs to a different drive.',
+    title: 'A disk belongs to a different drive',
     action: 'review',
     ...FROM_CAUSE,
   }),
   'disk-read-only': disk<OnDisk>({
     summary: 'A file system has become read-only, which usually follows an error on its disk.',
+    title: 'A disk has become read-only',
     action: 'check-disk',
     message: ({ disk }) => `the file system of ${disk} is read-only, probably after a disk error`,
     hint: () =>
@@ -145,17 +161,20 @@ const KINDS = {
   }),
   'volume-corrupt': disk({
     summary: 'A database that holds file data is corrupt.',
+    title: 'File data on a disk is damaged',
     action: 'stop-and-run',
     ...FROM_CAUSE,
   }),
   'disk-unresponsive': disk<OnDisk>({
     summary: 'The process of a protected disk does not respond.',
+    title: 'A disk is not responding',
     action: 'check-disk',
     message: ({ disk }) => `the disk holding ${disk} is damaged or not responding`,
     hint: checkDisk,
   }),
   'disk-unavailable': disk<OnDisk & Named>({
     summary: 'A disk is unavailable, and its machine has not reported why.',
+    title: 'A disk is unavailable',
     origin: 'drive',
     failsHealth: false,
     action: 'check-disk',
@@ -165,6 +184,7 @@ const KINDS = {
   }),
   'disk-silent': disk<Named>({
     summary: "A machine can't measure one of its disks.",
+    title: 'A disk is not responding',
     origin: 'drive',
     id: 'disks/MACHINE',
     failsHealth: false,
@@ -175,6 +195,7 @@ const KINDS = {
   }),
   'disks-share-device': disk({
     summary: 'Two protected folders are on the same physical disk.',
+    title: 'Two protected folders share a disk',
     weakensCopies: true,
     id: 'CODE/SUBJECT/MACHINE',
     action: 'review',
@@ -182,6 +203,7 @@ const KINDS = {
   }),
   'disk-setup-failed': disk({
     summary: 'Protecting, restoring or replacing a disk has failed.',
+    title: 'Setting up a disk has failed',
     id: 'CODE/MACHINE',
     notifiedWith: DISK_OUTAGES,
     action: 'review',
@@ -189,6 +211,7 @@ const KINDS = {
   }),
   'disk-full': disk({
     summary: "A disk is so full that its databases can't be written.",
+    title: 'A disk is full',
     id: 'full/SUBJECT/MACHINE',
     action: 'free-space',
     ...FROM_CAUSE,
@@ -203,6 +226,7 @@ const KINDS = {
       }
   >({
     summary: 'A disk has less than a tenth of its capacity left, and less than 16 GiB.',
+    title: 'A disk is nearly full',
     detectionMs: OFFLOAD_STUCK_MS,
     serviceId: 'store',
     id: 'full/SUBJECT/MACHINE',
@@ -221,6 +245,7 @@ const KINDS = {
   }),
   'disk-size-unknown': store({
     summary: 'A file system does not report its size, so nothing is stored on it.',
+    title: "A disk's size is unknown",
     id: 'CODE/SUBJECT/MACHINE',
     action: 'review',
     ...FROM_CAUSE,
@@ -237,6 +262,7 @@ const KINDS = {
 
   'meta-unwritable': store({
     summary: "The `meta/` database can't be written.",
+    title: "A database can't be written",
     ...FATAL,
     supersededBy: ['disk-read-only', 'disk-failing', 'disk-full'],
     action: 'check-disk',
@@ -244,13 +270,15 @@ const KINDS = {
   }),
   'meta-corrupt': store({
     summary: 'The `meta/` database is corrupt, so no space is freed.',
+    title: 'A database is damaged',
     ...FATAL,
     action: 'stop-and-run',
     ...FROM_CAUSE,
   }),
   'chunks-corrupt': store<{ count: number; example: string; reason: string }>({
     summary: 'File data on a disk is corrupt, and has not been replaced yet.',
-    weakensCopies: true,
+    title: 'File data on a disk is damaged',
+    ...DAMAGE,
     ...FATAL,
     notifiedWith: DISK_OUTAGES,
     action: 'run',
@@ -260,22 +288,57 @@ const KINDS = {
   }),
   'chunks-irreparable': store<{ count: number; example: string; reason: string }>({
     summary: 'File data on a disk is corrupt, and no connected machine or disk can replace it.',
+    title: "Damaged file data can't be repaired",
     id: 'chunks-corrupt/MEMBER',
     ...FATAL,
     notifiedWith: DISK_OUTAGES,
+    worseThan: ['chunks-corrupt'],
     action: 'review',
     message: ({ count, example, reason }) =>
       `${example} is damaged: ${reason}${count > 1 ? `. ${count} chunks are damaged in total` : ''}`,
     hint: () =>
       `no other copy is available. To try again, run: dps-node verify --repair; ${LIST_FILES}`,
   }),
+  'disk-scrubbing': store<DiskScrub>({
+    summary: 'Damaged data was found on a disk, and the rest of that disk is being checked.',
+    title: 'A disk has errors, and is being checked',
+    ...DAMAGE,
+    supersededBy: [...DISK_OUTAGES, 'volume-corrupt'],
+    action: 'wait',
+    message: (args) => `${errorsOn(args)}. The rest is being checked (${percentOf(args)} done)`,
+    hint: () =>
+      'damaged data is repaired from other copies as it is found. To check at full speed, run: dps-node scrub run',
+  }),
+  'disk-scrub-paused': store<DiskScrub>({
+    summary: 'Damaged data was found on a disk, but the check of the rest of that disk is paused.',
+    title: 'A disk has errors, and its check is paused',
+    ...DAMAGE,
+    supersededBy: [...DISK_OUTAGES, 'volume-corrupt'],
+    action: 'run',
+    message: (args) =>
+      `${errorsOn(args)}. There may be more, but the check is paused (${percentOf(args)} done)`,
+    hint: () => 'resume it: dps-node scrub resume',
+  }),
+  'disk-unreliable': store<DiskErrors & { lastMs: number; dataDir: string | undefined }>({
+    summary: 'A disk has had repeated errors, the latest within 30 days, and should be replaced.',
+    title: 'A disk should be replaced',
+    id: 'CODE/SUBJECT/MACHINE',
+    supersededBy: DISK_OUTAGES,
+    action: 'review',
+    message: (args) =>
+      `${errorsOn(args)}, the latest on ${minuteOf(args.lastMs).slice(0, 10)}. The disk may be failing`,
+    hint: ({ disk, dataDir, isProtected }) =>
+      `to replace it, add a new disk: dps-node disk add DIR; then run: dps-node disk retire ${shellWord(disk)}; ${dataDir && !isProtected ? `also move ${dataDir} to another disk while the node is stopped; ` : ''}if you keep the disk, this warning ends after 30 days without an error`,
+  }),
   'gc-halted': store({
     summary: 'Garbage collection has found an inconsistency, and has stopped.',
+    title: 'Garbage collection has stopped',
     action: 'restart',
     ...FROM_CAUSE,
   }),
   'purge-stuck': store<Caused>({
     summary: "The data of purged files can't be erased.",
+    title: "Purged files can't be erased",
     notifiedWith: [...OUTAGES, 'gc-halted', 'meta-corrupt'],
     action: 'review',
     message: ({ cause }) => `data from purged files may still be on this node: ${cause.message}`,
@@ -283,6 +346,7 @@ const KINDS = {
   }),
   'no-space-for-copies': store<{ count: number }>({
     summary: 'A machine has no space for the copies that it should store.',
+    title: 'There is no space for copies',
     serviceId: 'files',
     supersededBy: ['disk-full'],
     notifiedWith: ['disk-nearly-full', 'disk-full'],
@@ -333,6 +397,7 @@ const KINDS = {
   }),
   'taken-over': replica<{ rejoinHint: string }>({
     summary: 'The drive was recovered on another machine, without this one.',
+    title: 'Another machine has taken over the drive',
     id: 'CODE/MACHINE',
     action: 'review',
     message: () =>
@@ -341,6 +406,7 @@ const KINDS = {
   }),
   diverged: replica<{ rejoinHint: string }>({
     summary: 'A machine has changes that the others have lost.',
+    title: 'Changes are missing on the other machines',
     action: 'review',
     message: () =>
       'this node has stopped participating in the cluster: it has changes that the majority has lost, probably because other members were restored from backups',
@@ -348,9 +414,11 @@ const KINDS = {
   }),
   'newer-files': replica<{ count: number; examples: readonly string[]; failure?: string }>({
     summary: 'A disk or machine has come back with files that the drive is missing.',
+    title: 'Newer files are missing from the drive',
     // The message names files.
     audience: 'admins',
     id: 'CODE/MACHINE',
+    isRecoveryStep: true,
     action: 'review',
     message: ({ count, examples, failure }) =>
       failure === undefined
@@ -360,16 +428,19 @@ const KINDS = {
   }),
   'comparing-histories': replica({
     summary: 'A disk or machine has rejoined the drive, and is checking whether files are missing.',
+    title: 'The search for missing files is slow',
     severity: 'warning',
     id: 'CODE/MACHINE',
     delayMs: 15 * MINUTE_MS,
     supersededAnywhereBy: ['no-leader'],
+    isRecoveryStep: true,
     action: 'wait',
     message: () => 'this machine is checking whether it has files that the drive is missing',
     hint: NO_HINT,
   }),
   'metadata-corrupt': replica<{ divergence: string | undefined }>({
     summary: "A machine's list of files is corrupt, and has not been rebuilt yet.",
+    title: 'The list of files is damaged',
     action: 'restart',
     message: ({ divergence = 'a checksum does not match' }) =>
       `the metadata on this node is damaged: ${divergence}`,
@@ -377,6 +448,7 @@ const KINDS = {
   }),
   'replica-stopped': replica({
     summary: "A machine's list of files can't be opened or written.",
+    title: "The list of files can't be used",
     id: 'replica/MEMBER',
     supersededBy: ['disk-read-only'],
     notifiedWith: [...DISK_OUTAGES, 'disk-full', 'metadata-corrupt'],
@@ -385,6 +457,7 @@ const KINDS = {
   }),
   'catching-up': replica<{ wasRolledBack: boolean }>({
     summary: 'A machine has lost recent changes, and is fetching them from the others.',
+    title: 'Recent changes are still being fetched',
     severity: 'warning',
     delayMs: 15 * MINUTE_MS,
     action: 'wait',
@@ -394,6 +467,7 @@ const KINDS = {
   }),
   'catch-up-refused': replica<{ detail: string }>({
     summary: 'A machine has rejected the history that the others sent to it.',
+    title: "The node can't catch up",
     action: 'review',
     message: ({ detail }) => `this node can't catch up: ${detail}`,
     hint: () =>
@@ -401,6 +475,7 @@ const KINDS = {
   }),
   'histories-conflict': replica<Named>({
     summary: 'Two machines have different histories, and no majority can choose one.',
+    title: 'Two machines have conflicting histories',
     action: 'start-machine',
     message: ({ name }) =>
       `this node and ${name} have conflicting histories, and there is no majority to decide between them`,
@@ -408,6 +483,7 @@ const KINDS = {
   }),
   cloned: replica<Named>({
     summary: 'Two nodes run on copies of the same data directory.',
+    title: 'A data directory was cloned',
     origin: 'peer',
     id: 'CODE/SUBJECT',
     action: 'stop-clone',
@@ -418,6 +494,7 @@ const KINDS = {
   }),
   'checkpoint-missing': replica({
     summary: "The second copy of a machine's list of files can't be written.",
+    title: 'The list of files has no second copy',
     supersededBy: ['disk-read-only', 'metadata-corrupt', 'replica-stopped'],
     notifiedWith: [...DISK_OUTAGES, 'disk-full'],
     action: 'check-disk',
@@ -426,6 +503,7 @@ const KINDS = {
   }),
   'history-corrupt': replica({
     summary: 'The daily check of the history has found corruption.',
+    title: 'The version history is damaged',
     audience: 'readers',
     id: 'history',
     action: 'review',
@@ -437,6 +515,7 @@ const KINDS = {
 
   'no-leader': drive({
     summary: 'Too few machines or disks are online, so the drive is read-only.',
+    title: 'The drive is read-only',
     ...FATAL,
     audience: 'users',
     delayMs: REBOOT_MS,
@@ -446,6 +525,7 @@ const KINDS = {
   }),
   'files-lost': drive({
     summary: 'Some files are not on any machine.',
+    worseThan: ['files-unreadable', 'files-not-restored', 'cold-files-unreadable'],
     ...FATAL,
     id: 'unreadable',
     action: 'review',
@@ -454,6 +534,7 @@ const KINDS = {
   }),
   'files-unreadable': drive<{ hasBadDisk: boolean }>({
     summary: 'Some files are only on machines or disks that are offline or damaged.',
+    title: "Some files can't be read",
     ...FATAL,
     id: 'unreadable',
     delayMs: REBOOT_MS,
@@ -465,13 +546,16 @@ const KINDS = {
   }),
   'files-not-restored': drive({
     summary: 'A rebuild of the drive has not brought back all files yet.',
+    title: 'Some files are not restored yet',
     ...FATAL,
     id: 'unreadable',
+    isRecoveryStep: true,
     action: 'review',
     ...FROM_CAUSE,
   }),
   'cold-files-unreadable': drive({
     summary: "Some files are only in a vault that can't supply them.",
+    title: "Some cold files can't be read",
     ...FATAL,
     id: 'unreadable',
     delayMs: REBOOT_MS,
@@ -484,10 +568,18 @@ const KINDS = {
     reason: 'offline' | 'copies' | 'alone' | 'policy'
   }>({
     summary: 'The drive has several machines or protected disks, but some files depend on one.',
+    title: 'Some files have no redundancy',
     severity: 'critical',
     id: 'no-failure-tolerated',
     delayMs: REBOOT_MS,
-    supersededAnywhereBy: [...DISK_OUTAGES, 'no-leader', 'chunks-corrupt', 'disks-share-device'],
+    supersededAnywhereBy: [
+      ...DISK_OUTAGES,
+      'no-leader',
+      'chunks-corrupt',
+      'disk-scrubbing',
+      'disk-scrub-paused',
+      'disks-share-device',
+    ],
     notifiedWith: ['machine-offline'],
     action: 'review',
     message: ({ unit }) => `No redundancy: the drive can't tolerate the loss of a ${unit}`,
@@ -501,10 +593,12 @@ const KINDS = {
   }),
   'redundancy-pending': drive<{ unit: 'disk' | 'machine' }>({
     summary: 'Some files have no redundancy until the copies in progress are complete.',
+    title: 'Some files have no redundancy yet',
     id: 'no-failure-tolerated',
     // `repair-stuck` notifies sooner if the copies make no progress at all.
     delayMs: DAY_MS,
     supersededAnywhereBy: OUTAGES,
+    isRecoveryStep: true,
     action: 'wait',
     message: ({ unit }) =>
       `Some files can't survive the loss of a ${unit} until they have been copied`,
@@ -512,6 +606,7 @@ const KINDS = {
   }),
   'machine-offline': drive<Named & { operand: string; isRemovable: boolean }>({
     summary: 'A machine that should always be on does not respond, so its condition is unknown.',
+    title: 'The machine is offline',
     id: 'away/MACHINE',
     // The machine is running, and has reported why it does not participate.
     supersededBy: [...DETACHED, 'disk-read-only', 'disk-failing'],
@@ -530,6 +625,7 @@ const KINDS = {
   }),
   'no-space-to-move': drive<{ leftBytes: number }>({
     summary: 'A conversion, a retirement or a change of policy has stopped for lack of free space.',
+    title: 'There is no space to move files',
     detectionMs: MOVE_STUCK_MS,
     serviceId: 'files',
     supersededAnywhereBy: OUTAGES,
@@ -541,6 +637,7 @@ const KINDS = {
   }),
   'drive-full': drive({
     summary: 'Too few machines have free space for new files.',
+    title: 'The drive is full',
     detectionMs: OFFLOAD_STUCK_MS,
     serviceId: 'store',
     notifiedWith: ['disk-nearly-full', 'disk-full', ...DISK_OUTAGES],
@@ -551,6 +648,7 @@ const KINDS = {
   }),
   'copies-missing': drive<{ isAtRisk: boolean }>({
     summary: 'Some files have fewer copies than their policy requires, and none are being made.',
+    title: 'Some copies are missing',
     serviceId: 'files',
     delayMs: HOUR_MS,
     supersededAnywhereBy: OUTAGES,
@@ -561,6 +659,7 @@ const KINDS = {
   }),
   'repair-stuck': drive({
     summary: 'The amount of data that still has to be copied has not fallen for an hour.',
+    title: 'Copying makes no progress',
     detectionMs: REPAIR_STUCK_MS,
     serviceId: 'files',
     delayMs: REBOOT_MS,
@@ -571,6 +670,7 @@ const KINDS = {
   }),
   'versions-unreadable': drive({
     summary: "Some deleted files or earlier versions can't be read.",
+    title: "Some earlier versions can't be read",
     id: 'past',
     delayMs: REBOOT_MS,
     notifiedWith: DISK_OUTAGES,
@@ -595,6 +695,7 @@ const KINDS = {
 
   'clock-wrong': time<Named & { aheadMs: number }>({
     summary: "A machine's clock differs from those of the others.",
+    title: 'The clock is wrong',
     origin: 'drive',
     id: 'clock/MACHINE',
     failsHealth: true,
@@ -605,6 +706,7 @@ const KINDS = {
   }),
   'clock-unset': time<{ clockMs: number }>({
     summary: "A machine's clock shows an impossible date.",
+    title: 'The clock is not set',
     failsHealth: true,
     action: 'set-clock',
     message: ({ clockMs }) => `the clock is not set: it shows ${minuteOf(clockMs).slice(0, 10)}`,
@@ -620,6 +722,7 @@ const KINDS = {
   }),
   'clock-jumped': time({
     summary: 'The time has jumped ahead, so deletions by age are postponed.',
+    title: 'The time has jumped ahead',
     action: 'set-clock',
     message: jumpedAhead,
     hint: () => CHECK_CLOCK,
@@ -637,6 +740,7 @@ const KINDS = {
 
   'cold-vault-failed': drive<VaultFailure>({
     summary: "A vault that has the only copy of some files can't be read.",
+    title: "A vault with cold files can't be read",
     ...FATAL,
     id: 'vault/SUBJECT/failure',
     action: 'review',
@@ -645,6 +749,7 @@ const KINDS = {
   }),
   'vault-failed': drive<VaultFailure>({
     summary: 'A backup or another task of a vault has failed.',
+    title: 'A task of a vault has failed',
     id: 'vault/SUBJECT/failure',
     notifiedWith: DISK_OUTAGES,
     action: 'review',
@@ -653,6 +758,7 @@ const KINDS = {
   }),
   'cold-vault-offline': drive<OfBackup & Caused>({
     summary: 'A vault that has the only copy of some files is on a machine that is offline.',
+    title: 'A vault with cold files is offline',
     ...FATAL,
     id: 'vault/SUBJECT/writer',
     delayMs: REBOOT_MS,
@@ -662,6 +768,7 @@ const KINDS = {
   }),
   'vault-offline': drive<OfBackup & Caused>({
     summary: 'A vault is a folder on a machine that is offline or was removed.',
+    title: 'A vault is offline',
     id: 'vault/SUBJECT/writer',
     delayMs: REBOOT_MS,
     action: 'start-machine',
@@ -679,6 +786,7 @@ const KINDS = {
   }),
   'cold-files-lost': drive<OfVault & { count: number }>({
     summary: 'A vault has lost the only copy of some files.',
+    title: 'A vault has lost some cold files',
     ...FATAL,
     id: 'vault/SUBJECT/lost',
     action: 'review',
@@ -689,6 +797,7 @@ const KINDS = {
   }),
   'vault-data-lost': drive<OfVault & { detail: string }>({
     summary: "A vault is corrupt, and the drive can't replace all that it has lost.",
+    title: 'A vault has lost data',
     ...FATAL,
     id: 'vault/SUBJECT/damage',
     action: 'run',
@@ -711,7 +820,9 @@ const KINDS = {
   }),
   'vault-read-only': drive<OfVault & { hasLocks: boolean; isOverflow: boolean }>({
     summary: 'The drive was rebuilt from a vault, and does not write to it yet.',
+    title: 'A vault receives no new backups',
     id: 'vault/SUBJECT/read-only',
+    isRecoveryStep: true,
     action: 'review',
     message: ({ subject, hasLocks, isOverflow }) =>
       `The vault ${subject} receives no new backups${hasLocks ? ' or lock renewals' : ''} from this cluster, which was rebuilt from it${isOverflow ? '. No files are moved there, so writes will fail when the disks are full' : ''}`,
@@ -728,7 +839,9 @@ const KINDS = {
   }),
   'vault-behind': drive<OfBackup>({
     summary: 'A change has not been backed up for more than a day.',
+    title: 'The backup is more than a day behind',
     id: 'vault/SUBJECT/behind',
+    isRecoveryStep: true,
     action: 'review',
     message: (args) =>
       `The vault ${args.subject} is more than a day behind. ${vaultContents(args)}`,
@@ -736,6 +849,7 @@ const KINDS = {
   }),
   'vault-unchecked': drive<OfVault & { checkedAtMs: number }>({
     summary: 'The monthly test restore of a vault is overdue.',
+    title: "A vault's test restore is overdue",
     id: 'vault/SUBJECT/unchecked',
     action: 'run',
     message: ({ subject, checkedAtMs }) =>
@@ -744,7 +858,9 @@ const KINDS = {
   }),
   'vault-lost-branch': drive<OfVault & Caused>({
     summary: 'A vault has files that the drive lost in a rollback.',
+    title: 'A vault has files that the drive has lost',
     id: 'vault/SUBJECT/lost-branch',
+    isRecoveryStep: true,
     action: 'review',
     message: ({ subject, cause }) => `The vault ${subject} ${cause.message}`,
     hint: FROM_CAUSE.hint,
@@ -753,6 +869,7 @@ const KINDS = {
     OfVault & { folders: readonly string[]; excluded: readonly string[]; storesCold: boolean }
   >({
     summary: 'A backup includes what looks like another vault.',
+    title: 'A backup includes another vault',
     id: 'vault/SUBJECT/nested-vault',
     action: 'review',
     message: ({ subject, folders }) =>
@@ -769,6 +886,7 @@ const KINDS = {
 
   'private-file-pinned': node<{ count: number; cid: string }>({
     summary: 'A pin from before version 0.4.0 lets anyone fetch a private file of the drive.',
+    title: 'Anyone can fetch a private file',
     serviceId: 'files',
     // Whoever knows the CID can fetch the file.
     audience: 'admins',
@@ -785,6 +903,7 @@ const KINDS = {
     confirmed: number
   }>({
     summary: 'Too few other peers keep a publication, and its copies could not be replaced.',
+    title: 'A publication has too few copies',
     serviceId: 'files',
     action: 'review',
     message: ({ count, cid, wanted, confirmed }) =>
@@ -797,6 +916,7 @@ const KINDS = {
 
   'sync-asking': device<OfDevice>({
     summary: 'Sync on a device is waiting for a decision.',
+    title: 'Sync is waiting for your decision',
     id: 'sync/asking/SUBJECT',
     action: 'review',
     message: (args) => `Sync on ${devices(args)} is waiting for your decision`,
@@ -825,6 +945,7 @@ const KINDS = {
   }),
   'sync-silent': device<OfDevice>({
     summary: 'A device has not been in contact for a week.',
+    title: 'A device has been silent for a week',
     id: 'sync/silent/SUBJECT',
     action: 'review',
     message: (args) => `No contact with ${devices(args)} for a week`,
@@ -833,6 +954,7 @@ const KINDS = {
   }),
   'sync-outdated': device<OfDevice>({
     summary: 'A device runs an older version than the drive.',
+    title: 'A device runs an older version',
     id: 'sync/outdated/SUBJECT',
     delayMs: UPDATE_MS,
     action: 'update',
@@ -853,16 +975,19 @@ const KINDS = {
   }),
   restoring: node({
     summary: 'A fresh installation is taking over the drive on its protected disks.',
+    title: 'The restore has not finished',
     origin: 'process',
     serviceId: 'restore',
     failsHealth: true,
     delayMs: HOUR_MS,
+    isRecoveryStep: true,
     action: 'wait',
     message: () => 'the drive is being restored from its disks',
     hint: NO_HINT,
   }),
   'join-pending': node<{ cause: Cause | undefined }>({
     summary: 'The node has not joined the cluster in its `cluster.join` setting yet.',
+    title: 'The node has not joined its cluster',
     origin: 'process',
     serviceId: 'cluster',
     failsHealth: true,
@@ -884,6 +1009,7 @@ const KINDS = {
   }),
   'alerts-undeliverable': node<Caused & { target: string }>({
     summary: 'The mail server or the webhook does not accept notifications.',
+    title: "Alerts can't be sent",
     serviceId: 'alerts',
     id: 'CODE/SUBJECT/MACHINE',
     delayMs: HOUR_MS,
@@ -893,6 +1019,7 @@ const KINDS = {
   }),
   'alerts-unreadable': node<Caused & { channel: string }>({
     summary: "A machine does not have the key to the cluster's alert settings.",
+    title: "The alert settings can't be read",
     serviceId: 'alerts',
     id: 'CODE/MACHINE',
     delayMs: HOUR_MS,
@@ -903,6 +1030,7 @@ const KINDS = {
   }),
   'worker-failing': node<Caused & { subject: string }>({
     summary: 'A background task has failed in every attempt for at least 30 seconds.',
+    title: 'A background task keeps failing',
     // The error can mention any path.
     audience: 'admins',
     id: 'CODE/SUBJECT/MEMBER',
@@ -932,6 +1060,7 @@ const KINDS = {
 
   'check-failed': node<Caused>({
     summary: 'One of the health checks has itself failed.',
+    title: 'A health check has failed',
     failsHealth: true,
     supersededBy: [...DETACHED, 'disk-read-only', 'disk-failing'],
     action: 'restart',
@@ -951,6 +1080,7 @@ const KINDS = {
   }),
   'state-loading': node({
     summary: 'The node does not know yet whether all files are readable.',
+    title: "The drive's state is still loading",
     origin: 'process',
     serviceId: 'cluster',
     failsHealth: true,
@@ -964,6 +1094,7 @@ const KINDS = {
   }),
   'member-unknown': drive<Named & { title: string }>({
     summary: 'A machine or protected disk is online, but has sent no recent report.',
+    title: 'A machine or disk has not reported',
     id: 'CODE/MEMBER',
     delayMs: REBOOT_MS,
     supersededAnywhereBy: ['no-leader'],
@@ -1091,6 +1222,15 @@ export const PROBLEM_KINDS: ReadonlyMap<string, ProblemKind> = new Map(Object.en
 
 function checkDisk({ disk }: OnDisk): string {
   return `check the disk and make sure that no other node is using it. To replace it, add a new disk and then run: dps-node disk retire ${shellWord(disk)}`
+}
+
+function errorsOn({ disk, otherDisks = [], count, isProtected }: DiskErrors): string {
+  const disks = `disk${otherDisks.length > 0 ? 's' : ''} holding ${[disk, ...otherDisks].join(' and ')}`
+  return `${plural(count, 'error was', 'errors were')} found${isProtected ? '' : ` on the ${disks}`}`
+}
+
+function percentOf({ done }: DiskScrub): string {
+  return `${Math.floor(done * 100)} %`
 }
 
 /** Workers back off for up to hours, so the hint says how to retry without waiting. */

@@ -53,6 +53,11 @@ export interface ProblemKind<Args = never> {
   /** One sentence for the reference and the Prometheus rules. */
   summary: string
   /**
+   * Subject of a notification whose message is too long for that, in up to 42 characters.
+   * @default the summary
+   */
+  title: string
+  /**
    * Who can detect the problem:
    *
    * - `member`: only the affected member, which reports it to the others.
@@ -84,6 +89,10 @@ export interface ProblemKind<Args = never> {
    * are too serious to hide.
    */
   notifiedWith: readonly string[]
+  /** Kinds with the same id and severity after which this one causes another notification. */
+  worseThan: readonly string[]
+  /** Whether it is normal for as long as `recover` runs, so that it causes no notification then. */
+  isRecoveryStep: boolean
   /**
    * Pattern of the id, in which `CODE`, `SUBJECT`, `MEMBER` and `MACHINE` are replaced. Kinds that
    * describe the same fault share an id, and the one that comes first in the table is listed.
@@ -115,6 +124,8 @@ export interface DescribedProblem {
   action: string
   message: string
   hint: string
+  /** The `count` of its fact, such as a number of files or errors. More is worse. */
+  count?: number | undefined
 }
 
 /** An entry in the list of problems, as one machine sees it. */

@@ -44,6 +44,7 @@ export {
   type KeySpan,
   notedLogEnd,
   type OpenChecked,
+  onCorruptTable,
   openFullyChecked,
   openScrubbed,
   type Scrubbed,

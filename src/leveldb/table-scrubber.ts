@@ -183,6 +183,21 @@ const MERGED_AT_START_MAX = 16
 const ALL_KEYS = { first: Buffer.alloc(0), last: Buffer.alloc(64, 0xff) }
 const NEWEST = Number.MAX_SAFE_INTEGER
 
+const corruptTableListeners = new Set<(path: string) => void>()
+
+/**
+ * Reports every table that fails its checksums in this process, whichever database has it and even
+ * while that is being opened. Unlike a torn log, such a table is no result of a power cut, but a
+ * sign of a bad disk.
+ *
+ * @param listener receives the path of the table
+ * @returns a function that removes the listener
+ */
+export function onCorruptTable(listener: (path: string) => void): () => void {
+  corruptTableListeners.add(listener)
+  return () => void corruptTableListeners.delete(listener)
+}
+
 /**
  * Opens a database with a dedicated scrubber, which runs until the database is closed. See
  * {@link OpenChecked}.
@@ -668,6 +683,7 @@ class Scrub implements Scrubbed {
     this.#corrupt.add(number)
     this.#corruption ??= corruptDatabase(this.#path, name)
     this.#progress.crashes = CRASHES_SUSPECT
+    for (const listener of corruptTableListeners) listener(join(this.#path, name))
     this.onCorruption(this.#corruption)
   }
 

@@ -2,8 +2,8 @@
 import { DpsError } from '../base/index.js'
 import type { AlertAddresses } from '../healing/index.js'
 import { mailReceiver } from './mail.js'
-import { postJson } from './post-json.js'
 import { isHttpUrl, isMailAddress, isMailServer } from './settings.js'
+import { webhookReceiver } from './webhook.js'
 
 /**
  * Maximum total size of the alert addresses, which bounds the size of their record in the cluster
@@ -13,15 +13,7 @@ const ADDRESSES_BYTES_MAX = 8 * 1024
 
 /** Creates the receiver that delivers alerts by mail or to a webhook. */
 export function receiverOf(kind: 'mail' | 'webhook', addresses: AlertAddresses) {
-  if (kind === 'mail') return mailReceiver(addresses)
-  const { webhook } = addresses
-  return {
-    setting: 'alerts.webhook',
-    // Only the host is shown, because the rest of the URL is often a secret.
-    title: new URL(webhook).host,
-    send: (message: object, signal: AbortSignal) =>
-      postJson(webhook, JSON.stringify(message), signal, 'the webhook'),
-  }
+  return kind === 'mail' ? mailReceiver(addresses) : webhookReceiver(addresses.webhook)
 }
 
 /**

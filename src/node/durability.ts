@@ -40,6 +40,8 @@ import {
   CorruptChunks,
   copiesWorker,
   copyMembers,
+  DiskLabels,
+  DiskScrubber,
   Drains,
   ExtentOverview,
   Failures,
@@ -94,6 +96,9 @@ const RECOUNT_REST_MS = 10
 
 /** Free space, in bytes, above which garbage can wait for the next scheduled garbage collection. */
 const SHORT_BYTES = 16 * 1024 ** 3
+
+/** How long a recovery counts as running after its last sign of life. */
+const RECOVERING_MS = 30_000
 
 export type DurabilityPlane = ReturnType<typeof durabilityPlane>
 
@@ -267,6 +272,7 @@ export function durabilityPlane(
     }),
     pathsOf: paths.pathsOf,
     checkMetadata: metadataParts.scrub,
+    duringFullRead: (events) => diskScrubber.during(events),
     onLost: async (roots, options) => {
       await paths.noteIncomplete(roots, options)
       reports.noteChange()
@@ -275,17 +281,34 @@ export function durabilityPlane(
     spreadParts: (cid, options) => copies.spreadParts(cid, options),
   })
   const table = tableOf(environment, 'durability')
-  const scrubber = new Scrubber(
+  const checkMetadata = async (options: AbortOptions) => {
+    await metadataParts.scrub(options)
+    await environment.meta.scrub(options)
+  }
+  const corruptChunks = new CorruptChunks({
+    store,
+    disks: storage.disks,
+    irreparableChunks: paths.irreparableChunks,
+  })
+  const diskScrubber: DiskScrubber = new DiskScrubber({
+    disks: () => storage.disks.checked(),
+    errors: storage.errors,
+    corruptChunks,
+    verifier,
+    checkMetadata,
+    isPaused: () => scrubber.isPaused,
+    log,
+    ...systemTime,
+  })
+  const scrubber: Scrubber = new Scrubber(
     {
       store,
       verifier,
       table,
       log,
       ...systemTime,
-      checkMetadata: async (options) => {
-        await metadataParts.scrub(options)
-        await environment.meta.scrub(options)
-      },
+      checkMetadata,
+      damagedDisks: diskScrubber,
       findGarbage: (digests) => references.unreferenced.check(digests),
       recount: async (options) => {
         if (await store.recount({ pace: () => delay(RECOUNT_REST_MS, options) })) {
@@ -368,7 +391,11 @@ export function durabilityPlane(
     { peerId },
   )
   const { machine = peerId, diskPath } = settings.diskOf ?? {}
+  const labels = new DiskLabels({ records, reports, table: tableOf(environment, 'alerts') })
+  let recoveringUntilMs = settings.isRecovering ? Number.POSITIVE_INFINITY : 0
+  const isRecovering = () => performance.now() < recoveringUntilMs
   const problems = new ProblemList({
+    labels,
     records,
     self: () => {
       const name = machine === peerId ? nodeNameOf(settings) : memberTitle(records(), machine)
@@ -404,7 +431,10 @@ export function durabilityPlane(
       metadata,
       state: metadataParts.state,
       memberKeys: metadataParts.memberKeys,
-      turns: new AlertTurns({ problems, cluster, records, reports }, { peerId }),
+      turns: new AlertTurns(
+        { problems, cluster, records, reports, labels, isRecovering },
+        { peerId },
+      ),
       table: tableOf(environment, 'alerts'),
       check: checkAddresses,
       receiverOf,
@@ -475,10 +505,10 @@ export function durabilityPlane(
     ...space.parts,
     ...(settings.offline
       ? []
-      : [scrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
+      : [scrubber, diskScrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
     ...(settings.offline ? [] : [purged, lastCopies, rescue, spares]),
     ...offSite.parts,
-    ...(settings.offline ? [] : [problems, alerts]),
+    ...(settings.offline ? [] : [labels, problems, alerts]),
   ]
   const drains = new Drains({
     metadata,
@@ -501,11 +531,15 @@ export function durabilityPlane(
     alerts,
     safeguards,
     problems,
-    corruptChunks: new CorruptChunks({
-      store,
-      disks: storage.disks,
-      irreparableChunks: paths.irreparableChunks,
-    }),
+    isRecovering,
+    /** Holds back notifications for a while, and tells the other members to do the same. */
+    async noteRecovery(options: AbortOptions): Promise<void> {
+      recoveringUntilMs = Math.max(recoveringUntilMs, performance.now() + RECOVERING_MS)
+      await reports.renewOwn()
+      await reports.pull(cluster.others(), options)
+    },
+    diskScrubber,
+    corruptChunks,
     offSite,
     purged,
     parts,

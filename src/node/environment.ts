@@ -3,7 +3,7 @@ import type { AuditLog } from '../gateway/index.js'
 import type { ClusterClock } from '../metadata/index.js'
 import type { Identity } from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
-import type { DataDir, MetaDb } from '../store/index.js'
+import type { CorruptTables, DataDir, MetaDb } from '../store/index.js'
 import type { NodeSettings } from './settings.js'
 
 /**
@@ -18,6 +18,8 @@ export interface Environment {
   readonly dir: DataDir
   /** Database for all small local records, such as pins, references and known peers. */
   readonly meta: MetaDb
+  /** Reports the paths of corrupt database tables, including those found since the start. */
+  readonly corruptTables: CorruptTables
   /** Clock for the cluster time, which is used for all stored timestamps and expiry times. */
   readonly clock: ClusterClock
   readonly log: Log

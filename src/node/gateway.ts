@@ -117,6 +117,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         metadata: metadataParts.metadata,
         keptBranches: paths.keptBranches,
         problems: durability.problems,
+        noteRecovery: durability.noteRecovery,
       },
       { dataDir: settings.dataDir },
     ),

@@ -76,19 +76,9 @@ async function openTransport(server: URL) {
   })
 }
 
-function mailText({ event, level, message, hint, time, cluster, related = [] }: AlertMessage) {
-  const isOver = event === 'cleared'
-  const advice = (text: string) => (text === '' ? [] : [`What to do: ${text}`])
-  const lines = [
-    isOver ? `This problem has been resolved: ${message}.` : `${message}.`,
-    ...(isOver ? [] : advice(hint)),
-    ...related.flatMap((each) => ['', `${each.message}.`, ...advice(each.hint)]),
-    '',
-    `Time:    ${time}`,
-    `Level:   ${level}`,
-    `Cluster: ${cluster}`,
-  ]
-  return { subject: `${isOver ? 'Resolved: ' : ''}${message}`, text: `${lines.join('\n')}\n` }
+function mailText({ title, text, level, time, cluster }: AlertMessage) {
+  const lines = [text, '', `Time:    ${time}`, `Level:   ${level}`, `Cluster: ${cluster}`]
+  return { subject: title, text: `${lines.join('\n')}\n` }
 }
 
 interface MailFailure {

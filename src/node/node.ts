@@ -45,6 +45,7 @@ import {
   releaseBallast,
   type SavedRows,
   wasInCluster,
+  watchCorruptTables,
 } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { protectedDisksOf } from './disk-members.js'
@@ -208,6 +209,7 @@ const SAVED_BY_REPAIR: SavedRows = {
   alerts: (value) => value,
   'automatic-join': (value) => value,
   'copy-orders': (value) => value,
+  'disk-errors': (value) => value,
   durability: (value, key) => (key === 'unclean' ? value : undefined),
   ipfs: (value) => value,
   'ipfs-roots': (value) => value,
@@ -273,6 +275,8 @@ async function startParts(
     const metrics = new Metrics()
     metrics.collectProcess()
     workerMetrics(metrics, workers)
+    const corruptTables = watchCorruptTables()
+    undo.push(corruptTables.stop)
     const meta = await openOrRepairMeta(dir.paths.meta, {
       log,
       saved: SAVED_BY_REPAIR,
@@ -288,6 +292,7 @@ async function startParts(
       peerId,
       dir,
       meta,
+      corruptTables,
       log,
       metrics,
       workers,

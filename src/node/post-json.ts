@@ -25,6 +25,7 @@ export async function postJson(
   body: string,
   signal: AbortSignal,
   receiver: string,
+  headers: Record<string, string> = {},
 ): Promise<void> {
   const address = new URL(url)
   const login = `${decoded(address.username)}:${decoded(address.password)}`
@@ -36,6 +37,7 @@ export async function postJson(
     const response = await fetch(address, {
       method: 'POST',
       headers: {
+        ...headers,
         'content-type': 'application/json',
         ...(login !== ':' && { authorization: `Basic ${Buffer.from(login).toString('base64')}` }),
       },

@@ -35,6 +35,14 @@ export function registerProblemSources(environment: Environment, planes: Planes)
   // People know a protected disk by the id and the folder that its host shows.
   const ownDisk = diskOf && { subject: diskIdOfMember(peerId), disk: diskOf.diskPath }
   local.register(() => storage.disks.facts().map((fact) => ({ ...fact, ...ownDisk })))
+  local.register(() =>
+    [...corruptChunks.facts(), ...durability.diskScrubber.facts()].map((fact) => {
+      if (ownDisk === undefined) return fact
+      // A fact without a subject is about the whole member.
+      const subject = fact.subject ? ownDisk.subject : ''
+      return { ...fact, subject, disk: ownDisk.disk, isProtected: true }
+    }),
+  )
   local.register(() => causedBy('disk-exposed', dir.exposure))
   local.register(() => causedBy('meta-unwritable', meta.problem()))
   local.register(() => causedBy('meta-corrupt', meta.corruption()))
@@ -47,11 +55,15 @@ export function registerProblemSources(environment: Environment, planes: Planes)
     data.exposedPins,
     collector,
     purged,
-    corruptChunks,
     monitor,
   ])
     if (each !== undefined) local.register(() => each.facts())
-  reports.health = () => ({ problems: problems.toReport(), omitted: 0, claims: alerts.claims() })
+  reports.health = () => ({
+    problems: problems.toReport(),
+    omitted: 0,
+    claims: alerts.claims(),
+    ...(durability.isRecovering() && { isRecovering: true }),
+  })
   measureProblems(metrics, problems)
 
   // A command that runs without a node knows nothing current about the other members.

@@ -41,6 +41,11 @@ export interface NodeSettings {
    */
   reportsPeers?: boolean
   /**
+   * Holds back notifications, because the node runs only for the steps of a recovery. Set by
+   * `recover`.
+   */
+  isRecovering?: boolean
+  /**
    * How the user invoked the program, so that the web app can show commands in the same form. Set
    * by `start`.
    */

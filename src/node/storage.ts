@@ -2,11 +2,11 @@
  * Assembles the local storage of a node: the chunks on its disks, and the references that determine
  * which chunks to keep. It does not depend on any other node.
  */
-import type { Part } from '../base/index.js'
+import { type Part, systemClock } from '../base/index.js'
 import { HashPool } from '../content/index.js'
 import { KnownFiles } from '../ingest/index.js'
-import { Disks, References, releaseBallast } from '../store/index.js'
-import type { Environment } from './environment.js'
+import { DiskErrors, Disks, References, releaseBallast } from '../store/index.js'
+import { type Environment, tableOf } from './environment.js'
 
 export type Storage = ReturnType<typeof storageOf>
 
@@ -16,8 +16,13 @@ export type Storage = ReturnType<typeof storageOf>
  */
 export function storageOf(environment: Environment, { isOnline }: { isOnline: boolean }) {
   const { settings, peerId, dir, meta, clock, log, metrics } = environment
+  const errors = new DiskErrors({
+    table: tableOf(environment, 'disk-errors'),
+    clock: systemClock,
+    log,
+  })
   const disks = new Disks(
-    { log, metrics, ...(settings.reportsDamage && { onCorruption: () => {} }) },
+    { log, metrics, errors, ...(settings.reportsDamage && { onCorruption: () => {} }) },
     {
       paths: dir.paths,
       peerId,
@@ -27,6 +32,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
       acceptsLoss: settings.acceptsLoss,
     },
   )
+  environment.corruptTables.follow((path) => disks.noteCorruptTable(path))
   const store = disks.chunks
   const hasAllDisks = () => disks.areReadable
   const references = new References({ meta, store, hasAllDisks, clock, log }, { serves: isOnline })
@@ -50,6 +56,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
       return [settings.dataDir, ...present.map(({ path }) => path)]
     },
     disks,
+    errors,
     store,
     references,
     hashes,

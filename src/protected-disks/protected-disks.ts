@@ -433,14 +433,16 @@ export class ProtectedDisks {
     const { path, peerId = '' } = disk
     const id = diskIdOfMember(peerId)
     const problem = this.#problemOf(disk)
+    const reported = this.#components.reports.of(peerId)?.machine?.disks[0]
     if (problem !== undefined)
       return {
         id,
         path,
         ...NO_SPACE,
+        ...(reported?.hardware && { hardware: reported.hardware }),
+        ...(reported?.errors && { errors: reported.errors }),
         state: problem.code === 'disk-missing' ? 'missing' : 'failing',
       }
-    const reported = this.#components.reports.of(peerId)?.machine?.disks[0]
     const state =
       disk === this.#retiring ? 'retiring' : ((reported?.state ?? 'ok') as DiskInfo['state'])
     return { ...NO_SPACE, ...reported, freeBytes: reported?.leftBytes ?? 0, id, path, state }

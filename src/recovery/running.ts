@@ -26,6 +26,7 @@ export interface RunningRecoveryComponents extends ImportComponents {
   keptBranches: Pick<KeptBranches, 'list' | 'import' | 'discard' | 'known'>
   protectedDisks: Pick<ProtectedDisks, 'identities' | 'connections' | 'settled'>
   problems: Pick<ProblemList, 'current'>
+  noteRecovery(options: AbortOptions): Promise<void>
 }
 
 interface ImportRequest {
@@ -48,6 +49,11 @@ export class RunningRecovery {
   constructor(components: RunningRecoveryComponents, { dataDir }: { dataDir: string }) {
     this.#components = components
     this.#dataDir = dataDir
+  }
+
+  /** Says that a recovery is taking its steps, so that they cause no notifications. */
+  noteRecovery(options: AbortOptions = {}): Promise<void> {
+    return this.#components.noteRecovery(options)
   }
 
   /** Returns the facts for a recovery, after waiting for disks that are starting or rejoining. */

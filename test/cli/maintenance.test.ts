@@ -138,6 +138,7 @@ test('scrub pause and resume: show the new state and how to revert it', async ()
       checked: 1_234,
       damaged: 2,
       lastEndedMs: undefined,
+      damagedDisks: [],
     }),
     setPaused: async (paused: boolean) => {
       isPaused = paused

@@ -76,7 +76,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   },
   RecoveryService: {
     // `integration/recover` covers the disks.
-    host: 'inspectRecovery importNewer',
+    host: 'inspectRecovery importNewer noteRecovery',
   },
   S3Service: {
     drive: 'createKey listKeys removeKey listPublic withdrawPublic',
@@ -145,7 +145,7 @@ function processWith(n: number) {
     },
     scrubber: {
       run: verify,
-      status: () => ({ ...scrub, checked: n, damaged: 0, lastEndedMs: n }),
+      status: () => ({ ...scrub, checked: n, damaged: 0, lastEndedMs: n, damagedDisks: [] }),
       setPaused: async () => void Object.assign(scrub, { state: 'paused' }),
     },
   } satisfies Fakes

@@ -23,6 +23,7 @@ const SCRUB: ReturnType<ScrubControl['status']> = {
   checked: Number.NaN,
   damaged: -0.7,
   lastEndedMs: undefined,
+  damagedDisks: [],
 }
 
 async function start() {
@@ -62,6 +63,7 @@ describe.each([
       $typeName: 'dps.api.v1.ScrubStatus',
       state: ScrubState.PAUSED,
       skippedDisks: [],
+      damagedDisks: [],
       periodMs: BigInt(LARGEST),
       startedMs: 1_800_000_000_001n,
       done: 0.25,

@@ -8,6 +8,8 @@ import { cleanUp } from '../support/temp.js'
 
 const message: AlertMessage = {
   event: 'raised',
+  title: 'attic does not answer',
+  text: 'attic does not answer.\nWhat to do: start it, or remove it: dps-node node remove attic',
   time: '2026-12-23T09:00:00.000Z',
   cluster: 'R3FR',
   id: 'away/p1',
@@ -57,7 +59,7 @@ test('mail: an alert is delivered, and so is its resolution', async () => {
   await receiver.check?.(signal)
   expect(mails).toEqual([])
   await receiver.send(message, signal)
-  await receiver.send({ ...message, event: 'cleared' }, signal)
+  await receiver.send({ ...message, event: 'cleared', title: `Resolved: ${message.title}` }, signal)
   expect(mails).toMatchObject([
     { from: 'drive@example.org', to: [mail] },
     { from: 'drive@example.org', to: [mail] },

@@ -1,8 +1,14 @@
 // @module-tag slow
 /** Members notify once when a problem begins and once when it ends, on a simulated clock. */
 import { expect, test } from 'vitest'
-import { type AlertMessage, AlertSender, AlertTurns, ProblemList } from '../../src/healing/index.js'
-import { type Fact, isListed } from '../../src/health/index.js'
+import {
+  type AlertMessage,
+  AlertSender,
+  AlertTurns,
+  DiskLabels,
+  ProblemList,
+} from '../../src/healing/index.js'
+import { type Fact, isListed, type Problem } from '../../src/health/index.js'
 import type { NodeRecord, NodeReport } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ManualTime } from '../support/manual-time.js'
@@ -13,6 +19,8 @@ const CORRUPT: Fact = { code: 'meta-corrupt', cause }
 const UNPLUGGED: Fact = { code: 'disk-missing', subject: 'd', cause }
 const NO_REDUNDANCY: Fact = { code: 'no-redundancy', unit: 'disk', reason: 'copies' }
 const UNREADABLE: Fact = { code: 'files-unreadable', hasBadDisk: true }
+const LOST: Fact = { code: 'files-lost' }
+const NOT_RESTORED: Fact = { code: 'files-not-restored', cause }
 const OFFLINE: Fact = {
   code: 'machine-offline',
   member: 'b',
@@ -40,24 +48,51 @@ async function cluster() {
     let startedMs = 0
     const report = async () => {
       if (record.state !== 'online' || member.isMute) return
-      const health = { problems: problems.toReport(), omitted: 0, claims: member.sender.claims() }
-      const machine = { uptimeMs: time.nowMs - startedMs }
+      const { isRecovering, disks, sender } = member
+      const health = {
+        problems: problems.toReport(),
+        omitted: 0,
+        claims: sender.claims(),
+        isRecovering,
+      }
+      const machine = { uptimeMs: time.nowMs - startedMs, disks }
       latest.set(peerId, {
         atMs: time.nowMs,
         report: { machine, ...(!member.isOld && { health }) },
       })
     }
     const views = { records: () => records, reports: { of, refresh: report, pull: report } }
+    const table = {
+      get: async (key: string) => rows.get(key),
+      put: async (...row: [string, Uint8Array]) => void rows.set(...row),
+    }
+    let known = new DiskLabels({ ...views, table })
+    const labels = { learn: () => known.learn(), of: (problem: Problem) => known.of(problem) }
     const workers = { retryFailing: () => {} }
-    const problems = new ProblemList({ ...shared, ...views, workers, self: () => placeOf(peerId) })
+    const problems = new ProblemList({
+      ...shared,
+      ...views,
+      workers,
+      labels,
+      self: () => placeOf(peerId),
+    })
     problems.local.register(() => member.facts)
     problems.derived.register(() => [...drive.facts, ...problems.unknownMembers()])
     const brief = () => ({ id: 'c', leader: drive.leader, role: 'voter' as const })
     const newSender = (): AlertSender =>
       new AlertSender({
         ...shared,
-        turns: new AlertTurns({ ...views, problems, cluster: { brief } }, { peerId }),
-        table: { get: async (key) => rows.get(key), put: async (...row) => void rows.set(...row) },
+        turns: new AlertTurns(
+          {
+            ...views,
+            problems,
+            labels,
+            cluster: { brief },
+            isRecovering: () => member.isRecovering,
+          },
+          { peerId },
+        ),
+        table,
         receiver: {
           setting: 'alerts.webhook',
           send: async (message) => {
@@ -68,6 +103,7 @@ async function cluster() {
       })
     const member = {
       ...{ facts: [] as Fact[], isCutOff: false, isMute: false, isOld: false },
+      ...{ disks: [] as object[], isRecovering: false },
       sender: newSender(),
       report,
       listed: (): string[] =>
@@ -78,6 +114,9 @@ async function cluster() {
       async start() {
         Object.assign(record, { state: 'online' })
         startedMs = time.nowMs
+        known = new DiskLabels({ ...views, table })
+        await known.start()
+        await problems.start()
         member.sender = newSender()
         await member.sender.start()
       },
@@ -288,4 +327,82 @@ test("under a leader of 0.3.0, another machine's outage does not swallow a probl
   b.facts = [UNPLUGGED]
   c.facts = [{ code: 'replica-stopped', cause }]
   expect(await pass(600)).toEqual(['c raised replica-stopped'])
+})
+
+test('the repair of the known damage is not called resolved while its disk is being checked', async () => {
+  const { b, pass, sent } = await cluster()
+  const scrub: Fact = { code: 'disk-scrubbing', disk: '/a', otherDisks: [], count: 1, done: 0 }
+  b.facts = [scrub, { code: 'chunks-corrupt', count: 1, example: 'chunk z1', reason: 'bad' }]
+  expect(await pass(60)).toEqual(['a raised chunks-corrupt'])
+  b.facts = [scrub]
+  expect(await pass(600)).toEqual([])
+  b.facts = []
+  expect(await pass(60)).toEqual(['a cleared chunks-corrupt'])
+  expect(sent[1]!.title).toMatch(/^Resolved: /)
+})
+
+test('a problem is raised again when its count doubles, but less and less often', async () => {
+  const { a, b, pass, sent } = await cluster()
+  const withErrors = (count: number, seconds: number) => {
+    const disk = { subject: 'd', disk: '/a', lastMs: 0, dataDir: undefined }
+    b.facts = [{ code: 'disk-unreliable', ...disk, count }]
+    return pass(seconds)
+  }
+  await withErrors(10, 300)
+  expect(await withErrors(19, 600)).toEqual([])
+  await a.stop()
+  await a.start()
+  expect(await withErrors(20, 200)).toEqual(['a raised disk-unreliable'])
+  expect(sent[1]!.title).toBe('Worse: b: A disk should be replaced')
+  for (let minute = 0; minute < 20; minute++) await withErrors(40 * 2 ** minute, 60)
+  expect(sent).toHaveLength(3)
+})
+
+test('unreadable files are raised again when they turn out to be lost, but only once', async () => {
+  const { drive, pass, sent } = await cluster()
+  for (const fact of [UNREADABLE, LOST, UNREADABLE, LOST]) {
+    drive.facts = [fact]
+    await pass(300)
+  }
+  expect(sent.map(({ code }) => code)).toEqual(['files-unreadable', 'files-lost'])
+})
+
+test('a message names the model and serial number of a disk that died before a restart', async () => {
+  const { a, pass, sent } = await cluster()
+  const hardware = 'WD40EFRX, serial WD-1'
+  a.disks = [{ id: 'd', path: '/a', state: 'ok', hardware }]
+  await pass(30)
+  await a.stop()
+  a.disks = [{ id: 'd', path: '/a', state: 'missing' }]
+  a.facts = [{ ...UNPLUGGED, disk: '/a' }]
+  await a.start()
+  await pass(60)
+  expect(sent).toMatchObject([{ hardware, text: `On a, it is broken.\nDisk: ${hardware}` }])
+})
+
+test('the steps of a recovery send nothing, but what remains afterwards does', async () => {
+  const { b, c, drive, pass } = await cluster()
+  b.isRecovering = true
+  b.facts = [UNPLUGGED]
+  c.facts = [CORRUPT]
+  drive.facts = [NOT_RESTORED, { code: 'no-leader', cause }]
+  expect(await pass(600), 'only the other machine').toEqual(['a raised meta-corrupt'])
+  await b.stop()
+  drive.facts = [OFFLINE]
+  expect(await pass(600)).toEqual([])
+  await b.start()
+  b.isRecovering = false
+  drive.facts = []
+  expect(await pass(120)).toEqual(['a raised disk-missing'])
+})
+
+test('a long or abandoned recovery does not hide a failure permanently', async () => {
+  const { b, drive, pass } = await cluster()
+  b.isRecovering = true
+  b.facts = [CORRUPT]
+  drive.facts = [NOT_RESTORED]
+  expect(await pass(7_200)).toEqual(['a raised meta-corrupt'])
+  await b.stop()
+  drive.facts = [OFFLINE]
+  expect(await pass(1_100)).toEqual(['a raised machine-offline'])
 })

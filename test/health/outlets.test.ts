@@ -26,7 +26,7 @@ const ARGS = {
   ...{ example: 'chunk', reason: 'copies', detail: 'why', finding: 'A finding', unit: 'disk' },
   ...{ clusterId: 'c', rejoinHint: 'rejoin', purpose: 'work', repair: 'done', deviceId: 'd' },
   ...{ target: 'host', channel: 'mail', folder: '/f', newest: '9.0.0' },
-  ...{ cid: 'zaX', wanted: 3, confirmed: 1 },
+  ...{ cid: 'zaX', wanted: 3, confirmed: 1, done: 0.5, lastMs: 0, otherDisks: [] },
   ...{
     folders: ['/f'],
     excluded: [],

@@ -1,6 +1,6 @@
 /** Helpers for tests of the list of problems. */
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, type IncomingHttpHeaders } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import type { AlertMessage } from '../../src/healing/index.js'
@@ -26,7 +26,9 @@ export function listedBy(source: { facts(): Fact[] }): Problem[] {
 /** Starts a webhook that accepts and records all messages. */
 export async function recordingWebhook() {
   const messages: AlertMessage[] = []
+  const headers: IncomingHttpHeaders[] = []
   const server = createServer(async (request, response) => {
+    headers.push(request.headers)
     messages.push((await json(request)) as AlertMessage)
     response.end()
   }).listen(0, '127.0.0.1')
@@ -35,6 +37,7 @@ export async function recordingWebhook() {
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
     messages,
+    headers,
     /** Returns lines such as `raised disk-missing`, without the test messages. */
     events: () =>
       messages.filter(({ event }) => event !== 'test').map(({ event, code }) => `${event} ${code}`),

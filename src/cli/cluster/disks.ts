@@ -6,7 +6,7 @@ import type { CliCommand, CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { hasUnknownSize } from '../output/disk-size.js'
 import { tilde } from '../output/errors.js'
-import { humanBytes, shown } from '../output/format.js'
+import { count, humanBytes, shown } from '../output/format.js'
 import { warnOfSkipped } from '../output/skipped-disks.js'
 import { confirmLoss, isConfirmed, isInteractive } from '../questions.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
@@ -29,7 +29,7 @@ export const diskList: CliCommand = async (context) => {
 
 function printDisks(context: CommandContext, disks: readonly NodeDisk[]): void {
   const rows = disks.map(
-    ({ id, path, state, usedBytes, leftBytes, capacityBytes, celsius, hoursOn }) => [
+    ({ id, path, state, usedBytes, leftBytes, capacityBytes, celsius, hoursOn, ...disk }) => [
       id.slice(0, ID_CHARS),
       shown(tilde(path)),
       hasUnknownSize({ state, capacityBytes }) ? 'size unknown' : state,
@@ -37,6 +37,8 @@ function printDisks(context: CommandContext, disks: readonly NodeDisk[]): void {
       isOpen(state) && capacityBytes > 0 ? `${humanBytes(leftBytes)} free` : '',
       celsius > 0 ? `${celsius} °C` : '',
       hoursOn > 0 ? `${(hoursOn / HOURS_OF_YEAR).toFixed(1)} years powered on` : '',
+      disk.errors ? count(disk.errors, 'error') : '',
+      shown(disk.hardware ?? ''),
     ],
   )
   context.table(rows, 1)

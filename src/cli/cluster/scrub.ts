@@ -4,7 +4,7 @@ import type { ScrubStatus } from '../../api-protocol/index.js'
 import { formatDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { reportVerify } from '../content/content.js'
-import { count, localTime } from '../output/format.js'
+import { count, localTime, shown } from '../output/format.js'
 import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 
 /**
@@ -43,12 +43,19 @@ async function pause(context: CommandContext, paused: boolean): Promise<number> 
 }
 
 function showStatus(context: CommandContext, status: ScrubStatus): number {
-  const { state, periodMs, startedMs, done, checked, damaged, lastEndedMs } = status
+  const { state, periodMs, startedMs, done, checked, damaged, lastEndedMs, damagedDisks } = status
   const time = (ms: number) => new Date(ms).toISOString()
   if (context.json) {
     const lastEnded = lastEndedMs === undefined ? null : time(lastEndedMs)
     const progress = { started: time(startedMs), done, checked, damaged, lastEnded }
-    context.value({ state, periodMs, ...progress, ...skippedField(status) })
+    const disks = damagedDisks.map(({ path, done, found }) => ({ path, done, found }))
+    context.value({
+      state,
+      periodMs,
+      ...progress,
+      ...(disks.length > 0 && { damagedDisks: disks }),
+      ...skippedField(status),
+    })
     return warnOfSkipped(context, status)
   }
   const each =
@@ -62,6 +69,8 @@ function showStatus(context: CommandContext, status: ScrubStatus): number {
   )
   const found = damaged === 0 ? 'none damaged' : `${damaged} damaged`
   row('Progress', `${Math.floor(done * 100)} %, ${count(checked, 'chunk')} read, ${found}`)
+  for (const { path, done, found } of damagedDisks)
+    row('Disk', `${shown(path)}: ${Math.floor(done * 100)} % read, ${count(found, 'error')} so far`)
   row('Last check', lastEndedMs === undefined ? 'none yet' : localTime(lastEndedMs))
   return warnOfSkipped(context, status)
 }

@@ -8,6 +8,8 @@ import { stopNode } from '../node/status.js'
 
 /** Timeout for the calls of a recovery, which may compare or copy a large state. */
 const CALL_MS = 60 * 60_000
+/** Interval at which a running node is told that the recovery continues. */
+const NOTE_EVERY_MS = 10_000
 
 /** Starts, stops and inspects the node on the data directory. It is closed with the command. */
 export class RecoveryNode {
@@ -16,6 +18,7 @@ export class RecoveryNode {
   readonly #context: CommandContext
   #client: ApiClient | undefined
   #temporary: DpsNode | undefined
+  #noting: NodeJS.Timeout | undefined
 
   constructor(context: CommandContext) {
     this.#context = context
@@ -51,7 +54,7 @@ export class RecoveryNode {
    */
   async client(): Promise<ApiClient> {
     const running = await this.#running()
-    if (running !== undefined) return running
+    if (running !== undefined) return await this.#holdAlerts(running)
     const context = this.#context
     const { settings } = context
     const { createNode } = await import('../../node/index.js')
@@ -70,6 +73,7 @@ export class RecoveryNode {
       api: { ...settings.api, listen: '127.0.0.1:0', lan: false, sharedKey: '' },
       s3: { ...settings.s3, listen: '' },
       log: { ...settings.log, level: 'fatal' },
+      isRecovering: true,
       spawnDiskMember: diskMemberSpawner(context),
     })
     await this.#temporary.start()
@@ -79,8 +83,21 @@ export class RecoveryNode {
 
   /** Stops the node, whoever has started it. */
   async stop(): Promise<void> {
+    const running = await this.#running().catch(() => undefined)
+    if (running !== undefined) await this.#holdAlerts(running)
     await this.#release()
     this.hasStoppedNode ||= await stopNode(this.#context)
+  }
+
+  /** Keeps a running node and the other machines from reporting the steps as failures. */
+  async #holdAlerts(client: ApiClient): Promise<ApiClient> {
+    if (this.#noting !== undefined || this.isTemporary) return client
+    const call = { signal: this.#context.signal, timeoutMs: NOTE_EVERY_MS }
+    // The recovery must not depend on it, and version 0.4.0 doesn't have this call.
+    const note = () => client.recovery.noteRecovery({}, call).catch(() => {})
+    this.#noting = setInterval(note, NOTE_EVERY_MS).unref()
+    await note()
+    return client
   }
 
   async #running(): Promise<ApiClient | undefined> {
@@ -90,6 +107,8 @@ export class RecoveryNode {
   }
 
   async #release(): Promise<void> {
+    clearInterval(this.#noting)
+    this.#noting = undefined
     this.#client?.close()
     await this.#temporary?.stop()
     this.#client = this.#temporary = undefined

@@ -14,6 +14,13 @@ export function recoveryService(recovery: RecoveryControl): ServiceMethods<typeo
         json: JSON.stringify(await recovery.inspect(sourcesOf(sources), options)),
       }),
     },
+    noteRecovery: {
+      verb: 'local',
+      run: async (_, { options }) => {
+        await recovery.noteRecovery(options)
+        return {}
+      },
+    },
     importNewer: {
       verb: 'local',
       run: ({ sources, into, discard }, { options }) =>

@@ -167,6 +167,12 @@ export class WholeMachine {
       startedMs: Math.min(...all.map(({ startedMs }) => startedMs)),
       done: Math.min(...reading.map(({ done }) => done)),
       lastEndedMs: endedMs || undefined,
+      damagedDisks: [
+        ...own.damagedDisks,
+        ...members.flatMap(({ disk: path, value }) =>
+          value.damagedDisks.map((each) => ({ ...each, path })),
+        ),
+      ],
       skippedDisks,
     }
   }

@@ -6,7 +6,7 @@ import type { IrreparableChunks } from '../holder/remains.js'
 
 export interface CorruptChunksComponents {
   store: Pick<ChunkStore, 'corruptChunks' | 'nextSequence'>
-  disks: Pick<Disks, 'quarantinedCount' | 'isHanging' | 'areReadable'>
+  disks: Pick<Disks, 'quarantinedCount' | 'isHanging' | 'areReadable' | 'checked'>
   /** Returns the chunks that no member could replace. The result is the same until they change. */
   irreparableChunks(): IrreparableChunks
 }
@@ -86,6 +86,8 @@ export class CorruptChunks {
       first ??= { example: `${kind} ${formatCid(cidOf(kind, digest))}`, reason }
       count++
     }
-    this.#facts = first === undefined ? [] : [{ code, count, ...first }]
+    const [disk, other] = this.#components.disks.checked().filter((each) => each.hasQuarantined)
+    const place = disk !== undefined && other === undefined && { disk: disk.path }
+    this.#facts = first === undefined ? [] : [{ code, count, ...first, ...place }]
   }
 }

@@ -22,7 +22,8 @@ import {
 import type { Digest } from '../../content/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import { readChunk } from './read-chunk.js'
+import type { DiskScrubber } from './disk-scrubber.js'
+import { BATCH_CHUNKS, fractionBefore, readBatch } from './read-batch.js'
 import type { Verifier, VerifyEvent } from './verifier.js'
 
 export interface ScrubberComponents extends WorkerComponents {
@@ -34,6 +35,8 @@ export interface ScrubberComponents extends WorkerComponents {
   recount?(options: AbortOptions): Promise<void>
   /** Verifies the metadata at the end of a manual `run`. */
   checkMetadata?(options: AbortOptions): Promise<void>
+  /** The scrubs of single disks, which a pause and the status include. */
+  damagedDisks?: Pick<DiskScrubber, 'progress' | 'wake'>
   /** Table in which the progress of the current scrub pass is persisted. */
   table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
@@ -41,8 +44,8 @@ export interface ScrubberComponents extends WorkerComponents {
 
 export interface ScrubberInit {
   /**
-   * Duration, in milliseconds, of one background scrub pass over all chunks. If 0, chunks are read
-   * only by an explicit `run`.
+   * Duration, in milliseconds, of one background scrub pass over all chunks. If 0, there are no
+   * periodic passes.
    */
   periodMs: number
 }
@@ -62,6 +65,8 @@ export interface ScrubStatus {
   damaged: number
   /** Time at which the last complete scrub pass ended, or undefined if none has completed yet. */
   lastEndedMs: number | undefined
+  /** The disks that are being read in full because corruption was found on them. */
+  damagedDisks: { path: string; done: number; found: number }[]
 }
 
 interface Progress {
@@ -83,16 +88,7 @@ const BURSTS_MIN = 4
  */
 const FIRST_BURST_MS = 60_000
 const RETRY_MS = 10 * 60_000
-/** Number of bytes that the scrubber reads before it pauses, so that user requests stay fast. */
-const STEP_BYTES = 64 * 1024 * 1024
-/**
- * Number of chunks that the scrubber reads before it pauses, even if they add up to less than
- * `STEP_BYTES`.
- */
-const STEP_CHUNKS = 8192
 const SHARE = 0.1
-/** Number of leading digest bytes used to compute the progress of a pass. */
-const POSITION_BYTES = 6
 
 /** Service that verifies all stored chunks in the background and repairs the corrupt ones. */
 export class Scrubber implements Part {
@@ -136,14 +132,20 @@ export class Scrubber implements Part {
   status(): ScrubStatus {
     const { after, isPaused, lastEndedMs, startedMs, checked, damaged } = this.#progress
     return {
-      state: this.#periodMs === 0 ? 'off' : isPaused ? 'paused' : 'on',
+      state: isPaused ? 'paused' : this.#periodMs === 0 ? 'off' : 'on',
       periodMs: this.#periodMs,
       startedMs,
-      done: after === '' ? 0 : positionOf(Buffer.from(after, 'hex')),
+      done: fractionBefore(after),
       checked,
       damaged,
       lastEndedMs,
+      damagedDisks: this.#components.damagedDisks?.progress() ?? [],
     }
+  }
+
+  /** Whether a person has paused scrubbing. */
+  get isPaused(): boolean {
+    return this.#progress.isPaused
   }
 
   /**
@@ -153,6 +155,7 @@ export class Scrubber implements Part {
   async setPaused(isPaused: boolean): Promise<void> {
     await this.#save({ isPaused })
     this.#worker.wake()
+    this.#components.damagedDisks?.wake()
   }
 
   /**
@@ -162,7 +165,7 @@ export class Scrubber implements Part {
   async *run(options: AbortOptions = {}): AsyncGenerator<VerifyEvent> {
     for await (const event of this.#components.verifier.verify({ ...options, repair: true })) {
       if (event.type === 'summary') {
-        for await (const chunks of batches(this.#components.store.list(options), STEP_CHUNKS))
+        for await (const chunks of batches(this.#components.store.list(options), BATCH_CHUNKS))
           await this.#findGarbage(chunks.map(({ digest }) => digest))
         await this.#endPass(options)
         await this.#components.checkMetadata?.(options)
@@ -187,31 +190,16 @@ export class Scrubber implements Part {
       return 0
     }
     const due = (clock.now() - progress.startedMs) / this.#periodMs
-    let { after, checked, damaged } = progress
-    let bytes = 0
-    const digests: Digest[] = []
-    const isStepDone = () => bytes >= STEP_BYTES || digests.length >= STEP_CHUNKS
-    let isEnd = true
-    const range =
-      after === '' ? { signal } : { signal, after: new Uint8Array(Buffer.from(after, 'hex')) }
-    for await (const { digest, sizeBytes } of store.list(range)) {
-      isEnd = positionOf(digest) <= due && !isStepDone()
-      if (!isEnd) break
-      const reason = await readChunk(store, digest, { signal })
-      if (typeof reason === 'string') damaged++
-      after = Buffer.from(digest).toString('hex')
-      digests.push(digest)
-      checked++
-      bytes += sizeBytes
-    }
+    const batch = await readBatch(store, progress.after, { signal, upTo: due })
+    const { after, digests, damaged: found } = batch
     await this.#findGarbage(digests)
     // The progress changed during this step, for example because a new pass has started.
     if (this.#progress !== progress) return 0
-    const found = damaged - progress.damaged
-    if (bytes > 0) await this.#save({ after, checked, damaged })
+    const checked = progress.checked + digests.length
+    if (digests.length > 0) await this.#save({ after, checked, damaged: progress.damaged + found })
     if (found > 0) await this.#repair(found, signal)
-    if (isEnd && due >= 1) await this.#endPass({ signal })
-    if (isStepDone()) return 0
+    if (batch.isEnd && due >= 1) await this.#endPass({ signal })
+    if (batch.isFull) return 0
     return untilMultipleOf(Math.min(DISK_IDLE_INTERVAL_MS, this.#periodMs / BURSTS_MIN), clock)
   }
 
@@ -243,10 +231,4 @@ export class Scrubber implements Part {
     this.#progress = { ...this.#progress, ...changes }
     await this.#components.table.put(KEY, Buffer.from(JSON.stringify(this.#progress)))
   }
-}
-
-/** Returns the relative position of a digest in the space of all digests, from 0 to 1. */
-function positionOf(digest: Digest): number {
-  const first = Buffer.from(digest.buffer, digest.byteOffset, POSITION_BYTES)
-  return first.readUIntBE(0, POSITION_BYTES) / 2 ** (8 * POSITION_BYTES)
 }

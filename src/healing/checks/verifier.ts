@@ -85,6 +85,8 @@ export interface VerifierComponents {
    * @throws DATA_LOSS if they are corrupt
    */
   checkMetadata?(options: AbortOptions): Promise<void>
+  /** Wraps each verification that reads all stored chunks. */
+  duringFullRead?(events: AsyncIterable<VerifyEvent>): AsyncIterable<VerifyEvent>
   /** Throws if the object with this CID was deliberately purged. */
   checkPurged?(cid: CID, options: AbortOptions): Promise<void>
   /**
@@ -187,6 +189,12 @@ export class Verifier {
    * the end, along with the files that it affects.
    */
   async *verify(options: VerifyOptions = {}): AsyncGenerator<VerifyEvent> {
+    const events = this.#verify(options)
+    const isFull = options.cid === undefined && !options.quick
+    yield* (isFull && this.#components.duringFullRead?.(events)) || events
+  }
+
+  async *#verify(options: VerifyOptions): AsyncGenerator<VerifyEvent> {
     for await (const event of new VerifyRun(this.#components, options).run()) {
       // The metadata is checked last, so that an error there does not prevent the repair of chunks.
       if (event.type === 'summary' && options.checksMetadata)

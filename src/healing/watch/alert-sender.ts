@@ -12,13 +12,19 @@ import {
   WorkerPart,
   withDeadline,
 } from '../../base/index.js'
-import type { Alert, Fact } from '../../health/index.js'
+import { type Alert, type Fact, subjectOf } from '../../health/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { AlertTurns } from './alert-turns.js'
 import { type Notification, Notifications } from './notifications.js'
 
 export interface AlertMessage extends Alert {
   event: 'raised' | 'cleared' | 'test'
+  /** A short subject without hashes. */
+  title: string
+  /** The whole notification as plain text: the message, the disk, the hint and the consequences. */
+  text: string
+  /** Model and serial number of the disk concerned. Absent if they are not known. */
+  hardware?: string
   /** Time at which the message was sent, in ISO 8601 format. */
   time: string
   /** Id of the cluster that the alert is about. */
@@ -59,6 +65,9 @@ const POLL_MS = 10_000
 const RETRY_MS_MAX = 10 * 60_000
 /** Maximum time to wait for the saved notifications, because the disk may be the problem. */
 const LOAD_MS = 5_000
+
+/** Maximum size of a message's text. ntfy rejects more than 4,096 bytes. */
+const TEXT_BYTES_MAX = 4_000
 
 const TEST: Alert = {
   id: 'test',
@@ -124,7 +133,10 @@ export class AlertSender extends WorkerPart implements Part {
    */
   async test(signal: AbortSignal): Promise<void> {
     try {
-      await this.#send({ event: 'test', ...TEST }, signal)
+      await this.#send(
+        { event: 'test', ...TEST, title: 'Test alert from dps-node', text: `${TEST.message}.` },
+        signal,
+      )
     } catch (error) {
       if (!signal.aborted) this.#testFailure = toDpsError(error)
       throw error
@@ -195,8 +207,31 @@ export class AlertSender extends WorkerPart implements Part {
 }
 
 /** Builds the message for a notification. It is as urgent as the worst problem that it includes. */
-function messageOf({ event, alert, related }: Notification) {
-  if (related.length === 0) return { event, ...alert }
+function messageOf(notification: Notification) {
+  const { event, alert, related, place, origin, hardware, repeats } = notification
   const { level } = related.find((each) => each.level === 'critical') ?? alert
-  return { event, ...alert, level, related }
+  const prefix = event === 'cleared' ? 'Resolved: ' : repeats ? 'Worse: ' : ''
+  return {
+    ...{ event, ...alert, level },
+    title: prefix + subjectOf(alert, origin === 'peer' ? '' : place?.name),
+    text: textOf(notification),
+    ...(hardware && { hardware }),
+    ...(related.length > 0 && { related }),
+  }
+}
+
+function textOf({ event, alert, related, hardware }: Notification): string {
+  const isOver = event === 'cleared'
+  const advice = ({ hint }: Alert) => (hint === '' || isOver ? [] : [`What to do: ${hint}`])
+  const lines = [
+    `${isOver ? 'This problem has been resolved: ' : ''}${alert.message}.`,
+    ...(hardware ? [`Disk: ${hardware}`] : []),
+    ...advice(alert),
+    ...related.flatMap((each) => ['', `${each.message}.`, ...advice(each)]),
+  ]
+  if (Buffer.byteLength(lines.join('\n')) <= TEXT_BYTES_MAX) return lines.join('\n')
+  // Whole lines are dropped, because a truncated command could do something else.
+  const more = 'For more, run: dps-node status'
+  while (Buffer.byteLength([...lines, more].join('\n')) > TEXT_BYTES_MAX) lines.pop()
+  return [...lines, more].join('\n')
 }

@@ -1,7 +1,8 @@
 /** Coordinates the members that send notifications, through their reports. */
-import { type AbortOptions, MINUTE_MS } from '../../base/index.js'
-import { NEVER, type Problem } from '../../health/index.js'
+import { type AbortOptions, HOUR_MS, MINUTE_MS } from '../../base/index.js'
+import { NEVER, PROBLEM_KINDS, type Problem } from '../../health/index.js'
 import type { Cluster, NodeRecord, NodeReports } from '../../metadata/index.js'
+import type { DiskLabels } from './disk-labels.js'
 import type { Situation } from './notifications.js'
 import type { ProblemList } from './problem-list.js'
 
@@ -10,6 +11,9 @@ export interface AlertTurnsComponents {
   cluster: Pick<Cluster, 'brief'>
   records(): readonly NodeRecord[]
   reports: Pick<NodeReports, 'of' | 'refresh'>
+  labels?: Pick<DiskLabels, 'of'>
+  /** Whether `recover` is working on this member. */
+  isRecovering?(): boolean
 }
 
 /** How long each member waits for the one before it. It covers a poll and a slow receiver. */
@@ -21,6 +25,13 @@ const TURNS_MAX = 6
  * problems again, and so becomes the one that clears them.
  */
 const CLAIM_MS = 15 * MINUTE_MS
+/** How long a machine that `recover` has stopped may stay silent before it counts as offline. */
+const RECOVERY_SILENT_MS = 15 * MINUTE_MS
+/**
+ * Additional delay during a recovery, for the problems that one of its steps may have caused. It is
+ * finite, because a disk can really fail during a download that takes days.
+ */
+const RECOVERY_DELAY_MS = HOUR_MS
 
 /** Tells an alert sender when it is this member's turn, and what the others have raised. */
 export class AlertTurns {
@@ -56,9 +67,30 @@ export class AlertTurns {
     return {
       problems,
       turnMs: (problem) => this.#turnMs(problem),
+      holdMs: this.#recoveryDelay(),
+      hardwareOf: (problem) => this.#components.labels?.of(problem),
       isRaisedElsewhere: (id) => claims.includes(claimOf(id)),
       isInformed: list.isInformed(problems),
       confirmsEnd: ({ alert, ...raised }) => list.confirmsEnd({ ...raised, code: alert.code }),
+    }
+  }
+
+  /**
+   * Returns how much longer each problem must last because `recover` is running. A machine that is
+   * being recovered has a distorted view of everything, and the others of that machine and the drive.
+   */
+  #recoveryDelay(): (problem: Problem) => number {
+    const { records, reports, isRecovering } = this.#components
+    const machines = records().flatMap(({ peerId, machine = peerId }) => {
+      const { health, ageMs = 0 } = (peerId !== this.#peerId && reports.of(peerId)) || {}
+      return health?.isRecovering && ageMs < RECOVERY_SILENT_MS ? machine : []
+    })
+    const own = records().find(({ peerId }) => peerId === this.#peerId)?.machine ?? this.#peerId
+    const isHere = isRecovering?.() === true || machines.includes(own)
+    return ({ code, place }) => {
+      const isThere = place === undefined ? machines.length > 0 : machines.includes(place.machine)
+      if (!isHere && !isThere) return 0
+      return PROBLEM_KINDS.get(code)?.isRecoveryStep ? NEVER : RECOVERY_DELAY_MS
     }
   }
 

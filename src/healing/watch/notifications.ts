@@ -5,6 +5,9 @@
  * raised it. Members list what they have raised in their reports, and take turns: each waits longer
  * than the one before it, and skips what another one has raised. A notification therefore arrives
  * once if all is well, and still arrives if the leader is gone, hung or can't reach the receiver.
+ *
+ * A problem is raised again if it gets worse: if it becomes critical, turns into a worse kind, or
+ * its count doubles. Only the last can happen often, so those messages get further and further apart.
  */
 import { DAY_MS, MINUTE_MS } from '../../base/index.js'
 import {
@@ -17,8 +20,12 @@ import {
 } from '../../health/index.js'
 
 /** A problem that this member has raised and not cleared yet. It is saved as JSON. */
-export interface RaisedAlert extends Pick<Problem, 'origin' | 'place'> {
+export interface RaisedAlert extends Pick<Problem, 'origin' | 'place' | 'count'> {
   alert: Alert
+  /** Model and serial number of the disk concerned. */
+  hardware?: string | undefined
+  /** Number of times that it was raised again because it got worse. */
+  repeats?: number
   /** Ids of the consequences that the notification included, for as long as they last. */
   includes: string[]
 }
@@ -35,7 +42,10 @@ export interface Situation {
   problems: readonly Problem[]
   /** Returns how long this member waits for those before it, in milliseconds. May be infinite. */
   turnMs(problem: Problem): number
+  /** Returns how long a problem must have lasted before its delay even begins. May be infinite. */
+  holdMs(problem: Problem): number
   isRaisedElsewhere(id: string): boolean
+  hardwareOf(problem: Problem): string | undefined
   /** Whether this member has been running for long enough, and can see the drive. */
   isInformed: boolean
   /** Checks whether a problem that is no longer listed is known to have ended. */
@@ -51,12 +61,19 @@ const BLIND_MS = 15 * MINUTE_MS
  * itself controls when its problems begin and end.
  */
 const DEVICE_ALERTS_A_DAY = 3
+/**
+ * Minimum time before a problem is raised again for a higher count. It is multiplied after each such
+ * message, up to a day.
+ */
+const REPEAT = { firstMs: MINUTE_MS, factor: 5 }
 
 /** Tracks how long each problem has lasted, and which ones were raised on one channel. */
 export class Notifications {
   readonly #raised: Map<string, RaisedAlert>
-  /** For each id, when its delay began and when the problem was last seen. */
-  readonly #seen = new Map<string, { sinceMs: number; lastMs: number }>()
+  /** For each id, when the problem was first and last seen, and when its delay began. */
+  readonly #seen = new Map<string, { firstMs: number; sinceMs: number; lastMs: number }>()
+  /** When each problem was last raised, if that was since the start. */
+  readonly #raisedAtMs = new Map<string, number>()
   #deviceAlerts: { id: string; atMs: number }[] = []
   /** When this member could last see the drive, and for how long it has not. */
   #informedAtMs: number | undefined
@@ -93,7 +110,7 @@ export class Notifications {
    * @param nowMs monotonic time
    */
   next(situation: Situation, nowMs: number): Notification | undefined {
-    const { problems, turnMs, isRaisedElsewhere, isInformed, confirmsEnd } = situation
+    const { problems, turnMs, holdMs, isRaisedElsewhere, isInformed, confirmsEnd } = situation
     this.#deviceAlerts = this.#deviceAlerts.filter(({ atMs }) => nowMs - atMs < DAY_MS)
     if (isInformed || this.#informedAtMs === undefined) this.#informedAtMs = nowMs
     this.#blindMs = nowMs - this.#informedAtMs
@@ -101,8 +118,9 @@ export class Notifications {
     const unsent = problems.filter(
       (problem) =>
         isListed(problem) &&
+        nowMs - (this.#seen.get(problem.id)?.firstMs ?? nowMs) >= holdMs(problem) &&
         problem.delayMs + turnMs(problem) !== NEVER &&
-        (this.#hasEscalated(problem) ||
+        (this.#hasWorsened(problem, nowMs) ||
           !(claimed.has(problem.id) || isRaisedElsewhere(problem.id))),
     )
     const causes = unsent.filter((problem) => !unsent.some((other) => follows(problem, other)))
@@ -111,10 +129,13 @@ export class Notifications {
       (problem) => nowMs - this.#seen.get(problem.id)!.sinceMs >= problem.delayMs + turnMs(problem),
     )
     if (due !== undefined) {
-      const { origin, place } = due
+      const { origin, place, count } = due
+      const before = this.#raised.get(due.id)
+      const repeats = before === undefined ? 0 : (before.repeats ?? 0) + 1
+      const details = { origin, place, count, repeats, hardware: situation.hardwareOf(due) }
       const related = unsent.filter((each) => follows(each, due)).map((each) => alertOf(each))
-      const includes = related.map(({ id }) => id)
-      return { event: 'raised', alert: alertOf(due), origin, place, includes, related }
+      const includes = [...(before?.includes ?? []), ...related.map(({ id }) => id)]
+      return { event: 'raised', alert: alertOf(due), ...details, includes, related }
     }
     if (!isInformed) return undefined
     for (const each of this.raised) each.includes = each.includes.filter((id) => this.#seen.has(id))
@@ -127,22 +148,33 @@ export class Notifications {
     const { id, code } = raised.alert
     if (event === 'cleared') {
       this.#raised.delete(id)
+      this.#raisedAtMs.delete(id)
       return
     }
     this.#raised.set(id, raised)
+    this.#raisedAtMs.set(id, nowMs)
     if (PROBLEM_KINDS.get(code)?.serviceId === 'sync') this.#deviceAlerts.push({ id, atMs: nowMs })
   }
 
-  #hasEscalated({ id, severity }: Problem): boolean {
-    return severity === 'critical' && this.#raised.get(id)?.alert.level === 'warning'
+  #hasWorsened({ id, code, severity, count = 0 }: Problem, nowMs: number): boolean {
+    const raised = this.#raised.get(id)
+    if (raised === undefined) return false
+    const { alert, repeats = 0 } = raised
+    if (severity === 'critical' && alert.level === 'warning') return true
+    if (PROBLEM_KINDS.get(code)?.worseThan.includes(alert.code)) return true
+    if (code !== alert.code || count === 0) return false
+    // Version 0.4.0 neither saved nor reported the count.
+    raised.count ||= count
+    const quietMs = Math.min(DAY_MS, REPEAT.firstMs * REPEAT.factor ** repeats)
+    return count >= 2 * raised.count && nowMs - (this.#raisedAtMs.get(id) ?? -DAY_MS) >= quietMs
   }
 
   /** Restarts the delay of every problem that is not waiting for a notification of its own. */
   #track(problems: readonly Problem[], waiting: readonly Problem[], nowMs: number): void {
     const waitingIds = new Set(waiting.map(({ id }) => id))
     for (const { id } of problems) {
-      const sinceMs = waitingIds.has(id) ? (this.#seen.get(id)?.sinceMs ?? nowMs) : nowMs
-      this.#seen.set(id, { sinceMs, lastMs: nowMs })
+      const { firstMs = nowMs, sinceMs = nowMs } = this.#seen.get(id) ?? {}
+      this.#seen.set(id, { firstMs, sinceMs: waitingIds.has(id) ? sinceMs : nowMs, lastMs: nowMs })
     }
     for (const [id, { lastMs }] of this.#seen) if (nowMs - lastMs >= GAP_MS) this.#seen.delete(id)
   }

@@ -19,6 +19,7 @@ import {
 } from '../../health/index.js'
 import { memberTitle, type NodeRecord, type NodeReports } from '../../metadata/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
+import type { DiskLabels } from './disk-labels.js'
 
 export interface ProblemListComponents extends WorkerComponents {
   /** Returns the node records, with the states that this node observes if there is no leader. */
@@ -27,6 +28,7 @@ export interface ProblemListComponents extends WorkerComponents {
   self(): Place
   reports: Pick<NodeReports, 'of' | 'pull'>
   workers: Pick<WorkerRegistry, 'retryFailing'>
+  labels?: Pick<DiskLabels, 'learn'>
 }
 
 /**
@@ -172,6 +174,7 @@ export class ProblemList extends WorkerPart implements Part {
     const ids = this.current().map(({ id }) => id)
     if (this.#previousIds.some((id) => !ids.includes(id))) this.#components.workers.retryFailing()
     this.#previousIds = ids
+    this.#components.labels?.learn()
     return untilMultipleOf(POLL_MS, this.#components.clock)
   }
 }

@@ -476,6 +476,7 @@ interface HealthReport {
   problems: DescribedProblem[]
   omitted: number
   claims: number[]
+  isRecovering?: boolean | undefined
 }
 
 export interface MachineReport {
@@ -538,6 +539,10 @@ export interface DiskReport {
   celsius: number
   /** Total power-on hours of the disk, or 0 if they are unknown. */
   hoursOn: number
+  /** Model and serial number of the physical drive, if they are known. */
+  hardware?: string | undefined
+  /** Number of corrupt records and tables that were found on the disk, if there were any. */
+  errors?: number | undefined
 }
 
 export interface LinkReport {
@@ -566,15 +571,20 @@ const REPORT_LIMITS = {
 }
 
 function reportToWire({ lost = [], health, ...report }: NodeReport, problemsMax: number) {
+  // If not even the problems fit, neither do the labels of the disks.
+  const machine = problemsMax === 0 && report.machine
+  const disks = machine ? machine.disks.map(({ hardware: _hardware, ...disk }) => disk) : []
   return {
     ...report,
+    ...(machine && { machine: { ...machine, disks } }),
     lost: lost.slice(0, REPORTED_LOST_MAX).map(wireBytes),
     ...(health && { health: healthToWire(health, problemsMax) }),
   }
 }
 
-function healthToWire({ problems, omitted, claims }: HealthReport, problemsMax: number) {
+function healthToWire({ problems, omitted, claims, ...flags }: HealthReport, problemsMax: number) {
   return {
+    ...flags,
     problems: problems.slice(0, problemsMax).map(({ delayMs, message, hint, ...problem }) => ({
       ...problem,
       ...(delayMs !== NEVER && { delayMs }),

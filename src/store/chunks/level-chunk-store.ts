@@ -71,6 +71,11 @@ export interface LevelChunkStoreComponents {
    * Called for every corrupt record that is found. If omitted, the corruption is logged instead.
    */
   onCorruption?(corruption: CorruptChunk): void
+  /**
+   * Called for every corrupt record, and for every repair of a volume that has lost chunks.
+   * @param place identifies the fault within this disk
+   */
+  onDiskError?(place: string, digest?: Digest): void
   /** Tracks all reads and writes to detect a hung disk. */
   stalls?: StallWatch
 }
@@ -157,6 +162,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #init: LevelChunkStoreInit
   readonly #log: Log
   readonly #onCorruption: ((corruption: CorruptChunk) => void) | undefined
+  readonly #onDiskError: LevelChunkStoreComponents['onDiskError']
   readonly #space: DiskSpace
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
@@ -188,6 +194,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       service_id: this.serviceId,
     })
     this.#onCorruption = components.onCorruption
+    this.#onDiskError = components.onDiskError
     this.#stalls = components.stalls ?? new StallWatch({ path: init.path })
     this.#space = new DiskSpace({
       path: init.path,
@@ -200,6 +207,8 @@ export class LevelChunkStore implements ChunkStore, Part {
         log: this.#log,
         space: this.#space,
         onRepaired: (err, lostChunks) => {
+          // A power cut can also make a repair necessary, but it loses no indexed chunk.
+          if (lostChunks > 0) this.#onDiskError?.(`repair ${this.nextSequence}`)
           // If there is an `onCorruption` handler, it reports the lost chunks instead.
           if (lostChunks > 0 && this.#onCorruption !== undefined) return
           this.#log.warn({ err, lostChunks }, 'repaired a corrupt volume; check this disk')
@@ -387,9 +396,11 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   async #isIntact(digest: Digest, at: Location): Promise<boolean> {
-    const reason = await this.#reads.check(digest, at)
-    if (reason !== undefined) this.#reportCorruption(digest, at, reason)
-    return reason === undefined
+    const read = await this.#reads.read(digest, at)
+    // A record that was collected in the meantime is not corrupt.
+    if (read === undefined) return false
+    if ('reason' in read) this.#reportCorruption(digest, read.at, read.reason)
+    return 'bytes' in read
   }
 
   async #checkSpace(chunks: readonly NewChunk[], isCache: boolean): Promise<void> {
@@ -865,6 +876,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   #reportCorruption(digest: Digest, at: Location, reason: string): void {
+    this.#onDiskError?.(`record ${at.sequence}`, digest)
     if (this.#onCorruption !== undefined) this.#onCorruption({ ...infoOf({ digest, at }), reason })
     else this.#log.error({ digest: digestHex(digest), reason }, 'found a damaged chunk')
   }

@@ -113,16 +113,6 @@ export class RecordReader {
     return bytes.subarray(offset - from, offset - from + length)
   }
 
-  /**
-   * Verifies a record. Returns the reason why it is corrupt or missing, or `undefined` if it is
-   * intact.
-   */
-  async check(digest: Digest, at: Location): Promise<string | undefined> {
-    const read = await this.read(digest, at)
-    if (read === undefined) return 'it was deleted'
-    return 'bytes' in read ? undefined : read.reason
-  }
-
   async #readAt(digest: Digest, at: Location): Promise<ReadResult> {
     try {
       // Read directly from the table, because LevelDB would copy the bytes twice.

@@ -21,7 +21,7 @@
  */
 
 import { stat } from 'node:fs/promises'
-import { isAbsolute, join, resolve } from 'node:path'
+import { isAbsolute, join, relative, resolve, sep } from 'node:path'
 import {
   type AbortOptions,
   assert,
@@ -39,11 +39,11 @@ import {
   toDpsError,
   withDeadline,
 } from '../../base/index.js'
-import { cidOf, formatCid } from '../../content/index.js'
+import { cidOf, type Digest, digestHex, formatCid } from '../../content/index.js'
 import type { Fact } from '../../health/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
-import type { ChunkInfo, CorruptChunk } from '../chunks/chunk-store.js'
+import type { ChunkInfo, ChunkStore, CorruptChunk } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
@@ -68,13 +68,17 @@ import { isOnReadOnlyMount } from '../data-dir/mount-of.js'
 import { PoolGuard } from '../data-dir/pool-guard.js'
 import { makePrivate } from '../data-dir/private-folder.js'
 import { StallWatch } from '../data-dir/stall-watch.js'
+import type { DiskError, DiskErrors, DiskIdentity } from './disk-errors.js'
+import { type DriveLabel, labelOf } from './drive-label.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
+import { drivesOf } from './physical-drives.js'
 
 export interface DisksComponents {
   log: Log
   metrics?: Metrics
   onCorruption?(corruption: CorruptChunk): void
+  errors?: DiskErrors
 }
 
 export interface DisksInit {
@@ -125,9 +129,25 @@ export interface DiskInfo extends DriveState {
   /** Capacity of the disk in bytes, or 0 if it is unknown. */
   capacityBytes: number
   state: 'ok' | 'full' | 'failing' | 'missing' | 'retiring'
+  /** Model and serial number of the physical drive, if they are known and the disk is open. */
+  hardware?: string | undefined
+  /** Number of corrupt records and tables that were found on the disk. Absent if there were none. */
+  errors?: number | undefined
 }
 
-interface Opened extends JoinedDisk, ProbeResult {
+/** A disk as a scrub sees it. */
+export interface CheckedDisk extends DiskIdentity {
+  path: string
+  /** Undefined while the disk is missing, hung or failing. A full or read-only one can be read. */
+  store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'> | undefined
+  hasQuarantined: boolean
+  /** The chunks of a corrupt volume can't be checked one by one until it has been repaired. */
+  hasCorruptVolume: boolean
+  /** The data directory, if the disk is inside it. */
+  dataDir: string | undefined
+}
+
+interface Opened extends JoinedDisk, ProbeResult, DriveLabel {
   id: string
   store: LevelChunkStore
   pool: PoolGuard | undefined
@@ -154,6 +174,8 @@ interface Disk {
   /** Whether its file system was read-only at the last check. */
   isReadOnly?: boolean
   stalls: StallWatch
+  /** Errors that were found while the disk was being opened, before its identity was known. */
+  earlyErrors?: DiskError[]
   /** The pending check, while it is waiting for the disk to respond. */
   pendingCheck?: Promise<DiskCheck> | undefined
   /**
@@ -181,6 +203,8 @@ const FULL_BYTES = 4 * 1024 * 1024
  * back; additional passes handle puts that were in flight.
  */
 const RETIRE_PASSES_MAX = 5
+/** A disk that can't be opened finds the same errors in every attempt. */
+const EARLY_ERRORS_MAX = 16
 const AWAIT_RETIRE = 'wait for the retirement to finish; to check on it, run: dps-node disk ls'
 
 /** Manages the disks of a node and exposes them as a single chunk store. */
@@ -203,6 +227,8 @@ export class Disks implements Part {
   /** Number of times that a disk was closed because it failed or disappeared. */
   #closings = 0
   #onLost: () => Promise<void> = async () => {}
+  /** Corrupt tables that were found before the list of disks was loaded. */
+  readonly #earlyTables: string[] = []
 
   constructor(components: DisksComponents, init: DisksInit) {
     this.#components = components
@@ -233,6 +259,7 @@ export class Disks implements Part {
    *   different format
    */
   async start(): Promise<void> {
+    await this.#components.errors?.load()
     const repairList = await this.#list.load()
     this.#rootDevice = await deviceOf(this.#init.paths.root)
     for (const listed of this.#list.disks) await checkDiskFormat(this.#list.pathOf(listed))
@@ -241,6 +268,7 @@ export class Disks implements Part {
     this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
     this.chunks.hasSeveral = this.#disks.length > 1
     for (const path of this.#disks.map(({ listed }) => listed.path)) await this.#relocate(path)
+    for (const path of this.#earlyTables.splice(0)) this.noteCorruptTable(path)
     for (const disk of this.#disks) await this.#open(disk, this.#init.acceptsLoss)
     if (this.#disks.some(({ opened }) => opened !== undefined)) return
     throw this.#disks[0]?.problem ?? new DpsError('DATA_LOSS', 'the list of disks is empty')
@@ -251,6 +279,45 @@ export class Disks implements Part {
     await this.#watcher.stop()
     await this.#changing.close()
     for (const { opened, closing } of this.#disks) await (opened ? closeDisk(opened) : closing)
+    await this.#components.errors?.save()
+  }
+
+  /**
+   * Counts a corrupt database table as an error of its disk. Tables in the data directory belong to
+   * the disk inside it, and those of other nodes are ignored.
+   */
+  noteCorruptTable(path: string): void {
+    if (this.#disks.length === 0) this.#earlyTables.push(path)
+    const placeOn = ({ listed }: Disk) =>
+      relative(isInDataDir(listed) ? this.#init.paths.root : listed.path, path)
+    const isOn = (disk: Disk) => !isAbsolute(placeOn(disk)) && !placeOn(disk).startsWith(`..${sep}`)
+    // Another disk may be mounted inside the data directory.
+    const disk = this.#disks.findLast(isOn)
+    if (disk !== undefined) this.#noteError(disk, { place: placeOn(disk) })
+  }
+
+  #noteError(disk: Disk, error: DiskError): void {
+    if (disk.opened !== undefined) this.#components.errors?.note(disk.opened, error)
+    else if (disk.closing === undefined)
+      disk.earlyErrors = [...(disk.earlyErrors ?? []), error].slice(0, EARLY_ERRORS_MAX)
+  }
+
+  /** Returns all disks for a scrub, without any I/O. */
+  checked(): CheckedDisk[] {
+    return this.#disks.map(({ listed, opened }) => {
+      const problem = opened?.store.problem()
+      const isReadable =
+        !problem || problem instanceof ReadOnlyError || problem.code === 'RESOURCE_EXHAUSTED'
+      return {
+        id: opened?.id ?? listed.id ?? '',
+        serial: opened?.serial,
+        path: this.#list.pathOf(listed),
+        store: isReadable ? opened?.store : undefined,
+        hasQuarantined: Boolean(opened?.store.quarantinedCount),
+        hasCorruptVolume: Boolean(opened?.store.corruptVolumes().length),
+        dataDir: isInDataDir(listed) ? this.#init.paths.root : undefined,
+      }
+    })
   }
 
   #diskOf(listed: ListedDisk): Disk {
@@ -437,7 +504,12 @@ export class Disks implements Part {
     return Promise.all(
       this.#disks.map(async ({ listed, opened, problem, stalls }): Promise<DiskInfo> => {
         const path = this.#list.pathOf(listed)
-        const drive = this.#sensors.stateOf(path)
+        const errors = opened && this.#components.errors?.of(opened)?.count
+        const drive = {
+          ...this.#sensors.stateOf(path),
+          ...(opened?.hardware && { hardware: opened.hardware }),
+          ...(errors && { errors }),
+        }
         const none = { usedBytes: 0, freeBytes: 0, leftBytes: 0, capacityBytes: 0, ...drive }
         if (opened === undefined) {
           const state = problem?.code === 'NOT_FOUND' ? 'missing' : 'failing'
@@ -819,8 +891,11 @@ export class Disks implements Part {
           hint: 'mount it, and restart the node',
         })
       const { exposure } = await this.#probe(listed)
+      const label = await labelOf(await drivesOf(path))
+      const onDiskError = (place: string, digest?: Digest) =>
+        this.#noteError(disk, { place, ...(digest && { digest: digestHex(digest) }) })
       const store = new LevelChunkStore(
-        { log, stalls: disk.stalls, ...(onCorruption && { onCorruption }) },
+        { log, stalls: disk.stalls, onDiskError, ...(onCorruption && { onCorruption }) },
         {
           path,
           reserveBytes,
@@ -843,12 +918,14 @@ export class Disks implements Part {
       const joined = { store, takesNew: true }
       disk.opened = Object.assign(joined, {
         id,
+        ...label,
         exposure,
         pool,
         reportedLosses: 0,
         leave: this.chunks.add(joined),
       })
       disk.problem = undefined
+      for (const error of disk.earlyErrors?.splice(0) ?? []) this.#noteError(disk, error)
     } catch (error) {
       await pool?.stop()
       const problem = toDpsError(error)
@@ -993,6 +1070,7 @@ export class Disks implements Part {
       const { losses } = opened.store
       const err = opened.store.corruptVolumes().at(-1)
       if (err !== undefined) this.#components.log.error({ err }, 'a volume is damaged')
+      if (err !== undefined) this.#components.errors?.note(opened, { place: err.message })
       await this.#onLost()
       opened.reportedLosses = losses
       return

@@ -69,7 +69,7 @@ export async function drivesBelow(device: number, sys = '/sys'): Promise<string[
  * Returns identifiers for the physical drives behind a folder. The list is empty if they are
  * unknown, for example on a FUSE pool or a container's own file system.
  */
-async function drivesOf(folder: string): Promise<string[]> {
+export async function drivesOf(folder: string): Promise<string[]> {
   const namesBelow = async (device: number) =>
     (await drivesBelow(device)).map((path) => basename(path))
   try {
