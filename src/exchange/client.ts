@@ -306,14 +306,14 @@ export class ChunkClient implements Part {
     peer: string,
     lease: string,
     chunks: readonly NewChunk[],
-    unsynced: Unsynced | undefined,
+    { unsynced, reserveShare }: Pick<StoreOptions, 'unsynced' | 'reserveShare'>,
     mayWait: () => boolean,
     ids: RequestIds,
   ): Promise<boolean[]> {
     const heads = chunks.map(({ digest, kind, bytes }) => {
       return { digest, kind, sizeBytes: bytes.byteLength }
     })
-    const payload = encodeStoreRequest(lease, heads, unsynced !== undefined)
+    const payload = encodeStoreRequest(lease, heads, unsynced !== undefined, reserveShare)
     // Copy shared memory, because the rest of a partially sent frame is still sent after an abort
     // and its bytes must not change.
     const pieces = chunks.map(({ bytes }) =>

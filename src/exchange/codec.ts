@@ -247,15 +247,20 @@ export function encodeStoreRequest(
   lease: string,
   chunks: readonly StoredChunkHead[],
   syncLater = false,
+  reserveShare = 0,
 ): Uint8Array {
   return StoreRequest.encode({
     lease,
     syncLater,
+    reservePercent: Math.round(100 * reserveShare),
     digests: packDigests(chunks.map(({ digest }) => digest)),
     sizesBytes: chunks.map(({ sizeBytes }) => sizeBytes),
     manifests: encodeBits(chunks.map(({ kind }) => kind === 'manifest')),
   })
 }
+
+/** The rest of a disk's reserve is needed to return the freed space to the file system. */
+const RESERVE_SHARE_MAX = 0.5
 
 /**
  * Decodes and validates a `store` request.
@@ -267,6 +272,8 @@ export function decodeStoreRequest(bytes: Uint8Array): {
   lease: string
   chunks: StoredChunkHead[]
   syncLater: boolean
+  /** See `ChunkPutOptions.reserveShare`. Absent if the request may not use the reserve. */
+  reserveShare?: number
 } {
   const wire = decodeMessage('store request', () =>
     StoreRequest.decode(bytes, { limits: { sizesBytes: STORE_CHUNKS_MAX } }),
@@ -283,7 +290,8 @@ export function decodeStoreRequest(bytes: Uint8Array): {
   const chunks = digests.map((digest, i): StoredChunkHead => {
     return { digest, kind: manifests[i] ? 'manifest' : 'chunk', sizeBytes: sizesBytes[i]! }
   })
-  return { lease, chunks, syncLater: wire.syncLater }
+  const reserveShare = Math.min(RESERVE_SHARE_MAX, wire.reservePercent / 100)
+  return { lease, chunks, syncLater: wire.syncLater, ...(reserveShare > 0 && { reserveShare }) }
 }
 
 /**

@@ -87,6 +87,11 @@ export class PeerLeases {
     this.#transactionsPerPeerMax = init.transactionsPerPeerMax ?? TRANSACTIONS_PER_PEER_MAX
   }
 
+  /** Checks whether a peer is a member of this node's cluster. */
+  isMember(peer: string): boolean {
+    return this.#components.isMember?.(peer) ?? false
+  }
+
   /**
    * Adds `sizeBytes` to a peer's transaction. Returns the transaction's lease and the total number
    * of bytes it has sent, including these.
@@ -109,7 +114,7 @@ export class PeerLeases {
     // second lease for it.
     const transactions = this.#transactionsOf(peer)
     this.#peers.set(peer, transactions)
-    const ttlMs = this.#components.isMember?.(peer) ? MEMBER_TTL_MS : this.#ttlMs
+    const ttlMs = this.isMember(peer) ? MEMBER_TTL_MS : this.#ttlMs
     let known = transactions.get(transaction)
     if (known === undefined || this.#isExpired(known)) {
       known = { lease: this.#open(transaction, ttlMs), bytes: 0, expiresAtMs: 0 }
@@ -179,7 +184,7 @@ export class PeerLeases {
     sizeBytes: number,
     options: AbortOptions,
   ): Promise<DpsError | undefined> {
-    const isMember = this.#components.isMember?.(peer) ?? false
+    const isMember = this.isMember(peer)
     const freeBytes = isMember ? Infinity : await this.#freeBytes(options)
     const transactions = this.#transactionsOf(peer)
     if (!transactions.has(transaction) && transactions.size >= this.#transactionsPerPeerMax) {

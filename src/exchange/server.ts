@@ -37,7 +37,7 @@ import { type BlockReader, readSmallBlocks } from './small-blocks.js'
 export interface ChunkServerComponents {
   streams: StreamOpener
   store: Pick<ChunkStore, 'has' | 'put' | 'barrier'> & BlockReader
-  leases: Pick<PeerLeases, 'leaseOf' | 'release'>
+  leases: Pick<PeerLeases, 'leaseOf' | 'release'> & Partial<Pick<PeerLeases, 'isMember'>>
   hashes: Pick<HashPool, 'digest'>
   /** Checks whether the peer is allowed to store chunks on this node and to request replication. */
   allowed(peer: string): boolean
@@ -349,7 +349,10 @@ export class ChunkServer implements Part {
       if (chunks.some(({ digest }, i) => compareDigests(actual[i]!, digest) !== 0)) {
         throw new DpsError('DATA_LOSS', 'store: the bytes do not match their digest')
       }
-      put = await store.put(chunks, { signal, lease, isLast, waitMs })
+      // Only the cluster's own rewrites may use the reserve.
+      const reserveShare = leases.isMember?.(peer) ? request.reserveShare : undefined
+      const rewrite = reserveShare !== undefined && { reserveShare, isBackground: true }
+      put = await store.put(chunks, { signal, lease, isLast, waitMs, ...rewrite })
     } finally {
       slab.release()
     }

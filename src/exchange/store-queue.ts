@@ -50,6 +50,8 @@ export interface StoreOptions extends AbortOptions {
    * the same for all chunks of a lease.
    */
   isBackground?: boolean | undefined
+  /** See `ChunkPutOptions.reserveShare`. Must be the same for all chunks of a lease. */
+  reserveShare?: number | undefined
   /** The ids of the request that is writing the chunks, for use in the peer's log. */
   ids?: RequestIds | undefined
 }
@@ -61,6 +63,7 @@ interface Waiting {
   sizeBytes: number
   signal: AbortSignal | undefined
   isBackground: boolean | undefined
+  reserveShare: number | undefined
   ids: RequestIds | undefined
 }
 
@@ -68,7 +71,7 @@ interface Waiting {
 export type SendChunks = (
   lease: string,
   chunks: readonly NewChunk[],
-  unsynced: Unsynced | undefined,
+  options: Pick<StoreOptions, 'unsynced' | 'reserveShare'>,
   /** Returns false once no caller is willing to wait for free space on the peer's disk. */
   mayWait: () => boolean,
   ids: RequestIds,
@@ -105,10 +108,19 @@ export class StoreQueue {
    * new to the peer. The chunk is not sent if `signal` is aborted while it is queued.
    */
   add(lease: string, chunk: NewChunk, options: StoreOptions): Promise<boolean> {
-    const { signal, unsynced, isBackground, ids } = options
+    const { signal, unsynced, isBackground, reserveShare, ids } = options
     const sizeBytes = chunk.bytes.byteLength
     this.#chunks++
-    return this.#batcher.add({ lease, unsynced, chunk, signal, isBackground, ids, sizeBytes })
+    return this.#batcher.add({
+      lease,
+      unsynced,
+      chunk,
+      signal,
+      isBackground,
+      reserveShare,
+      ids,
+      sizeBytes,
+    })
   }
 
   /**
@@ -127,7 +139,7 @@ export class StoreQueue {
   }
 
   async #sendMessage(batch: readonly Waiting[]): Promise<boolean[]> {
-    const { lease, unsynced, signal } = batch[0]!
+    const { lease, unsynced, reserveShare, signal } = batch[0]!
     const bytes = bytesOf(batch)
     this.#messages++
     this.#bytes += bytes
@@ -136,8 +148,9 @@ export class StoreQueue {
       const stored = await this.#send(
         lease,
         batch.map(({ chunk }) => chunk),
-        unsynced,
-        () => batch.some((each) => !each.isBackground && !each.signal?.aborted),
+        { unsynced, reserveShare },
+        // A put that may use the reserve waits for one garbage collection at most.
+        () => batch.some((each) => (!each.isBackground || reserveShare) && !each.signal?.aborted),
         sharedRequestIds(batch.flatMap(({ ids }) => ids ?? [])),
       )
       return batch.map((_, at) => stored[at] === true)

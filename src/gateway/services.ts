@@ -21,7 +21,7 @@ import type {
   MemberRole,
   NodeMode,
 } from '../api-protocol/index.js'
-import type { WorkerStatus } from '../base/index.js'
+import type { AbortOptions, DpsError, WorkerStatus } from '../base/index.js'
 import type {
   Namespace,
   OpenFiles,
@@ -335,6 +335,14 @@ export type CopiesControl = Pick<
   | 'noteIfStale'
 >
 export type GarbageCollector = Pick<Collector, 'collect'>
+
+/** Reclaims the space of removed files that share their slices or segments with other files. */
+export interface ExtentCompactor {
+  /** Returns the number of such bytes on this machine. */
+  reclaimableBytes(): number
+  /** Yields after each step, and returns the first error. The old data becomes garbage. */
+  compact(options: AbortOptions): AsyncGenerator<void, DpsError | undefined>
+}
 export type ContentVerifier = Pick<Verifier, 'verify'>
 export type CopiesCheckControl = Pick<CopiesCheck, 'run' | 'readBack'>
 export type ScrubControl = Pick<Scrubber, 'status' | 'setPaused' | 'run'>
@@ -385,6 +393,8 @@ export interface NodeStatus {
   suggestion?: string
   /** Breakdown of the space used on this node's disks, if it has been measured. */
   space?: SpaceUse
+  /** Total size of the files that can still be stored in the root folder, if it is known. */
+  freeBytes?: number
   /** Age of the `space` measurement in milliseconds. */
   spaceAgeMs?: number
   /**

@@ -41,6 +41,7 @@ import type {
 import type {
   ClusterWatch,
   CorruptChunks,
+  Policies,
   ProblemList,
   SpaceMeter,
   Spares,
@@ -93,6 +94,7 @@ export interface ControlComponents {
     buckets: Pick<Buckets, 'public'>
   }
   space: { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
+  policies: Pick<Policies, 'freeSpace'>
   watch: Pick<ClusterWatch, 'cluster'>
   problems: Pick<ProblemList, 'local' | 'current' | 'refresh'>
   corruptChunks: Pick<CorruptChunks, 'refresh'>
@@ -204,6 +206,11 @@ export class Control implements NodeControl {
       })
     }
     const past = scope ? undefined : await ifKnown(() => paths.namespace.past.space(call))
+    // A stopped node has no reports of the free space.
+    const freeBytes =
+      scope || settings.offline
+        ? undefined
+        : await ifKnown(() => this.#components.policies.freeSpace(call))
     const publicBuckets = await ifKnown(() =>
       paths.buckets.public.list({ ...call, stale: true, scope }),
     )
@@ -242,6 +249,7 @@ export class Control implements NodeControl {
       ...(scope === undefined &&
         !cluster.isSuperseded && { spares: spares.list(), suggestion: spares.suggestion() }),
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
+      ...(freeBytes !== undefined && { freeBytes }),
       ...(reachability && { reachability }),
     }
   }

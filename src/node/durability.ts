@@ -28,7 +28,7 @@ import {
   systemTime,
 } from '../base/index.js'
 import { cidOfBytes } from '../content/index.js'
-import { forgetPicture } from '../gateway/index.js'
+import { type ExtentCompactor, forgetPicture } from '../gateway/index.js'
 import {
   AlertChannels,
   AlertTurns,
@@ -67,10 +67,11 @@ import {
   recordsWithoutLeader,
 } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
+import { isLowOnSpace } from '../placement/index.js'
 import { peerOf } from '../raft/index.js'
 import { missingOf } from '../read/index.js'
 import { locationOf, TIGHT_BYTES } from '../store/index.js'
-import { rewriter } from '../write/index.js'
+import { type Rewriter, rewriter } from '../write/index.js'
 import { checkAddresses, receiverOf } from './alerts.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
@@ -220,6 +221,10 @@ export function durabilityPlane(
         const own = reports.of(peerId)
         return own !== undefined && isNearlyFull(own)
       },
+      isLowOnSpace: () => {
+        const own = reports.of(peerId)
+        return own !== undefined && isLowOnSpace(own)
+      },
       isShort: () => {
         const state = isShort() ? metadataParts.state() : undefined
         return state !== undefined && overflowVaultOf(state) !== undefined
@@ -242,6 +247,7 @@ export function durabilityPlane(
     collector,
     lastCopies,
     changes,
+    deadBytes: () => rewriting.reclaimableBytes((holder) => holder === peerId),
   })
   const purged = new PurgedContents({
     metadata: metadataParts.metadata,
@@ -486,7 +492,7 @@ export function durabilityPlane(
     { peerId },
   )
   paths.onUnreplaced(() => copiesCheck.repairSoon())
-  const rewriting = rewriter(
+  const rewriting: Rewriter = rewriter(
     {
       writes: paths.writes,
       metadata,
@@ -521,6 +527,10 @@ export function durabilityPlane(
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
   return {
     ...services,
+    /** Compacts what this machine stores. A disk member leaves that to its host. */
+    compactor: compactorOf(rewriting, () =>
+      settings.diskOf ? [] : metadataParts.members.withDisks(peerId),
+    ),
     space,
     balancer,
     overview,
@@ -543,5 +553,14 @@ export function durabilityPlane(
     offSite,
     purged,
     parts,
+  }
+}
+
+/** Limits the rewriter's compaction to the data on some members. */
+function compactorOf(rewriting: Rewriter, members: () => readonly string[]): ExtentCompactor {
+  const isMeant = (peerId: string) => members().includes(peerId)
+  return {
+    reclaimableBytes: () => rewriting.reclaimableBytes(isMeant),
+    compact: (options) => rewriting.compact(isMeant, options),
   }
 }

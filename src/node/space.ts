@@ -35,6 +35,8 @@ export interface SpacePartsInit {
   data: DataPlane
   collector: Collector
   lastCopies: LastCopies
+  /** Returns the bytes of removed files on this node that a compaction would reclaim. */
+  deadBytes(): number
   /**
    * Returns a counter that changes whenever the stored chunks or their references may have changed.
    */
@@ -47,7 +49,7 @@ export interface SpacePartsInit {
  */
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { dir, peerId, log, settings } = environment
-  const { storage, metadataParts, data, collector, lastCopies, changes } = init
+  const { storage, metadataParts, data, collector, lastCopies, changes, deadBytes } = init
   const { disks, store, references } = storage
   const { metadata, clock, reports } = metadataParts
   const folders = async () => {
@@ -69,6 +71,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       lastCopies,
       table: tableOf(environment, 'durability'),
       folders,
+      deadBytes,
       changes,
     },
     { peerId },
@@ -86,6 +89,12 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     return { name: vault.name, failure: away ?? failure?.message, canMove }
   }
   let reportedMs = Number.NEGATIVE_INFINITY
+  /** Tells the vault's writer, and the holder that compacts, that this disk is full. */
+  const reportFullDisk = () => {
+    if (clock.monotonicMs() - reportedMs < REPORT_MS) return
+    reportedMs = clock.monotonicMs()
+    reports.refresh().catch(() => {})
+  }
   const room = new WaitingPuts({
     ...systemTime,
     log,
@@ -94,12 +103,13 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     canStore: () => store.acceptsNewChunks,
     overflow: async () => {
       const found = await outlook()
-      // The report tells the vault's writer that this disk is full.
-      if (found !== undefined && clock.monotonicMs() - reportedMs >= REPORT_MS) {
-        reportedMs = clock.monotonicMs()
-        reports.refresh().catch(() => {})
-      }
+      if (found !== undefined) reportFullDisk()
       return found
+    },
+    compact: () => {
+      const isPossible = settings.gc.intervalMs > 0 && deadBytes() > 0
+      if (isPossible) reportFullDisk()
+      return isPossible
     },
   })
   store.room = room

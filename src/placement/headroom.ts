@@ -15,6 +15,8 @@ const HEADROOM_BYTES_MIN = 192 * MIB
  * It lets garbage collection and the reports of free space keep up.
  */
 const TIGHT_BYTES_PER_SECOND = 8 * MIB
+/** Free space is low below both this fraction of the capacity and this number of bytes. */
+const LOW = { share: 0.1, bytes: 16 * 1024 * MIB }
 const BISECTIONS = 60
 
 /**
@@ -28,6 +30,17 @@ const BISECTIONS = 60
 export function headroomOf(capacityBytes: number, isConverting = false): number {
   const leastBytes = Math.min(HEADROOM_BYTES_MIN, isConverting ? Infinity : capacityBytes / 2)
   return Math.max(leastBytes, Math.min(HEADROOM_BYTES_MAX, capacityBytes / 10))
+}
+
+/**
+ * Checks whether a node or disk is low on space. Its owner is then warned, and the space of removed
+ * files is reclaimed without waiting for `gc`.
+ */
+export function isLowOnSpace({
+  freeBytes,
+  capacityBytes,
+}: Pick<Disk, 'freeBytes' | 'capacityBytes'>): boolean {
+  return freeBytes < Math.min(LOW.bytes, LOW.share * capacityBytes)
 }
 
 /** Returns how long to pause, in milliseconds, after moving data into the headroom of a node. */

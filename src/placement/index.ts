@@ -15,6 +15,7 @@
  */
 export {
   headroomOf,
+  isLowOnSpace,
   shortfallOf,
   spaceToRewrite,
   tightPauseMs,
@@ -29,4 +30,4 @@ export {
   sharesOf,
   watermarksOf,
 } from './pressure.js'
-export { usableBytes } from './usable.js'
+export { hasSpace, usableBytes, writableBytes } from './usable.js'

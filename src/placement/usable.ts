@@ -1,7 +1,31 @@
-/** Pure function that computes how many bytes of files fit on a set of disks. */
+/** Pure functions that compute how many bytes of files fit on a set of disks. */
 import { type Disk, grouped, limitsOf, type Scheme, sum } from './limits.js'
 
 const BISECTIONS = 60
+/** Free space, in bytes, below which a disk is full: a single chunk may not fit. */
+const FULL_BYTES = 4 * 2 ** 20
+
+/** Checks whether a disk has enough free space to be worth choosing. */
+export function hasSpace({ freeBytes }: Pick<Disk, 'freeBytes'>): boolean {
+  return freeBytes >= FULL_BYTES
+}
+
+/**
+ * Returns the total size of the files that puts can still store. It exceeds {@link usableBytes} while
+ * too few disks have space for the scheme, because files then get fewer or full copies.
+ *
+ * @param fallback the number of full copies that files get instead, and the fewest that will do
+ */
+export function writableBytes(
+  disks: readonly Disk[],
+  scheme: Scheme,
+  fallback: { copies: number; copiesMin: number },
+): number {
+  const able = disks.filter(hasSpace)
+  const nodes = grouped(able, 'node').length
+  if (nodes < fallback.copiesMin) return 0
+  return usableBytes(able, nodes >= scheme.shards ? scheme : { needed: 1, shards: fallback.copies })
+}
 
 /**
  * Returns the total size of the files that fit on the given disks if all are stored with the same

@@ -6,7 +6,7 @@
  * is too small to deserve an extent, its files get full copies, and the rewriter codes them later.
  */
 import type { CID } from 'multiformats/cid'
-import { runs } from '../base/index.js'
+import { runs, toDpsError } from '../base/index.js'
 import { digestKey, type ErasureCode } from '../content/index.js'
 import { blocksOf, SLAB_BYTES } from '../ingest/index.js'
 import {
@@ -195,7 +195,7 @@ export class Bundles {
       const [ended] = await Promise.all([ending, own.isOwn && barrier()])
       return ended
     } catch (error) {
-      if (own.isOwn || signal.aborted) throw error
+      if (own.isOwn || signal.aborted || toDpsError(error).reason === 'DISK_FULL') throw error
       // All chosen holders have failed. A copy on this node can be sent to others.
       await own.abandon()
       return this.#copy(files, true)

@@ -40,7 +40,7 @@ import type { ByteWindow } from './byte-window.js'
 import type { ExtentLease, ExtentLeases } from './extent-leases.js'
 import type { ChosenHolder, HolderChoice } from './holder-choice.js'
 import { HolderLink } from './holder-link.js'
-import type { WantedCopies } from './wanted-copies.js'
+import { reserveShareOf, type WantedCopies } from './wanted-copies.js'
 
 /**
  * Base time, in milliseconds, for which a slow holder may delay a put before it is dropped. A tenth
@@ -82,7 +82,15 @@ const ASKED_BLOCKS = 512
 export interface CopiesComponents {
   holderChoice: Pick<
     HolderChoice,
-    'next' | 'spread' | 'spare' | 'avoid' | 'avoidSlow' | 'isGood' | 'nameOf' | 'partTimeNodes'
+    | 'next'
+    | 'spread'
+    | 'spare'
+    | 'avoid'
+    | 'avoidSlow'
+    | 'isGood'
+    | 'nameOf'
+    | 'partTimeNodes'
+    | 'isSelfWitness'
   >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: FreeSpaceQueue | undefined }
@@ -220,9 +228,10 @@ export class Copies {
     if (isUsed && known?.isDropped === false) return known
     const { holderChoice, log, peerId: self } = this.components
     const network = peerId === self ? this.#ownDisk() : this.components.network
+    const { wanted, ids } = this.init
     const link = new HolderLink(
       { holderChoice, network, log },
-      { isBackground: this.init.wanted.isRewrite, ids: this.init.ids },
+      { isBackground: wanted.isRewrite, reserveShare: reserveShareOf(wanted, peerId), ids },
       peerId,
     )
     if (isUsed) this.#links.set(peerId, link)
@@ -238,8 +247,10 @@ export class Copies {
     const { store } = this.components
     const { leases } = this.init
     return {
-      store: (_peerId, name, chunks, { signal, isBackground } = {}) =>
-        raceSignal(store.put(chunks, { lease: leases.named(name), isBackground, signal }), signal),
+      store: (_peerId, name, chunks, { signal, isBackground, reserveShare } = {}) => {
+        const options = { lease: leases.named(name), isBackground, reserveShare, signal }
+        return raceSignal(store.put(chunks, options), signal)
+      },
       sync: (_peerId, _unsynced, { signal } = {}) => raceSignal(store.barrier(), signal),
     }
   }
@@ -544,7 +555,14 @@ export class ExtentCopies {
   async add(blocks: readonly (NewChunk & { having?: readonly string[] })[]): Promise<void> {
     const { components, init } = this.#write
     const { isBatch: isLast = false, wanted, signal } = init
-    const options = { lease: this.#lease.here, isLast, isBackground: wanted.isRewrite, signal }
+    const reserveShare = reserveShareOf(wanted, components.peerId)
+    const options = {
+      lease: this.#lease.here,
+      isLast,
+      isBackground: wanted.isRewrite,
+      reserveShare,
+      signal,
+    }
     const storing = this.isOwn ? components.store.put(blocks, options) : []
     const sending = this.#send(blocks, (own) =>
       this.#links.map(({ peerId }) => own.filter((_, i) => !blocks[i]!.having?.includes(peerId))),
@@ -641,16 +659,21 @@ export class ExtentCopies {
   }
 
   #checkReadable(): void {
-    if (this.isReadable) return
+    if (!this.isReadable) throw this.#tooFewHolders()
+  }
+
+  #tooFewHolders(): DpsError {
     const cause = this.#failed?.failure
     const isFull = cause?.code === 'RESOURCE_EXHAUSTED'
-    if (cause?.reason === 'OVERFLOW_AWAY') throw cause
-    const message = `not enough nodes could store part of the file (${this.problem})`
-    throw new DpsError(isFull ? 'RESOURCE_EXHAUSTED' : 'UNAVAILABLE', message, {
+    if (cause?.reason === 'OVERFLOW_AWAY') return cause
+    const message = isFull
+      ? `there is not enough free space for the file (${this.problem})`
+      : `not enough nodes could store part of the file (${this.problem})`
+    return new DpsError(isFull ? 'RESOURCE_EXHAUSTED' : 'UNAVAILABLE', message, {
       cause,
       reason: cause?.reason === 'DISK_FULL' ? 'DISK_FULL' : undefined,
       hint: isFull
-        ? 'see what is using the space on that node: dps-node status'
+        ? 'delete files and empty the trash, or add a disk; see what is using the space on that node: dps-node status'
         : 'see: dps-node node ls',
     })
   }
@@ -697,6 +720,10 @@ export class ExtentCopies {
     await this.sync()
     this.#checkReadable()
     if (this.code === undefined) await this.#replaceFailed(cids)
+    // Full protected disks must not quietly leave new files unprotected.
+    const isFull = this.#links.some(({ failure }) => failure?.reason === 'DISK_FULL')
+    if (isFull && this.copies < 2 && this.#write.components.holderChoice.isSelfWitness())
+      throw this.#tooFewHolders()
     const others = this.#links.map((link): PlacedHolder => {
       return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }
     })

@@ -11,7 +11,7 @@
 import { type MonotonicClock, type Random, systemClock, systemRandom } from '../base/index.js'
 import { type ErasureCode, sliceCount } from '../content/index.js'
 import { copiesCount, EXTENT_BYTES, type Getter } from '../metadata/index.js'
-import { type Disk, layoutOf, placeMore, type Scheme } from '../placement/index.js'
+import { type Disk, hasSpace, layoutOf, placeMore, type Scheme } from '../placement/index.js'
 import type { WantedCopies } from './wanted-copies.js'
 
 /**
@@ -99,8 +99,8 @@ interface Group {
   holders: readonly ChosenHolder[]
   isSelfCounted: boolean
   isSelfWitness: boolean
-  /** The numbers of copies and zones that the policy requires. */
-  wanted: readonly number[]
+  /** The numbers of copies and zones that the policy requires, and the holders of a rewrite. */
+  wanted: readonly (number | string)[]
   checkedMs: number
   files: number
   bytes: number
@@ -164,6 +164,11 @@ export class HolderChoice {
   /** Returns a node's name for use in messages, falling back to its peer id. */
   nameOf(peerId: string): string {
     return this.#nodes().find((node) => node.peerId === peerId)?.name || peerId
+  }
+
+  /** Checks whether this node is meant to store only metadata. */
+  isSelfWitness(): boolean {
+    return this.#nodes().some(({ peerId, isWitness }) => isWitness && peerId === this.#peerId)
   }
 
   /** Makes new writes avoid a node that has failed, by default for a minute. */
@@ -265,11 +270,12 @@ export class HolderChoice {
    * @param code if set, one node is chosen per slice, in slice order
    * @returns the holders, which are fewer than requested if there are not enough nodes
    */
-  spread({ copies, copiesMin, zones }: WantedCopies, code?: ErasureCode): ChosenHolder[] {
+  spread(wanted: WantedCopies, code?: ErasureCode): ChosenHolder[] {
+    const { copies, copiesMin, zones } = wanted
     this.#forgetAvoided()
     const needed = code?.data ?? 1
     const shards = code === undefined ? copies : sliceCount(code)
-    const counted = this.#nodes().filter(({ isCounted }) => isCounted)
+    const counted = this.#candidates(wanted, shards).filter(({ isCounted }) => isCounted)
     const assigned = new Map(
       counted.map(({ peerId, freeBytes }) => {
         const before = this.#assigned.get(peerId)
@@ -290,6 +296,29 @@ export class HolderChoice {
     return chosen
   }
 
+  /** Returns the nodes, with no free space on those that a write must not choose. */
+  #candidates({ inPlace }: WantedCopies, shards: number): readonly ClusterNode[] {
+    const nodes = this.#nodes()
+    const limitedTo = (isFit: (node: ClusterNode) => boolean) =>
+      nodes.map((node) => ({ ...node, freeBytes: isFit(node) ? Math.max(1, node.freeBytes) : 0 }))
+    const count = (isFit: (node: ClusterNode) => boolean) =>
+      nodes.filter((node) => node.isCounted && node.isOnline && isFit(node)).length
+    if (inPlace !== undefined) {
+      // The old holders can make space, so other nodes that are nearly full are a last resort.
+      const isSure = (node: ClusterNode) =>
+        inPlace.holders.includes(node.peerId) || node.freeBytes >= EXTENT_BYTES
+      return limitedTo(
+        count(isSure) >= shards ? isSure : (node) => isSure(node) || node.freeBytes > 0,
+      )
+    }
+    // With an overflow vault, a full node frees up space.
+    if (!this.isSelfWitness() || nodes.some(({ roomBytes }) => roomBytes !== undefined))
+      return nodes
+    // A witness would keep the file itself if too few nodes seem to have space. It asks them instead,
+    // because they may be able to free some.
+    return limitedTo(count(hasSpace) >= 2 ? hasSpace : () => true)
+  }
+
   #forgetAvoided(): void {
     const now = this.#clock.monotonicMs()
     for (const [peerId, untilMs] of this.#avoided) {
@@ -300,12 +329,17 @@ export class HolderChoice {
   #groupFor(wanted: WantedCopies): Group {
     const now = this.#clock.monotonicMs()
     const group = this.#group
-    const numbers = [wanted.copies, wanted.copiesMin, wanted.zones ?? 0]
+    const numbers = [
+      wanted.copies,
+      wanted.copiesMin,
+      wanted.zones ?? 0,
+      ...(wanted.inPlace?.holders ?? []),
+    ]
     const isOpen = group && group.files < GROUP_FILES && group.bytes < EXTENT_BYTES
     const isSame = isOpen && group.wanted.join() === numbers.join()
     if (isSame && now - group.checkedMs < CHECK_MS) return group
     this.#forgetAvoided()
-    const nodes = this.#nodes()
+    const nodes = this.#candidates(wanted, wanted.copies)
     const key = nodes.map((node) => `${node.peerId} ${this.#rankOf(node)}`).join()
     if (isSame && group.key === key) {
       group.checkedMs = now

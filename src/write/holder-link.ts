@@ -13,6 +13,8 @@ export interface HolderLinkComponents {
   log: Log
 }
 
+type LinkOptions = Pick<StoreOptions, 'isBackground' | 'reserveShare' | 'ids'>
+
 /**
  * A write's channel to one holder. After the first failure, or once the holder is dropped, all
  * further calls return false without sending anything.
@@ -28,22 +30,16 @@ export class HolderLink {
   /** Time, in milliseconds, for which calls have been pending since the holder's last response. */
   silentMs = 0
   readonly #components: HolderLinkComponents
-  readonly #isBackground: boolean | undefined
-  readonly #ids: StoreOptions['ids']
+  readonly #options: LinkOptions
   readonly #leaving = childController()
   #isBehind = false
   /** Number of calls to the holder that are in flight. */
   #calls = 0
   readonly #storing = new Map<Promise<boolean>, Unsynced | undefined>()
 
-  constructor(
-    components: HolderLinkComponents,
-    { isBackground, ids }: Pick<StoreOptions, 'isBackground' | 'ids'>,
-    peerId: string,
-  ) {
+  constructor(components: HolderLinkComponents, options: LinkOptions, peerId: string) {
     this.#components = components
-    this.#isBackground = isBackground
-    this.#ids = ids
+    this.#options = options
     this.peerId = peerId
   }
 
@@ -74,9 +70,8 @@ export class HolderLink {
     bytes: number,
     unsynced?: Unsynced,
   ): Promise<boolean> {
-    const isBackground = this.#isBackground
     const storing = this.#call((network, signal) =>
-      network.store(this.peerId, lease, chunks, { signal, unsynced, isBackground, ids: this.#ids }),
+      network.store(this.peerId, lease, chunks, { ...this.#options, signal, unsynced }),
     )
     this.waitingBytes += bytes
     this.#storing.set(storing, unsynced)
@@ -93,7 +88,7 @@ export class HolderLink {
   async sync(unsynced: Unsynced): Promise<boolean> {
     for (const [storing, of] of [...this.#storing]) if (of === unsynced) await storing
     return this.#call((network, signal) =>
-      network.sync(this.peerId, unsynced, { ...this.#ids, signal }),
+      network.sync(this.peerId, unsynced, { ...this.#options.ids, signal }),
     )
   }
 

@@ -1,7 +1,8 @@
 /**
  * The background worker that rewrites stored data. It erasure-codes the extents of small files,
  * converts between replication and erasure coding when policies change, splits and joins large
- * files, compacts mostly unused segments, and removes purged data from slices and segments.
+ * files, reclaims the space of removed files (`compaction.ts`), and removes purged data from slices
+ * and segments.
  *
  * Every job follows the same steps: read the blocks that are still needed, store them through an
  * ordinary write, and swap the old data for the new with a single command. That command has no
@@ -21,8 +22,10 @@
 
 import type { CID } from 'multiformats/cid'
 import {
+  type AbortOptions,
   DAY_MS,
   DpsError,
+  delay,
   dutyCyclePauseMs,
   PacedWorker,
   raceSignal,
@@ -37,6 +40,7 @@ import {
   copiesOn,
   copiesWanted,
   EXTENT_BYTES,
+  type ExtentGroup,
   type ExtentIndex,
   type ExtentNumber,
   type ExtentRecord,
@@ -58,9 +62,17 @@ import {
   type View,
 } from '../metadata/index.js'
 import type { WorkerComponents } from '../observability/index.js'
-import { headroomOf, spaceToRewrite, tightPauseMs } from '../placement/index.js'
+import { headroomOf, isLowOnSpace, spaceToRewrite, tightPauseMs } from '../placement/index.js'
 import type { ChunkStore } from '../store/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
+import {
+  deadBytesOn,
+  inPlaceOf,
+  inPlaceOfSegments,
+  peersOf,
+  unusedBytesOn,
+  yieldOf,
+} from './compaction.js'
 import { isWorthCoding } from './extent-writer.js'
 import type { ClusterNode } from './holder-choice.js'
 import { copiesOfContent, rewriteContent } from './rewrite-content.js'
@@ -114,6 +126,10 @@ const REST_MS = 10 * 60_000
  */
 const RETRY_MS_MAX = 10 * 60_000
 
+/** Time, in milliseconds, after which `gc` takes over from background compaction that is stuck. */
+const TAKE_OVER_MS = 15_000
+const WATCH_MS = 250
+
 /** Number of files, and of their chunks, that are sampled to find the disks of an extent. */
 const SAMPLES = 8
 /** Time, in milliseconds, that one scan may spend on sampling extents that it hasn't seen before. */
@@ -141,6 +157,25 @@ export interface RewriterComponents extends WorkerComponents {
   }
 }
 
+/** The rewrite worker, with the compaction that `gc` asks for. */
+export type Rewriter = PacedWorker & {
+  /**
+   * Returns the bytes of removed files and versions that some members store, and that a compaction
+   * would reclaim. Those in the segments of large files are known as of the last scan.
+   */
+  reclaimableBytes(isMeant: (peerId: string) => boolean): number
+  /**
+   * Compacts everything that counts as reclaimable on some members, whichever node's turn it is,
+   * and yields after each step. The old data is left to garbage collection.
+   *
+   * @returns the first error. It doesn't keep the other extents from being compacted
+   */
+  compact(
+    isMeant: (peerId: string) => boolean,
+    options: AbortOptions,
+  ): AsyncGenerator<void, DpsError | undefined>
+}
+
 interface Job {
   /** Identifies the job. It changes whenever the record that the job was planned from changes. */
   key: string
@@ -154,6 +189,8 @@ interface Job {
 
 interface ExtentJob extends Job {
   extent: ExtentNumber
+  /** See {@link yieldOf}. */
+  rank: number
 }
 
 /**
@@ -169,7 +206,7 @@ type Schedule = Map<string, { dueMs: number; retryMs: number }>
 export function rewriter(
   components: RewriterComponents,
   { peerId: self }: { peerId: string },
-): PacedWorker {
+): Rewriter {
   const log = components.log.child({ component: 'files', service_id: 'rewriter' })
   let extents: Schedule = new Map()
   let contents: Schedule = new Map()
@@ -181,6 +218,10 @@ export function rewriter(
    * string.
    */
   const watched = new Map<string, FileId>()
+  /** The mostly unused segments of the watched files, with the same keys. */
+  const wasted = new Map<string, readonly Segment[]>()
+  /** The state as of the last scan. */
+  let latest: View | undefined
   /**
    * Counts the changes that could affect any file: purges, policy changes and installed snapshots.
    */
@@ -214,7 +255,7 @@ export function rewriter(
     retryMinMs: POLL_MS,
     onError: (err) => log.debug({ err }, 'background rewrite failed; retrying'),
   })
-  return paced
+  return Object.assign(paced, { reclaimableBytes, compact })
 
   function noteUntidy(keys: readonly KeyText[] | 'all'): void {
     if (keys === 'all') return
@@ -225,7 +266,7 @@ export function rewriter(
   }
 
   function watch(fileId: FileId): void {
-    watched.set(Buffer.from(fileId).toString('latin1'), fileId)
+    watched.set(textOf(fileId), fileId)
   }
 
   /**
@@ -248,10 +289,11 @@ export function rewriter(
     const { index } = overview
     if (index === undefined) return
     const view = await metadata.read({ stale: true, signal })
+    latest = view
     extents = await runDue(await inOrder(view, extentJobs(view, index), signal), extents, signal)
     const startMs = clock.monotonicMs()
     if (startMs < scanAtMs) return
-    const facts = [view.appliedIndex, ...onlineNodes()].join()
+    const facts = [view.appliedIndex, ...onlineNodes(), lowNodes().size].join()
     const isDue = [...contents.values()].some(({ dueMs }) => dueMs <= startMs)
     if (facts === scanned && !isDue && round === undefined && !isWholeDue(view)) return
     const jobs = await contentJobs(view, index, signal)
@@ -292,6 +334,7 @@ export function rewriter(
     for (const [text, fileId] of [...watched]) {
       await turn()
       watched.delete(text)
+      wasted.delete(text)
       const segments = segmentsOf(view, fileId)
       if (segments !== undefined) yield { fileId, segments }
     }
@@ -330,16 +373,38 @@ export function rewriter(
   function extentJobs(view: View, index: Extents): ExtentJob[] {
     const policyOf = policiesOf(view)
     const nodes = takers()
-    const groups = new Set(index.groups().filter((group) => needsRewrite(group, policyOf, nodes)))
+    let low = lowNodes()
+    const isPressed = (of: ExtentGroup | ExtentRecord) =>
+      peersOf(of).some((peerId) => low.has(peerId))
+    const groups = new Set(
+      index
+        .groups()
+        .filter(
+          (group) =>
+            needsRewrite(group, policyOf, nodes) || (group.hasDeadBytes && isPressed(group)),
+        ),
+    )
     const limit = groups.size * LOOKED_AT_MAX
     const numbers = index.extentsIn(groups, limit, skipped)
     const online = onlineNodes()
     let space = storing()
     const jobs = numbers.flatMap((extent): ExtentJob | never[] => {
       const record = extentOf(view, extent)
-      if (record === undefined || !isTurn(record, extent, online)) return []
-      if (components.isDamaged?.(extent)) return []
+      if (record === undefined || components.isDamaged?.(extent)) return []
       const { version, coding, sizeBytes } = record
+      // Full disks can lend their reserve to only one rewrite at a time, so one holder does them all.
+      const isOurs =
+        coding !== undefined && isPressed(record)
+          ? peersOf(record).find((peerId) => online.has(peerId)) === self
+          : isTurn(record, extent, online)
+      if (!isOurs) return []
+      const group = {
+        ...record,
+        ...coding,
+        needed: coding?.needed ?? 0,
+        policies: policyNamesOf(record),
+      }
+      const isOnlyForSpace = !needsRewrite(group, policyOf, nodes)
       const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
       // The key includes the erasure code, because a policy's code can change too, and the number
       // of nodes, so that an added disk ends the backoff.
@@ -348,19 +413,23 @@ export function rewriter(
       const shardBytes = Math.min(EXTENT_BYTES, sizeBytes) / (code?.data ?? 1)
       // A write that ran out of space would leave garbage where space is needed most. Stale slices
       // may contain purged data, so they don't wait.
-      const isHeld = () =>
-        !coding?.isStale &&
-        (isShort(space, shards, () => spaceToRewrite(shardBytes)) ||
-          (components.clock.monotonicMs() < pausedUntilMs && isShort(space, shards, headroomOf)))
+      const lacksSpace = () =>
+        isShort(space, shards, () => spaceToRewrite(shardBytes)) ||
+        (components.clock.monotonicMs() < pausedUntilMs && isShort(space, shards, headroomOf))
+      const isHeld = () => (isOnlyForSpace ? !isPressed(record) : !coding?.isStale && lacksSpace())
       const run = async (signal: AbortSignal) => {
         // A busy node rewrites faster than it collects garbage.
         if (components.collected && isShort(space, shards, headroomOf))
           await raceSignal(components.collected(), signal)
-        return rewriteExtent(extent, version, signal).finally(() => (space = storing()))
+        return rewriteExtent(extent, version, signal).finally(() => {
+          space = storing()
+          low = lowNodes()
+        })
       }
       const key = `extent ${extent} ${version} ${code?.data} ${code?.parity} ${nodes}`
-      return { key, waitMs, isHeld, run, extent }
+      return { key, waitMs, isHeld, run, extent, rank: yieldOf(record) }
     })
+    jobs.sort((a, b) => b.rank - a.rank)
     const isIdle = jobs.every(({ key }) => extents.get(key)?.dueMs === Infinity)
     if (isIdle) skipped = numbers.length === limit ? skipped + limit : 0
     return jobs
@@ -425,6 +494,7 @@ export function rewriter(
 
   async function contentJobs(view: View, index: Extents, signal: AbortSignal): Promise<Job[]> {
     const jobs: Job[] = []
+    const low = lowNodes()
     const online = onlineNodes()
     const add = (fileId: FileId, first: FileId, without: readonly Segment[], waitMs: number) => {
       const record = extentWith(view, first)
@@ -437,7 +507,9 @@ export function rewriter(
       const { without, isUrgent } = compactionOf(view, fileId, segments) ?? {}
       if (without === undefined) continue
       watch(fileId)
-      add(fileId, segments[0]!.fileId, without, isUrgent ? 0 : REST_MS)
+      if (!isUrgent) wasted.set(textOf(fileId), without)
+      const isPressed = unusedBytesOn(view, without, (peerId) => low.has(peerId)) > 0
+      add(fileId, segments[0]!.fileId, without, isUrgent || isPressed ? 0 : REST_MS)
     }
     const large = index.extentsLargerThan(EXTENT_BYTES).sort((a, b) => a - b)
     for await (const fileIds of large.length === 0
@@ -457,9 +529,67 @@ export function rewriter(
     return components.writes.nodes().filter(({ isCounted, isOnline }) => isCounted && isOnline)
   }
 
-  /** Returns the number of nodes that can currently store a slice. */
-  function takers(): number {
-    return storing().filter(({ freeBytes }) => freeBytes > 0).length
+  function lowNodes(): Set<string> {
+    return new Set(storing().flatMap((node) => (isLowOnSpace(node) ? node.peerId : [])))
+  }
+
+  /**
+   * Returns the number of nodes that can currently store a slice.
+   * @param holders nodes that count even if they are full
+   */
+  function takers(holders: readonly string[] = []): number {
+    return storing().filter(({ peerId, freeBytes }) => freeBytes > 0 || holders.includes(peerId))
+      .length
+  }
+
+  function reclaimableBytes(isMeant: (peerId: string) => boolean): number {
+    const inSlices = deadBytesOn(components.overview.index?.groups() ?? [], isMeant)
+    return inSlices + (latest ? unusedBytesOn(latest, [...wasted.values()].flat(), isMeant) : 0)
+  }
+
+  async function* compact(isMeant: (peerId: string) => boolean, options: AbortOptions) {
+    const { overview, metadata, clock } = components
+    const { signal = new AbortController().signal } = options
+    const groups = () =>
+      (overview.index?.groups() ?? []).filter((group) => deadBytesOn([group], isMeant) > 0)
+    const isInBackground = (group: ExtentGroup) =>
+      group.isStale || peersOf(group).some((peerId) => lowNodes().has(peerId))
+    // Racing with the holders would write everything twice, and need twice the free space.
+    for (let last = { bytes: Infinity, atMs: 0 }; groups().some(isInBackground); yield) {
+      const bytes = deadBytesOn(groups(), isMeant)
+      if (bytes < last.bytes) last = { bytes, atMs: clock.monotonicMs() }
+      else if (clock.monotonicMs() - last.atMs > TAKE_OVER_MS) break
+      await delay(WATCH_MS, { signal })
+    }
+    let first: DpsError | undefined
+    const attempt = (job: Promise<unknown>) =>
+      job.catch((error) => {
+        signal.throwIfAborted()
+        first ??= toDpsError(error)
+      })
+    for (const extent of overview.index?.extentsIn(new Set(groups()), Infinity) ?? []) {
+      const record = extentOf(await metadata.read({ stale: true, signal }), extent)
+      if (record?.coding === undefined || record.coding.sizeBytes === record.sizeBytes) continue
+      if (components.isDamaged?.(extent)) continue
+      await attempt(rewriteExtent(extent, record.version, signal))
+      yield
+    }
+    for (let after: FileId | undefined, isDone = false; !isDone; ) {
+      const view = await metadata.read({ stale: true, signal })
+      const fileIds = await untidyFiles(view, { after, limit: TURN_FILES, signal })
+      for (const fileId of fileIds) {
+        const { without = [], isUrgent } =
+          compactionOf(view, fileId, segmentsOf(view, fileId) ?? []) ?? {}
+        if (isUrgent || unusedBytesOn(view, without, isMeant) === 0) continue
+        wasted.set(textOf(fileId), without)
+        watch(fileId)
+        yield
+        await attempt(rewriteFile(view, cidOfBytes(fileId), without, signal))
+      }
+      after = fileIds.at(-1)
+      isDone = fileIds.length < TURN_FILES
+    }
+    return first
   }
 
   /**
@@ -489,7 +619,7 @@ export function rewriter(
     if (record.sizeBytes > EXTENT_BYTES && cids.some(({ bytes }) => needsSegments(view, bytes))) {
       return true
     }
-    const code = possibleCode(policies, policiesOf(view), takers())
+    const code = possibleCode(policies, policiesOf(view), takers(record.coding && peersOf(record)))
     const counted = components.writes.nodes().filter(({ isCounted }) => isCounted).length
     const isPurged = record.coding?.slices.some((fileId) => purgeOf(view, fileId) !== undefined)
     // Wait until an offline or full node can store its slice, because full copies would take twice
@@ -502,7 +632,8 @@ export function rewriter(
     if (!isCoded && record.coding === undefined) return code === undefined
     const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
     const copies = copiesOfRewrite(view, policies, copiesOn(record, members))
-    const wanted = isCoded ? { ...copies, copiesMin: code.parity + 1 } : copies
+    const inPlace = inPlaceOf(record, isCoded ? code.data : 1)
+    const wanted = { ...copies, inPlace, ...(isCoded && { copiesMin: code.parity + 1 }) }
     pausedUntilMs = components.clock.monotonicMs() + tightPauseMs(record.sizeBytes)
     await writing({ wanted, signal }, async (write) => {
       const writer = write.beginExtent({ isCoded })
@@ -551,11 +682,13 @@ export function rewriter(
     const copiesNow = copiesCount(view, fileId, (peerId) => isMember(view, peerId))
     const wanted = copiesOfContent(view, cid, content, copiesNow)
     if (wanted.isWhole) checkSpaceToJoin(view, fileId, components.writes.nodes(), wanted)
+    else if (without.length > 0) wanted.inPlace = inPlaceOfSegments(view, without)
     const isDropped = (segment: { fileId: FileId }) =>
       content.extent !== undefined ||
       without.some((each) => isSameFile(each.fileId, segment.fileId))
     return writing({ wanted, signal }, async (write) => {
       await rewriteContent(write, cid, content, { sources: [cid], without: isDropped })
+      wasted.delete(textOf(fileId))
       log.debug({ cid: String(cid) }, 'rewrote a file')
       // If the segments have not changed, another attempt would not change them either.
       return false
@@ -566,7 +699,7 @@ export function rewriter(
     init: Omit<WriteInit, 'caller'>,
     work: (write: Write) => Promise<T>,
   ): Promise<T> {
-    if (takers() < init.wanted.copiesMin) {
+    if (takers(init.wanted.inPlace?.holders) < init.wanted.copiesMin) {
       throw new DpsError(
         'UNAVAILABLE',
         'not enough nodes are available to store the required copies',
@@ -579,6 +712,10 @@ export function rewriter(
       write.close()
     }
   }
+}
+
+function textOf(fileId: FileId): string {
+  return Buffer.from(fileId).toString('latin1')
 }
 
 function policyNamesOf({ policies }: ExtentRecord): string[] {

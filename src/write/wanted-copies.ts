@@ -47,6 +47,21 @@ export interface WantedCopies {
    * ones.
    */
   isRewrite?: boolean
+  /** Set if the rewrite frees space on the old holders. */
+  inPlace?: InPlace | undefined
+}
+
+/** Lets a rewrite store its data on nodes that are full, because it frees more space there. */
+export interface InPlace {
+  /** Peer ids of the nodes that hold the old data. */
+  holders: readonly string[]
+  /** See `ChunkPutOptions.reserveShare`. */
+  reserveShare: number
+}
+
+/** Returns the fraction of a node's reserve that a write may use, if any. */
+export function reserveShareOf({ inPlace }: WantedCopies, peerId: string): number | undefined {
+  return inPlace?.holders.includes(peerId) ? inPlace.reserveShare : undefined
 }
 
 /**

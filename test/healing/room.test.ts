@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DiskFullError, systemTime } from '../../src/base/index.js'
 import { type OverflowOutlook, WaitingPuts } from '../../src/healing/space/waiting-puts.js'
 import { silentLog } from '../../src/observability/index.js'
-import type { ChunkPutOptions, NewChunk } from '../../src/store/index.js'
+import type { ChunkPutOptions, Lease, NewChunk } from '../../src/store/index.js'
 import { MIB } from '../support/data.js'
 
 const MOVING = { name: 'cloud', canMove: true }
@@ -11,7 +11,7 @@ const MOVING = { name: 'cloud', canMove: true }
 async function fullDisk(outlook?: OverflowOutlook) {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   onTestFinished(() => void vi.useRealTimers())
-  const disk = { freeMib: 0, garbageMib: 0, collections: 0 }
+  const disk = { freeMib: 0, garbageMib: 0, reserveMib: 0, isCompactable: false, collections: 0 }
   const room = new WaitingPuts({
     clock: { monotonicMs: () => performance.now() },
     timers: systemTime.timers,
@@ -19,6 +19,7 @@ async function fullDisk(outlook?: OverflowOutlook) {
     changes: () => disk.garbageMib,
     canStore: () => true,
     overflow: async () => outlook,
+    compact: () => disk.isCompactable,
     collect: async () => {
       const { garbageMib } = disk
       Object.assign(disk, { freeMib: disk.freeMib + garbageMib, garbageMib: 0 })
@@ -30,8 +31,9 @@ async function fullDisk(outlook?: OverflowOutlook) {
   /** The name of each put that has ended, with the reason of its failure. */
   const ended: string[] = []
   const put = (name: string, mib: number, options: ChunkPutOptions = {}) => {
-    const store = async () => {
-      if (mib > disk.freeMib) throw new DiskFullError('full')
+    const store = async (mayUseReserve = false) => {
+      if (mib > disk.freeMib + (mayUseReserve && options.reserveShare ? disk.reserveMib : 0))
+        throw new DiskFullError('full')
       disk.freeMib -= mib
     }
     room.admit(store, [{ bytes: { length: mib * MIB } } as NewChunk], options).then(
@@ -95,4 +97,27 @@ test('space that is rarely freed is distributed evenly', async () => {
   await after(50_000)
   disk.garbageMib = 40
   for (let i = 0; i < 4; i++) expect((await after(10_000)).length).toBeCloseTo(10, -0.5)
+})
+
+test('a put waits for compaction, which uses the reserve after one collection', async () => {
+  const { disk, put, after } = await fullDisk()
+  Object.assign(disk, { reserveMib: 4, isCompactable: true })
+  const rewrite = { isBackground: true, reserveShare: 0.25, lease: {} as Lease }
+  put('slice 1', 2, rewrite)
+  expect([await after(2_000), disk.collections]).toEqual([['slice 1'], 1])
+  put('slice 2', 2, rewrite)
+  expect([await after(2_000), disk.collections]).toEqual([['slice 2'], 1])
+  put('photo', 1)
+  put('slice 3', 2, rewrite)
+  expect(await after(30_000)).toEqual(['slice 3 DISK_FULL'])
+  disk.garbageMib = 5
+  expect(await after(300)).toEqual(['photo'])
+})
+
+test('a put gives up on a compaction that frees nothing for a minute', async () => {
+  const { disk, put, after } = await fullDisk()
+  disk.isCompactable = true
+  put('photo', 1)
+  expect(await after(59_000)).toEqual([])
+  expect(await after(2_000)).toEqual(['photo DISK_FULL'])
 })

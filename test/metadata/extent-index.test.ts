@@ -49,6 +49,31 @@ test('an extent that only grows stays in its group, and moves if its policies or
   expect(change({ holders: [{ ...holder, state: 'pending' }] })).toEqual(['a pending true  1 5'])
 })
 
+test('the dead bytes of coded extents are counted from one percent, and survive a restart', () => {
+  const state = new NamespaceState()
+  const index = new ExtentIndex()
+  const holders: ExtentRecord['holders'] = [
+    { peerId: 'a', state: 'confirmed', missing: [], slice: 0 },
+  ]
+  const coding = { needed: 2, slices: [], sizeBytes: 1000, isStale: false }
+  const shrink = (of: ExtentIndex, extent: number, sizeBytes: number) => {
+    const record: ExtentRecord = {
+      contents: 2,
+      sizeBytes,
+      version: 1,
+      holders,
+      policies: [],
+      coding,
+    }
+    of.update([extentKey(extent)], { get: () => StateValue.ofRecord(record, EXTENTS) })
+    return of.groups().reduce((sum, { deadBytes = 0 }) => sum + deadBytes, 0)
+  }
+  const sums = [shrink(index, 1, 995), shrink(index, 1, 900), shrink(index, 2, 800)]
+  expect(sums).toEqual([0, 100, 300])
+  const restored = ExtentIndex.fromBytes(index.toBytes(latestLedgerPage(state)), state)!
+  expect([shrink(restored, 2, 600), shrink(restored, 1, 1000)]).toEqual([500, 400])
+})
+
 test.each(seeds(20))(
   'any sequence of commands, counted while it is being read (%i)',
   async (seed) => {

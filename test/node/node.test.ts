@@ -110,6 +110,7 @@ test('node: only stored content is announced', async () => {
       disks: { areReadable: true, isHanging: false },
       store,
       problems: { local: new ProblemSources(), current: () => [], refresh: async () => {} },
+      policies: { freeSpace: async () => undefined },
       corruptChunks: { refresh: async () => {} },
       references: {
         countKeptRoots: async () => 0,

@@ -7,6 +7,7 @@ import { seededRandom } from '../support/data.js'
 
 const GROUP_FILES = 1024
 const GB = 1e9
+const CODE = { data: 2, parity: 1 }
 
 function node(peerId: string, changes: Partial<ClusterNode> = {}): ClusterNode {
   const space = { freeBytes: GB, capacityBytes: GB }
@@ -176,4 +177,27 @@ test('holder choice: a write does not rely on a copy whose holder has lost other
   const isIntact = (changes: Partial<ClusterNode>) =>
     choiceOf([node('self'), node('a', changes)]).choice.isIntact(state, content.fileId)
   expect([{}, { hasLosses: true }, { isOnline: false }].map(isIntact)).toEqual([true, false, false])
+})
+
+test('holder choice: a rewrite in place prefers its full holders to other nodes that are nearly full', () => {
+  const full = ['a', 'b', 'c'].map((peerId) => node(peerId, { freeBytes: 0 }))
+  const { choice } = choiceOf([node('self', { freeBytes: 1e6 }), ...full])
+  const inPlace = { holders: ['a', 'b', 'c'], reserveShare: 0.25 }
+  const holders = choice.spread({ policy: 'p', copies: 3, copiesMin: 2, inPlace }, CODE)
+  expect(holders.map(({ peerId }) => peerId).sort()).toEqual(inPlace.holders)
+})
+
+test.for([
+  [
+    [GB, GB, 1e6],
+    ['a', 'b'],
+  ],
+  [
+    [GB, 0, 0],
+    ['a', 'b', 'c'],
+  ],
+] as const)('holder choice: with %j bytes free, a witness asks %j', ([free, asked]) => {
+  const disks = free.map((freeBytes, at) => node('abc'[at]!, { freeBytes }))
+  const { next } = choiceOf([node('self', { isWitness: true, isCounted: false }), ...disks])
+  expect(next().sort()).toEqual(asked)
 })

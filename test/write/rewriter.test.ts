@@ -17,7 +17,7 @@ import {
 import { bytesOfKey, PREFIX } from '../../src/metadata/state-machine/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { loadedRuns } from '../../src/write/blocks.js'
-import { copiesOfPut, rewriter } from '../../src/write/index.js'
+import { copiesOfPut, type Rewriter, rewriter } from '../../src/write/index.js'
 import { fileId, place } from '../metadata/namespace-support.js'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
@@ -47,6 +47,7 @@ async function cluster(others = 2) {
   const { state } = metadata
   const overview = { index: new ExtentIndex() }
   let ms = 0
+  const workers: Rewriter[] = []
   const looks = [SELF, ...it.others.map(({ peerId }) => peerId)].map((peerId) => {
     let wake = () => worker.start()
     let onEnd = () => {}
@@ -66,6 +67,7 @@ async function cluster(others = 2) {
       log: silentLog,
     }
     const worker = rewriter(components, { peerId })
+    workers.push(worker)
     onTestFinished(() => worker.stop())
     return () =>
       new Promise<void>((resolve) => {
@@ -88,6 +90,14 @@ async function cluster(others = 2) {
     node,
     state,
     look,
+    reclaimableBytes: () => workers[0]!.reclaimableBytes((peerId) => peerId === SELF),
+    /** Compacts what this node stores, as `gc` does. */
+    compact: () => collect(workers[0]!.compact((peerId) => peerId === SELF, {})),
+    /** Makes the rewriters see this much free space on every node. */
+    setFreeBytes: (freeBytes: number) => {
+      const nodes = node.writes.nodes().map((each) => ({ ...each, freeBytes }))
+      vi.spyOn(node.writes, 'nodes').mockReturnValue(nodes)
+    },
     /** Looks until all work is done that has to wait for less than a minute. */
     settle: () => look(...[1, 2, 3, 4].map((step) => ms + step * 15_000)),
     codeOf: ({ bytes }: CID) => {
@@ -238,6 +248,62 @@ describe('rewriter: extents', () => {
     await node.namespace.remove('/2')
     expect(await left()).toEqual([false, false, false, true])
   })
+})
+
+describe('rewriter: compaction', () => {
+  /** Stores ten files in one coded extent, and deletes the first one permanently. */
+  async function withDeadBytes() {
+    const all = await cluster()
+    const { it, node, settle } = all
+    const files = Array.from({ length: 10 }, (_, seed) => randomBytes(SMALL_BYTES, seed + 1))
+    const cids: CID[] = []
+    for (const [at, bytes] of files.entries())
+      cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
+    await settle()
+    await node.namespace.remove('/0')
+    await settle()
+    // The trash still has the file.
+    expect(all.reclaimableBytes()).toBe(0)
+    await node.namespace.past.empty({ all: true })
+    await settle()
+    expect([all.reclaimableBytes(), all.rewrites()]).toEqual([SMALL_BYTES / 2, 1])
+    const expectCompacted = async () => {
+      await settle()
+      expect([all.reclaimableBytes(), all.rewrites()]).toEqual([0, 2])
+      const placed = await placedBlocks(it)
+      expect(placed.hasChunk(files[0]!.subarray(0, CHUNK_BYTES))).toBe(false)
+      await placed.expectFile(cids[9]!, files[9]!, [SELF])
+    }
+    return { ...all, expectCompacted }
+  }
+
+  test('a tenth of an extent is left alone until gc asks for it', async () => {
+    const { compact, expectCompacted } = await withDeadBytes()
+    await compact()
+    await expectCompacted()
+  })
+
+  test('a lack of space reclaims it, even if no node has any left', async () => {
+    const { setFreeBytes, expectCompacted } = await withDeadBytes()
+    setFreeBytes(0)
+    await expectCompacted()
+  })
+
+  test.for(['gc', 'a lack of space'])(
+    '%s reclaims a mostly unused segment without waiting',
+    async (cause) => {
+      const { node, state, look, compact, setFreeBytes, reclaimableBytes } = await cluster()
+      const base = await putBytes(node, '/a', randomBytes(12 * MIB, 1))
+      await edit(node, '/a', (file) => file.resize(5 * MIB))
+      await node.namespace.past.empty({ all: true })
+      await look(0)
+      expect(reclaimableBytes() / MIB).toBeCloseTo(7, 0)
+      if (cause === 'gc') await compact()
+      else setFreeBytes(0)
+      await look(MINUTE_MS)
+      expect([contentOf(state, base.bytes), reclaimableBytes()]).toEqual([undefined, 0])
+    },
+  )
 })
 
 describe('rewriter: files', () => {

@@ -283,8 +283,10 @@ export const pinList: CliCommand = async (context, [given], options) => {
   throw new DpsError('NOT_FOUND', `${cid} is not pinned`)
 }
 
+const BY_REWRITING = 'of deleted files by rewriting the files that were stored with them'
+
 /**
- * Runs `gc`: frees unreferenced chunks, and reports the space that unfinished transfers still hold.
+ * Runs `gc`: frees unreferenced chunks, compacts the space of deleted files, and reports the space that unfinished transfers still hold.
  */
 export const gc: CliCommand = async (context, _args, options) => {
   const dryRun = options.dryRun === true
@@ -294,11 +296,18 @@ export const gc: CliCommand = async (context, _args, options) => {
   // `--force` skips it, so that the space can still be freed.
   if (request.former && !dryRun && options.force !== true) await confirmFormer(context)
   context.progress.start('checking')
+  let wasCompacting = false
   for await (const { event } of client.content.collect(request, { signal: context.signal })) {
     if (event.case === 'progress') {
-      context.progress.updateCount(event.value.checked, event.value.total, 'chunks')
+      const { checked, total, isCompacting } = event.value
+      if (isCompacting !== wasCompacting)
+        context.progress.start(isCompacting ? 'compacting' : 'checking')
+      wasCompacting = isCompacting
+      if (isCompacting) context.progress.update(checked, total)
+      else context.progress.updateCount(checked, total, 'chunks')
     } else if (event.case === 'summary') {
       const { chunks, bytes, reclaimedBytes, leased, formerContents } = event.value
+      const { compactedBytes, uncompactedBytes, compactionFailure } = event.value
       if (formerContents > 0) context.note(`note: not counted: ${formerText(formerContents)}`)
       if (context.json) {
         const kept = leased.map(leasedJson)
@@ -307,6 +316,7 @@ export const gc: CliCommand = async (context, _args, options) => {
           chunks,
           bytes,
           reclaimedBytes,
+          ...(compactedBytes + uncompactedBytes > 0 && { compactedBytes, uncompactedBytes }),
           dryRun,
           leased: kept,
           ...skippedField(event.value),
@@ -314,9 +324,20 @@ export const gc: CliCommand = async (context, _args, options) => {
       } else {
         const what = `${count(chunks, 'chunk')}, ${humanBytes(bytes)}`
         const back = dryRun ? '' : ` (${humanBytes(reclaimedBytes)} of disk space reclaimed)`
-        context.line(`${dryRun ? 'would free' : 'freed'} ${what}${back}`)
+        // After a compaction, the freed chunks include the old form of files that still exist.
+        if (compactedBytes === 0) context.line(`${dryRun ? 'would free' : 'freed'} ${what}${back}`)
+        else
+          context.line(
+            `reclaimed ${humanBytes(compactedBytes)} ${BY_REWRITING}; freed ${what}, including their old form`,
+          )
+        if (dryRun && uncompactedBytes > 0)
+          context.line(`would reclaim ${humanBytes(uncompactedBytes)} ${BY_REWRITING}`)
         noteLeased(context, leased)
       }
+      if (compactionFailure !== '' && uncompactedBytes > 0)
+        context.noteAsIs(
+          `warning: ${humanBytes(uncompactedBytes)} of deleted files can't be reclaimed now: ${compactionFailure}`,
+        )
       return warnOfSkipped(context, event.value)
     }
   }

@@ -15,7 +15,6 @@ import { count, humanBytes } from '../output/format.js'
  */
 const NOTABLE_BYTES = 2 ** 30
 const NOTABLE_SHARE = 0.5
-const FORECAST_BYTES_MIN = 16
 
 export interface ImportSize {
   files: number
@@ -104,9 +103,7 @@ export async function noteImportSize(
 ): Promise<void> {
   const { signal } = context
   const freeBytes = await freeBytesAt(client, init.path, { policy: init.policy ?? '', signal })
-  // An erasure code has no space while one of its disks is missing, but the files are then stored as
-  // full copies. If the drive is really full, the import says so with its first file.
-  if (freeBytes === undefined || freeBytes < FORECAST_BYTES_MIN) return
+  if (freeBytes === undefined) return
   const size = await measureFolder(init.local, signal, init.includes)
   const text = importText(size, freeBytes)
   if (size.sizeBytes > freeBytes)

@@ -107,6 +107,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     },
     space:
       answer.space === undefined ? null : { ...spaceJson(answer.space), ageMs: answer.spaceAgeMs },
+    ...(answer.freeBytes !== undefined && { freeBytes: answer.freeBytes }),
     past: answer.past === undefined ? null : pastJson(answer.past),
     ...publicPathsJson(answer),
     ...(answer.publicBuckets.length > 0 && { publicBuckets: answer.publicBuckets.map(publicJson) }),
@@ -239,11 +240,12 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
       row('Disk', `${tilde(disk.path)}  ${humanBytes(disk.usedBytes)} used, size unknown`)
       continue
     }
-    const space = `${humanBytes(disk.usedBytes)} used, ${humanBytes(disk.freeBytes)} free`
+    const space = `${humanBytes(disk.usedBytes)} used, ${humanBytes(disk.leftBytes ?? disk.freeBytes)} free`
     const marks = disk.state === '' || disk.state === 'ok' ? '' : `  ${disk.state}`
     row('Disk', `${tilde(disk.path)}  ${space} of ${humanBytes(disk.capacityBytes)}${marks}`)
   }
   for (const vault of answer.vaults) if (vault.isOverflow) row('Overflow', overflowText(vault))
+  if (answer.freeBytes !== undefined) row('Free', `${humanBytes(answer.freeBytes)} for new files`)
   if (answer.space !== undefined)
     row('Space', spaceLine(answer.space, answer.spaceAgeMs, context.verbose))
   if (content !== undefined && context.verbose) {

@@ -237,7 +237,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     async () => (await contents()).pinList,
   )
   act(
-    leaf(program, 'gc', 'free disk space by deleting unused chunks', 'gc --dry-run')
+    leaf(program, 'gc', 'reclaim the disk space of deleted files and of the cache', 'gc --dry-run')
       .option('--dry-run', 'only show what would be freed')
       .option('--all', 'also delete the data kept for resuming an interrupted get or publish')
       .option('--former', 'also delete files from clusters that this node has left')

@@ -40,6 +40,7 @@ import type {
   DeviceControl,
   DiskControl,
   DrainControl,
+  ExtentCompactor,
   FileEditing,
   GarbageCollector,
   HistoryControl,
@@ -108,6 +109,8 @@ export interface Services extends ContentServiceComponents {
   pins: PinControl
   keptFolders: KeptFolderControl
   collector: GarbageCollector
+  /** @default `gc` compacts nothing */
+  compactor?: ExtentCompactor
   verifier: ContentVerifier
   scrubber: ScrubControl
   disks: DiskControl

@@ -28,6 +28,7 @@ import type {
   ContentVerifier,
   DiskControl,
   DiskStatus,
+  ExtentCompactor,
   GarbageCollector,
   NodeControl,
   ScrubControl,
@@ -42,6 +43,7 @@ export interface WholeMachineComponents {
   disks: Pick<DiskControl, 'list' | 'connections'>
   verifier: ContentVerifier
   collector: GarbageCollector
+  compactor?: ExtentCompactor
   scrubber: ScrubControl
 }
 
@@ -197,18 +199,38 @@ export class WholeMachine {
     })
   }
 
-  /** Collects the garbage of all disks at once. */
+  /**
+   * Collects the garbage of all disks at once. It then compacts the extents that contain removed
+   * files, and collects their old form.
+   */
   async *collect({ dryRun, former, all }: CollectRequest, options: CallOptions) {
-    const request = { dryRun, former, all }
-    const { summaries, skippedDisks } = yield* this.#merge<CollectEvent>(options, {
-      own: (call) => this.#components.collector.collect({ ...request, ...call }),
-      member: (client, call) => fromMember(client.content.collect(request, call)),
-    })
+    const { compactor } = this.#components
+    const summaries: Summary<CollectEvent>[] = []
+    const collect = (request: Partial<CollectRequest>) =>
+      this.#merge<CollectEvent>(options, {
+        own: (call) => this.#components.collector.collect({ ...request, ...call }),
+        member: (client, call) => fromMember(client.content.collect(request, call)),
+      })
+    let last = yield* collect({ dryRun, former, all })
+    let compaction = { compactedBytes: 0, failure: '' }
+    summaries.push(...last.summaries)
+    // Where space is short, each collection may free the space for the next compaction.
+    for (let isDone = dryRun; compactor !== undefined && !isDone; ) {
+      const { compactedBytes, failure } = yield* compacting(compactor, options)
+      compaction = { compactedBytes: compaction.compactedBytes + compactedBytes, failure }
+      if (compactedBytes === 0) break
+      last = yield* collect({})
+      summaries.push(...last.summaries)
+      isDone = failure === ''
+    }
     yield {
       type: 'summary' as const,
       ...sumOf(summaries, ['chunks', 'bytes', 'reclaimedBytes', 'formerContents']),
-      leased: summaries.flatMap(({ leased }) => leased),
-      skippedDisks,
+      compactedBytes: compaction.compactedBytes,
+      compactionFailure: compaction.failure,
+      uncompactedBytes: compactor?.reclaimableBytes() ?? 0,
+      leased: last.summaries.flatMap(({ leased }) => leased),
+      skippedDisks: last.skippedDisks,
     }
   }
 
@@ -323,4 +345,25 @@ function withProblemsOf(
     ({ id }, at, listed) => listed.findIndex((other) => other.id === id) === at,
   )
   return { ...health, ok: health.ok && all.every(({ ok }) => ok), problems }
+}
+
+/** Runs a compaction, and yields its progress in bytes. */
+async function* compacting(compactor: ExtentCompactor, options: CallOptions) {
+  const steps = compactor.compact(options)
+  let leftBytes = compactor.reclaimableBytes()
+  let compactedBytes = 0
+  for (;;) {
+    const { done, value } = await steps.next()
+    const before = leftBytes
+    leftBytes = compactor.reclaimableBytes()
+    // The figure rises when more is found or deleted.
+    compactedBytes += Math.max(0, before - leftBytes)
+    if (done) return { compactedBytes, failure: value?.message ?? '' }
+    yield {
+      type: 'progress' as const,
+      checked: compactedBytes,
+      total: compactedBytes + leftBytes,
+      isCompacting: true,
+    }
+  }
 }

@@ -30,7 +30,8 @@ export interface ExtentOverviewComponents extends WorkerComponents {
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
-const KEY = 'extents'
+/** Versions up to 0.4.0 save an index without dead bytes as `extents`, and can't read this one. */
+const KEY = 'extents-2'
 const READ_KEY = 'extents-read'
 /**
  * Minimum delay before an index restored from disk is rebuilt as a check, so that the work does not

@@ -37,8 +37,16 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
-import { type Disk, type PlacedBytes, shortfallOf, usableBytes } from '../../placement/index.js'
-import { bytesOn, sizeOf } from './backlog.js'
+import {
+  type Disk,
+  type PlacedBytes,
+  shortfallOf,
+  usableBytes,
+  writableBytes,
+} from '../../placement/index.js'
+import { deadBytesOn } from '../../write/index.js'
+import type { BacklogInput } from './backlog.js'
+import { bytesOn, lacksMembersToCode, sizeOf } from './backlog.js'
 import { type HeldBack, heldBackFiles } from './held-back.js'
 import { type CopyMember, countedMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
@@ -61,7 +69,7 @@ export interface PolicyInfo extends Policy {
   files: number
   /** Number of nodes that can currently accept files. */
   nodes: number
-  /** Total size of the additional files that the nodes can store under this policy. */
+  /** Total size of the additional files that can be stored under this policy. See {@link freeSpaceUnder}. */
   usableBytes: number
   /**
    * True if more than `usableBytes` can currently be stored, because files with this policy can
@@ -171,6 +179,17 @@ export class Policies {
       `not enough free space to store ${humanBytes(filesBytes)} of files with this policy: each node or protected disk would need ${humanBytes(shortfall.bytesPerDisk)} more`,
       { hint: 'add a disk, or free up space; see: dps-node node ls' },
     )
+  }
+
+  /**
+   * Returns the free space for new files in the root folder, from the local replica. Returns
+   * undefined if an overflow vault makes it unknown, or if no node accepts files.
+   */
+  async freeSpace(options: AbortOptions = {}): Promise<number | undefined> {
+    const view = await this.#components.metadata.read({ ...options, stale: true })
+    const { policy: name } = policyAt(view, { directoryId: ROOT_DIRECTORY, names: [] })
+    const { usableBytes, overflows, nodes } = this.#infoOf(view, name, policiesOf(view)(name))
+    return overflows || nodes === 0 ? undefined : usableBytes
   }
 
   #groups() {
@@ -347,7 +366,7 @@ export class Policies {
   async capacityAddedBy(peerId: string, options: AbortOptions = {}): Promise<number> {
     const policy = await this.show(DEFAULT_POLICY, options)
     const others = this.#disks().filter(({ node }) => node !== peerId)
-    return Math.max(0, policy.usableBytes - usableBytes(others, policy))
+    return Math.max(0, usableBytes(this.#disks(), policy) - usableBytes(others, policy))
   }
 
   #infoOf(view: View, name: string, policy: Policy): PolicyInfo {
@@ -358,7 +377,11 @@ export class Policies {
       isBuiltIn: builtInPolicy(name) !== undefined,
       files: policyUses(view, name),
       nodes: disks.length,
-      usableBytes: usableBytes(disks, policy),
+      usableBytes: freeSpaceUnder(name, {
+        groups: this.#groups(),
+        members: this.#components.members(),
+        policyOf: policiesOf(view),
+      }),
       overflows:
         !policy.keepLocal &&
         !policy.announce &&
@@ -377,6 +400,25 @@ function tooLargeToKeep(roomBytes: number): DpsError {
   return new DpsError('RESOURCE_EXHAUSTED', message, {
     hint: 'choose a smaller folder, or add a disk; see: dps-node node ls',
   })
+}
+
+/**
+ * Returns the total size of the files that can still be put under a policy. This is the figure that
+ * `status`, `df`, WebDAV and `put` show. It includes the space of removed files that a lack of space
+ * would reclaim, and follows the write path when too few members are left for the policy.
+ */
+export function freeSpaceUnder(name: string, input: BacklogInput): number {
+  const { groups, members, policyOf } = input
+  const compactable = groups.filter(
+    ({ hasDeadBytes, policies }) => hasDeadBytes && !lacksMembersToCode(policies, input),
+  )
+  const disks = disksOf(members).map((disk) => {
+    const deadBytes = deadBytesOn(compactable, (peerId) => peerId === disk.node)
+    return { ...disk, freeBytes: disk.freeBytes + deadBytes }
+  })
+  const policy = policyOf(name)
+  const copiesMin = policy.minCopies ?? Math.min(2, policy.shards, disks.length)
+  return writableBytes(disks, policy, { copies: copiesWanted([name], policyOf), copiesMin })
 }
 
 /** Returns the nodes that can accept files, each modelled as a single disk. */

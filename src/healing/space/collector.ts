@@ -135,6 +135,8 @@ export interface CollectorComponents extends GarbageComponents {
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
   /** Returns true if this node is almost out of space, in which case it keeps no cache. */
   isNearlyFull?: () => boolean
+  /** Returns true if the owner is being warned about this disk, and expects deleting to help. */
+  isLowOnSpace?: () => boolean
   /**
    * Returns true if files are passing through this disk on their way to a vault, and the garbage
    * they leave behind would soon fill it.
@@ -359,11 +361,12 @@ export class Collector implements Part {
   #isDue(changes: number): boolean {
     const { endedMs, tookMs, ...last } = this.#last
     const hasChanged = changes !== last.changes
+    const { isLowOnSpace, isShort, isRewriting } = this.#components
     let waitMs = this.#intervalMs
     if (this.isNearlyFull) {
       const isUrgent = hasChanged || !last.wasFull
       waitMs = Math.max(isUrgent ? POLL_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
-    } else if (hasChanged && (this.#components.isShort?.() || this.#components.isRewriting?.()))
+    } else if (hasChanged && (isLowOnSpace?.() || isShort?.() || isRewriting?.()))
       waitMs = Math.max(POLL_MS, tookMs / SHARE_IF_FULL)
     else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
     // An idle node aligns all its periodic work, so that its disks only wake up once.

@@ -35,8 +35,12 @@ export function explainSpace(use: SpaceUse): { parts: string; hint: string | und
       hint: 'wait until the uploads expire; list them: dps-node gc --dry-run',
     },
     { name: 'cache', bytes: use.cacheBytes, hint: 'clear the cache: dps-node gc' },
-    { name: 'garbage', bytes: use.garbageBytes, hint: 'run garbage collection: dps-node gc' },
-    { name: 'metadata', bytes: use.metadataBytes },
+    {
+      name: 'reclaimable',
+      bytes: use.garbageBytes,
+      hint: 'reclaim the space of deleted files: dps-node gc',
+    },
+    { name: 'file index', bytes: use.metadataBytes },
   ].sort((a, b) => b.bytes - a.bytes)
   const totalBytes = all.reduce((sum, { bytes }) => sum + bytes, 0)
   const large = all.filter(({ bytes }) => bytes >= totalBytes * SHARE_MIN)

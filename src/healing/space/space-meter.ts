@@ -46,6 +46,12 @@ export interface SpaceMeterComponents extends GarbageComponents, PastMeterCompon
    */
   hasEnded(view: View, lease: Lease): boolean
   folders(): Promise<FolderBytes>
+  /**
+   * Returns the bytes of removed files in this node's slices and segments, which are still
+   * referenced until a compaction.
+   * @default 0
+   */
+  deadBytes?(): number
   /** Returns a counter that changes whenever the measurement may have changed. */
   changes(): number
   /** Clock whose `now` returns the cluster time. */
@@ -218,7 +224,7 @@ export class SpaceMeter implements Part {
     const [leasedBytes, cacheBytes, garbageBytes] = [
       take(loose.uploads),
       take(loose.cache),
-      take(loose.garbage),
+      take(loose.garbage + (this.#components.deadBytes?.() ?? 0)),
     ]
     const current = new Map(uncounted.cids.map((cid) => [digestKey(digestOf(cid)), cid]))
     const onPast = (cid: CID) => current.delete(digestKey(digestOf(cid)))

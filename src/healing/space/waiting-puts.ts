@@ -1,11 +1,11 @@
 /**
- * Backpressure for full disks. A put waits while garbage is collected and files move to the
- * overflow vault, and fails only when no more space can be expected. See
+ * Backpressure for full disks. A put waits while garbage is collected, extents are compacted and
+ * files move to the overflow vault, and fails only when no more space can be expected. See
  * docs/internals/healing.md#backpressure.
  */
 import { DiskFullError, DpsError, PacedWorker, type Part } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
-import type { ChunkPutOptions, FreeSpaceQueue, NewChunk } from '../../store/index.js'
+import type { ChunkPutOptions, FreeSpaceQueue, Lease, NewChunk } from '../../store/index.js'
 
 export interface OverflowOutlook {
   /** Name of the overflow vault. */
@@ -31,6 +31,12 @@ export interface WaitingPutsComponents extends WorkerComponents {
    * @returns undefined if there is no vault that accepts them
    */
   overflow(): Promise<OverflowOutlook | undefined>
+  /**
+   * Requests that the space of removed files be reclaimed, and returns whether there is any that
+   * could be.
+   * @default there is none
+   */
+  compact?(): boolean
 }
 
 /** Interval at which the put at the head of the queue is retried. */
@@ -55,6 +61,8 @@ const FAILING_PATIENCE_MS = 30_000
  * offloading step can take this long on a slow connection.
  */
 const PATIENCE_MS = 10 * 60_000
+/** Maximum time that puts wait for compaction without any space being freed. */
+const COMPACTION_PATIENCE_MS = 60_000
 /**
  * Time without a rejected put after which the stall timer resets. Other nodes retry their puts
  * sooner than this.
@@ -84,9 +92,9 @@ interface Waiter {
   collections: number
   /**
    * Attempts the put and settles its promise. If the disk is still full, returns the
-   * `DiskFullError` instead and leaves the put waiting.
+   * `DiskFullError` instead and leaves the put waiting. Only the last attempt may use the reserve.
    */
-  attempt(): Promise<DiskFullError | undefined>
+  attempt(isLast?: boolean): Promise<DiskFullError | undefined>
   fail(error: unknown): void
 }
 
@@ -97,6 +105,8 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
   readonly #worker: PacedWorker
   /** The waiting puts, in arrival order. */
   readonly #waiters = new Set<Waiter>()
+  /** The leases of rewrites that have waited for a collection, and now use the reserve at once. */
+  readonly #borrowers = new WeakSet<Lease>()
   #isRunning = false
   #collections = 0
   #isCollecting = false
@@ -149,14 +159,16 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
    * @throws RESOURCE_EXHAUSTED with the reason MAKING_ROOM after `options.waitMs`
    */
   admit<T>(
-    put: () => Promise<T>,
+    put: (mayUseReserve?: boolean) => Promise<T>,
     chunks: readonly NewChunk[],
     options: ChunkPutOptions,
   ): Promise<T> {
     const isQueuing = this.isWaiting || (this.#pace.forMs > 0 && this.#now < this.#pace.untilMs)
-    if (isQueuing && this.#isRunning && bytesOf(chunks) > SMALL_BYTES)
+    const { reserveShare, lease } = options
+    // A rewrite that frees space doesn't queue behind the puts that are waiting for that space.
+    if (isQueuing && this.#isRunning && !reserveShare && bytesOf(chunks) > SMALL_BYTES)
       return this.#wait(put, chunks, options)
-    return put().catch((error) => {
+    return put(lease !== undefined && this.#borrowers.has(lease)).catch((error) => {
       if (!this.#mayPass(error)) throw error
       return this.#wait(put, chunks, options)
     })
@@ -171,9 +183,9 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
   }
 
   async #wait<T>(
-    put: () => Promise<T>,
+    put: (mayUseReserve?: boolean) => Promise<T>,
     chunks: readonly NewChunk[],
-    { signal, waitMs, isBackground = false }: ChunkPutOptions,
+    { signal, waitMs, isBackground = false, reserveShare, lease }: ChunkPutOptions,
   ): Promise<T> {
     signal?.throwIfAborted()
     if (waitMs === 0) throw makingRoom()
@@ -191,8 +203,9 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
       bytes: bytesOf(chunks),
       isBackground,
       collections: this.#collections,
-      attempt: () => {
-        const attempt = put().then(
+      attempt: (isLast) => {
+        if (isLast && reserveShare && lease) this.#borrowers.add(lease)
+        const attempt = put(isLast).then(
           (result) => {
             this.#waiters.delete(waiter)
             return void resolve(result)
@@ -267,11 +280,13 @@ export class WaitingPuts implements Part, FreeSpaceQueue {
     const isImmovable = !hasFailed && nowMs - (stall.immovableSinceMs ?? nowMs) >= IMMOVABLE_MS
     const stalledMs = nowMs - stall.sinceMs
     const patienceMs = vault?.failure || hasFailed ? FAILING_PATIENCE_MS : PATIENCE_MS
+    const awaitsCompaction = stalledMs < COMPACTION_PATIENCE_MS && this.#components.compact?.()
     for (const waiter of served) {
+      if (awaitsCompaction && !waiter.isBackground) continue
       const isFinal = vault === undefined || isImmovable || waiter.isBackground
       if (!this.#waiters.has(waiter) || (!isFinal && stalledMs < patienceMs)) continue
       // This put may be smaller than the one at the head of the queue, so it gets a last attempt.
-      const refusal = await waiter.attempt()
+      const refusal = await waiter.attempt(true)
       if (refusal !== undefined) waiter.fail(isFinal ? refusal : overflowAway(vault, refusal))
     }
   }

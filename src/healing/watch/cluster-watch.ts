@@ -17,13 +17,12 @@ import {
   type NodeReport,
   type SpaceUse,
 } from '../../metadata/index.js'
-import { usableBytes } from '../../placement/index.js'
 import { bytesAwaitingSpace } from '../copies/backlog.js'
 import { bytesPerHolder, mapSummaries } from '../copies/health.js'
 import { asMachines, diskIdOfMember, total } from '../copies/machines.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
-import { disksOf } from '../copies/policies.js'
+import { freeSpaceUnder } from '../copies/policies.js'
 import type { CopiesService } from '../copies/service.js'
 import type { Spares } from '../copies/spares.js'
 import { driveFacts } from './drive-facts.js'
@@ -165,7 +164,11 @@ export class ClusterWatch {
         ...(cluster.isSuperseded &&
           mapSummaries(health, () => 'Another machine has taken over the drive')),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),
-        usableBytes: usableBytes(disksOf(members()), index.policies.of(DEFAULT_POLICY)),
+        usableBytes: freeSpaceUnder(DEFAULT_POLICY, {
+          groups: index.groups(),
+          members: members(),
+          policyOf: index.policies.of,
+        }),
       }
     const nodes = this.nodes()
     const overflow = vaults.find(({ isOverflow }) => isOverflow)

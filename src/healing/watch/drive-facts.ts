@@ -5,6 +5,7 @@
 
 import { DAY_MS, isOlderVersion, newestVersion } from '../../base/index.js'
 import type { Fact } from '../../health/index.js'
+import { isLowOnSpace } from '../../placement/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import { needsRepair } from '../copies/members.js'
 import { explainSpace } from '../space/explain.js'
@@ -30,9 +31,6 @@ export interface DriveFactsInput {
    */
   overflow?: { name: string; relieved: ReadonlySet<string> } | undefined
 }
-
-/** A disk is nearly full if it has less than this fraction, and less than this many bytes, left. */
-const NEARLY_FULL = { share: 0.1, bytes: 16 * 2 ** 30 }
 
 /** How long a spare may be offline before that is a problem. */
 export const SPARE_OFF_MS = 7 * DAY_MS
@@ -109,7 +107,7 @@ function* machineFacts(node: WatchedNode, input: DriveFactsInput): Generator<Fac
     // A disk with a corrupt volume still accepts new chunks, so it can also be nearly full.
     const freeable = input.reclaimable?.get(disk.id) ?? Math.floor(cacheShare * disk.usedBytes)
     const leftBytes = disk.leftBytes + freeable
-    const isFull = leftBytes < Math.min(NEARLY_FULL.bytes, NEARLY_FULL.share * disk.capacityBytes)
+    const isFull = isLowOnSpace({ freeBytes: leftBytes, capacityBytes: disk.capacityBytes })
     if (!isFull || overflow?.relieved.has(node.peerId)) continue
     const usage = node.space && explainSpace(node.space)
     yield { code: 'disk-nearly-full', ...ofDisk, leftBytes, overflow: overflow?.name, usage }

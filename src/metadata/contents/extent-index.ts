@@ -1,7 +1,7 @@
 /**
  * An in-memory index that groups all extents by their holders. There are only a few distinct
  * combinations of holders, so it takes just microseconds to determine how much redundancy the files
- * have and which extents need another holder. The index uses 12 bytes per extent.
+ * have and which extents need another holder. The index uses 16 bytes per extent.
  */
 
 import { type AbortOptions, crc32c } from '../../base/index.js'
@@ -38,6 +38,8 @@ interface GroupKey {
   readonly needed: number
   /** True for erasure-coded extents that should be rewritten. */
   readonly isStale?: boolean
+  /** True for erasure-coded extents whose slices contain removed files that are worth reclaiming. */
+  readonly hasDeadBytes?: boolean
   /**
    * The largest number of holders that are missing the same file. It is set only if several holders
    * are missing files.
@@ -50,14 +52,20 @@ export interface ExtentGroup extends GroupKey {
   /** The number of extents in the group. */
   extents: number
   sizeBytes: number
+  /** Total size of the removed files in the slices, without redundancy. Set with `hasDeadBytes`. */
+  deadBytes?: number
 }
 
 const PAGE_EXTENTS = 1024
+/** Fraction of a coded extent below which its removed files don't justify rewriting the rest. */
+const DEAD_SHARE_MIN = 0.01
 
 interface Page {
   /** The group number of each extent, or 0 if the extent doesn't exist. */
   groups: Uint32Array
   sizes: Float64Array
+  /** The result of {@link deadBytesOf} for each extent. */
+  dead: Uint32Array
   extents: number
 }
 
@@ -69,7 +77,7 @@ interface SavedHead {
   pages: [at: number, extents: number][]
 }
 
-const PAGE_BYTES = 12 * PAGE_EXTENTS
+const PAGE_BYTES = 16 * PAGE_EXTENTS
 
 /**
  * Groups all extents by their holders and policies, so that redundancy can be assessed without
@@ -132,7 +140,7 @@ export class ExtentIndex {
       groups: this.#groups.map((group) => group ?? null),
       pages: [...this.#pages].map(([at, { extents }]) => [at, extents]),
     }
-    const arrays = [...this.#pages.values()].flatMap(({ groups, sizes }) => [groups, sizes])
+    const arrays = [...this.#pages.values()].flatMap(arraysOf)
     const text = Buffer.from(`${JSON.stringify(head)}\n`)
     const bytes = Buffer.concat([Buffer.alloc(4), text, ...arrays.map(bytesOf)])
     bytes.writeUInt32BE(crc32c(bytes.subarray(4)))
@@ -160,7 +168,7 @@ export class ExtentIndex {
     }
     for (const [at, extents] of head.pages) {
       const page = { ...newPage(), extents }
-      for (const array of [page.groups, page.sizes]) offset += bytes.copy(bytesOf(array), 0, offset)
+      for (const array of arraysOf(page)) offset += bytes.copy(bytesOf(array), 0, offset)
       index.#pages.set(at, page)
     }
     index.update(keys, state)
@@ -234,11 +242,12 @@ export class ExtentIndex {
     }
     if (before !== 0) {
       if (record !== undefined) this.copiedBytes += copiedBytes(this.#groups[before]!, record)
-      this.#leave(before, page.sizes[slot]!)
+      this.#leave(before, page.sizes[slot]!, page.dead[slot]!)
       page.extents--
     }
     page.groups[slot] = record === undefined ? 0 : this.#join(record)
     page.sizes[slot] = record?.sizeBytes ?? 0
+    page.dead[slot] = record === undefined ? 0 : deadBytesOf(record)
     if (record !== undefined) page.extents++
     if (page.extents === 0) this.#pages.delete(at)
     else this.#pages.set(at, page)
@@ -256,13 +265,15 @@ export class ExtentIndex {
     const group = this.#groups[number]!
     group.extents++
     group.sizeBytes += record.sizeBytes
+    if (key.hasDeadBytes) group.deadBytes = (group.deadBytes ?? 0) + deadBytesOf(record)
     return number
   }
 
-  #leave(number: number, sizeBytes: number): void {
+  #leave(number: number, sizeBytes: number, deadBytes: number): void {
     const group = this.#groups[number]!
     group.extents--
     group.sizeBytes -= sizeBytes
+    if (deadBytes > 0) group.deadBytes! -= deadBytes
     if (group.extents > 0) return
     this.#numbers.delete(textOf(group))
     this.#groups[number] = undefined
@@ -275,8 +286,18 @@ export class ExtentIndex {
  * expensive group key. It may return false even if the group is the same.
  */
 function keepsGroup(before: ExtentRecord, after: ExtentRecord): boolean {
-  const hasSameHolders = before.holders === after.holders && before.coding === after.coding
+  const hasSameHolders = before.holders === after.holders && !before.coding && !after.coding
   return hasSameHolders && areSamePolicies(before.policies, after.policies)
+}
+
+/** Returns the size of the removed files in an extent's slices, or 0 if it is negligible. */
+function deadBytesOf({ coding, sizeBytes }: ExtentRecord): number {
+  const bytes = (coding?.sizeBytes ?? 0) - sizeBytes
+  return coding && bytes >= DEAD_SHARE_MIN * coding.sizeBytes ? Math.min(bytes, 2 ** 32 - 1) : 0
+}
+
+function arraysOf({ groups, sizes, dead }: Page) {
+  return [groups, sizes, dead]
 }
 
 function copiedBytes({ holders }: ExtentGroup, after: ExtentRecord): number {
@@ -294,11 +315,13 @@ function newPage(): Page {
   return {
     groups: new Uint32Array(PAGE_EXTENTS),
     sizes: new Float64Array(PAGE_EXTENTS),
+    dead: new Uint32Array(PAGE_EXTENTS),
     extents: 0,
   }
 }
 
-function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
+function keyOf(record: ExtentRecord): GroupKey {
+  const { holders, policies, coding } = record
   // If every key included slice numbers, each permutation of the same nodes would form its own
   // group.
   const hasNumbers = holders.some(({ state }) => state === 'leaving')
@@ -306,6 +329,7 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
   return {
     needed: coding?.needed ?? 0,
     ...(coding?.isStale && { isStale: true }),
+    ...(deadBytesOf(record) > 0 && { hasDeadBytes: true }),
     holders: all.sort((a, b) => (a.peerId < b.peerId ? -1 : 1)),
     policies: policies.map(({ policy }) => policy),
     ...mostHoldersMissing(holders),
@@ -350,13 +374,21 @@ function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
  * Returns a unique string for a group key. Policy names may contain any character, so they come
  * last and are length-prefixed.
  */
-function textOf({ holders, policies, needed, isStale, lackingMax }: GroupKey): string {
+function textOf({
+  holders,
+  policies,
+  needed,
+  isStale,
+  hasDeadBytes,
+  lackingMax,
+}: GroupKey): string {
   const texts = holders.map(({ peerId, state, isComplete, slice, isSpare }) => {
     return `${peerId} ${state} ${isComplete} ${slice} ${isSpare}`
   })
   return [
     needed,
     isStale,
+    hasDeadBytes,
     lackingMax,
     ...texts,
     ...policies.map((policy) => `${policy.length}:${policy}`),

@@ -84,6 +84,11 @@ export interface ChunkPutOptions extends AbortOptions {
    */
   isBackground?: boolean | undefined
   /**
+   * For a rewrite that frees space on this node: the fraction of the disk's reserve, from 0 to 1,
+   * that the put may use if garbage collection can't make it fit.
+   */
+  reserveShare?: number | undefined
+  /**
    * Maximum time to wait for free space on a full disk, after which the put fails with the reason
    * MAKING_ROOM.
    * @default as long as space is being freed

@@ -29,7 +29,7 @@ import {
 } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
-import { BALLAST_BYTES, DiskSpace } from '../data-dir/disk-space.js'
+import { BALLAST_BYTES, DiskSpace, type SpaceCheck } from '../data-dir/disk-space.js'
 import { StallWatch } from '../data-dir/stall-watch.js'
 import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
@@ -341,7 +341,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async #put(
     chunks: readonly NewChunk[],
-    { lease, signal, isLast, isCache = false }: ChunkPutOptions,
+    { lease, signal, isLast, isCache, reserveShare }: ChunkPutOptions,
   ): Promise<{ stored: boolean }[]> {
     signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
@@ -361,7 +361,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const hits = checks.every((each) => each === false) ? checks : await Promise.all(checks)
     signal?.throwIfAborted()
     const fresh = chunks.filter((_, i) => !hits[i])
-    if (fresh.length > 0) await this.#checkSpace(fresh, isCache)
+    if (fresh.length > 0) await this.#checkSpace(fresh, { isCache, reserveShare })
     // Don't `await` between here and the append, so that two concurrent puts of the same chunk
     // store it only once.
     const records: NewRecord[] = []
@@ -403,7 +403,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     return 'bytes' in read
   }
 
-  async #checkSpace(chunks: readonly NewChunk[], isCache: boolean): Promise<void> {
+  async #checkSpace(chunks: readonly NewChunk[], options: SpaceCheck): Promise<void> {
     let bytes = 0
     for (const { bytes: each } of chunks) {
       if (each.length > MAX_CHUNK_BYTES) {
@@ -414,7 +414,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       }
       bytes += each.length
     }
-    await this.#space.checkSpace(bytes, () => this.#totals().bytes, { isCache })
+    await this.#space.checkSpace(bytes, () => this.#totals().bytes, options)
   }
 
   #write(

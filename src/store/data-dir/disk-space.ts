@@ -3,7 +3,8 @@
  *
  * LevelDB needs free space even to open a database or to delete data. Two mechanisms provide it:
  *
- * - Puts must leave a reserve unused, which lets a reclaim copy the live records of a region.
+ * - Puts must leave a reserve unused, which lets a reclaim copy the live records of a region. A
+ *   rewrite that frees space may borrow a part of it.
  * - A ballast file holds space that other programs can't take. It is shrunk when the databases need
  *   that space, for example to open after a crash, and grown again once there is enough free space.
  *
@@ -13,7 +14,13 @@
 import { existsSync } from 'node:fs'
 import { open, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskFullError, DpsError, diskScale, fileSystemSpace } from '../../base/index.js'
+import {
+  DiskFullError,
+  DpsError,
+  diskScale,
+  fileSystemSpace,
+  humanBytes,
+} from '../../base/index.js'
 import { fileBytes } from '../../leveldb/index.js'
 
 /**
@@ -66,6 +73,8 @@ export const TIGHT_BYTES = 16 * 1024 * 1024
  */
 const HEADROOM_SHARE = 0.25
 const HEADROOM_BYTES_MAX = 1024 * 1024 * 1024
+/** Bytes by which a rewrite that frees space may exceed a configured capacity: one extent. */
+const OVERDRAFT_BYTES = 64 * 1024 * 1024
 const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
@@ -108,6 +117,12 @@ export function diskBytesOf(path: string): Promise<number> {
 export function unknownSizeError(path: string, hint: string): DpsError {
   const what = `the free space in ${path} is unknown because its file system doesn't report a usable size`
   return new DpsError('FAILED_PRECONDITION', `${what}, so no files will be stored there`, { hint })
+}
+
+/** Says how much of a disk a put may use. See `ChunkPutOptions`. */
+export interface SpaceCheck {
+  isCache?: boolean | undefined
+  reserveShare?: number | undefined
 }
 
 export interface DiskSpaceInit {
@@ -166,30 +181,35 @@ export class DiskSpace {
   async checkSpace(
     bytes: number,
     storedBytes: () => number,
-    { isCache = false } = {},
+    { isCache = false, reserveShare = 0 }: SpaceCheck = {},
   ): Promise<void> {
-    const { capacityBytes } = this.#init
+    const { capacityBytes, path } = this.#init
     const headroomOf = (totalBytes: number) =>
       isCache ? Math.min(HEADROOM_BYTES_MAX, HEADROOM_SHARE * totalBytes) : 0
     this.#writtenAtMs = performance.now()
     const used = capacityBytes === 0 ? 0 : storedBytes()
-    if (capacityBytes > 0 && used + bytes > capacityBytes - headroomOf(capacityBytes)) {
-      throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
-        hint: 'increase store.capacity, or run: dps-node gc',
-      })
+    const limitBytes =
+      capacityBytes + (reserveShare > 0 ? OVERDRAFT_BYTES : -headroomOf(capacityBytes))
+    if (capacityBytes > 0 && used + bytes > limitBytes) {
+      throw new DiskFullError(
+        `the store in ${path} is full: its capacity is ${humanBytes(capacityBytes)}`,
+        {
+          hint: 'increase store.capacity, or run: dps-node gc',
+        },
+      )
     }
     const aged = performance.now() - this.#checkedAtMs > CHECK_EVERY_MS
     if (aged || this.#sinceCheckBytes > CHECK_EVERY_BYTES) await this.freeBytes()
     if (this.hasUnknownSize) {
-      throw new DiskFullError(`the free space in ${this.#init.path} is unknown`, {
+      throw new DiskFullError(`the free space in ${path} is unknown`, {
         hint: 'to see how to set its capacity, run: dps-node status',
       })
     }
     this.#sinceCheckBytes += bytes
-    const { path } = this.#init
     const { reserveBytes } = this
     if (this.#freeBytes - this.#sinceCheckBytes >= reserveBytes + headroomOf(this.#diskBytes))
       return
+    if (reserveShare > 0 && (await this.#borrow(bytes, reserveShare))) return
     // Force a new measurement on the next call, so that freed space is noticed immediately.
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     throw new DiskFullError(
@@ -197,6 +217,24 @@ export class DiskSpace {
         `${megabytes(reserveBytes)} is reserved`,
       { hint: 'free up space on that disk, or run: dps-node gc' },
     )
+  }
+
+  /**
+   * Lets a put that has already been counted use a share of the reserve and the ballast, and shrinks
+   * the ballast if the databases would otherwise be short of space.
+   *
+   * @returns false if the share is used up, or if a running reclaim needs the space
+   */
+  async #borrow(bytes: number, share: number): Promise<boolean> {
+    const keptBytes =
+      this.reserveBytes - this.#owedBytes + (this.#hadBallast ? this.#ballastBytes : 0)
+    const leftBytes = () => this.#freeBytes - this.#sinceCheckBytes
+    if (this.#heldBytes > 0 || leftBytes() < this.reserveBytes - share * keptBytes) return false
+    if (leftBytes() >= TIGHT_BYTES) return true
+    await this.freeUpSpace(TIGHT_BYTES + this.#sinceCheckBytes)
+    await this.freeBytes()
+    this.#sinceCheckBytes += bytes
+    return leftBytes() >= TIGHT_BYTES / 2
   }
 
   /**

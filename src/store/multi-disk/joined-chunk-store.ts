@@ -63,8 +63,13 @@ export interface FreeSpaceQueue {
   readonly isWaiting: boolean
   /**
    * Calls `put`, and retries it after a `DiskFullError` for as long as space may still be freed.
+   * A rewrite may use the reserve only after a garbage collection has failed to make it fit.
    */
-  admit<T>(put: () => Promise<T>, chunks: readonly NewChunk[], options: ChunkPutOptions): Promise<T>
+  admit<T>(
+    put: (mayUseReserve?: boolean) => Promise<T>,
+    chunks: readonly NewChunk[],
+    options: ChunkPutOptions,
+  ): Promise<T>
 }
 
 interface UnsyncedChunk extends NewChunk {
@@ -168,7 +173,9 @@ export class JoinedChunkStore implements ChunkStore {
    */
   put(chunks: readonly NewChunk[], options: ChunkPutOptions = {}): Promise<{ stored: boolean }[]> {
     if (this.room === undefined || options.isCache) return this.#put(chunks, options)
-    return this.room.admit(() => this.#put(chunks, options), chunks, options)
+    const ordinary = options.reserveShare ? { ...options, reserveShare: 0 } : options
+    const put = (mayUseReserve = false) => this.#put(chunks, mayUseReserve ? options : ordinary)
+    return this.room.admit(put, chunks, options)
   }
 
   async #put(

@@ -13,7 +13,11 @@ const CONTENT_ROWS: Row[] = [
 ]
 const INTERNAL_ROWS: Row[] = [
   [['cacheBytes'], 'Cache', 'freed when space runs low'],
-  [['garbageBytes'], 'Garbage', 'deleted data; most of it is freed within minutes'],
+  [
+    ['garbageBytes'],
+    'Reclaimable',
+    'deleted data, which is freed at the latest when the space is needed',
+  ],
   [['metadataBytes'], 'Metadata', 'databases, indexes and logs'],
   [['ballastBytes'], 'Ballast', 'reserved so that a node can still clean up a full disk'],
 ]
