@@ -238,6 +238,8 @@ export class Collector implements Part {
   readonly #collecting = new SerialQueue()
   readonly #clock: MonotonicClock
   #wasRefused = false
+  /** When the disk was last seen to be low on space. */
+  #lowAtMs = Number.NEGATIVE_INFINITY
   /**
    * Set when an assertion has failed. The references cannot be trusted after that, so nothing is
    * deleted until the next restart.
@@ -362,17 +364,21 @@ export class Collector implements Part {
     const { endedMs, tookMs, ...last } = this.#last
     const hasChanged = changes !== last.changes
     const { isLowOnSpace, isShort, isRewriting } = this.#components
+    const nowMs = this.#clock.monotonicMs()
+    // The first collection ends the shortage, but the compactions that follow leave more garbage.
+    if (isLowOnSpace?.()) this.#lowAtMs = nowMs
+    const wasLow = nowMs - this.#lowAtMs < CHANGED_INTERVAL_MS
     let waitMs = this.#intervalMs
     if (this.isNearlyFull) {
       const isUrgent = hasChanged || !last.wasFull
       waitMs = Math.max(isUrgent ? POLL_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
-    } else if (hasChanged && (isLowOnSpace?.() || isShort?.() || isRewriting?.()))
+    } else if (hasChanged && (wasLow || isShort?.() || isRewriting?.()))
       waitMs = Math.max(POLL_MS, tookMs / SHARE_IF_FULL)
     else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
     // An idle node aligns all its periodic work, so that its disks only wake up once.
     else if (hasPassedMultipleOf(Math.max(DISK_IDLE_INTERVAL_MS, waitMs), this.#clock, endedMs))
       return true
-    return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
+    return nowMs - endedMs >= Math.min(waitMs, this.#intervalMs)
   }
 
   /** True if the node is short of space and therefore keeps no cache. */
