@@ -1,11 +1,11 @@
 // @module-tag full
 /** Nodes with several disks. */
 import { createHash } from 'node:crypto'
-import { readdir, rm } from 'node:fs/promises'
+import { cp, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { MIB, writeRandomFile } from '../support/data.js'
-import { jsonLines, runCli, type TestNode } from '../support/processes.js'
+import { jsonLines, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
@@ -77,4 +77,26 @@ test("disks: a wiped disk is healed, and a retired disk's files move to other di
   expect(some.code).toBe(3)
   expect(some.stderr).toContain(`also used the disk ${three}`)
   expect((await runCli(['salvage', a.dataDir, three, '--to', out])).code).toBe(0)
+})
+
+test('disks: a disk that is replaced by an older clone is noticed, and its files are reported', async () => {
+  const node = await spawnNode()
+  const [disk, clone, file] = [tempDir(), tempDir(), join(tempDir(), 'file')]
+  await node.ok(['disk', 'add', disk, '--capacity', '2G'])
+  await node.ok(['disk', 'retire', join(node.dataDir, 'disk')])
+  await node.stop()
+  await cp(disk, clone, { recursive: true })
+  await node.start()
+  await writeRandomFile(file, 4 * MIB, 1)
+  await node.ok(['put', file, '/file'])
+  // This disk knows later sequence numbers than the clone.
+  await node.ok(['disk', 'add', tempDir(), '--capacity', '2G'])
+  await node.stop()
+  await rm(disk, { recursive: true })
+  await cp(clone, disk, { recursive: true })
+  await node.start()
+  await eventually('the file is listed', async () =>
+    (await node.run(['repair', 'ls'])).stdout.includes('/file'),
+  )
+  expect((await healthOf(node)).ok).toBe(false)
 })

@@ -204,6 +204,11 @@ export class ChunkLog {
     return !this.#isOneLog || this.#smallBytes > SMALL_BYTES_MAX
   }
 
+  /** Sequence number of the last record that was written to this log. */
+  get lastWritten(): number {
+    return this.#lastWritten
+  }
+
   /** The first write error, if any. Once it is set, all writes and syncs fail. */
   get failure(): DpsError | undefined {
     return this.#failure

@@ -150,6 +150,11 @@ export interface ChunkStore {
    * one.
    */
   readonly nextSequence: number
+  /**
+   * The highest sequence number that each open disk knows, by disk id. It decreases only if that disk
+   * has been rolled back, which another disk can hide from `nextSequence`.
+   */
+  readonly diskSequences?: Record<string, number>
 
   /**
    * Stores chunks. They are readable immediately, but durable only after

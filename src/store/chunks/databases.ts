@@ -108,6 +108,8 @@ export class Databases {
   readonly #repaired: { cause: DpsError; ranges: RepairedRange[] }[] = []
   readonly #comparing = new SerialQueue()
   #losses = 0
+  /** The next sequence number as of the index's last checkpoint before it was opened. */
+  #openedSequence = 0
 
   constructor(components: DatabasesComponents, init: DatabasesInit) {
     this.#components = components
@@ -157,6 +159,14 @@ export class Databases {
   /** The sequence number that the next record will get. */
   get nextSequence(): number {
     return this.#log.nextSequence
+  }
+
+  /**
+   * The highest sequence number that this disk knows without the other disks. The index keeps it
+   * when the log's last records are cleared.
+   */
+  get ownSequence(): number {
+    return Math.max(this.#openedSequence, this.#log.lastWritten)
   }
 
   /**
@@ -336,6 +346,7 @@ export class Databases {
     try {
       const state = await this.#openIndex()
       const end = await this.#log.open({ notes: state?.volumes, clearing: state?.clearing })
+      this.#openedSequence = state?.nextSequence ?? 0
       const used = Math.max(nextSequence, state?.nextSequence ?? 0)
       this.#log.nextSequence = Math.max(this.#log.nextSequence, used)
       const isLogOlder = this.#isIndexBeyond(end, state?.clearing)

@@ -299,6 +299,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.nextSequence
   }
 
+  /** The highest sequence number that this disk knows without the other disks. */
+  get ownSequence(): number {
+    return this.#databases.ownSequence
+  }
+
   /**
    * Opens the databases, recovers from any earlier crash, and starts maintaining the ballast file.
    *

@@ -47,7 +47,9 @@ import type {
 } from '../chunks/chunk-store.js'
 
 export interface JoinedDisk {
-  store: ChunkStore & { problem(): DpsError | undefined }
+  /** The id in the disk's marker file. */
+  id?: string
+  store: ChunkStore & { problem(): DpsError | undefined; readonly ownSequence?: number }
   /** Whether new chunks may be stored on this disk. It is false while the disk is being retired. */
   takesNew: boolean
   /**
@@ -135,6 +137,11 @@ export class JoinedChunkStore implements ChunkStore {
   /** The sequence number that the next record will get, on whichever disk it is stored. */
   get nextSequence(): number {
     return this.#sequence.next
+  }
+
+  /** See {@link ChunkStore.diskSequences}. */
+  get diskSequences(): Record<string, number> {
+    return Object.fromEntries(this.#members.map(({ id, store }) => [id, store.ownSequence ?? 0]))
   }
 
   /**

@@ -5,12 +5,16 @@
 import type { CID } from 'multiformats/cid'
 import { cidOfBytes } from '../../content/index.js'
 import { wholePage } from '../../leveldb/index.js'
+import type { ChunkStore } from '../chunks/chunk-store.js'
 import type { MetaDb } from './meta.js'
 import type { MetaBatch } from './reference-counts.js'
 
 const EMPTY = new Uint8Array(0)
 const ADDED_TOGETHER = 10_000
 const NEXT_SEQUENCE = 'next-sequence'
+const DISK_SEQUENCES = 'disk-sequences'
+
+type Sequences = Pick<ChunkStore, 'nextSequence' | 'diskSequences'>
 
 /** Persistent set of the objects that this node must hold but that may be missing chunks. */
 export class IncompleteContents {
@@ -74,21 +78,26 @@ export class IncompleteContents {
   }
 
   /**
-   * Records the chunk store's next sequence number in a batch that changes what this node must
+   * Records the chunk store's sequence numbers in a batch that changes what this node must
    * store. See {@link checkDisk}.
    */
-  noteSequence(batch: MetaBatch, nextSequence: number): void {
-    batch.put(NEXT_SEQUENCE, String(nextSequence), { sublevel: this.#disk })
+  noteSequence(batch: MetaBatch, { nextSequence, diskSequences }: Sequences): void {
+    const options = { sublevel: this.#disk }
+    batch.put(NEXT_SEQUENCE, String(nextSequence), options)
+    if (diskSequences) batch.put(DISK_SEQUENCES, JSON.stringify(diskSequences), options)
   }
 
   /**
-   * Marks all `placed` objects as incomplete if the disk has been rolled back. Sequence numbers
-   * only increase, so a next sequence number below the recorded one means that the disk was
-   * replaced, emptied or restored from a backup.
+   * Marks all `placed` objects as incomplete if a disk has been rolled back. Sequence numbers only
+   * increase, so one that is below the recorded one means that a disk was replaced, emptied or
+   * restored from a backup.
    */
-  async checkDisk(nextSequence: number, placed: AsyncIterable<{ cid: CID }>): Promise<void> {
+  async checkDisk(store: Sequences, placed: AsyncIterable<{ cid: CID }>): Promise<void> {
+    const { nextSequence, diskSequences = {} } = store
     const before = Number((await this.#disk.get(NEXT_SEQUENCE)) ?? 0)
-    if (nextSequence >= before) return
+    const byDisk = JSON.parse((await this.#disk.get(DISK_SEQUENCES)) ?? '{}')
+    const isOlder = Object.entries(diskSequences).some(([id, now]) => now < (byDisk[id] ?? 0))
+    if (nextSequence >= before && !isOlder) return
     await this.addAll(placed)
   }
 
@@ -113,7 +122,12 @@ export class IncompleteContents {
       cids = []
     }
     await this.add(cids)
-    await this.#meta.batch().del(NEXT_SEQUENCE, { sublevel: this.#disk }).write({ sync: true })
+    const options = { sublevel: this.#disk }
+    await this.#meta
+      .batch()
+      .del(NEXT_SEQUENCE, options)
+      .del(DISK_SEQUENCES, options)
+      .write({ sync: true })
     for (const listener of this.#onLoss) listener()
   }
 }

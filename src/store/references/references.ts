@@ -57,7 +57,10 @@ import { UnreferencedChunks } from './unreferenced.js'
 
 export interface ReferencesComponents {
   meta: MetaDb
-  store: Pick<ChunkStore, 'get' | 'info' | 'nextSequence' | 'listStored' | 'stats'>
+  store: Pick<
+    ChunkStore,
+    'get' | 'info' | 'nextSequence' | 'diskSequences' | 'listStored' | 'stats'
+  >
   /**
    * Returns false while any of the store's disks is unavailable or failing.
    * @default always true
@@ -194,7 +197,7 @@ export class References implements Part {
     await this.#roots.load()
     await this.incomplete.load()
     await this.unreferenced.load()
-    await this.incomplete.checkDisk(this.#store.nextSequence, this.placed())
+    await this.incomplete.checkDisk(this.#store, this.placed())
     if ((await this.#flags.get(RECOUNT)) !== undefined) await this.#recount()
     if (this.#serves) this.#public.start()
   }
@@ -441,7 +444,7 @@ export class References implements Part {
       if (changesPublic) this.#public.requestCount(batch, root)
       into(batch, cid)
     }
-    this.incomplete.noteSequence(batch, this.#store.nextSequence)
+    this.incomplete.noteSequence(batch, this.#store)
     await batch.write({ sync: true })
     if (changesPublic) this.#public.changed({ isUrgent })
   }

@@ -65,7 +65,7 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'a node does not notice that its disk is empty',
     patches: patch(
       'store/references/incomplete.ts',
-      'if (nextSequence >= before) return',
+      'if (nextSequence >= before && !isOlder) return',
       'if (before >= 0) return',
     ),
   },
