@@ -347,7 +347,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "A rebuild of the drive has not brought back all files yet."
+          summary: "A rebuild of the drive, or a vault, has not brought back all files yet."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsColdFilesUnreadable

@@ -228,7 +228,7 @@ export type ClusterControl = Pick<
 
 export type RecoveryControl = Pick<
   RunningRecovery,
-  'inspect' | 'kept' | 'importNewer' | 'noteRecovery'
+  'inspect' | 'kept' | 'importNewer' | 'restoreFiles' | 'noteRecovery'
 >
 
 export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>

@@ -545,7 +545,7 @@ const KINDS = {
       `${hasBadDisk ? 'repair the damaged disks, and ' : ''}reconnect any machines or disks that are offline; ${LIST_FILES}`,
   }),
   'files-not-restored': drive({
-    summary: 'A rebuild of the drive has not brought back all files yet.',
+    summary: 'A rebuild of the drive, or a vault, has not brought back all files yet.',
     title: 'Some files are not restored yet',
     ...FATAL,
     id: 'unreadable',
@@ -973,7 +973,7 @@ const KINDS = {
     message: () => 'the node is starting or stopping',
     hint: NO_HINT,
   }),
-  restoring: node({
+  restoring: node<{ cause?: Cause | undefined }>({
     summary: 'A fresh installation is taking over the drive on its protected disks.',
     title: 'The restore has not finished',
     origin: 'process',
@@ -983,7 +983,7 @@ const KINDS = {
     isRecoveryStep: true,
     action: 'wait',
     message: () => 'the drive is being restored from its disks',
-    hint: NO_HINT,
+    hint: ({ cause }) => (cause ? `the last attempt failed: ${cause.message}` : ''),
   }),
   'join-pending': node<{ cause: Cause | undefined }>({
     summary: 'The node has not joined the cluster in its `cluster.join` setting yet.',

@@ -116,7 +116,11 @@ export function durabilityPlane(
   const { store, references } = storage
   const { files, paths, peerLeases, discovery, cache } = data
   reports.findLost = paths.lostContents
-  reports.restoring = paths.restoring
+  const mayRecall = (): boolean => {
+    const state = metadataParts.state()
+    return state !== undefined && offSite.vaults.mayRecall(state)
+  }
+  reports.restoring = () => ({ ...paths.restoring(), ...(mayRecall() && { mayRecall: true }) })
   const reportOf = (peerId: string) => reports.of(peerId)
   const records = () =>
     host === undefined || cluster.brief().leader !== undefined
@@ -352,6 +356,7 @@ export function durabilityPlane(
     records,
     reportOf,
     isRestoring: () => paths.restoring().isRestoring === true,
+    mayRecall,
     recheckLosses: (options) => reports.recheckLosses(options),
     corruptHere: (options) => verifier.corruptRoots(options),
     metrics,

@@ -114,7 +114,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     rollbacks: metadataParts.rollbacks,
     recovery: new RunningRecovery(
       {
-        ...{ cluster, namespace, protectedDisks },
+        ...{ cluster, namespace, protectedDisks, copies, policies, store },
+        network: data.network,
+        writes: paths.writes,
         metadata: metadataParts.metadata,
         keptBranches: paths.keptBranches,
         problems: durability.problems,

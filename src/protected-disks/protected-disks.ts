@@ -498,7 +498,7 @@ export class ProtectedDisks {
       }
       for (const drive of drives) used.set(drive, disk.path)
     }
-    if (this.isRestoring) facts.push({ code: 'restoring' })
+    if (this.isRestoring) facts.push({ code: 'restoring', cause: this.#failure })
     // The omitted errors are usually transient. If they last, the worker is reported as failing.
     const cause = this.#failure
     if (cause !== undefined && !['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(cause.code))
@@ -938,14 +938,17 @@ export class ProtectedDisks {
   ): Promise<number> {
     const { cluster } = this.#components
     const members = this.#list.disks.flatMap((disk) => this.#runningOn(disk) ?? [])
-    if (this.#records().length === 0) {
+    // If another machine has taken over the drive, a person joins that one, and the disks follow.
+    const hasJoined = () =>
+      this.#components.members.records.some(({ peerId }) => peerId !== this.#peerId)
+    if (!hasJoined()) {
       const failure = [...this.#processes.values()].find((each) => each.failure)?.failure
       if (failure !== undefined && !force) throw failure
       if ([...this.#processes.values()].some((each) => !each.running && !each.failure))
         return STEP_MS
       await rejoin({ cluster, peerId: this.#peerId, members, force, from }, options)
     }
-    if (this.#records().length === 0) return STEP_MS
+    if (!hasJoined()) return STEP_MS
     // The previous disk list is lost, so assume that a policy which a layout could have chosen was
     // chosen automatically.
     const scheme = schemeText(policiesOf(await cluster.metadata.read(options))(DEFAULT_POLICY))

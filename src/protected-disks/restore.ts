@@ -24,7 +24,7 @@ const INVITATION_MS = 5 * 60_000
  * voter, because every quorum included a disk.
  *
  * @throws UNAVAILABLE while the members are electing a leader
- * @throws FAILED_PRECONDITION if other voters are missing too
+ * @throws FAILED_PRECONDITION if other voters are missing too, or have continued without the disks
  */
 export async function rejoin(input: RejoinInput, options: AbortOptions): Promise<void> {
   const { cluster, peerId, force, from } = input
@@ -72,6 +72,14 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
         })
       }
       if (await accepts(member, true)) return member
+    }
+    const isLeftOut = ({ warnings }: ClusterStatusResponse) =>
+      warnings.some(({ code }) => code === 'taken-over' || code === 'removed')
+    if (refusal !== undefined && statuses.every(isLeftOut)) {
+      throw new DpsError('FAILED_PRECONDITION', 'the drive has continued without these disks', {
+        cause: refusal,
+        hint: 'start the node. Then run on a machine that has the drive: dps-node cluster invite; then run here: dps-node cluster join TOKEN; then import any newer files: dps-node recover',
+      })
     }
     const why =
       refusal === undefined ? 'none of the disks contains the drive' : toDpsError(refusal).message

@@ -17,6 +17,29 @@ export interface HistoryFacts {
   newerThan: Record<string, NewerSummary>
 }
 
+/** Files that the drive lists. `count` and `examples` cover only the current ones. */
+export interface FileCounts extends NewerSummary {
+  /** Number of earlier versions, files in the trash and pins. */
+  pastCount: number
+}
+
+export interface UnreadableFacts {
+  /** The files that the drive can't read from its own disks and the machines that respond. */
+  all: FileCounts
+  /** Those of them that all sources together can complete. */
+  restorable: FileCounts
+}
+
+/** A member in the state of a source. */
+export interface SourceMember
+  extends Pick<OtherMember, 'peerId' | 'title' | 'machine' | 'isVoter'> {
+  /** Its id in Raft, which changes each time that it joins. */
+  nodeId?: string
+  diskPath?: string | undefined
+  /** Set for another machine that was asked, which happens if this one has no drive. */
+  response?: OtherMember['response'] | undefined
+}
+
 /** A folder or vault that was given, or a protected disk of a stopped node. */
 export interface SourceFacts {
   /** An absolute path or an S3 location. */
@@ -29,17 +52,15 @@ export interface SourceFacts {
   machine?: string | undefined
   /** True for a protected disk that is mounted read-only. */
   isReadOnly?: boolean
-  /** Set by the planner for another copy of a protected disk. */
-  isClone?: boolean
   /** The id of a `disk`. */
   diskId?: string | undefined
   history?: HistoryFacts | undefined
   /** The other members in its state. */
-  members?: readonly (Pick<OtherMember, 'peerId' | 'title' | 'machine' | 'isVoter'> & {
-    /** Its id in Raft, which changes each time that it joins. */
-    nodeId?: string
-    diskPath?: string | undefined
-  })[]
+  members?: readonly SourceMember[]
+  /** The drive's unreadable files that it can complete without another source. */
+  supplies?: FileCounts
+  /** For a vault, the size of the files that a rebuild downloads, in bytes. */
+  downloadBytes?: number
   /** Why its file names can't be read. */
   failure?: string | undefined
 }
@@ -72,6 +93,10 @@ export interface RecoveryFacts {
   /** The disks from `disk add` that are not mounted in any listed folder. */
   absentDisks?: readonly { id?: string; path: string }[]
   sources: readonly SourceFacts[]
+  /** Checked only if there is a source that is not in use. */
+  unreadable?: UnreadableFacts | undefined
+  /** Space for recovered files, in bytes. Undefined if it is unknown, or if the drive can overflow. */
+  freeBytes?: number | undefined
   /** The newer files that this machine has kept. `disk` is empty for its data directory. */
   kept: readonly (KeptNewerFiles & { disk: string })[]
   /** The problems that `status` lists. They are unknown while the node is stopped. */

@@ -64,8 +64,6 @@ export interface ImportedFile {
 export interface ImportNewerOptions extends AbortOptions {
   /** The folder to import into. Defaults to `/recovered-DATE`. */
   into?: string | undefined
-  /** See `newerEntries`. */
-  includesLost?: boolean
   onFile(file: ImportedFile): unknown
 }
 
@@ -87,7 +85,7 @@ const NAME_TAKEN = ['ALREADY_EXISTS', 'FAILED_PRECONDITION', 'ABORTED']
 export async function importNewer(
   components: ImportComponents,
   branch: ReadableBranch,
-  { into, includesLost = false, onFile, ...options }: ImportNewerOptions,
+  { into, onFile, ...options }: ImportNewerOptions,
 ): Promise<number> {
   const { metadata } = components
   const view = await metadata.read(options)
@@ -102,7 +100,7 @@ export async function importNewer(
   })
   await copyPurges(metadata, branch, view, options)
   let failed = 0
-  for await (const batch of newerEntries(branch, { view }, { ...options, includesLost })) {
+  for await (const batch of newerEntries(branch, { view }, options)) {
     await forEachConcurrently(FILES_AT_ONCE, batch, async (entry) => {
       const file = { path: entry.path, sizeBytes: entry.info.sizeBytes }
       try {

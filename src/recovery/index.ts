@@ -6,17 +6,20 @@
  * Non-goals: repairs in a running cluster, which are the job of the healing module.
  */
 export { HistoryArchive } from './archive.js'
-export type { RecoveryFacts, SourceFacts } from './facts.js'
-export { inspectStopped } from './inspect.js'
+export { type FileCounts, HERE, type RecoveryFacts, type SourceFacts } from './facts.js'
+export { askOtherMachines, inspectStopped } from './inspect.js'
 export { KeptBranches } from './kept-branches.js'
 export { connectAsStopped } from './members-of-stopped.js'
-export {
-  latestOf,
-  planRecovery,
-  type RecoveryChoices,
-  type RecoveryPlan,
-  type RecoveryStep,
-} from './plan.js'
+export { latestOf, missingDisks, otherMachines, planRebuild, planRecovery } from './plan.js'
+export type {
+  AbsentMember,
+  Advice,
+  Base,
+  Loss,
+  RecoveryChoices,
+  RecoveryPlan,
+  RecoveryStep,
+} from './plan-types.js'
 export type { FilePiece, ReadPlan } from './read-plan.js'
 export { RunningRecovery } from './running.js'
 export { Salvage } from './salvage.js'

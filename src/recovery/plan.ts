@@ -1,80 +1,39 @@
 /**
  * Decides how to get a drive back. All functions are pure.
  *
- * A plan first finds the history to continue from, and then imports the files that it is missing from
- * every other one. No step deletes a file, except `discard`: a history that is given up keeps its
- * newer files until they have been imported.
+ * A plan first finds the history to continue from. It then restores the data of the files that this
+ * history lists but can't read, and imports the files that it is missing from every other one. No
+ * step deletes a file, except `discard`: a history that is given up keeps its newer files until they
+ * have been imported.
  */
-import { humanBytes, plural, shellWord } from '../base/index.js'
 import {
   areRelated,
   isLaterPosition,
-  type NewerSummary,
   type OtherMember,
   planTakeover,
   titlesOf,
 } from '../metadata/index.js'
 import {
+  type FileCounts,
   HERE,
   type HistoryFacts,
   type OwnFacts,
   type RecoveryFacts,
   type SourceFacts,
 } from './facts.js'
-
-/** What a person has told `recover`. */
-export interface RecoveryChoices {
-  /** This machine was restored from a backup or an image. */
-  isRestored?: boolean
-  /** The history to continue from if two have diverged: `here`, `elsewhere`, or a location. */
-  continueFrom?: string | undefined
-  /** Gives up the kept newer files instead of importing them. */
-  discards?: boolean
-  /** Rebuilds from a vault without taking it over. */
-  isRehearsal?: boolean
-}
-
-export type RecoveryStep =
-  /** Takes back this machine's disks from the folders in which they are now mounted. */
-  | { type: 'attach-disks'; folders: string[] }
-  /** Replaces the data directory's state with that on its protected disks. */
-  | { type: 'restore-from-disks'; folders: string[]; from?: string; withoutVoters: boolean }
-  /** Continues from this node's state. `without` are the peer ids of the voters that are silent. */
-  | { type: 'take-over'; without: string[] }
-  /** Continues from the state of the other members. */
-  | { type: 'rejoin' }
-  | { type: 'rebuild-from-vault' }
-  | { type: 'take-over-vault' }
-  | { type: 'mark-restored' }
-  /** Imports the kept files, and the newer files in these sources. */
-  | { type: 'import'; locations: string[] }
-  | { type: 'discard'; examples: string[] }
-
-export interface RecoveryPlan {
-  /** What would make a recovery unnecessary, or let it lose less. */
-  first: string[]
-  found: string[]
-  /** The disks and machines that could not be inspected. */
-  unseen: string[]
-  /** The state that the drive continues from. Empty if it stays as it is. */
-  continuesFrom: string
-  losses: string[]
-  steps: RecoveryStep[]
-  /** The values of `continueFrom`, if a person has to choose one. There are no steps until then. */
-  options: { value: string; description: string }[]
-  /** What is left for a person to do. */
-  advice: string[]
-  /** True if the drive does not work on this machine, and the steps don't change that. */
-  isBlocked: boolean
-}
+import type {
+  Advice,
+  Base,
+  Loss,
+  RecoveryChoices,
+  RecoveryPlan,
+  RecoveryStep,
+} from './plan-types.js'
 
 type WithHistory = SourceFacts & { history: HistoryFacts }
+type WithOwn = RecoveryFacts & { own: OwnFacts }
 
 const ELSEWHERE = 'elsewhere'
-const REVOCATIONS =
-  'users, tokens, links and devices that were removed since then will work again, and so will old passwords'
-const OWN_CHANGES =
-  'any renames, removals and revocations that only this data directory has. Its newer files are kept'
 /** Problems that the plan itself deals with. */
 const PLANNED = [
   ...['no-leader', 'electing', 'removed', 'taken-over', 'diverged', 'histories-conflict'],
@@ -89,24 +48,38 @@ const PLANNED = [
 
 /** Returns the plan for the given facts. */
 export function planRecovery(found: RecoveryFacts, choices: RecoveryChoices = {}): RecoveryPlan {
-  const plan: RecoveryPlan = {
-    ...{ first: [], found: [], unseen: [], continuesFrom: '', losses: [] },
-    ...{ steps: [], options: [], advice: [], isBlocked: false },
-  }
+  const plan = emptyPlan()
   const { own } = found
-  describe(plan, found)
   const facts = { ...found, sources: withoutClones(plan, found) }
   if (own === undefined || own.isEmpty) planReplacement(plan, facts, choices)
   else planRepair(plan, { ...facts, own }, choices)
-  if (plan.options.length > 0) return { ...plan, steps: [], losses: [], continuesFrom: '' }
+  if (plan.options.length > 0) return { ...plan, steps: [], losses: [], base: undefined }
   if (plan.isBlocked) return plan
-  planImport(plan, facts, choices)
+  planCopies(plan, facts, choices)
   // The steps may resolve the other problems.
-  if (plan.continuesFrom === '') {
-    for (const { code, message, hint } of facts.problems)
-      if (!PLANNED.includes(code)) plan.advice.push(hint === '' ? message : `${message}; ${hint}`)
+  if (plan.base === undefined && !hasStep(plan, 'restore-files')) {
+    for (const problem of facts.problems)
+      if (!PLANNED.includes(problem.code)) plan.advice.push({ type: 'problem', problem })
   }
   return plan
+}
+
+/** Returns the plan that rebuilds the drive from the vault among the sources, and nothing else. */
+export function planRebuild(facts: RecoveryFacts, choices: RecoveryChoices): RecoveryPlan {
+  const plan = emptyPlan()
+  const { own, sources } = facts
+  const vault = sources.find(({ kind }) => kind === 'vault')!
+  if (own?.isEmpty === false && own.standing !== 'removed')
+    block(plan, { type: 'rebuild-on-new-node' })
+  else rebuildFromVault(plan, vault, facts, choices)
+  return plan
+}
+
+function emptyPlan(): RecoveryPlan {
+  return {
+    ...{ first: [], base: undefined, losses: [], steps: [], options: [], advice: [] },
+    ...{ isBlocked: false, clones: [], absent: [] },
+  }
 }
 
 /** Returns the source whose log is the most advanced. A recovered cluster is ahead of its predecessor. */
@@ -120,63 +93,20 @@ export function latestOf(sources: readonly SourceFacts[]): WithHistory | undefin
 }
 
 /**
- * Turns all but one copy of each protected disk into sources that are only imported from. The one
- * that remains is in use, or else the newest.
+ * Turns all but one copy of each protected disk into sources that are only read. The one that
+ * remains is in use, or else the newest.
  */
 function withoutClones(plan: RecoveryPlan, { sources, disks }: RecoveryFacts): SourceFacts[] {
   return sources.map((source) => {
     const { kind, peerId, location } = source
     if (kind !== 'protected-disk' || peerId === undefined) return source
     const inUse = disks.find((disk) => disk.peerId === peerId && !disk.failure)
-    const kept = inUse?.path ?? latestOf(sources.filter((each) => each.peerId === peerId))?.location
-    if (kept === undefined || kept === location) return source
-    plan.found.push(`${location} is a copy of the disk ${kept}, and will not be used as a disk`)
-    return { ...source, peerId: undefined, machine: undefined, isClone: true }
+    const original =
+      inUse?.path ?? latestOf(sources.filter((each) => each.peerId === peerId))?.location
+    if (original === undefined || original === location) return source
+    plan.clones.push({ location, original })
+    return { ...source, peerId: undefined, machine: undefined }
   })
-}
-
-function describe(plan: RecoveryPlan, facts: RecoveryFacts): void {
-  const { own, failure, sources, disks, kept, dataDir, isRunning } = facts
-  if (failure !== undefined) plan.found.push(`${dataDir} can't be used: ${failure}`)
-  else if (own === undefined || own.isEmpty) plan.found.push('this machine has no drive')
-  else {
-    const asOf = own.state ? ` as of ${timeOf(own.state.changedAtMs)}` : ''
-    plan.found.push(
-      `this machine has the drive${asOf}, and its node is ${isRunning ? 'running' : 'stopped'}`,
-    )
-  }
-  const machines = own?.others.filter(({ machine }) => machine !== own.peerId) ?? []
-  for (const member of machines.filter(({ peerId, machine }) => peerId === machine))
-    if (member.response.kind !== 'silent')
-      plan.found.push(`${member.title} ${responseText(member)}`)
-  const silent = titlesOf(machines.filter(({ response }) => response.kind === 'silent'))
-  plan.unseen.push(...silent.map((title) => `${title} does not respond`))
-  for (const { path, failure } of missingDisks(facts))
-    plan.unseen.push(`the disk ${path}: ${failure}`)
-  for (const { path, failure } of disks) {
-    const isDescribed = sources.some(({ location }) => location === path)
-    if (failure === undefined && !isDescribed) plan.found.push(`the disk ${path} is in use`)
-  }
-  for (const source of sources) {
-    const { history, failure } = source
-    const isListed = disks.some(({ path }) => path === source.location)
-    if (failure !== undefined && !isListed) plan.unseen.push(`${titleOf(source)}: ${failure}`)
-    if (failure !== undefined) continue
-    if (history === undefined) {
-      plan.found.push(`${titleOf(source)} has file data, but no file names`)
-      continue
-    }
-    const isOther = own && !own.isEmpty && !areRelated(own.lineage, history.lineage)
-    const newer = own && !own.isEmpty ? history.newerThan[HERE] : undefined
-    plan.found.push(
-      `${titleOf(source)} has ${isOther ? 'a different drive' : 'the drive'} as of ${timeOf(history.changedAtMs)}${newer?.count ? `, with ${filesText(newer)}` : ''}`,
-    )
-  }
-  for (const { disk, failure, ...files } of kept) {
-    const place = disk === '' ? 'this machine' : `the disk ${disk}`
-    if (failure === undefined) plan.found.push(`${place} has kept ${filesText(files)}`)
-    else plan.unseen.push(`a former list of files on ${place}: ${failure}`)
-  }
 }
 
 /** Plans for a machine that has no usable drive of its own. */
@@ -192,75 +122,39 @@ function planReplacement(
     .filter(
       (each) =>
         each.kind !== 'data-directory' &&
-        !each.isClone &&
+        plan.clones.every(({ location }) => location !== each.location) &&
         (failure === undefined || isListed(each)),
     )
-  for (const { kind, location, history } of sources) {
-    if (kind !== 'data-directory' || history === undefined) continue
-    plan.first.push(
-      `if ${location} is intact, run the node on it, which also keeps your users and settings: dps-node start --data-dir ${shellWord(location)}`,
-    )
-  }
+  for (const { kind, location } of sources.filter(hasHistory))
+    if (kind === 'data-directory') plan.first.push({ type: 'start-on', dataDir: location })
   if (failure !== undefined && candidates.length === 0) {
-    const aside = shellWord(`${dataDir}.broken`)
-    plan.first.push(
-      'if you have a recent copy of the damaged files or of the directory, restore it',
-    )
-    return block(
-      plan,
-      `move ${dataDir} to ${aside}, and pass that folder, your other disks and your vault to: dps-node recover ${aside}`,
-      'if other machines still have the drive, start with an empty data directory instead, and invite this machine again',
-    )
+    plan.first.push({ type: 'restore-copy' })
+    return block(plan, { type: 'move-aside', dataDir })
   }
   // The host has left the drive that its running disks still have.
-  if (candidates.length === 0 && facts.disks.some(({ hasDrive }) => hasDrive)) {
-    const inUse = facts.disks.filter((disk) => disk.failure === undefined)
-    return restoreFromDisks(
-      plan,
-      inUse.map(({ path }) => path),
-      undefined,
-      sources,
-    )
-  }
+  if (candidates.length === 0 && facts.disks.some(({ hasDrive }) => hasDrive))
+    return restoreFromDisks(plan, foldersInUse(facts), undefined, sources)
   if (candidates.length === 0) {
-    if (sources.some(hasHistory)) plan.continuesFrom = 'a new, empty drive'
-    else if (sources.length > 0 || facts.own === undefined || facts.disks.length > 0) {
-      block(
-        plan,
-        'mount your protected disks or your old system disk, and pass their folders, or the location of your vault: dps-node recover FOLDER',
-        'if another machine still has the drive, run the command there',
-      )
-    }
+    if (sources.some(hasHistory)) plan.base = { type: 'empty' }
+    else if (sources.length > 0 || facts.own === undefined || facts.disks.length > 0)
+      return block(plan, { type: 'pass-sources' })
+    // The backup may be older than the drive's first file.
+    if (choices.isRestored && facts.own !== undefined) markRestored(plan)
     return
   }
-  const [first] = candidates
-  const other = candidates.find(
-    ({ history }) => !areRelated(history.lineage, first!.history.lineage),
-  )
-  if (other !== undefined)
-    plan.found.push(`${titleOf(first!)} and ${titleOf(other)} belong to different drives`)
   const base = chooseSource(plan, candidates, choices)
   if (base?.kind === 'protected-disk') {
     const disks = sources.filter(({ machine, failure }) => machine === base.machine && !failure)
-    restoreFromDisks(
-      plan,
-      disks.map(({ location }) => location),
-      base,
-      sources,
-    )
+    restoreFromDisks(plan, locationsOf(disks), base, sources)
   } else if (base !== undefined) {
-    plan.continuesFrom = `${titleOf(base)}, as of ${timeOf(base.history.changedAtMs)}`
-    plan.losses.push(
-      'changes after that time, and what a vault does not contain: the trash, passwords, tokens, links, devices and S3 keys. Users who were removed since then come back, without a password',
-    )
-    plan.steps.push({ type: 'rebuild-from-vault' })
-    takeOverVault(plan, choices)
+    rebuildFromVault(plan, base, facts, choices)
+    if (!plan.isBlocked) takeOverVault(plan, choices)
   }
 }
 
 /**
  * Returns the source that is missing no file of the others. If there is none, the histories have
- * diverged, and a person has to choose.
+ * diverged, and a person has to choose one that no other contains.
  */
 function chooseSource(
   plan: RecoveryPlan,
@@ -277,20 +171,40 @@ function chooseSource(
   // Disks have more than a vault, such as passwords and the trash.
   const best = latestOf(complete.filter(({ kind }) => kind !== 'vault')) ?? complete[0]
   if (best !== undefined) return best
-  plan.options = candidates.map((source) => ({
+  const isOutdated = (source: WithHistory) =>
+    missingFrom(source).some((other) => !missingFrom(other).includes(source))
+  const offered = candidates.filter((source) => !isOutdated(source))
+  // Purges can make each source look older than another.
+  plan.options = (offered.length > 0 ? offered : candidates).map((source) => ({
     value: source.location,
-    description: `${titleOf(source)}; the files that only ${missingFrom(source).map(titleOf).join(' and ')} has are imported`,
+    base: { type: 'source', source },
+    others: missingFrom(source).map((other) => ({ type: 'source', source: other })),
   }))
   return undefined
 }
 
+function rebuildFromVault(
+  plan: RecoveryPlan,
+  source: SourceFacts,
+  facts: RecoveryFacts,
+  choices: RecoveryChoices,
+): void {
+  const step = { type: 'rebuild-from-vault' } as const
+  if (!addIfFits(plan, step, source.downloadBytes ?? 0, facts, choices)) return
+  plan.base = { type: 'source', source }
+  plan.losses.push({ type: 'since-snapshot' })
+}
+
 function takeOverVault(plan: RecoveryPlan, { isRehearsal }: RecoveryChoices): void {
   if (isRehearsal) return
-  plan.first.push('if the original drive is still running and this is only a test, add: --rehearse')
+  plan.first.push({ type: 'rehearse' })
   plan.steps.push({ type: 'take-over-vault' })
-  plan.advice.push(
-    "an old machine that comes back can't know of this drive, and accepts changes until you invite it: dps-node cluster invite",
-  )
+  plan.advice.push({ type: 'invite-old-machines' })
+}
+
+function markRestored(plan: RecoveryPlan): void {
+  plan.losses.push({ type: 'since-backup' })
+  plan.steps.push({ type: 'mark-restored' })
 }
 
 /**
@@ -305,56 +219,34 @@ function restoreFromDisks(
   sources: readonly SourceFacts[],
 ): undefined {
   const present = sources.filter(({ location }) => folders.includes(location))
-  const readOnly = present.find(({ isReadOnly }) => isReadOnly)?.location
-  if (readOnly !== undefined) {
-    return block(
-      plan,
-      `the disk ${readOnly} is read-only. Mount it read-write, or copy its folder to a new disk and use that one, and run this command again`,
-      `to only copy its files out, run: dps-node salvage ${folders.map(shellWord).join(' ')} --to OUT`,
-    )
-  }
   const absent = (base?.members ?? [])
     .filter(
       ({ peerId }) => peerId !== base!.machine && present.every((each) => each.peerId !== peerId),
     )
-    .map((member) =>
-      // Another disk may be mounted there now.
-      folders.includes(member.diskPath ?? '')
-        ? { ...member, title: `the disk that was previously at ${member.diskPath}` }
-        : member,
-    )
-  const asOf = base ? `, as of ${timeOf(base.history.changedAtMs)}` : ''
-  plan.continuesFrom = `the protected disks${asOf}`
-  for (const { title, peerId, machine } of absent) {
-    if (
-      machine === base!.machine &&
-      !plan.unseen.some((each) => title.startsWith(each.split(':')[0]!))
-    )
-      plan.unseen.push(`${title} was not given`)
-    else if (machine === peerId) plan.unseen.push(`${title} can't be asked yet`)
-  }
+    .map((member) => ({ ...member, isDisplaced: folders.includes(member.diskPath ?? '') }))
+  plan.absent = absent
+  const successor = absent.find(({ response }) => response?.kind === 'successor')
+  if (successor !== undefined)
+    return block(plan, { type: 'join-and-import', machine: successor.title, folders })
+  const readOnly = present.find(({ isReadOnly }) => isReadOnly)?.location
+  if (readOnly !== undefined)
+    return block(plan, { type: 'mount-writable', folder: readOnly, all: folders })
+  plan.base = { type: 'disks', source: base }
   const voters = absent.filter(({ isVoter }) => isVoter)
-  const ofMachine = absent.filter(({ machine }) => machine === base!.machine)
-  if (ofMachine.length > 0) {
-    plan.first.push(
-      `mount ${ofMachine.map(({ title }) => title).join(' and ')} too, and add its folder to the command`,
-    )
-    plan.losses.push("files that need the missing disks can't be read until those return")
+  const disks = absent.filter(({ machine }) => machine === base!.machine)
+  if (disks.length > 0) {
+    plan.first.push({ type: 'pass-disks', disks })
+    plan.losses.push({ type: 'files-on-absent-disks' })
   }
-  const machines = voters.filter(({ machine }) => machine !== base!.machine)
-  if (machines.length > 0)
-    plan.first.push(`turn on ${machines.map(({ title }) => title).join(' and ')}`)
+  const machines = voters
+    .filter(({ machine, response }) => machine !== base!.machine && response?.kind !== 'replica')
+    .map(({ title }) => title)
+  if (machines.length > 0) plan.first.push({ type: 'turn-on', machines })
   const withoutVoters = base === undefined || voters.length > 0
-  plan.losses.push(
-    withoutVoters
-      ? `changes that did not reach these disks, including revocations: ${REVOCATIONS}. If another disk or machine returns with newer files, they are kept for you to import`
-      : 'nothing that these disks have acknowledged, unless they were restored from images',
-  )
+  plan.losses.push({ type: 'not-on-disks', withoutVoters })
   const from = base?.peerId
   plan.steps.push({ type: 'restore-from-disks', folders, withoutVoters, ...(from && { from }) })
 }
-
-type WithOwn = RecoveryFacts & { own: OwnFacts }
 
 /** Plans for a machine that has a drive. */
 function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices): undefined {
@@ -368,12 +260,11 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
     ...ownDisks.filter((each) => isKnown(each) && !isInUse(each)),
     ...sources.filter(({ diskId }) => diskId && facts.absentDisks?.some(({ id }) => id === diskId)),
   ]
-  const inUse = disks.filter(({ failure }) => failure === undefined).map(({ path }) => path)
-  const allFolders = [...new Set([...inUse, ...ownDisks.map(({ location }) => location)])]
+  const allFolders = [...new Set([...foldersInUse(facts), ...locationsOf(ownDisks)])]
   const fromDisks = (base = latestOf(ownDisks)): undefined => {
     // The disks of a running node can't be read, so its own list of members has to do.
     if (base === undefined) adviseReconnecting(plan, facts)
-    plan.losses.push(OWN_CHANGES)
+    plan.losses.push({ type: 'own-changes' })
     restoreFromDisks(plan, allFolders, base, sources)
   }
 
@@ -381,7 +272,6 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
   const unknown = ownDisks
     .filter(hasHistory)
     .filter((each) => !isKnown(each) && areRelated(own.lineage, each.history.lineage))
-  const hasNewerFiles = ({ history }: WithHistory) => (history.newerThan[HERE]?.count ?? 0) > 0
   const later = latestOf(
     unknown.filter(
       (each) =>
@@ -393,19 +283,16 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
     own.others.every((each) => each.isSpare || each.machine === own.peerId)
   ) {
     const hasDiverged = (own.newerThan[later.location]?.count ?? 0) > 0
-    const side = hasDiverged ? chooseSide(plan, titleOf(later), choices, later.location) : ELSEWHERE
+    const other = { type: 'source', source: later } as const
+    const side = hasDiverged ? chooseSide(plan, other, choices) : ELSEWHERE
     if (side === undefined) return
     if (side === ELSEWHERE) return fromDisks(later)
   }
 
-  for (const { location } of unknown.filter((each) => !hasNewerFiles(each))) {
-    plan.advice.push(
-      `the disk ${location} is not part of the drive, and has no newer files. To use it again, run: dps-node disk protect ${shellWord(location)}`,
-    )
-  }
+  for (const { location } of unknown.filter((each) => !hasNewerFiles(each)))
+    plan.advice.push({ type: 'protect-again', folder: location })
 
-  if (moved.length > 0)
-    plan.steps.push({ type: 'attach-disks', folders: moved.map(({ location }) => location) })
+  if (moved.length > 0) plan.steps.push({ type: 'attach-disks', folders: locationsOf(moved) })
   const others = own.others.map((member): OtherMember => {
     const { history } = moved.find(({ peerId }) => peerId === member.peerId) ?? {}
     return history === undefined
@@ -416,28 +303,17 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
   planQuorum(plan, withMoved, choices, fromDisks)
   if (plan.isBlocked || plan.options.length > 0) return
 
-  const replacesState = plan.steps.some(({ type }) => type !== 'attach-disks')
-  if (choices.isRestored && !replacesState) {
-    plan.losses.push(
-      `if no other disk or machine is more recent, ${REVOCATIONS.replace('then', 'the backup')}`,
-    )
-    plan.steps.push({ type: 'mark-restored' })
-  }
+  const keepsState = plan.base === undefined
+  if (choices.isRestored && keepsState) markRestored(plan)
   const vault = sources.find(({ kind }) => kind === 'vault')
   if (own.readOnlyVault !== undefined && areRelated(own.lineage, vault?.history?.lineage ?? []))
     takeOverVault(plan, choices)
-  const missing = missingDisks(facts)
-  for (const { path } of missing) {
-    plan.advice.push(
-      `if the disk ${path} is permanently lost, mount an empty one there and run: dps-node disk add ${shellWord(path)}; or continue with fewer disks: dps-node disk retire ${shellWord(path)}`,
-    )
-  }
-  if (missing.length > 0 && !replacesState) plan.first.push(mountAdvice(missing))
+  const folders = missingDisks(facts).map(({ path }) => path)
+  for (const folder of folders) plan.advice.push({ type: 'replace-disk', folder })
+  if (folders.length > 0 && keepsState) plan.first.push({ type: 'mount-disks', folders })
   for (const { title, response, peerId, machine } of others) {
-    if (peerId === machine && response.kind === 'diverged' && !replacesState)
-      plan.advice.push(
-        `${title} has changes that the drive is missing; on ${title}, run: dps-node recover`,
-      )
+    if (peerId === machine && response.kind === 'diverged' && keepsState)
+      plan.advice.push({ type: 'recover-there', machine: title, because: 'has-diverged' })
   }
 }
 
@@ -453,22 +329,21 @@ function planQuorum(
   fromDisks: () => undefined,
 ): undefined {
   const { own } = facts
-  const machines = own.others.filter(({ machine }) => machine !== own.peerId)
+  const machines = otherMachines(own)
   const successors = own.others.filter(({ response }) => response.kind === 'successor')
   const disksHaveDrive = facts.disks.some(({ hasDrive }) => hasDrive)
-  const { refusal, warnings } = planTakeover(own)
+  const { refusal, losses } = planTakeover(own)
   if (successors.some((each) => !machines.includes(each))) return fromDisks()
   if (refusal?.kind === 'unneeded' && successors.length === 0) return
   if (refusal?.kind === 'removed') {
     if (disksHaveDrive) return fromDisks()
-    const rejoin = joinAdvice('a machine that has the drive')
-    return block(plan, `this machine was removed from the drive. ${rejoin}`, refusal.hint!)
+    return block(plan, { type: 'join', machines: [], because: 'removed' }, { type: 'leave' })
   }
   const isSuccessor = ({ machine }: OtherMember) => successors.some((s) => s.machine === machine)
   const elsewhere =
-    titlesOf(machines.filter(isSuccessor))[0] ?? (titlesOf(machines).join(' and ') || 'the disks')
+    successors.length > 0 ? titlesOf(machines.filter(isSuccessor)).slice(0, 1) : titlesOf(machines)
   if (refusal?.kind === 'superseded')
-    return block(plan, `${elsewhere} has taken over the drive. ${joinAdvice(elsewhere)}`)
+    return block(plan, { type: 'join', machines: elsewhere, because: 'taken-over' })
   if (refusal?.kind === 'behind') {
     const [ahead] = titlesOf(
       machines.filter(
@@ -476,22 +351,23 @@ function planQuorum(
       ),
     )
     if (ahead === undefined) return fromDisks()
-    return block(plan, `${ahead} has more recent changes, so run there: dps-node recover`)
+    return block(plan, { type: 'recover-there', machine: ahead, because: 'is-ahead' })
   }
   const isSuperseded = own.standing === 'superseded' || successors.length > 0
-  if (!isSuperseded && own.standing === 'member') return takeOver(plan, facts, choices, warnings)
+  if (!isSuperseded && own.standing === 'member') return takeOver(plan, facts, choices, losses)
   if (isSuperseded && successors.length === 0)
-    plan.first.push(`turn on ${elsewhere}, which has taken over the drive`)
-  const side = chooseSide(plan, elsewhere, choices)
-  if (side === HERE) return takeOver(plan, facts, choices, warnings)
+    plan.first.push({ type: 'turn-on', machines: elsewhere, because: 'has-taken-over' })
+  const other: Base = { type: 'elsewhere', machines: elsewhere }
+  const side = chooseSide(plan, other, choices)
+  if (side === HERE) return takeOver(plan, facts, choices, losses)
   if (side === undefined) return
   if (isSuperseded) {
-    const writable = `if the drive is read-only on ${elsewhere}, run there: dps-node recover`
-    return block(plan, writable, joinAdvice(elsewhere))
+    const there = { type: 'recover-there-if-read-only', machines: elsewhere } as const
+    return block(plan, there, { type: 'join', machines: elsewhere })
   }
   if (disksHaveDrive && machines.every(({ isSpare }) => isSpare)) return fromDisks()
-  plan.continuesFrom = `the state on ${elsewhere}`
-  plan.losses.push(OWN_CHANGES)
+  plan.base = other
+  plan.losses.push({ type: 'own-changes' })
   plan.steps.push({ type: 'rejoin' })
 }
 
@@ -500,100 +376,114 @@ function takeOver(
   plan: RecoveryPlan,
   facts: WithOwn,
   { continueFrom }: RecoveryChoices,
-  losses: readonly string[],
+  losses: readonly Loss[],
 ): undefined {
   const { own } = facts
-  const machines = own.others.filter(({ machine }) => machine !== own.peerId)
+  const machines = otherMachines(own)
   adviseReconnecting(plan, facts)
   // A machine that does not know this one would stay writable.
   const [stranger] = titlesOf(
     machines.filter((each) => !each.isSpare && each.response.kind === 'stranger'),
   )
   if (stranger !== undefined && continueFrom !== HERE) {
-    return block(
-      plan,
-      `${stranger} is running, but does not know this machine. ${joinAdvice(stranger)}`,
-      `to continue from this machine instead, stop ${stranger} and add: --continue-from here`,
-    )
+    const join: Advice = { type: 'join', machines: [stranger], because: 'stranger' }
+    return block(plan, join, { type: 'overrule', machine: stranger })
   }
-  plan.continuesFrom = `this machine${own.state ? `, as of ${timeOf(own.state.changedAtMs)}` : ''}`
+  plan.base = { type: 'here' }
   plan.losses.push(...losses)
   const silent = own.others.filter(({ isVoter, response }) => isVoter && response.kind === 'silent')
   plan.steps.push({ type: 'take-over', without: silent.map(({ peerId }) => peerId).sort() })
-  for (const { title } of machines.filter(({ isSpare }) => isSpare)) {
-    plan.losses.push(
-      `the spare ${title} remains a member and rejoins by itself, even if it was removed since then`,
-    )
-  }
+  for (const { title } of machines.filter(({ isSpare }) => isSpare))
+    plan.losses.push({ type: 'spare-returns', machine: title })
   const left = titlesOf(machines.filter(({ isSpare }) => !isSpare))
-  if (left.length === 0) return
-  plan.advice.push(
-    `to bring ${left.join(' and ')} back, create an invitation: dps-node cluster invite; if a machine was stolen, lock it out: dps-node node remove --lost NAME`,
-  )
+  if (left.length > 0) plan.advice.push({ type: 'invite-back', machines: left })
 }
 
 function adviseReconnecting(plan: RecoveryPlan, facts: WithOwn): void {
   const { own } = facts
-  const machines = own.others.filter(({ machine }) => machine !== own.peerId)
-  const missing = missingDisks(facts)
-  if (missing.length > 0) plan.first.push(mountAdvice(missing))
-  const off = titlesOf(machines.filter((each) => each.isVoter && each.response.kind === 'silent'))
-  if (off.length > 0 && own.standing === 'member')
-    plan.first.push(`turn on ${off.join(' and ')}, and the drive resumes by itself`)
-}
-
-function joinAdvice(machine: string): string {
-  return `Files that only this machine has are kept when it joins. First run on ${machine}: dps-node cluster invite; then run here: dps-node cluster join TOKEN; then import those files: dps-node recover`
+  const folders = missingDisks(facts).map(({ path }) => path)
+  if (folders.length > 0) plan.first.push({ type: 'mount-disks', folders })
+  const machines = titlesOf(
+    otherMachines(own).filter((each) => each.isVoter && each.response.kind === 'silent'),
+  )
+  if (machines.length > 0 && own.standing === 'member')
+    plan.first.push({ type: 'turn-on', machines, because: 'resumes' })
 }
 
 /** Returns the side of a divergence that a person has chosen, or else asks for the choice. */
-function chooseSide(
-  plan: RecoveryPlan,
-  other: string,
-  { continueFrom }: RecoveryChoices,
-  location?: string,
-) {
+function chooseSide(plan: RecoveryPlan, other: Base, { continueFrom }: RecoveryChoices) {
   if (continueFrom === HERE) return HERE
-  if (continueFrom !== undefined && [ELSEWHERE, location].includes(continueFrom)) return ELSEWHERE
+  const location = other.type === 'source' ? other.source.location : ELSEWHERE
+  if (continueFrom === ELSEWHERE || continueFrom === location) return ELSEWHERE
   plan.options = [
-    {
-      value: ELSEWHERE,
-      description: `${other}; the files that only this machine has can be imported`,
-    },
-    { value: HERE, description: `this machine; the files that only ${other} has can be imported` },
+    { value: ELSEWHERE, base: other, others: [{ type: 'here' }] },
+    { value: HERE, base: { type: 'here' }, others: [other] },
   ]
   return undefined
 }
 
-/** Adds the step that imports, or discards, whatever the continued history is missing. */
-function planImport(plan: RecoveryPlan, facts: RecoveryFacts, choices: RecoveryChoices): void {
-  const { sources, kept, own, disks } = facts
-  const taken = plan.steps.flatMap((step) => ('folders' in step ? step.folders : []))
-  const isRebuilt = plan.steps.some(({ type }) => type === 'rebuild-from-vault')
-  const isJoining = ({ location }: SourceFacts) =>
-    taken.includes(location) || disks.some(({ path, failure }) => path === location && !failure)
-  const others = sources.filter(
-    (each) => !isJoining(each) && !each.failure && !(isRebuilt && each.kind === 'vault'),
-  )
+/** Adds the steps that copy whatever the continued history can't read or is missing. */
+function planCopies(plan: RecoveryPlan, facts: RecoveryFacts, choices: RecoveryChoices): void {
+  const { sources, kept, own, unreadable } = facts
+  const joining = [
+    ...foldersInUse(facts),
+    ...plan.steps.flatMap((step) => ('folders' in step ? step.folders : [])),
+  ]
+  const isJoining = ({ location }: SourceFacts) => joining.includes(location)
+  const isRebuilt = hasStep(plan, 'rebuild-from-vault')
+  const others = sources.filter((each) => !isJoining(each) && !(isRebuilt && each.kind === 'vault'))
   // If the state is replaced, it is known only afterwards which files the drive is missing.
-  const isReplaced =
-    plan.continuesFrom !== '' && !plan.steps.some(({ type }) => type === 'take-over')
-  const hasNewer = ({ history }: SourceFacts) =>
-    history !== undefined && (isReplaced || (history.newerThan[HERE]?.count ?? 0) > 0)
-  const locations = others.some(hasNewer) ? others.map(({ location }) => location) : []
+  const isReplaced = plan.base !== undefined && plan.base.type !== 'here'
+
+  const restorable = isReplaced ? undefined : unreadable?.restorable
+  // A disk that is taken back needs no copying.
+  const suppliedByDisk = Math.max(0, ...sources.filter(isJoining).map((s) => total(s.supplies)))
+  const mayRestore = isReplaced ? plan.base?.type !== 'empty' : total(restorable) > suppliedByDisk
+  if (mayRestore && others.length > 0) {
+    const step = { type: 'restore-files' as const, locations: locationsOf(others) }
+    if (!addIfFits(plan, step, restorable?.sizeBytes ?? 0, facts, choices)) return
+  }
+  if (restorable !== undefined && total(unreadable!.all) > total(restorable)) {
+    const { count, pastCount } = unreadable!.all
+    const files = { count: count - restorable.count, pastCount: pastCount - restorable.pastCount }
+    plan.losses.push({ type: 'files-in-no-source', files })
+  }
+
+  if (choices.discards) {
+    if (kept.length === 0) return
+    plan.losses.push({ type: 'kept-files' })
+    plan.steps.push({ type: 'discard', examples: kept.flatMap(({ examples }) => examples) })
+    return
+  }
+  const named = others.filter(({ failure }) => !failure)
+  const hasNewer = named.some((each) => (isReplaced ? hasHistory(each) : hasNewerFiles(each)))
   const hasOwnNewer = isReplaced && !!own && !own.isEmpty
   const mayReturnNewer = sources.some(
     (each) =>
       isJoining(each) &&
       Object.values(each.history?.newerThan ?? {}).some(({ count }) => count > 0),
   )
-  if (choices.discards) {
-    if (kept.length === 0) return
-    plan.losses.push('the newer files that this machine has kept are deleted permanently')
-    plan.steps.push({ type: 'discard', examples: kept.flatMap(({ examples }) => examples) })
-  } else if (kept.length + locations.length > 0 || hasOwnNewer || mayReturnNewer) {
-    plan.steps.push({ type: 'import', locations })
-  }
+  if (kept.length === 0 && !hasNewer && !hasOwnNewer && !mayReturnNewer) return
+  // The disks of one machine list the same files, and the kept files are on this machine already.
+  const isKnown = !isReplaced || plan.base?.type === 'empty'
+  const sizes = named.map(({ history }) => history?.newerThan[HERE]?.sizeBytes ?? 0)
+  const step = { type: 'import' as const, locations: hasNewer ? locationsOf(named) : [] }
+  addIfFits(plan, step, isKnown ? Math.max(0, ...sizes) : 0, facts, choices)
+}
+
+/** Adds a step that copies files, or blocks the plan if they won't fit. Returns false in that case. */
+function addIfFits(
+  plan: RecoveryPlan,
+  step: RecoveryStep,
+  neededBytes: number,
+  { freeBytes = Number.POSITIVE_INFINITY }: RecoveryFacts,
+  { allowsPartial }: RecoveryChoices,
+): boolean {
+  // An earlier step may change the disks, and the plan is made again after it.
+  const fits = neededBytes <= freeBytes || allowsPartial === true || hasStep(plan, 'attach-disks')
+  if (fits) plan.steps.push(step)
+  else block(plan, { type: 'add-space', step: step.type, neededBytes, freeBytes })
+  return fits
 }
 
 /** Returns what the member on a disk would respond if it were running. */
@@ -608,13 +498,9 @@ export function responseOf(
     : { kind: 'stranger' }
 }
 
-function block(plan: RecoveryPlan, ...advice: string[]): undefined {
-  plan.isBlocked = true
-  plan.advice.push(...advice)
-}
-
 /** Returns the disks of this machine that are not in use, and not among the sources either. */
-function missingDisks({ disks, absentDisks = [], sources }: RecoveryFacts): RecoveryFacts['disks'] {
+export function missingDisks(facts: RecoveryFacts): RecoveryFacts['disks'] {
+  const { disks, absentDisks = [], sources } = facts
   const isFound = (peerId: string | undefined) =>
     peerId !== undefined && sources.some((each) => each.peerId === peerId && !each.failure)
   // A disk that is being converted is in both lists.
@@ -630,35 +516,36 @@ function missingDisks({ disks, absentDisks = [], sources }: RecoveryFacts): Reco
   ]
 }
 
-function mountAdvice(missing: RecoveryFacts['disks']): string {
-  const paths = missing.map(({ path }) => path).join(' and ')
-  return `mount the ${missing.length === 1 ? 'disk' : 'disks'} holding ${paths}, and the node takes ${missing.length === 1 ? 'it' : 'them'} back by itself. If a disk is mounted somewhere else, add its folder to the command`
+/** Returns the members that are not on this machine. */
+export function otherMachines({ others, peerId }: OwnFacts): OtherMember[] {
+  return others.filter(({ machine }) => machine !== peerId)
+}
+
+function block(plan: RecoveryPlan, ...advice: Advice[]): undefined {
+  plan.isBlocked = true
+  plan.advice.push(...advice)
+}
+
+function hasStep({ steps }: RecoveryPlan, type: RecoveryStep['type']): boolean {
+  return steps.some((step) => step.type === type)
+}
+
+function foldersInUse({ disks }: RecoveryFacts): string[] {
+  return disks.filter(({ failure }) => failure === undefined).map(({ path }) => path)
+}
+
+function locationsOf(sources: readonly SourceFacts[]): string[] {
+  return sources.map(({ location }) => location)
 }
 
 function hasHistory(source: SourceFacts): source is WithHistory {
   return source.history !== undefined
 }
 
-function titleOf({ kind, location }: SourceFacts): string {
-  const what = { vault: 'the vault', 'data-directory': 'the data directory' }[kind as string]
-  return `${what ?? 'the disk'} ${location}`
+function hasNewerFiles({ history }: SourceFacts): boolean {
+  return (history?.newerThan[HERE]?.count ?? 0) > 0
 }
 
-function responseText({ response }: OtherMember): string {
-  return {
-    replica: 'is online',
-    silent: 'does not respond',
-    diverged: 'has a different history',
-    stranger: 'is running, but does not know this machine',
-    successor: 'has taken over the drive',
-  }[response.kind]
-}
-
-function filesText({ count, sizeBytes, examples }: NewerSummary): string {
-  return `${plural(count, 'file')} (${humanBytes(sizeBytes)}) that the drive is missing, such as ${examples.join(', ')}`
-}
-
-function timeOf(timeMs: number): string {
-  if (timeMs === 0) return 'an unknown time'
-  return new Date(timeMs).toISOString().replace(/T(.*)\..*/, ' $1Z')
+function total(files: FileCounts | undefined): number {
+  return files === undefined ? 0 : files.count + files.pastCount
 }

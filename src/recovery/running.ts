@@ -1,8 +1,14 @@
 /** The parts of a recovery that run in a node. They cover all protected disks of its machine. */
 import { type AbortOptions, RunningOperations, streamEvents } from '../base/index.js'
-import type { ProblemList } from '../healing/index.js'
+import type { CopiesService, Policies, ProblemList } from '../healing/index.js'
 import { isListed } from '../health/index.js'
-import type { Cluster } from '../metadata/index.js'
+import {
+  type Cluster,
+  copiesCount,
+  type FileId,
+  type MembershipFacts,
+  type View,
+} from '../metadata/index.js'
 import {
   type FanOutCall,
   fanOut,
@@ -10,22 +16,29 @@ import {
   type ProtectedDisks,
 } from '../protected-disks/index.js'
 import { absentDisks, DataDir } from '../store/index.js'
-import type { RecoveryFacts } from './facts.js'
+import type { Writes } from '../write/index.js'
+import type { RecoveryFacts, SourceFacts } from './facts.js'
 import {
   type ImportComponents,
   type ImportedFile,
   type ImportNewerOptions,
   importNewer,
 } from './import-newer.js'
-import { inspectDrive } from './inspect.js'
+import { addedDisksInUse, ownFactsOf } from './inspect.js'
 import type { KeptBranches, KeptNewerFiles } from './kept-branches.js'
-import { eachBranchOf, type Sources } from './sources.js'
+import { eachBranchOf, inspectSources, type Sources, withSourceData } from './sources.js'
+import { type DamagedDrive, type RestoredFile, restoreUnreadable } from './unreadable-files.js'
 
 export interface RunningRecoveryComponents extends ImportComponents {
   cluster: Pick<Cluster, 'inspect' | 'brief'>
   keptBranches: Pick<KeptBranches, 'list' | 'import' | 'discard' | 'known'>
   protectedDisks: Pick<ProtectedDisks, 'identities' | 'connections' | 'settled'>
   problems: Pick<ProblemList, 'current'>
+  copies: Pick<CopiesService, 'reliableMembers'>
+  policies: Pick<Policies, 'freeBytes'>
+  store: DamagedDrive['store']
+  network: DamagedDrive['network']
+  writes: Pick<Writes, 'begin'>
   noteRecovery(options: AbortOptions): Promise<void>
 }
 
@@ -41,7 +54,7 @@ const HEARTBEAT_MS = 5_000
 /** A disk takes a few seconds to find out that other members don't respond. */
 const PROBES = { idleMs: 10_000, probeMs: 10_000, attempts: 1 }
 
-/** Gathers the facts about a running node, and imports the files that its drive is missing. */
+/** Gathers the facts about a running node, and brings back the files that its drive is missing. */
 export class RunningRecovery {
   readonly #components: RunningRecoveryComponents
   readonly #dataDir: string
@@ -58,11 +71,16 @@ export class RunningRecovery {
 
   /** Returns the facts for a recovery, after waiting for disks that are starting or rejoining. */
   async inspect(given: Sources, options: AbortOptions = {}): Promise<RecoveryFacts> {
-    const { cluster, metadata, keptBranches, protectedDisks, problems } = this.#components
+    const { cluster, metadata, keptBranches, protectedDisks, problems, policies } = this.#components
     await protectedDisks.settled(options)
     const membership = await cluster.inspect(options)
     const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
-    const { own, sources } = await inspectDrive(membership, view, this.#unused(given), options)
+    const own = ownFactsOf(membership, view)
+    const drive = view && {
+      ...{ branch: { view }, facts: own, inUse: await addedDisksInUse(this.#dataDir) },
+      data: async (sources: readonly SourceFacts[]) => this.#dataOf(view, membership, sources),
+    }
+    const { sources, unreadable } = await inspectSources(this.#unused(given), drive, options)
     const hasLeader = cluster.brief().leader !== undefined
     const { own: kept, members } = await fanOut(
       await protectedDisks.connections(options),
@@ -82,7 +100,8 @@ export class RunningRecovery {
       return { ...disk, hasDrive }
     })
     return {
-      ...{ dataDir: this.#dataDir, isRunning: true, own, sources, disks },
+      ...{ dataDir: this.#dataDir, isRunning: true, own, sources, disks, unreadable },
+      freeBytes: view && hasLeader ? policies.freeBytes(view) : undefined,
       absentDisks: await absentDisks(DataDir.pathsOf(this.#dataDir)),
       kept: [{ disk: '', value: { kept } }, ...members].flatMap(({ disk, value }) =>
         value.kept.map((files) => ({ ...files, disk })),
@@ -105,13 +124,44 @@ export class RunningRecovery {
    * next.
    */
   importNewer(request: ImportRequest, options: AbortOptions = {}): AsyncGenerator<ImportedFile> {
-    const work = async (push: ImportNewerOptions['onFile'], signal: AbortSignal) => {
-      // Comparing large states takes longer than a client waits for the next message.
-      const heartbeat = setInterval(() => push({ path: '', sizeBytes: 0 }), HEARTBEAT_MS)
-      const call = { signal, into: request.into, onFile: push }
-      await this.#import(request, call).finally(() => clearInterval(heartbeat))
-    }
-    return streamEvents<ImportedFile>(work, options.signal, new RunningOperations())
+    return withHeartbeats(
+      (onFile, signal) => this.#import(request, { signal, into: request.into, onFile }),
+      options,
+    )
+  }
+
+  /**
+   * Restores the drive's unreadable files from the sources, and yields the outcome for each one
+   * that they can complete.
+   */
+  restoreFiles(given: Sources, options: AbortOptions = {}): AsyncGenerator<RestoredFile> {
+    const { cluster, metadata, protectedDisks, writes } = this.#components
+    const read = (call: AbortOptions) => metadata.read(call)
+    return withHeartbeats(async (onFile, signal) => {
+      await protectedDisks.settled({ signal })
+      const inUse = await addedDisksInUse(this.#dataDir)
+      const restore: Parameters<typeof withSourceData<void>>[1] = async (sources, described) => {
+        const drive = this.#dataOf(
+          await read({ signal }),
+          await cluster.inspect({ signal }),
+          described,
+        )
+        await restoreUnreadable({ writes, read }, drive, sources, { onFile, signal })
+      }
+      await withSourceData(this.#unused(given, inUse), restore, { signal })
+    }, options)
+  }
+
+  #dataOf(view: View, { others }: MembershipFacts, sources: readonly SourceFacts[]): DamagedDrive {
+    const { copies, store, network } = this.#components
+    const reliable = copies.reliableMembers()
+    // The state shows only after a while that a member is offline.
+    for (const { peerId, response } of others)
+      if (response.kind === 'silent') reliable.delete(peerId)
+    // If a source is a copy of a member, that member may be an outdated clone.
+    for (const { peerId } of sources) reliable.delete(peerId ?? '')
+    const isSafe = (fileId: FileId) => copiesCount(view, fileId, (each) => reliable.has(each)) > 0
+    return { view, store, network, isSafe }
   }
 
   async #import({ sources, discard = false }: ImportRequest, call: ImportNewerOptions) {
@@ -140,17 +190,31 @@ export class RunningRecovery {
     }
     await eachBranchOf(
       this.#unused(sources),
-      (branch) => importNewer(this.#components, branch, { ...call, includesLost: true }),
+      (branch) => importNewer(this.#components, branch, call),
       call,
     )
   }
 
   /** Omits the folders that this node is running on. */
-  #unused(sources: Sources): Sources {
+  #unused(sources: Sources, others: readonly string[] = []): Sources {
     const inUse = this.#components.protectedDisks
       .identities()
       .flatMap(({ path, failure }) => (failure === undefined ? path : []))
-    const folders = sources.folders.filter((path) => ![this.#dataDir, ...inUse].includes(path))
+    const folders = sources.folders.filter(
+      (path) => ![this.#dataDir, ...inUse, ...others].includes(path),
+    )
     return { ...sources, folders }
   }
+}
+
+/** Streams the outcomes of `work`, with empty ones while it compares or scans large states. */
+function withHeartbeats<T extends { path: string; sizeBytes: number }>(
+  work: (push: (file: T) => unknown, signal: AbortSignal) => Promise<void>,
+  { signal }: AbortOptions,
+): AsyncGenerator<T> {
+  const beating = async (push: (file: T) => unknown, signal: AbortSignal) => {
+    const heartbeat = setInterval(() => push({ path: '', sizeBytes: 0 } as T), HEARTBEAT_MS)
+    await work(push, signal).finally(() => clearInterval(heartbeat))
+  }
+  return streamEvents<T>(beating, signal, new RunningOperations())
 }

@@ -27,6 +27,7 @@ import {
 import { HistoryKeys } from '../signed-history/index.js'
 import { DataDir, diskIdOf, MEMBER_FOLDER, openSavedDisk } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
+import type { SourceData } from './combined-reader.js'
 import type { ReadableBranch } from './import-newer.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'
@@ -108,7 +109,7 @@ export class Salvage {
    * @throws INVALID_ARGUMENT if a directory is neither a data directory nor a disk
    */
   static async open({ directories, scratch }: SalvageInit): Promise<Salvage> {
-    const opened: Opened = { closers: [], disks: [], metadata: [], problems: [], others: [] }
+    const opened = nothingOpened()
     try {
       for (const [i, directory] of directories.entries()) {
         await openDirectory(directory, join(scratch, `${i}`), opened)
@@ -185,6 +186,30 @@ export class Salvage {
 }
 
 /**
+ * Opens the chunks and the states in a folder, as far as they are readable, without modifying it.
+ *
+ * @param scratch a new folder, which the caller removes after `close`
+ */
+export async function openSavedFolder(
+  location: string,
+  scratch: string,
+): Promise<SourceData & { close(): Promise<void> }> {
+  const opened = nothingOpened()
+  // `inspectSources` reports why a folder can't be read.
+  await openDirectory(location, scratch, opened).catch(() => {})
+  const views: View[] = []
+  for (const { directory, open } of opened.metadata) {
+    const state = await open(keysIn(directory)).catch(() => undefined)
+    if (state !== undefined) views.push(state.view)
+  }
+  return { location, stores: opened.disks, views, close: () => closeAll(opened.closers) }
+}
+
+function nothingOpened(): Opened {
+  return { closers: [], disks: [], metadata: [], problems: [], others: [] }
+}
+
+/**
  * Opens the newest complete copy of the metadata. If no copy is complete, returns the newest one
  * that is partly readable.
  */
@@ -219,7 +244,8 @@ const NO_SESSION: ContentSession = {
   close: () => {},
 }
 
-const NO_PEERS: Pick<FilesNetwork, 'openSession' | 'membersWith'> = {
+/** The network of a machine that is not running. */
+export const NO_PEERS: Pick<FilesNetwork, 'openSession' | 'membersWith'> = {
   openSession: () => NO_SESSION,
   membersWith: async (cids) => cids.map(() => []),
 }

@@ -1,35 +1,48 @@
 /** Opens the folders and the vault that a recovery was given, without modifying them. */
 import { access, constants, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
+import { type AbortOptions, DpsError, isInVaultScope, toDpsError } from '../base/index.js'
 import { withScratchFolder } from '../localfs/index.js'
 import {
   areRelated,
   type Branch,
+  KeptFiles,
   lineageOfNotes,
   memberTitle,
+  policiesOf,
+  ROOT_DIRECTORY,
   readSavedMetadata,
   type SavedMetadata,
   type SavedState,
   SealedView,
   savedMembership,
   summarizeNewer,
+  type View,
 } from '../metadata/index.js'
 import { machineOfFolder, memberDirOf } from '../protected-disks/index.js'
 import { peerOf } from '../raft/index.js'
 import { HistoryKeys, parseBlock, parseNote } from '../signed-history/index.js'
 import { DataDir, diskIdOf } from '../store/index.js'
-import { UnlockedVault, type UnlockInit } from '../vault/index.js'
-import { HERE, type HistoryFacts, type SourceFacts } from './facts.js'
+import {
+  type SnapshotChoice,
+  UnlockedVault,
+  type UnlockInit,
+  type VaultSnapshot,
+} from '../vault/index.js'
+import type { SourceData } from './combined-reader.js'
+import { HERE, type HistoryFacts, type SourceFacts, type UnreadableFacts } from './facts.js'
 import type { ReadableBranch } from './import-newer.js'
-import { Salvage } from './salvage.js'
+import { openSavedFolder, Salvage } from './salvage.js'
 import { vaultBlocks } from './snapshot-files.js'
+import { type DamagedDrive, surveyUnreadable } from './unreadable-files.js'
 
 /** The places that a recovery reads from. */
 export interface Sources {
   /** Absolute paths of protected disks, data directories and other disks. */
   folders: readonly string[]
-  vault?: Pick<UnlockInit, 'address' | 'login' | 'words'> | undefined
+  vault?:
+    | (Pick<UnlockInit, 'address' | 'login' | 'words'> & { choice?: SnapshotChoice })
+    | undefined
 }
 
 /** A history that is open for comparison. Its `facts.newerThan` is filled in. */
@@ -50,20 +63,33 @@ export async function kindOfFolder(folder: string): Promise<SourceFacts['kind'] 
   return names.includes('keys') && !names.includes('identity.key') ? 'vault' : undefined
 }
 
+/** The drive that the sources are compared with. */
+export interface OwnDrive extends Omit<OpenHistory, 'location'> {
+  /** The folders among the sources that the drive is using. */
+  inUse: readonly string[]
+  /** Returns the drive's own data. It is only called if there is another source. */
+  data(sources: readonly SourceFacts[], open: FolderOpener): Promise<DamagedDrive>
+}
+
+/** Opens the data in a folder until the inspection ends. */
+export type FolderOpener = (location: string) => Promise<SourceData>
+
 /**
- * Describes the sources, and compares their histories with each other and with this node's.
+ * Describes the sources, compares their histories with each other and with this node's, and checks
+ * which of the drive's unreadable files they can supply.
  *
- * @param own this node's history, whose `newerThan` is filled in
- * @throws any error from opening the vault. An unreadable folder is described as such instead
+ * @param own this node's drive, whose `newerThan` is filled in
+ * @throws any error from reading the vault. An unreadable folder is described as such instead
  */
 export function inspectSources(
   { folders, vault }: Sources,
-  own: Omit<OpenHistory, 'location'> | undefined,
+  own: OwnDrive | undefined,
   options: AbortOptions = {},
-): Promise<SourceFacts[]> {
+): Promise<{ sources: SourceFacts[]; unreadable?: UnreadableFacts }> {
   return withResources(async (scratch, onClose) => {
     const histories: OpenHistory[] = own === undefined ? [] : [{ ...own, location: HERE }]
     const sources: SourceFacts[] = []
+    const data: SourceData[] = []
     for (const [at, location] of folders.entries()) {
       const { source, state } = await inspectFolder(location, join(scratch, `${at}`))
       sources.push(source)
@@ -72,29 +98,87 @@ export function inspectSources(
       histories.push({ location, branch: state, facts: source.history! })
     }
     if (vault !== undefined) {
-      const { branches, history } = await openVault(vault, scratch, onClose, options)
+      const unlocked = await unlock(vault, scratch, onClose, options)
+      const snapshot = unlocked.choose(vault.choice ?? {})
+      const { branches, history } = await branchesOf(unlocked, snapshot, options)
       const { location } = vault.address
-      sources.push({ location, kind: 'vault', history })
+      const downloadBytes = await downloadBytesOf(snapshot, branches[0]!.view, options)
+      sources.push({ location, kind: 'vault', history, downloadBytes })
       histories.push({ location, branch: branches[0]!, older: branches.slice(1), facts: history })
+      data.push({ location, stores: [], views: [], vault: unlocked })
     }
-    for (const { branch, older = [], facts, location } of histories) {
-      for (const other of histories) {
-        const isHere = other.location === HERE
-        if (other.location === location) continue
-        if (!isHere && !areRelated(facts.lineage, other.facts.lineage)) continue
-        const how = { ...options, includesLost: isHere }
-        const newer = await summarizeNewer(branch, other.branch, how)
-        for (const each of isHere ? older : []) {
-          const { count, sizeBytes, examples } = await summarizeNewer(each, other.branch, how)
-          newer.count += count
-          newer.sizeBytes += sizeBytes
-          if (newer.examples.length === 0) newer.examples = examples
-        }
-        facts.newerThan[other.location] = newer
-      }
-    }
-    return sources
+    await compare(histories, options)
+    const others = folders.filter((each) => !own?.inUse.includes(each))
+    if (own === undefined || others.length + data.length === 0) return { sources }
+    const open = folderOpener(scratch, onClose)
+    for (const location of others) data.push(await open(location))
+    const drive = await own.data(sources, open)
+    return { sources, unreadable: await surveyUnreadable(drive, data, sources, options) }
   })
+}
+
+/** Fills in `newerThan` for each history. */
+async function compare(histories: readonly OpenHistory[], options: AbortOptions): Promise<void> {
+  for (const { branch, older = [], facts, location } of histories) {
+    for (const other of histories) {
+      const isHere = other.location === HERE
+      if (other.location === location) continue
+      if (!isHere && !areRelated(facts.lineage, other.facts.lineage)) continue
+      const newer = await summarizeNewer(branch, other.branch, options)
+      for (const each of isHere ? older : []) {
+        const { count, sizeBytes, examples } = await summarizeNewer(each, other.branch, options)
+        newer.count += count
+        newer.sizeBytes += sizeBytes
+        if (newer.examples.length === 0) newer.examples = examples
+      }
+      facts.newerThan[other.location] = newer
+    }
+  }
+}
+
+/** Estimates what a rebuild downloads. Cold files, and the files of an overflow, stay in the vault. */
+async function downloadBytesOf(snapshot: VaultSnapshot, view: View, options: AbortOptions) {
+  const { isOverflow, block } = snapshot
+  const policyOf = policiesOf(view)
+  let sizeBytes = 0
+  for await (const page of KeptFiles.current(view, ROOT_DIRECTORY, options)) {
+    for (const file of page) {
+      const { cold, keepLocal, announce } = policyOf(file.entry.policy ?? '')
+      const staysCold = cold?.vault === snapshot.vault || (isOverflow && !keepLocal && !announce)
+      if (!staysCold && isInVaultScope(snapshot, file.path)) sizeBytes += file.sizeBytes
+    }
+  }
+  // The block counts identical files once.
+  return Math.min(sizeBytes, block.bytes)
+}
+
+/** Opens the data in all sources, and closes it after `use`. */
+export function withSourceData<T>(
+  { folders, vault }: Sources,
+  use: (sources: readonly SourceData[], described: readonly SourceFacts[]) => Promise<T>,
+  options: AbortOptions,
+): Promise<T> {
+  return withResources(async (scratch, onClose) => {
+    const open = folderOpener(scratch, onClose)
+    const { sources } = await inspectSources({ folders }, undefined, options)
+    const data: SourceData[] = []
+    for (const location of folders) data.push(await open(location))
+    if (vault !== undefined) {
+      const unlocked = await unlock(vault, scratch, onClose, options)
+      await unlocked.repository.refresh(options)
+      data.push({ location: vault.address.location, stores: [], views: [], vault: unlocked })
+    }
+    return await use(data, sources)
+  })
+}
+
+function folderOpener(scratch: string, onClose: OnClose): FolderOpener {
+  let count = 0
+  return async (location) => {
+    const { close, ...data } = await openSavedFolder(location, join(scratch, `data-${count++}`))
+    onClose(close)
+    return data
+  }
 }
 
 /**
@@ -164,28 +248,38 @@ export function eachBranchOf(
       for await (const branch of salvage.branches()) await use(branch)
     }
     if (vault === undefined) return
-    for (const branch of (await openVault(vault, scratch, onClose, options)).branches)
+    const unlocked = await unlock(vault, scratch, onClose, options)
+    for (const branch of (await branchesOf(unlocked, unlocked.choose({}), options)).branches)
       await use(branch)
   })
 }
 
 type OnClose = (close: () => Promise<unknown>) => void
 
-/**
- * Opens the last snapshot of each branch in a vault, newest first. It has several if its drive was
- * rolled back. `history` describes the first.
- */
-async function openVault(
-  access: NonNullable<Sources['vault']>,
+async function unlock(
+  { address, login, words }: NonNullable<Sources['vault']>,
   scratch: string,
   onClose: OnClose,
   options: AbortOptions,
-): Promise<{ branches: ReadableBranch[]; history: HistoryFacts }> {
-  const vault = await UnlockedVault.open({ ...access, indexPath: join(scratch, 'vault') }, options)
+): Promise<UnlockedVault> {
+  const indexPath = join(scratch, 'vault')
+  const vault = await UnlockedVault.open({ address, login, words, indexPath }, options)
   onClose(() => vault.close())
-  const newest = vault.choose({})
+  return vault
+}
+
+/**
+ * Opens the last snapshot of each branch in a vault, starting with `newest`, which `history`
+ * describes. A vault has several branches if its drive was rolled back.
+ */
+async function branchesOf(
+  vault: UnlockedVault,
+  newest: VaultSnapshot,
+  options: AbortOptions,
+): Promise<{ branches: ReadableBranch[]; history: HistoryFacts }> {
   const branches: (ReadableBranch & { notes: readonly string[] })[] = []
-  for (const snapshot of new Set([newest, ...[...vault.snapshots].reverse()])) {
+  const earlier = vault.snapshots.filter(({ sequence }) => sequence <= newest.sequence)
+  for (const snapshot of new Set([newest, ...earlier.reverse()])) {
     const { height, root } = snapshot.block
     const isAncestor = branches.some(({ notes }) => {
       const note = notes[height - 1]

@@ -51,6 +51,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-14.jsonl': 'cbb96c07960d64bde9288cb34b6351566ebb08760442106b97d8c2b21a8eb21d',
   'samples-15.jsonl': '530daa3fe68c5785d9041cc1f3b1a9d7fe5a5ba49c13d3441f5f26f0b93b7231',
   'samples-16.jsonl': '240e3307c12af7b70d7e915492e5b61154e3486fd10e64cf490214bdcef3baca',
+  'samples-17.jsonl': '9a48ca9892ea5781410d7e365cf16a2745099744935a45b1b92fdb69839cc7f9',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',

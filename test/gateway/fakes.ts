@@ -162,6 +162,7 @@ export async function startApi(
       rollbacks: scripted(fakes.rollbacks),
       recovery: scripted<RecoveryControl>({
         importNewer: async function* () {},
+        restoreFiles: async function* () {},
         kept: async () => [],
       }),
       copiesCheck: scripted(fakes.copiesCheck),

@@ -76,7 +76,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   },
   RecoveryService: {
     // `integration/recover` covers the disks.
-    host: 'inspectRecovery importNewer noteRecovery',
+    host: 'inspectRecovery importNewer restoreFiles noteRecovery',
   },
   S3Service: {
     drive: 'createKey listKeys removeKey listPublic withdrawPublic',

@@ -6,23 +6,21 @@ import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
 import { Files, invite, startMachine, untilStatus } from '../support/household.js'
-import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
-import { jsonLines, ROOT, type TestNode } from '../support/processes.js'
+import { hasLoopDisks, type LoopDisk } from '../support/loop-disk.js'
+import { ROOT, type TestNode } from '../support/processes.js'
+import {
+  addVault,
+  fingerprint,
+  HEALTHY,
+  PROTECTED,
+  recover,
+  SLOW,
+  TIMEOUT_MS,
+  untilOnSpare,
+  withDisks,
+  withSpare,
+} from '../support/recovery.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-
-const TIMEOUT_MS = 600_000
-const HEALTHY = /Health +ok\n/
-const PROTECTED = /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/
-const SLOW = { timeoutMs: 240_000 }
-
-async function recover(node: TestNode, args: string[] = [], input = '') {
-  const { stdout } = await node.ok(['recover', '--force', '--json', ...args], { ...SLOW, input })
-  const [plan, ...events] = jsonLines<{ event: string; steps: { type: string }[]; into: string }>(
-    stdout,
-  )
-  const into = events.find(({ event }) => event === 'imported')?.into
-  return { steps: plan!.steps.map(({ type }) => type), into }
-}
 
 /** Copies a stopped node's folder, and returns a function that puts the copy back. */
 function imageOf(folder: string): () => void {
@@ -34,11 +32,6 @@ function imageOf(folder: string): () => void {
   }
 }
 
-/** Lists every file below the folders with its size and modification time. */
-function fingerprint(...folders: string[]): string {
-  return execFileSync('find', [...folders, '-type', 'f', '-printf', '%p %s %T@\n']).toString()
-}
-
 /** Checks the files at their own paths, except for `newer`, which must be below `into`. */
 async function checkFiles(node: TestNode, files: Files, newer: string[], into: string | undefined) {
   expect(into).toMatch(/^\/recovered-\d{4}-\d\d-\d\d/)
@@ -47,30 +40,6 @@ async function checkFiles(node: TestNode, files: Files, newer: string[], into: s
     files.acknowledged.delete(path)
   }
   await files.check(node)
-}
-
-async function withSpare() {
-  const [server, desktop] = [await startMachine('server'), await startMachine('desktop')]
-  await desktop.ok(['cluster', 'join', await invite(server)])
-  return { server, desktop, files: new Files() }
-}
-
-async function untilOnSpare(server: TestNode): Promise<void> {
-  const writtenAt = new Date().toISOString()
-  await eventually(
-    'the spare is complete',
-    async () => {
-      const { spares } = JSON.parse((await server.run(['status', '--json'])).stdout)
-      return spares[0].completeAt >= writtenAt
-    },
-    SLOW,
-  )
-}
-
-async function addVault(node: TestNode): Promise<{ vault: string; words: string }> {
-  const vault = tempDir()
-  const { stdout } = await node.ok(['vault', 'add', 'usb', vault, '--json'])
-  return { vault, words: [jsonLines<{ words: string }>(stdout)[0]!.words].flat().join(' ') }
 }
 
 describe('machines', { timeout: TIMEOUT_MS }, () => {
@@ -260,13 +229,6 @@ function without(files: Files, except: string): Files {
   for (const [path, hash] of files.acknowledged)
     if (path !== except) some.acknowledged.set(path, hash)
   return some
-}
-
-async function withDisks(count: number) {
-  const disks = Array.from({ length: count }, () => new LoopDisk(600 * MIB))
-  const folders = disks.map(({ folder }) => folder)
-  const env: Record<string, string> = count > 1 ? { DPS_STORE_CAPACITY: '64MiB' } : {}
-  return { disks, folders, server: await startMachine('server', { env }), files: new Files() }
 }
 
 /** Mounts a disk at the mount point of `folder`. */

@@ -1,5 +1,5 @@
 /** The recoveries that the owner starts, because of a remedy or because the server is gone. */
-import type { RecoveryPlan } from '../../src/recovery/plan.js'
+import type { WordedPlan } from '../../src/cli/recover/wording.js'
 import { jsonLines } from '../support/processes.js'
 import { isWritable } from './files.js'
 import type { Household } from './household.js'
@@ -15,7 +15,7 @@ export async function recover(
     machine.run(['recover', ...args, ...choice, '--force', '--json'], home.vault?.words)
   home.doubtDisks(machine.unplugged)
   let result = await run()
-  const [{ options = [], advice = [], isBlocked } = {}] = jsonLines<Partial<RecoveryPlan>>(
+  const [{ options = [], advice = [], isBlocked } = {}] = jsonLines<Partial<WordedPlan>>(
     result.stdout,
   )
   if (isBlocked && machine !== home.server && advice.some((each) => each.includes('cluster join')))

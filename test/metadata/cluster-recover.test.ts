@@ -7,6 +7,7 @@ import type { Membership } from '../../src/metadata/cluster/member-dir.js'
 import type { ClusterMembership } from '../../src/metadata/cluster/membership.js'
 import { inspectMembership, liveMembership } from '../../src/metadata/cluster/membership-facts.js'
 import { buildRecovered, openWithFullLog } from '../../src/metadata/cluster/recover.js'
+import { takeoverLossText } from '../../src/metadata/cluster/takeover-losses.js'
 import { planTakeover } from '../../src/metadata/cluster/takeover-plan.js'
 import { coldTotalsKey, VAULTS_KEY } from '../../src/metadata/contents/cold.js'
 import { listNodes, readCluster, readNode } from '../../src/metadata/index.js'
@@ -54,7 +55,7 @@ async function assess(
   } as unknown as MemberClient
   const plan = planTakeover(await inspectMembership({ ...liveMembership(membership), client }))
   if (plan.refusal !== undefined) throw new DpsError('FAILED_PRECONDITION', plan.refusal.message)
-  return plan
+  return { ...plan, warnings: plan.losses.map(takeoverLossText) }
 }
 
 test('recovery: is refused while a majority responds', async () => {

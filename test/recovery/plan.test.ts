@@ -1,5 +1,6 @@
 /** The plan of `recover` for each situation that a person can be in. */
 import { expect, test } from 'vitest'
+import { wordPlan } from '../../src/cli/recover/wording.js'
 import type { Fact } from '../../src/health/index.js'
 import type { OtherMember } from '../../src/metadata/index.js'
 import type { DiskFacts, OwnFacts } from '../../src/recovery/facts.js'
@@ -78,6 +79,16 @@ const caused = (code: string, message: string, hint: string) =>
 const withProblem = (fact: Fact) => ({ own: own(), problems: problemsOf([fact]) })
 const unreadable = (failure: string) => ({ isRunning: false, failure })
 const MISSING = 'it is missing'
+const files = (count: number) => ({ ...SOME, count, pastCount: 0 })
+const cannotRead = (all: number, restorable: number) => ({
+  own: own(),
+  unreadable: { all: files(all), restorable: files(restorable) },
+})
+/** A disk of the machine `nas`, which has asked the spare `desktop`. */
+const withSpare = (response: OtherMember['response']): SourceFacts => ({
+  ...disk('a', ['a']),
+  members: [machine('nas', SILENT), machine('desktop', response, true)],
+})
 
 interface Row {
   facts: Partial<RecoveryFacts>
@@ -164,9 +175,9 @@ const SITUATIONS: Record<string, Row> = {
   },
   'a disk of a pool is lost, and what is left is combined with the vault': {
     facts: { sources: [dataDir(), vault()] },
-    plan: 'rebuild-from-vault take-over-vault import',
+    plan: 'rebuild-from-vault take-over-vault restore-files import',
   },
-  'files are lost, and an old disk has them': {
+  'an old disk has newer files': {
     facts: { ...withProblem({ code: 'files-lost' }), sources: [dataDir()] },
     plan: 'import',
     says: /found: the data directory \/old .*2 files \(2.0 KiB\) that the drive is missing/,
@@ -175,6 +186,45 @@ const SITUATIONS: Record<string, Row> = {
     facts: { ...withProblem({ code: 'files-lost' }), sources: [dataDir(NONE)] },
     plan: '',
     says: /advice: Some files are lost.*repair ls/,
+  },
+  'a stale clone is in use, and its original has the data of unreadable files': {
+    facts: {
+      ...cannotRead(18, 18),
+      disks: [listed('b')],
+      sources: [{ ...disk('b', ['b']), location: '/original', supplies: files(18) }],
+    },
+    plan: 'restore-files',
+    says: /the disk \/original can bring back 18 files/,
+  },
+  'a vault has some of the unreadable files': {
+    facts: { ...cannotRead(5, 3), sources: [{ ...vault({ here: NONE }), supplies: files(3) }] },
+    plan: 'restore-files',
+    says: /the vault \/usb can bring back 3 files.*losses: 2 files will stay unreadable/s,
+  },
+  'two old disks have one slice each, and one has lost its list of files': {
+    facts: {
+      ...cannotRead(4, 4),
+      sources: [
+        { location: '/x', kind: 'disk', supplies: files(0) },
+        { location: '/y', kind: 'protected-disk', failure: 'damaged', supplies: files(0) },
+      ],
+    },
+    plan: 'restore-files',
+    says: /together, these can bring back 4 files/,
+  },
+  'the unreadable files would not fit': {
+    facts: { ...cannotRead(2, 2), sources: [dataDir(NONE)], freeBytes: 1024 },
+    plan: 'blocked',
+    says: /advice: the files won't fit: they need about 2.0 KiB, and there is space for 1.0 KiB/,
+  },
+  'the newer files would not fit': {
+    facts: { own: own(), sources: [dataDir()], freeBytes: 1024 },
+    plan: 'blocked',
+  },
+  'nothing is wrong': {
+    facts: { own: own({ others: [machine('pi', ONLINE)] }), sources: [dataDir(NONE)] },
+    plan: '',
+    says: /inspected: \/data\ninspected: \/old\ninspected: pi/,
   },
   'a clock is wrong': {
     facts: withProblem({ code: 'clock-unset', clockMs: 0 }),
@@ -270,8 +320,8 @@ const SITUATIONS: Record<string, Row> = {
     facts: {
       sources: [{ ...disk('a', ['a']), location: '/clone' }, disk('a', ['a'], { last: LATER })],
     },
-    plan: 'restore-from-disks import',
-    says: /\/clone is a copy of the disk \/a, and will not be used/,
+    plan: 'restore-from-disks restore-files import',
+    says: /\/clone is a copy of the disk \/a, so it is only read/,
   },
   'a disk is mounted read-only': {
     facts: { sources: [{ ...disk('a', ['a']), isReadOnly: true }] },
@@ -302,6 +352,37 @@ const SITUATIONS: Record<string, Row> = {
     plan: 'rebuild-from-vault take-over-vault',
     says: /--rehearse/,
   },
+  'the vault is larger than the new machine': {
+    facts: { sources: [{ ...vault(), downloadBytes: 2048 }], freeBytes: 1024 },
+    plan: 'blocked',
+    says: /won't fit.*disk add DIR.*--allow-partial/s,
+  },
+  'it is rebuilt anyway': {
+    facts: { sources: [{ ...vault(), downloadBytes: 2048 }], freeBytes: 1024 },
+    choices: { allowsPartial: true },
+    plan: 'rebuild-from-vault take-over-vault',
+  },
+  'a spare has taken over from these disks': {
+    facts: { sources: [withSpare({ kind: 'successor', hasLeader: true })] },
+    plan: 'blocked',
+    says: /advice: desktop has taken over.*cluster join TOKEN.*recover \/a/s,
+  },
+  'their spare does not respond': {
+    facts: { sources: [withSpare(SILENT)] },
+    plan: 'restore-from-disks',
+    says: /unseen: desktop does not respond/,
+  },
+  'a vault that is only older is not offered beside two diverged disks': {
+    facts: {
+      sources: [
+        vault({ '/a': NONE, '/b': NONE }),
+        disk('a', ['a', 'b'], { newerThan: { '/b': SOME, '/usb': SOME } }),
+        disk('b', ['a', 'b'], { newerThan: { '/a': SOME, '/usb': SOME } }),
+      ],
+    },
+    plan: 'choice',
+    says: /options: \/a \/b$/,
+  },
   'a rebuild is rehearsed': {
     facts: { sources: [vault()] },
     choices: { isRehearsal: true },
@@ -316,11 +397,11 @@ const SITUATIONS: Record<string, Row> = {
   },
   'the disks have everything that the vault has': {
     facts: { sources: [vault({ '/a': NONE }), disk('a', ['a'])] },
-    plan: 'restore-from-disks import',
+    plan: 'restore-from-disks restore-files import',
   },
   'the vault is newer than the disks, whatever their clocks say': {
     facts: { sources: [vault({ '/a': SOME }), disk('a', ['a'], { changedAtMs: 9e12 })] },
-    plan: 'rebuild-from-vault take-over-vault import',
+    plan: 'rebuild-from-vault take-over-vault restore-files import',
   },
   'two disks have diverged': {
     facts: {
@@ -377,6 +458,12 @@ const SITUATIONS: Record<string, Row> = {
     says: /losses: .*removed since the backup will work again/,
   },
 
+  'the backup is older than the first file': {
+    facts: { own: own({ isEmpty: true }) },
+    choices: { isRestored: true },
+    plan: 'mark-restored',
+  },
+
   // ---- A machine and its disks
   'the second of two disks is not mounted, and no promise is made': {
     facts: {
@@ -428,27 +515,22 @@ const SITUATIONS: Record<string, Row> = {
 }
 
 test.each(Object.entries(SITUATIONS))('%s', (_, { facts, choices, plan: expected, says = /^/ }) => {
-  const plan = planRecovery(
-    {
-      dataDir: '/data',
-      isRunning: true,
-      own: undefined,
-      disks: [],
-      sources: [],
-      kept: [],
-      problems: [],
-      ...facts,
-    },
-    choices,
-  )
+  const all: RecoveryFacts = {
+    ...{ dataDir: '/data', isRunning: true, own: undefined },
+    ...{ disks: [], sources: [], kept: [], problems: [] },
+    ...facts,
+  }
+  const plan = wordPlan(planRecovery(all, choices), all)
   const outcome = [
     ...plan.steps.map(({ type }) => type),
     ...(plan.isBlocked ? ['blocked'] : []),
     ...(plan.options.length > 0 ? ['choice'] : []),
   ]
   expect(outcome.join(' ')).toBe(expected)
-  const sections = ['first', 'found', 'unseen', 'losses', 'advice'] as const
-  expect(
-    sections.flatMap((name) => plan[name].map((line) => `${name}: ${line}`)).join('\n'),
-  ).toMatch(says)
+  const sections = ['first', 'found', 'unseen', 'losses', 'advice', 'inspected'] as const
+  const lines = [
+    ...sections.flatMap((name) => plan[name].map((line) => `${name}: ${line}`)),
+    `options: ${plan.options.map(({ value }) => value).join(' ')}`,
+  ]
+  expect(lines.join('\n')).toMatch(says)
 })

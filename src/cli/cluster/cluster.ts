@@ -398,20 +398,6 @@ export const clusterRemove: CliCommand = (context, [peer], options) =>
   removeMember(context, String(peer), removalChoices(options))
 
 /**
- * Runs `cluster restored`: marks the drive as restored from a backup. It also works on a stopped
- * single node, so that the drive can be marked before any client connects.
- */
-export const clusterRestored: CliCommand = async (context) => {
-  const { client } = await context.node()
-  await client.cluster.markRestored({}, longCall(context))
-  if (context.json) context.value({ event: 'restored' })
-  else context.line('marked the drive as restored: clients that have newer files will merge them')
-  context.note(
-    'devices, tokens and users that were removed after the backup have access again; remove them again',
-  )
-}
-
-/**
  * Runs `cluster recover`: forms a new single-node cluster from this node's state after the quorum
  * was lost. Without `--force`, it only prints warnings and fails.
  */

@@ -138,7 +138,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
       'for scripts: declare that the drive was restored from a disk image; you normally want "recover --restored" instead',
       'cluster restored',
     ),
-    async () => (await clusters()).clusterRestored,
+    async () => (await import('../recover/single-steps.js')).clusterRestored,
   )
   const authority = group(
     'authority',

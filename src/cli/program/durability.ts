@@ -309,6 +309,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       '--rehearse',
       'rebuild from the vault as a test, and leave the vault to the original drive',
     )
+    .option('--allow-partial', "copy files even if they won't all fit")
   // Lenient, because a corrupt `config.toml` may be part of the trouble.
   act(withStore(recover), async () => (await import('../recover/recover.js')).recover, true)
   act(

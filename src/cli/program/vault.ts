@@ -169,9 +169,9 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
         'rebuild <location>',
         'for scripts: restore the files, users and policies onto this new node, but not passwords or tokens. Needs the recovery words; you normally want "recover" instead',
         'rebuild s3://bucket/home',
-      ),
+      ).option('--allow-partial', "rebuild even if the files won't all fit"),
     ),
-    async () => (await restore()).vaultRebuild,
+    async () => (await import('../recover/single-steps.js')).vaultRebuild,
   )
   act(
     withExclusions(

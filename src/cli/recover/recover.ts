@@ -6,6 +6,7 @@ import { resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { DpsError, shellWord } from '../../base/index.js'
 import {
+  type FileCounts,
   planRecovery,
   type RecoveryChoices,
   type RecoveryFacts,
@@ -15,11 +16,12 @@ import {
 } from '../../recovery/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
-import { shown } from '../output/format.js'
+import { count, shown } from '../output/format.js'
 import { answerTo, isConfirmed, isInteractive } from '../questions.js'
 import { RecoveryNode } from './recovery-node.js'
 import { findDisksOf, sourcesOf } from './sources.js'
-import { awaitLeader, runStep, stepText } from './steps.js'
+import { awaitLeader, runStep } from './steps.js'
+import { adviceText, stepText, type WordedPlan, wordPlan } from './wording.js'
 
 interface Recovery {
   context: CommandContext
@@ -29,7 +31,12 @@ interface Recovery {
 }
 
 /** The steps that lose nothing, and are therefore taken even if only later facts call for them. */
-const HARMLESS: RecoveryStep['type'][] = ['attach-disks', 'import', 'mark-restored']
+const HARMLESS: RecoveryStep['type'][] = [
+  'attach-disks',
+  'restore-files',
+  'import',
+  'mark-restored',
+]
 
 /**
  * Runs `recover`. Exits with 3 if the drive still does not work afterwards, or if some files could
@@ -52,12 +59,12 @@ export const recover: CliCommand = async (context, [operands = []], options) => 
     choices.isRestored = await isConfirmed(context, question)
   }
   let plan = planRecovery(facts, choices)
-  printPlan(context, plan)
+  printPlan(context, wordPlan(plan, facts))
   if (asks && plan.options.length > 0) {
     const answer = await answerTo(context, `Continue from which one? [1-${plan.options.length}] `)
     choices.continueFrom = plan.options[Number(answer) - 1]?.value
     plan = planRecovery(facts, choices)
-    if (plan.options.length === 0) printPlan(context, plan)
+    if (plan.options.length === 0) printPlan(context, wordPlan(plan, facts))
   }
   if (options.dryRun) return 0
   if (plan.options.length > 0) {
@@ -69,7 +76,8 @@ export const recover: CliCommand = async (context, [operands = []], options) => 
       },
     )
   }
-  if (plan.steps.length === 0) return plan.isBlocked ? EXIT_PARTIAL : 0
+  if (plan.steps.length === 0)
+    return plan.isBlocked || facts.unreadable?.all.count ? EXIT_PARTIAL : 0
   if (!options.force && !(await isConfirmed(context, 'Go ahead?'))) {
     throw new DpsError('FAILED_PRECONDITION', 'nothing was changed', {
       ...(!isInteractive(context) && { hint: 'to carry out this plan, add: --force' }),
@@ -88,12 +96,14 @@ function choicesOf({ io }: CommandContext, options: Options): RecoveryChoices {
     continueFrom: isFolder ? resolve(io.cwd, from) : from,
     discards: options.discard === true,
     isRehearsal: options.rehearse === true,
+    allowsPartial: options.allowPartial === true,
   }
 }
 
-/** Finds this machine's missing disks at other mount points. */
-async function movedDisks({ own, disks, sources }: RecoveryFacts): Promise<string[]> {
-  if (own === undefined || disks.every(({ failure }) => failure === undefined)) return []
+/** Finds this machine's disks, and copies of them, at other mount points if anything is wrong. */
+async function movedDisks({ own, disks, sources, problems }: RecoveryFacts): Promise<string[]> {
+  const isWrong = problems.length > 0 || disks.some(({ failure }) => failure !== undefined)
+  if (own === undefined || disks.length === 0 || !isWrong) return []
   const known = [
     ...disks.flatMap(({ path, failure }) => (failure === undefined ? path : [])),
     ...sources.map(({ location }) => location),
@@ -106,20 +116,26 @@ async function execute(recovery: Recovery, approved: RecoveryPlan, known: Recove
   let { sources, choices } = recovery
   let facts = known
   let exitCode = 0
+  let unreadable: FileCounts | undefined
   const done = new Set<RecoveryStep['type']>()
   const isApproved = (step: RecoveryStep) =>
     HARMLESS.includes(step.type) || approved.steps.some((each) => isDeepStrictEqual(each, step))
   for (;;) {
     const plan = planRecovery(facts, choices)
     const step = plan.steps.find(({ type }) => !done.has(type))
+    unreadable = facts.unreadable?.all ?? unreadable
     if (plan.options.length > 0 || (step !== undefined && !isApproved(step))) {
       throw new DpsError('ABORTED', 'the situation has changed since the plan was made', {
         hint: `${node.isTemporary ? 'start the node, and ' : ''}see the new plan: dps-node recover`,
       })
     }
     if (step === undefined) {
+      if (unreadable?.count) {
+        const what = `${count(unreadable.count, 'file')} still can't be read`
+        context.note(`warning: ${what}; see: dps-node repair ls`)
+      }
       finish(recovery, plan, approved)
-      return plan.isBlocked ? EXIT_PARTIAL : exitCode
+      return plan.isBlocked || unreadable?.count ? EXIT_PARTIAL : exitCode
     }
     if (facts.isRunning || step.type === 'restore-from-disks') {
       exitCode = Math.max(exitCode, await runStep(step, { context, node, facts, sources }))
@@ -138,9 +154,10 @@ async function execute(recovery: Recovery, approved: RecoveryPlan, known: Recove
 
 function finish({ context, node }: Recovery, last: RecoveryPlan, approved: RecoveryPlan): void {
   // A temporary node has problems that the real one will not have.
-  const advice = new Set(
-    node.isTemporary && !last.isBlocked ? approved.advice : [...approved.advice, ...last.advice],
-  )
+  const current = node.isTemporary && !last.isBlocked ? [] : last.advice
+  // The steps may have made space, or resolved a problem.
+  const lasting = approved.advice.filter(({ type }) => type !== 'add-space' && type !== 'problem')
+  const advice = new Set([...lasting, ...current].flatMap(adviceText))
   if (context.json) {
     context.value({ event: 'finished', advice: [...advice] })
     return
@@ -153,7 +170,7 @@ function finish({ context, node }: Recovery, last: RecoveryPlan, approved: Recov
   )
 }
 
-function printPlan(context: CommandContext, plan: RecoveryPlan): void {
+function printPlan(context: CommandContext, plan: WordedPlan): void {
   const { options, steps } = plan
   if (context.json) {
     context.value({ event: 'plan', ...plan, needsChoice: options.length > 0 })
@@ -176,8 +193,11 @@ function printPlan(context: CommandContext, plan: RecoveryPlan): void {
     shown(`${description} (--continue-from ${value})`),
   )
   section('The histories have diverged. The drive can continue from', choices, { isNumbered: true })
-  if (steps.length + options.length > 0) return
+  if (options.length > 0 || (steps.length > 0 && !plan.isBlocked)) return
   section('What to do', hints(plan.advice))
-  if (plan.first.length + plan.advice.length === 0)
-    context.line('There is nothing to recover here.')
+  if (steps.length > 0 || plan.isBlocked) return
+  context.line(shown(`There is nothing to recover from ${plan.inspected.join(', ')}.`))
+  context.line(
+    context.hint('To check an old disk, data directory or vault too, run: dps-node recover FOLDER'),
+  )
 }

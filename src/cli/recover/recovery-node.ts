@@ -1,15 +1,21 @@
 /** The node that a recovery works through: the running one, or a temporary one in this process. */
+import { withDeadline } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
 import type { DpsNode } from '../../node/index.js'
 import type { RecoveryFacts, Sources } from '../../recovery/index.js'
 import type { CommandContext } from '../api/context.js'
 import { diskMemberSpawner } from '../api/disk-member-spawner.js'
 import { stopNode } from '../node/status.js'
+import { shown } from '../output/format.js'
 
 /** Timeout for the calls of a recovery, which may compare or copy a large state. */
 const CALL_MS = 60 * 60_000
 /** Interval at which a running node is told that the recovery continues. */
 const NOTE_EVERY_MS = 10_000
+const SHOW_EVERY_MS = 1_000
+/** Without a terminal, a wait is reported after this time, and then at the interval. */
+const FIRST_NOTICE_MS = 10_000
+const NOTICE_EVERY_MS = 60_000
 
 /** Starts, stops and inspects the node on the data directory. It is closed with the command. */
 export class RecoveryNode {
@@ -35,17 +41,45 @@ export class RecoveryNode {
     return { signal: this.#context.signal, timeoutMs: CALL_MS }
   }
 
+  /**
+   * Waits for `work`, and says what for: at once on a terminal, and otherwise if it takes a while.
+   *
+   * @param what completes "waiting for". It is asked again, because the reason may change
+   */
+  async waitFor<T>(what: string | (() => string), work: Promise<T>): Promise<T> {
+    const { progress } = this.#context
+    const text = () => `waiting for ${typeof what === 'string' ? what : what()}`
+    let dueMs = performance.now() + FIRST_NOTICE_MS
+    const show = () => {
+      progress.waiting(shown(text()))
+      if (progress.enabled || performance.now() < dueMs) return
+      dueMs = performance.now() + NOTICE_EVERY_MS
+      this.#context.noteAsIs(`note: ${text()}`)
+    }
+    show()
+    const timer = setInterval(show, SHOW_EVERY_MS)
+    return await work.finally(() => clearInterval(timer))
+  }
+
   /** Gathers the facts without changing anything. A stopped node is not started for this. */
   async inspect(sources: Sources): Promise<RecoveryFacts> {
-    const { settings, signal, progress } = this.#context
-    progress.waiting('inspecting the disks and machines')
-    const client = await this.#running()
-    if (client !== undefined) {
+    const { settings, signal } = this.#context
+    const places = [...sources.folders, ...(sources.vault ? [sources.vault.address.location] : [])]
+    const what = `the inspection of ${places.join(', ') || 'the disks and machines'}`
+    const inspect = async (signal: AbortSignal) => {
+      const { askOtherMachines, connectAsStopped, inspectStopped } = await import(
+        '../../recovery/index.js'
+      )
+      const client = await this.#running()
       const request = { sources: sourcesMessage(sources) }
-      return JSON.parse((await client.recovery.inspectRecovery(request, this.call)).json)
+      const facts: RecoveryFacts = client
+        ? JSON.parse((await client.recovery.inspectRecovery(request, this.call)).json)
+        : await inspectStopped(settings, sources, connectAsStopped(settings), { signal })
+      const connect = (dataDir: string) => connectAsStopped({ ...settings, dataDir })
+      if (facts.own?.isEmpty !== false) await askOtherMachines(facts.sources, connect, { signal })
+      return facts
     }
-    const { connectAsStopped, inspectStopped } = await import('../../recovery/index.js')
-    return await inspectStopped(settings.dataDir, sources, connectAsStopped(settings), { signal })
+    return await this.waitFor(what, withDeadline(CALL_MS, what, inspect, { signal }))
   }
 
   /**
@@ -76,7 +110,7 @@ export class RecoveryNode {
       isRecovering: true,
       spawnDiskMember: diskMemberSpawner(context),
     })
-    await this.#temporary.start()
+    await this.waitFor('the node and its disks to start', this.#temporary.start())
     this.#client = new ApiClient(this.#temporary.api)
     return this.#client
   }
@@ -86,7 +120,7 @@ export class RecoveryNode {
     const running = await this.#running().catch(() => undefined)
     if (running !== undefined) await this.#holdAlerts(running)
     await this.#release()
-    this.hasStoppedNode ||= await stopNode(this.#context)
+    this.hasStoppedNode ||= await this.waitFor('the node to stop', stopNode(this.#context))
   }
 
   /** Keeps a running node and the other machines from reporting the steps as failures. */
@@ -117,7 +151,10 @@ export class RecoveryNode {
 
 /** Converts sources to their message in the API. */
 export function sourcesMessage({ folders, vault }: Sources) {
-  return { folders, ...(vault && { vault: vaultOptions(vault), words: vault.words }) }
+  return {
+    folders,
+    ...(vault && { vault: vaultOptions(vault), words: vault.words, ...vault.choice }),
+  }
 }
 
 /** Converts a vault's address and credentials to their message in the API. */

@@ -17,6 +17,8 @@ const POLL_MS = 250
 const BLOCKING = ['disk-missing', 'disk-stopped', 'disks-share-device', 'disk-setup-failed']
 /** Timeout for the restore. It allows enough time to copy a large metadata state from the disks. */
 const RESTORE_MS = 30 * 60_000
+/** Time after which a restore is given up if its attempts keep failing for the same reason. */
+const STALLED_MS = 2 * 60_000
 
 /**
  * Implements `disk restore`: restores the drive and its settings from protected disks onto a fresh
@@ -36,6 +38,9 @@ export const diskRestore: CliCommand = async (context, given, { force = false })
   // The newer files of the other branch are kept, and reported afterwards.
   if (plan.options.length > 0)
     plan = planRecovery(facts, { continueFrom: latestOf(facts.sources)?.location })
+  // Damage that blocks the plan may still be repaired when the members start.
+  if (plan.advice.some(({ type }) => type === 'join-and-import' || type === 'mount-writable'))
+    throw (await import('./wording.js')).blockedError(plan)
   const step = plan.steps.find(({ type }) => type === 'restore-from-disks')
   // The members repair at startup some of what can't be inspected.
   const all = {
@@ -84,7 +89,7 @@ export async function restoreFromDisks(
     if (losses.length + (await unreviewedStates(raft)).length > 0) throw notFresh(dataDir)
   }
   await node.stop()
-  const sources = await inspectSources({ folders }, undefined, { signal: context.signal })
+  const { sources } = await inspectSources({ folders }, undefined, { signal: context.signal })
   const base = sources.find(({ peerId }) => peerId === from) ?? latestOf(sources)
   if (isForeign) await DataDir.erase(dataDir, { identity: true })
   else if (hasDataDir(dataDir) && existsSync(raft)) {
@@ -100,22 +105,37 @@ export async function restoreFromDisks(
   for (const { path } of missing)
     if ((await machineOfFolder(path).catch(() => undefined)) !== machine) empty.push(path)
   await restoreInto(dataDir, { force: withoutVoters, from: base?.peerId, missing })
-  context.progress.waiting('restoring the drive from its disks')
+  const { disks } = await untilRestored(node)
+  return disks
+    .filter(({ path, state }) => state === 'missing' || empty.includes(path))
+    .map(({ path }) => path)
+}
+
+/** Starts the node, and returns its status once it has joined the cluster on its disks. */
+async function untilRestored(node: RecoveryNode) {
   const client = await node.client()
-  for (const untilMs = performance.now() + RESTORE_MS; performance.now() < untilMs; ) {
-    const { health, disks } = await client.node.status({}, { signal: context.signal })
-    const { problems = [] } = health ?? {}
-    if (problems.every(({ code }) => code !== 'restoring')) {
-      const absent = disks.filter(({ path, state }) => state === 'missing' || empty.includes(path))
-      return absent.map(({ path }) => path)
+  const startMs = performance.now()
+  let last = { hint: '', sinceMs: startMs }
+  const poll = async () => {
+    for (;;) {
+      const status = await client.node.status({}, node.call)
+      const { problems = [] } = status.health ?? {}
+      const restoring = problems.find(({ code }) => code === 'restoring')
+      if (restoring === undefined) return status
+      const { message, hint } = problems.find(({ code }) => BLOCKING.includes(code)) ?? {}
+      if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
+      const nowMs = performance.now()
+      if (restoring.hint !== last.hint) last = { hint: restoring.hint, sinceMs: nowMs }
+      if (nowMs - startMs > RESTORE_MS || (last.hint && nowMs - last.sinceMs > STALLED_MS)) {
+        throw new DpsError('DEADLINE_EXCEEDED', `the restore has not finished${reason()}`, {
+          hint: 'it will continue when you start the node: dps-node start. To only copy the files out, run: dps-node salvage DIR --to OUT',
+        })
+      }
+      await delay(POLL_MS, node.call)
     }
-    const { message, hint } = problems.find(({ code }) => BLOCKING.includes(code)) ?? {}
-    if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
-    await delay(POLL_MS, { signal: context.signal })
   }
-  throw new DpsError('DEADLINE_EXCEEDED', 'the restore did not finish in time', {
-    hint: 'it will continue when you start the node: dps-node start',
-  })
+  const reason = () => last.hint && ` (${last.hint})`
+  return await node.waitFor(() => `the drive to start on its disks${reason()}`, poll())
 }
 
 function notFresh(dataDir: string): DpsError {

@@ -6,41 +6,20 @@ import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { type RecoveryNode, sourcesMessage, vaultOptions } from './recovery-node.js'
 import { restoreFromDisks } from './restore-disks.js'
+import { countsText } from './wording.js'
 
 export interface StepInput {
   context: CommandContext
   node: RecoveryNode
   facts: RecoveryFacts
   sources: Sources
+  /** True if the vault stays read-only after a rebuild. */
+  isRehearsal?: boolean | undefined
 }
 
 const FAILURES_SHOWN = 20
 const LEADER_MS = 30_000
 const POLL_MS = 250
-
-/** Says what a step will do. */
-export function stepText(step: RecoveryStep): string {
-  switch (step.type) {
-    case 'attach-disks':
-      return `take back ${step.folders.length === 1 ? 'the disk' : 'the disks'} at ${step.folders.join(' and ')}`
-    case 'restore-from-disks':
-      return `stop the node, and restore the drive and its settings from ${step.folders.join(' and ')}`
-    case 'take-over':
-      return 'continue on this machine, without the disks and machines that are missing'
-    case 'rejoin':
-      return 'rejoin the other machines'
-    case 'rebuild-from-vault':
-      return 'rebuild the drive from the vault, and download its files'
-    case 'take-over-vault':
-      return 'resume backups to the vault, after which the original drive can no longer write to it'
-    case 'mark-restored':
-      return 'mark the drive as restored, so that clients keep their newer files'
-    case 'import':
-      return 'import any files that the drive is missing into a new folder, /recovered-DATE'
-    case 'discard':
-      return 'discard the newer files that this machine has kept'
-  }
-}
 
 /** Runs a step, prints what it has done, and returns its exit code. */
 export async function runStep(step: RecoveryStep, input: StepInput): Promise<number> {
@@ -58,29 +37,32 @@ export async function runStep(step: RecoveryStep, input: StepInput): Promise<num
   }
   const client = await node.client()
   const { cluster, recovery } = client
-  context.progress.waiting('recovering')
   switch (step.type) {
     case 'attach-disks':
-      for (const path of step.folders) await client.disks.addDisk({ path }, node.call)
+      for (const path of step.folders)
+        await node.waitFor(`the disk ${path} to rejoin`, client.disks.addDisk({ path }, node.call))
       return done(`took back ${step.folders.join(' and ')}`)
     case 'take-over':
-      await cluster.recover({ force: true }, node.call)
+      await node.waitFor('the takeover', cluster.recover({ force: true }, node.call))
       return done('the drive continues on this machine')
     case 'rejoin':
-      await cluster.rejoin({}, node.call)
+      await node.waitFor('the other machines', cluster.rejoin({}, node.call))
       return done('rejoined the drive')
     case 'rebuild-from-vault': {
-      const request = { options: vaultOptions(sources.vault!), words: sources.vault!.words }
+      const { words, choice } = sources.vault!
+      const request = { options: vaultOptions(sources.vault!), words, ...choice }
       const { rebuildFromVault } = await import('../vault/restore.js')
-      return await rebuildFromVault(context, request, { asksForTakeover: false })
+      return await rebuildFromVault(context, request, {
+        asksForTakeover: input.isRehearsal === true,
+      })
     }
     case 'take-over-vault': {
       const request = { name: facts.own!.readOnlyVault!, words: sources.vault!.words }
-      await client.vaults.takeOverVault(request, node.call)
+      await node.waitFor('the vault', client.vaults.takeOverVault(request, node.call))
       return done(`backups to the vault ${request.name} have resumed`)
     }
     case 'mark-restored':
-      await cluster.markRestored({}, node.call)
+      await node.waitFor('the drive to accept a change', cluster.markRestored({}, node.call))
       return done('marked the drive as restored: clients that have newer files will merge them')
     case 'discard':
       for await (const { failure } of recovery.importNewer(
@@ -90,37 +72,89 @@ export async function runStep(step: RecoveryStep, input: StepInput): Promise<num
         if (failure !== '')
           throw new DpsError('UNAVAILABLE', `a disk could not discard its files: ${failure}`)
       return done('discarded the newer files')
+    case 'restore-files':
+      return await restoreFiles(step.locations, input)
     case 'import':
       return await importFiles(step.locations, input)
   }
 }
 
-async function importFiles(locations: string[], { context, node, sources, facts }: StepInput) {
-  const vault = locations.includes(sources.vault?.address.location ?? '')
-    ? sources.vault
-    : undefined
-  const folders = sources.folders.filter((each) => locations.includes(each))
-  const request = { sources: sourcesMessage({ folders, vault }) }
-  const imported = new Map<string, { files: number; sizeBytes: number }>()
+/** Returns the request that names some of the sources. */
+function requestFor(locations: readonly string[], { folders, vault }: Sources) {
+  const isChosen = (location: string) => locations.includes(location)
+  const chosen = {
+    folders: folders.filter(isChosen),
+    vault: vault && isChosen(vault.address.location) ? vault : undefined,
+  }
+  return { sources: sourcesMessage(chosen) }
+}
+
+/**
+ * Shows the progress of a step that copies files, and calls `onCopied` for each one.
+ *
+ * @returns the reason for each path that could not be copied
+ */
+async function followCopies<T extends { path: string; sizeBytes: number; failure: string }>(
+  { context, node }: StepInput,
+  label: string,
+  files: AsyncIterable<T>,
+  onCopied: (file: T) => void,
+): Promise<Map<string, string>> {
   const failures = new Map<string, string>()
   let doneBytes = 0
+  const follow = async () => {
+    for await (const file of files) {
+      if (file.path === '') {
+        doneBytes += file.sizeBytes
+        context.progress.update(doneBytes, 0)
+      } else if (file.failure !== '') failures.set(file.path, file.failure)
+      else {
+        failures.delete(file.path)
+        onCopied(file)
+      }
+    }
+  }
+  context.progress.start(label)
+  const what = () => `the files to be copied (${humanBytes(doneBytes)} so far)`
+  await (context.progress.enabled ? follow() : node.waitFor(what, follow()))
+  return failures
+}
+
+function printFailures(
+  context: CommandContext,
+  failures: ReadonlyMap<string, string>,
+  { event, verb }: { event: string; verb: string },
+): void {
+  for (const [path, reason] of [...failures].slice(0, context.json ? undefined : FAILURES_SHOWN)) {
+    if (context.json) context.value({ event, path, reason })
+    else context.noteAsIs(`warning: could not ${verb} ${path}: ${reason}`)
+  }
+}
+
+async function restoreFiles(locations: string[], input: StepInput): Promise<number> {
+  const { context, node, sources } = input
   const { recovery } = await node.client()
-  context.progress.start('importing')
-  for await (const file of recovery.importNewer(request, { signal: context.signal })) {
-    const { path, into, failure, sizeBytes } = file
-    if (path === '') {
-      doneBytes += sizeBytes
-      context.progress.update(doneBytes, 0)
-      continue
-    }
-    if (failure !== '') {
-      failures.set(path, failure)
-      continue
-    }
-    failures.delete(path)
+  const files = recovery.restoreFiles(requestFor(locations, sources), { signal: context.signal })
+  const restored = { count: 0, pastCount: 0 }
+  const failures = await followCopies(input, 'restoring', files, ({ isPast }) => {
+    restored[isPast ? 'pastCount' : 'count']++
+  })
+  if (context.json)
+    context.value({ event: 'restoredFiles', files: restored.count, pastFiles: restored.pastCount })
+  else context.line(`restored ${countsText(restored)}`)
+  printFailures(context, failures, { event: 'notRestored', verb: 'restore' })
+  return failures.size > 0 ? EXIT_PARTIAL : 0
+}
+
+async function importFiles(locations: string[], input: StepInput): Promise<number> {
+  const { context, node, sources, facts } = input
+  const { recovery } = await node.client()
+  const newer = recovery.importNewer(requestFor(locations, sources), { signal: context.signal })
+  const imported = new Map<string, { files: number; sizeBytes: number }>()
+  const failures = await followCopies(input, 'importing', newer, ({ into, sizeBytes }) => {
     const total = imported.get(into) ?? { files: 0, sizeBytes: 0 }
     imported.set(into, { files: total.files + 1, sizeBytes: total.sizeBytes + sizeBytes })
-  }
+  })
   for (const [into, { files, sizeBytes }] of imported) {
     if (context.json) context.value({ event: 'imported', into, files, sizeBytes })
     else
@@ -128,10 +162,7 @@ async function importFiles(locations: string[], { context, node, sources, facts 
         `imported ${count(files, 'file')} (${humanBytes(sizeBytes)}) into ${shown(into)}`,
       )
   }
-  for (const [path, reason] of [...failures].slice(0, context.json ? undefined : FAILURES_SHOWN)) {
-    if (context.json) context.value({ event: 'notImported', path, reason })
-    else context.noteAsIs(`warning: could not import ${path}: ${reason}`)
-  }
+  printFailures(context, failures, { event: 'notImported', verb: 'import' })
   if (failures.size === 0) {
     if (imported.size > 0 && facts.kept.length > 0)
       context.note(
@@ -148,8 +179,11 @@ async function importFiles(locations: string[], { context, node, sources, facts 
 /** Gives the members of a node that has just started, or taken back a disk, time for an election. */
 export async function awaitLeader(node: RecoveryNode): Promise<void> {
   const { cluster } = await node.client()
-  for (const untilMs = performance.now() + LEADER_MS; performance.now() < untilMs; ) {
-    if ((await cluster.clusterStatus({}, node.call)).leader !== undefined) return
-    await delay(POLL_MS, node.call)
+  const poll = async () => {
+    for (const untilMs = performance.now() + LEADER_MS; performance.now() < untilMs; ) {
+      if ((await cluster.clusterStatus({}, node.call)).leader !== undefined) return
+      await delay(POLL_MS, node.call)
+    }
   }
+  await node.waitFor('enough disks and machines to respond', poll())
 }

@@ -1,6 +1,6 @@
 /**
- * The `vault snapshots`, `vault restore` and `vault rebuild` commands, which need only the vault's
- * location, credentials and recovery words.
+ * The `vault snapshots` and `vault restore` commands and the rebuild of a drive, which need only the
+ * vault's location, credentials and recovery words.
  */
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -68,7 +68,8 @@ async function withVault(
   )
 }
 
-function choiceOf({ at, snapshot }: Options): SnapshotChoice {
+/** Returns the snapshot that `--at` and `--snapshot` choose. */
+export function choiceOf({ at, snapshot }: Options): SnapshotChoice {
   return { atMs: at as number | undefined, snapshotId: snapshot as string | undefined }
 }
 
@@ -248,22 +249,6 @@ async function noteOmissions(context: CommandContext): Promise<void> {
   context.noteAsIs(
     '  5. for each folder that asks for a decision, keep both sides: dps-node sync resume FOLDER --merge',
   )
-}
-
-/**
- * Implements `vault rebuild`: recreates the cluster on this node from a vault snapshot, and waits
- * for the files to be downloaded. Exits with 3 if there were warnings or some files could not be
- * restored.
- */
-export const vaultRebuild: CliCommand = async (context, [place], flags) => {
-  context.requireOwnNode('vault rebuild')
-  await context.running()
-  const request = {
-    options: await accessOf(context, place, flags),
-    words: await readRecoveryWords(context),
-    ...choiceOf(flags),
-  }
-  return await rebuildFromVault(context, request, { asksForTakeover: true })
 }
 
 /**

@@ -21,6 +21,10 @@ export function recoveryService(recovery: RecoveryControl): ServiceMethods<typeo
         return {}
       },
     },
+    restoreFiles: {
+      verb: 'local',
+      run: ({ sources }, { options }) => recovery.restoreFiles(sourcesOf(sources), options),
+    },
     importNewer: {
       verb: 'local',
       run: ({ sources, into, discard }, { options }) =>
@@ -33,9 +37,21 @@ export function recoveryService(recovery: RecoveryControl): ServiceMethods<typeo
 }
 
 function sourcesOf(
-  { folders, vault, words }: RecoverySources = { folders: [], words: '' },
+  { folders, vault, words, snapshotId, atMs }: RecoverySources = {
+    folders: [],
+    words: '',
+    snapshotId: '',
+  },
 ): Sources {
   if (vault === undefined) return { folders }
   const { location = '', endpoint = '', region = '', ca = '', login } = vault
-  return { folders, vault: { address: { location, endpoint, region, ca }, login, words } }
+  return {
+    folders,
+    vault: {
+      address: { location, endpoint, region, ca },
+      login,
+      words,
+      choice: { snapshotId, atMs },
+    },
+  }
 }

@@ -63,7 +63,8 @@ export interface EndangeredFile {
   awayNames: string[]
   /**
    * Name of the vault that stores the file or its cold segments. A cold file is lost if no vault
-   * has it, and unavailable while its vault fails to deliver it.
+   * has it, and unavailable while its vault fails to deliver it. Also set if a vault may still have
+   * a file that is on no member.
    */
   vault?: string
 }
@@ -94,6 +95,8 @@ export interface EndangeredInput {
    * reported as unavailable rather than lost.
    */
   withBadDisk?: readonly string[]
+  /** Name of a vault that may have the files that are on no member. They are unavailable, too. */
+  vault?: string | undefined
   /**
    * Checks the chunks of a file that the replicated state counts as unreadable. Without it, all files
    * of a damaged extent are listed.
@@ -117,8 +120,9 @@ export async function* endangeredFiles(
   const strictly = fileJudgeOf(input, { hidesPaths: scope !== undefined })
   const judge: typeof strictly = async (fileId, policy) => {
     const found = await strictly(fileId, policy)
-    const mayReturn = found?.state === 'lost' && !found.vault && input.withBadDisk?.length
-    return mayReturn ? { ...found, state: 'unavailable' } : found
+    if (found?.state !== 'lost' || found.vault) return found
+    if (input.withBadDisk?.length) return { ...found, state: 'unavailable' }
+    return input.vault ? { ...found, state: 'unavailable', vault: input.vault } : found
   }
   const names = namesOfPath(path)
   const top = statEntry(view, { directoryId: ROOT_DIRECTORY, names })
@@ -215,6 +219,10 @@ export function whyUnreadable(
     const what = `the file can't be read: a disk on ${names} is damaged or not mounted`
     const hint = `repair or reconnect the disk; for instructions, run on ${names}: dps-node status`
     return { away, error: new DpsError('DATA_LOSS', what, { hint }) }
+  }
+  if (state === 'lost' && input.vault !== undefined) {
+    const what = "the file is on no machine, and can't be read from a backup right now"
+    return { away, error: new DpsError('DATA_LOSS', what, { hint: 'see: dps-node vault status' }) }
   }
   if (state === 'lost') {
     const hint = 'upload it again if you have a copy; list all lost files: dps-node repair ls'

@@ -70,7 +70,7 @@ export interface FilesHealth {
    *
    * - `away`: the members that store them are not responding.
    * - `lost`: some files are not on any member.
-   * - `unrestored`: a rebuild has not finished.
+   * - `unrestored`: a rebuild has not finished, or a vault may still have the files.
    * - `vault`: only cold files are affected, and none of them is known to be lost.
    */
   unreadable?: 'away' | 'lost' | 'unrestored' | 'vault'
@@ -111,6 +111,8 @@ export interface HealthInput {
    */
   pastGroups?: ReadonlyMap<object, PastFiles | undefined>
   rebuild?: UnfinishedRebuild | undefined
+  /** Name of a vault that may have the files that are on no member, which aren't lost until then. */
+  vault?: string | undefined
 }
 
 /**
@@ -249,6 +251,8 @@ export function filesHealth(input: HealthInput): FilesHealth {
     troubled.length === 0 &&
     allOffline.every((member) => offlineHosts.includes(hostOf(member)!))
   const offline = blamesMachines ? offlineHosts : allOffline
+  const vault = isLost && !input.hasBadDisk ? input.vault : undefined
+  if (vault !== undefined) [isLost, isUnrestored] = [false, true]
   const outlook: Outlook = {
     ...(hasDisks &&
       !blamesMachines && {
@@ -270,7 +274,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
         : (['doubt', 'copies', 'past', 'policy'] as const).find((each) => weaknesses.has(each)),
     isLost,
     hasBadDisk: input.hasBadDisk === true,
-    rebuild: isUnrestored ? rebuild : undefined,
+    rebuild: vault === undefined ? (isUnrestored ? rebuild : undefined) : { tooFull: [], vault },
     lack: lackOf(),
   }
   const isUnique = (name: string) => all.filter((each) => each.name === name).length === 1

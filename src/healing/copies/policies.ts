@@ -369,6 +369,23 @@ export class Policies {
     return Math.max(0, usableBytes(this.#disks(), policy) - usableBytes(others, policy))
   }
 
+  /**
+   * Returns the space for recovered files, in bytes: what the default policy allows, or what one
+   * member can store, because a single copy is better than none. It is undefined if the files can
+   * overflow, or while a member has not reported its space yet.
+   */
+  freeBytes(view: View): number | undefined {
+    const { overflows, usableBytes } = this.#infoOf(
+      view,
+      DEFAULT_POLICY,
+      policiesOf(view)(DEFAULT_POLICY),
+    )
+    const disks = this.#disks()
+    const isKnown = disks.length > 0 && disks.every(({ node }) => this.#components.reportOf(node))
+    if (overflows || !isKnown) return undefined
+    return Math.max(usableBytes, ...disks.map(({ freeBytes }) => freeBytes))
+  }
+
   #infoOf(view: View, name: string, policy: Policy): PolicyInfo {
     const disks = this.#disks()
     return {

@@ -19,6 +19,7 @@ import {
   isLastHolder,
   isPlacedOn,
   listNodes,
+  listVaults,
   type Metadata,
   machineOf,
   memberTitle,
@@ -74,6 +75,8 @@ export interface CopiesServiceComponents extends ReadableFilesComponents {
    * used for this, because it may predate the rebuild.
    */
   isRestoring(): boolean
+  /** Returns this node's current `NodeReport.mayRecall`. */
+  mayRecall?(): boolean
   /** Requests fresh reports from the members that have reported losses. */
   recheckLosses(options: AbortOptions): Promise<void>
   metrics: Pick<Metrics, 'gauge'>
@@ -177,7 +180,10 @@ export class CopiesService {
     const health = this.health()
     const input = await this.#endangeredInput(options)
     const unreported = await this.#unreportedLosses(input.view, options)
-    const isIntact = health && health.unreadable !== 'lost' && !health.isPastUnreadable
+    const isIntact =
+      health &&
+      !['lost', 'unrestored'].includes(health.unreadable ?? '') &&
+      !health.isPastUnreadable
     if (isIntact && unreported.length === 0) return
     yield* lostVersions(this.#byFile(input, [...input.lost, ...unreported], options), path, options)
   }
@@ -239,6 +245,7 @@ export class CopiesService {
       lost,
       rebuild: this.#rebuild(),
       withBadDisk: this.#withBadDisk(),
+      vault: this.#unsearchedVault(),
     }
   }
 
@@ -252,6 +259,17 @@ export class CopiesService {
       )
       .map(machineOf)
     return memberTitles(records(), machines)
+  }
+
+  /** Returns the name of a vault that may still have the files that are on no member. */
+  #unsearchedVault(): string | undefined {
+    const { peerId, state, members, reportOf, mayRecall } = this.#components
+    const view = state()
+    const mayHave = (writer: string) =>
+      writer === peerId ? mayRecall?.() : members().has(writer) && reportOf(writer)?.mayRecall
+    return (
+      view && listVaults(view).find(({ writer, state }) => state.newest && mayHave(writer))?.name
+    )
   }
 
   #rebuild(): UnfinishedRebuild | undefined {
@@ -274,6 +292,16 @@ export class CopiesService {
       if (lostCount + lost.length === 0) return []
       return { peerId, node: memberTitle(records(), peerId), lost, lostCount }
     })
+  }
+
+  /** Returns the peer ids of the members that report having all of their files, and no corruption. */
+  reliableMembers(): Set<string> {
+    const { members, reportOf } = this.#components
+    const reliable = [...members().values()].filter(({ peerId, answers, isDoubtful }) => {
+      const { complete, lost = [] } = reportOf(peerId) ?? {}
+      return answers && complete && !isDoubtful && lost.length === 0
+    })
+    return new Set(reliable.map(({ peerId }) => peerId))
   }
 
   /** Lists all machines with their disk usage. Disk members are merged into their host. */
@@ -383,6 +411,7 @@ export class CopiesService {
       members: members(),
       rebuild: this.#rebuild(),
       hasBadDisk: this.#withBadDisk().length > 0,
+      vault: this.#unsearchedVault(),
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })

@@ -10,6 +10,8 @@
 export interface UnfinishedRebuild {
   /** Names of the members that do not have enough free space to restore their files. */
   tooFull: readonly string[]
+  /** Name of the vault that the files are restored from, if not from members. */
+  vault?: string
 }
 
 export interface Outlook {
@@ -132,9 +134,15 @@ function summaryOfNodes(outlook: Outlook, showsNames: boolean): string {
 
 /** Returns the reason why a rebuild has not finished, and a hint on what to do. */
 export function explainRebuild(
-  { tooFull }: UnfinishedRebuild,
+  { tooFull, vault }: UnfinishedRebuild,
   { showsNames = true } = {},
 ): { cause: string; hint: string } {
+  if (vault !== undefined) {
+    return {
+      cause: `they are on no machine, but ${showsNames ? `the vault ${vault}` : 'a vault'} may have them`,
+      hint: 'they are downloaded as soon as the vault is connected and there is space; see: dps-node vault status',
+    }
+  }
   if (tooFull.length > 0) {
     return {
       cause: `the rebuild needs more free space on ${showsNames ? tooFull.join(', ') : nodes(tooFull.length)}`,

@@ -31,4 +31,10 @@ export {
 } from './reports.js'
 export { RollbackDetector } from './rollback-detector.js'
 export { readSavedMetadata, type SavedMetadata, type SavedState } from './saved-metadata.js'
+export {
+  changeTimeText,
+  REVOCATIONS_TEXT,
+  type TakeoverLoss,
+  takeoverLossText,
+} from './takeover-losses.js'
 export { isLaterPosition, planTakeover, titlesOf } from './takeover-plan.js'

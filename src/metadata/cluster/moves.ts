@@ -59,6 +59,7 @@ import { inspectMembership, liveMembership } from './membership-facts.js'
 import { EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
 import { buildRecovered, openWithFullLog } from './recover.js'
+import { takeoverLossText } from './takeover-losses.js'
 import { planTakeover } from './takeover-plan.js'
 
 export interface MovesComponents {
@@ -589,7 +590,8 @@ export class ClusterMoves {
     const { membership, client, log } = this.#components
     const { current } = membership
     const facts = await inspectMembership({ ...liveMembership(membership), client }, options)
-    const { refusal, warnings, lost } = planTakeover(facts)
+    const { refusal, losses, lost } = planTakeover(facts)
+    const warnings = losses.map(takeoverLossText)
     if (refusal !== undefined) throw new DpsError('FAILED_PRECONDITION', refusal.message, refusal)
     const formerClusterId = current.clusterId
     if (!options.force) {

@@ -32,7 +32,7 @@ import {
 
 export type OwnReport = Omit<NodeReport, 'peerId' | 'ageMs'>
 
-export type Restoring = Pick<NodeReport, 'isRestoring' | 'lacksRoomToRestore'>
+export type Restoring = Pick<NodeReport, 'isRestoring' | 'lacksRoomToRestore' | 'mayRecall'>
 
 export interface NodeReportsComponents extends WorkerComponents {
   /** Provides the id of the current cluster and the peer id of its leader. */

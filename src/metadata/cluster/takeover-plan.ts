@@ -5,6 +5,7 @@
 import { majorityOf, plural } from '../../base/index.js'
 import { SUPERSEDED_HINT } from '../client/index.js'
 import type { MembershipFacts, OtherMember } from './membership-facts.js'
+import type { TakeoverLoss } from './takeover-losses.js'
 
 export interface TakeoverPlan {
   /** Set if the node must not take over. */
@@ -16,8 +17,7 @@ export interface TakeoverPlan {
   }
   /** Peer ids of the members that the takeover removes. */
   lost: string[]
-  /** What may be lost. */
-  warnings: string[]
+  losses: TakeoverLoss[]
 }
 
 type Position = MembershipFacts['last']
@@ -37,22 +37,15 @@ export function titlesOf(members: readonly OtherMember[]): string[] {
 /** Plans a takeover by the node that the facts describe. */
 export function planTakeover(facts: MembershipFacts): TakeoverPlan {
   const refusal = refusalOf(facts)
-  if (refusal !== undefined) return { refusal, lost: [], warnings: [] }
+  if (refusal !== undefined) return { refusal, lost: [], losses: [] }
   const lost = facts.others.filter(({ isSpare }) => !isSpare)
-  const warnings =
+  const losses: TakeoverLoss[] =
     facts.standing === 'member'
       ? [...lostChanges(facts), ...lostFiles(facts)]
-      : [
-          'the other members have diverged from this node: the changes they made since then will not be in the new cluster, but they keep their newer files for you to import',
-        ]
+      : [{ type: 'diverged-changes' }]
   const machines = titlesOf(lost.filter(({ machine }) => machine !== facts.peerId))
-  if (machines.length > 0) {
-    const it = machines.length === 1 ? 'it' : 'them'
-    warnings.push(
-      `${machines.join(', ')} will no longer be part of the drive; don't use ${it} again until you have invited ${it} back`,
-    )
-  }
-  return { lost: lost.map(({ peerId }) => peerId), warnings: [...warnings, ...doubts(facts)] }
+  if (machines.length > 0) losses.push({ type: 'machines', machines })
+  return { lost: lost.map(({ peerId }) => peerId), losses: [...losses, ...doubts(facts)] }
 }
 
 function refusalOf(facts: MembershipFacts): TakeoverPlan['refusal'] {
@@ -106,51 +99,32 @@ function refusalOf(facts: MembershipFacts): TakeoverPlan['refusal'] {
   }
 }
 
-function lostChanges({ peerId, others, isVoter, isLogCorrupt, state }: MembershipFacts): string[] {
-  if (others.length === 0) return []
+function* lostChanges(facts: MembershipFacts): Generator<TakeoverLoss> {
+  const { peerId, others, isVoter, isLogCorrupt, state } = facts
+  if (others.length === 0) return
   const voters = others.filter((each) => each.isVoter)
-  const absent = titlesOf(voters.filter(({ response }) => response.kind !== 'replica'))
-  const time = new Date(state?.changedAtMs ?? 0).toISOString().replace(/T(.*)\..*/, ' $1Z')
-  const revocations =
-    'including revocations: users, tokens, links and devices that were removed since then will work again, and so will old passwords'
   // With exactly two voters, each of them has every acknowledged change, unless it was rolled back.
   if (state && !isLogCorrupt && isVoter && voters.length === 1 && voters[0]!.machine === peerId) {
-    return [
-      `the latest change on this node is from ${time}. If this machine was restored from a backup or an image, later changes will be lost, ${revocations}. Otherwise, no changes made so far will be lost`,
-    ]
+    yield { type: 'changes-if-restored', changedAtMs: state.changedAtMs }
+    return
   }
-  const cause = absent.length === 0 ? '' : `${absent.join(', ')} can't be reached, so `
-  const latest = `the latest change on this node is from ${time}. Later changes will be lost, ${revocations}`
-  return [
-    `${cause}changes that have not reached this node will be lost`,
-    ...(state ? [latest] : []),
-  ]
+  const unreachable = titlesOf(voters.filter(({ response }) => response.kind !== 'replica'))
+  yield { type: 'unreplicated-changes', unreachable }
+  if (state) yield { type: 'later-changes', changedAtMs: state.changedAtMs }
 }
 
-function lostFiles({ others, state }: MembershipFacts): string[] {
-  if (others.length === 0) return []
-  const { count = 0, paths = [] } = state?.unreadable ?? {}
-  const exception = state?.hasColdFiles ? ', except cold files, which remain in their vault' : ''
-  const current =
-    count === 0
-      ? `all files from that time are available${exception}`
-      : `${plural(count, 'file')} from that time can't be read without the other members, such as ${paths.join(', ')}`
-  return [
-    ...(state ? [current] : []),
-    // These always apply, because this node's state may be outdated, and only current files have
-    // been checked.
-    "any files or earlier versions that are stored only on missing disks or machines can't be read until those return. If one returns with newer files, they are kept for you to import",
-    "if a vault is stored in a folder there, don't erase that folder: it may hold the only copies of some files",
-  ]
+function* lostFiles({ others, state }: MembershipFacts): Generator<TakeoverLoss> {
+  if (others.length === 0) return
+  if (state) yield { type: 'current-files', ...state.unreadable, hasColdFiles: state.hasColdFiles }
+  // These always apply, because this node's state may be outdated, and only current files have been
+  // checked.
+  yield { type: 'files-on-missing-members' }
+  yield { type: 'vault-folders' }
 }
 
-function doubts({ uncommitted, isLogCorrupt, others }: MembershipFacts): string[] {
+function* doubts({ uncommitted, isLogCorrupt, others }: MembershipFacts): Generator<TakeoverLoss> {
   const stopped = others.filter(({ response }) => response.kind === 'replica' && response.hasFailed)
-  return [
-    uncommitted > 0 &&
-      `${plural(uncommitted, 'change')} that may never have been acknowledged will be applied`,
-    isLogCorrupt && "this node's log was damaged, so changes that it had acknowledged may be lost",
-    stopped.length > 0 &&
-      `these members have stopped but are reachable: ${titlesOf(stopped).join(', ')}; restart them first, which may make a recovery unnecessary`,
-  ].filter((each) => each !== false)
+  if (uncommitted > 0) yield { type: 'uncommitted-changes', count: uncommitted }
+  if (isLogCorrupt) yield { type: 'corrupt-log' }
+  if (stopped.length > 0) yield { type: 'stopped-members', members: titlesOf(stopped) }
 }

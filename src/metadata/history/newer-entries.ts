@@ -7,8 +7,7 @@
  */
 import { type AbortOptions, UPLOADS_FOLDER } from '../../base/index.js'
 import { parseBlock, parseNote } from '../../signed-history/index.js'
-import { coldVaultOf, contentOf, copiesCount, firstStoredAs, purgeOf } from '../contents/index.js'
-import { readNode } from '../members/index.js'
+import { purgeOf } from '../contents/index.js'
 import {
   type DirectoryId,
   type EntryInfo,
@@ -46,11 +45,6 @@ export interface NewerSummary {
   examples: string[]
 }
 
-interface NewerOptions extends AbortOptions {
-  /** Also yields the files that the drive lists, but of which no member has a copy. */
-  includesLost?: boolean
-}
-
 /** Number of entries that are held in memory. Each such batch costs one scan of the drive. */
 const BATCH = 100_000
 const EXAMPLES = 3
@@ -64,29 +58,26 @@ const NAME_BYTES_MAX = 255
 export async function* newerEntries(
   branch: Branch,
   drive: Branch,
-  { includesLost = false, ...options }: NewerOptions = {},
+  options: AbortOptions = {},
 ): AsyncGenerator<NewerEntry[]> {
   const after = Math.max(lastCommonIndex(branch.view, drive.view), lastCommonSeal(branch, drive))
-  const isLost = ({ fileId }: EntryInfo) =>
-    includesLost && !!fileId && hasNoCopy(drive.view, fileId)
-  const isWanted = (info: EntryInfo) =>
-    info.version > after || (includesLost && info.kind === 'directory') || isLost(info)
+  const isWanted = (info: EntryInfo) => info.version > after
   let batch: NewerEntry[] = []
   for await (const [names, info] of walk(branch.view, isWanted, options)) {
     if (info.fileId !== undefined && isPurged(info.fileId, branch.view, drive.view)) continue
-    if (!isLost(info) && hasSame(drive.view, names, info)) continue
+    if (hasSame(drive.view, names, info)) continue
     if (batch.push({ info, path: pathOfNames(names), names: importNames(names) }) < BATCH) continue
-    yield await withoutKnown(batch, drive.view, { after, isLost }, options)
+    yield await withoutKnown(batch, drive.view, after, options)
     batch = []
   }
-  if (batch.length > 0) yield await withoutKnown(batch, drive.view, { after, isLost }, options)
+  if (batch.length > 0) yield await withoutKnown(batch, drive.view, after, options)
 }
 
 /** Counts the entries that {@link newerEntries} yields. */
 export async function summarizeNewer(
   branch: Branch,
   drive: Branch,
-  options: NewerOptions = {},
+  options: AbortOptions = {},
 ): Promise<NewerSummary> {
   const summary: NewerSummary = { count: 0, sizeBytes: 0, examples: [] }
   for await (const batch of newerEntries(branch, drive, options)) {
@@ -148,12 +139,6 @@ function isPurged(fileId: Uint8Array, branch: View, drive: View): boolean {
   return purge !== undefined && purge.timeMs > (known?.timeMs ?? -1)
 }
 
-function hasNoCopy(drive: View, fileId: Uint8Array): boolean {
-  if (!contentOf(drive, fileId)?.sizeBytes) return false
-  if (coldVaultOf(drive, firstStoredAs(drive, fileId)) !== undefined) return false
-  return copiesCount(drive, fileId, (peerId) => readNode(drive, peerId)?.state !== 'removed') === 0
-}
-
 function hasSame(drive: View, names: readonly string[], info: EntryInfo): boolean {
   let id = ROOT_DIRECTORY
   for (const name of names.slice(0, -1)) {
@@ -182,12 +167,11 @@ function copyKey(info: EntryInfo, names: readonly string[]): string {
 async function withoutKnown(
   batch: readonly NewerEntry[],
   drive: View,
-  { after, isLost }: { after: number; isLost(info: EntryInfo): boolean },
+  after: number,
   options: AbortOptions,
 ): Promise<NewerEntry[]> {
   const left = new Set(batch)
-  const kept = batch.filter(({ info }) => !isLost(info))
-  const writes = new Map(kept.map((each) => [writeKey(each.info), each]))
+  const writes = new Map(batch.map((each) => [writeKey(each.info), each]))
   const copies = new Map<string, NewerEntry[]>()
   for (const each of batch) {
     const key = copyKey(each.info, each.names)

@@ -467,6 +467,8 @@ export interface NodeReport {
   lacksRoomToRestore?: boolean | undefined
   /** True if the member may have files from before a rebuild that it has not restored yet. */
   isRestoring?: boolean | undefined
+  /** True if the member writes a vault that may still have files that are on no member. */
+  mayRecall?: boolean | undefined
   /** Undefined if the member, or the leader that passed the report on, runs version 0.3.0. */
   health?: HealthReport | undefined
 }

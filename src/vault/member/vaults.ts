@@ -123,6 +123,16 @@ export class Vaults implements Part {
     await Promise.all([...this.#writers.values()].map((writer) => writer.stop(reason)))
   }
 
+  /** Whether a vault that this node writes may still have files that are on no member. */
+  mayRecall(state: Getter): boolean {
+    return listVaults(state).some(
+      (vault) =>
+        vault.writer === this.#components.peerId &&
+        vault.state.newest !== undefined &&
+        this.#writers.get(vault.name)?.isSearched !== true,
+    )
+  }
+
   /** Returns the settings, status, alerts and current activity of every vault. */
   async list(options: ReadOptions = {}): Promise<VaultInfo[]> {
     const { metadata, clock, meter, records } = this.#components

@@ -163,6 +163,8 @@ export class VaultWriter {
    * same cause and result.
    */
   #lost = { cause: '', appliedIndex: -1, count: 0, repeats: 0, restUntilMs: 0 }
+  /** Number of lost files that the last recall could not restore, or -1 before that recall. */
+  #notInVault = -1
   #purges = { height: -1, hash: '' }
   #settings = ''
   #isDoubted = false
@@ -198,6 +200,11 @@ export class VaultWriter {
     if (this.#turns.holder === undefined) return undefined
     const { task, turn, notice } = this.#turns.holder
     return { task, doneBytes: turn?.doneBytes ?? 0, notice }
+  }
+
+  /** Whether the vault is known not to have the files that are on no member. */
+  get isSearched(): boolean {
+    return this.#lost.count <= this.#notInVault
   }
 
   /**
@@ -325,6 +332,7 @@ export class VaultWriter {
     const last = this.#lost
     if (!mayHaveLost(this.#components)) {
       this.#lost = { ...last, cause: '', count: 0 }
+      this.#notInVault = -1
       return
     }
     const { appliedIndex } = view
@@ -561,6 +569,7 @@ export class VaultWriter {
     const undoneMs = task === 'cool' && vault.settings.isOverflow ? MINUTE_MS : UNDONE_MS_MAX
     if (task === 'recall') {
       this.#lost.count = Math.min(this.#lost.count, report.problemCount)
+      this.#notInVault = this.#lost.count || -1
       this.#scan.recall = report.problemCount - this.#lost.count
     }
     if (!vault.settings.isReadOnly && repository.index.note('verified') === undefined)
