@@ -64,14 +64,18 @@ export function yieldOf({ coding, sizeBytes }: ExtentRecord): number {
     : Math.floor(YIELD_STEPS * (1 - sizeBytes / coding.sizeBytes)) || 0
 }
 
-/** Returns the bytes of removed files that some members store in the slices of these groups. */
+/**
+ * Returns the bytes of removed files that some members store in the slices of these groups. A group
+ * with too few slices doesn't count, because it can't be compacted.
+ */
 export function deadBytesOn(
   groups: readonly ExtentGroup[],
   isMeant: (peerId: string) => boolean,
 ): number {
   let bytes = 0
   for (const { deadBytes = 0, needed, holders } of groups) {
-    if (deadBytes > 0) bytes += (deadBytes / needed) * storedBy(holders, isMeant)
+    if (deadBytes === 0 || storedBy(regularHolders(holders), () => true) < needed) continue
+    bytes += (deadBytes / needed) * storedBy(holders, isMeant)
   }
   return Math.floor(bytes)
 }

@@ -421,7 +421,7 @@ export function rewriter(
         // A busy node rewrites faster than it collects garbage.
         if (components.collected && isShort(space, shards, headroomOf))
           await raceSignal(components.collected(), signal)
-        return rewriteExtent(extent, version, signal).finally(() => {
+        return rewriteExtent(extent, version, { isOnlyForSpace, signal }).finally(() => {
           space = storing()
           low = lowNodes()
         })
@@ -571,7 +571,9 @@ export function rewriter(
       const record = extentOf(await metadata.read({ stale: true, signal }), extent)
       if (record?.coding === undefined || record.coding.sizeBytes === record.sizeBytes) continue
       if (components.isDamaged?.(extent)) continue
-      await attempt(rewriteExtent(extent, record.version, signal))
+      const job = rewriteExtent(extent, record.version, { isOnlyForSpace: true, signal })
+      if ((await attempt(job)) === false)
+        first ??= new DpsError('UNAVAILABLE', 'too few disks are left for the erasure code')
       yield
     }
     for (let after: FileId | undefined, isDone = false; !isDone; ) {
@@ -604,7 +606,7 @@ export function rewriter(
   async function rewriteExtent(
     extent: ExtentNumber,
     version: number,
-    signal: AbortSignal,
+    { isOnlyForSpace, signal }: { isOnlyForSpace: boolean; signal: AbortSignal },
   ): Promise<boolean> {
     // The scan may have been hours ago, and rewriting a changed extent would only produce garbage.
     const view = await components.metadata.read({ stale: true, signal })
@@ -633,6 +635,8 @@ export function rewriter(
     const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
     const copies = copiesOfRewrite(view, policies, copiesOn(record, members))
     const inPlace = inPlaceOf(record, isCoded ? code.data : 1)
+    // Without enough members for the code, full copies would take more space than they free.
+    if (isOnlyForSpace && inPlace === undefined) return false
     const wanted = { ...copies, inPlace, ...(isCoded && { copiesMin: code.parity + 1 }) }
     pausedUntilMs = components.clock.monotonicMs() + tightPauseMs(record.sizeBytes)
     await writing({ wanted, signal }, async (write) => {

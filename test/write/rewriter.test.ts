@@ -8,6 +8,7 @@ import { sha256, treeBlocks } from '../../src/content/index.js'
 import { untidyFileKey } from '../../src/metadata/contents/keys.js'
 import {
   contentOf,
+  type ExtentGroup,
   ExtentIndex,
   extentWith,
   purgeOf,
@@ -17,7 +18,7 @@ import {
 import { bytesOfKey, PREFIX } from '../../src/metadata/state-machine/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { loadedRuns } from '../../src/write/blocks.js'
-import { copiesOfPut, type Rewriter, rewriter } from '../../src/write/index.js'
+import { copiesOfPut, deadBytesOn, type Rewriter, rewriter } from '../../src/write/index.js'
 import { fileId, place } from '../metadata/namespace-support.js'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
@@ -287,6 +288,25 @@ describe('rewriter: compaction', () => {
     const { setFreeBytes, expectCompacted } = await withDeadBytes()
     setFreeBytes(0)
     await expectCompacted()
+  })
+
+  test('nothing is compacted into full copies, which would take more space', async () => {
+    const { node, compact, settle, rewrites } = await withDeadBytes()
+    const nodes = node.writes.nodes().map((each, at) => ({ ...each, isCounted: at < 2 }))
+    vi.spyOn(node.writes, 'nodes').mockReturnValue(nodes)
+    await compact()
+    await settle()
+    expect(rewrites()).toBe(1)
+  })
+
+  test('the dead bytes of an extent with too few slices are not reclaimable', () => {
+    const deadBytesWith = (...states: string[]) => {
+      const holders = states.map((state, slice) => ({ peerId: `${slice}`, state, slice }))
+      const group = { deadBytes: 100, needed: 2, holders } as unknown as ExtentGroup
+      return deadBytesOn([group], (peerId) => peerId === '0')
+    }
+    expect(deadBytesWith('confirmed', 'confirmed', 'pending')).toBe(50)
+    expect(deadBytesWith('confirmed', 'pending', 'pending')).toBe(0)
   })
 
   test.for(['gc', 'a lack of space'])(

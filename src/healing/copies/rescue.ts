@@ -8,7 +8,14 @@
  *
  * The worker persists nothing. Every node runs it, and the holders take turns by extent number.
  */
-import { MINUTE_MS, PacedWorker, type Part, toDpsError, WorkerPart } from '../../base/index.js'
+import {
+  MINUTE_MS,
+  PacedWorker,
+  type Part,
+  toDpsError,
+  WorkerPart,
+  yieldEvery,
+} from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   contentKey,
@@ -47,7 +54,10 @@ const WAIT_MS = 5_000
  * extents, so that surveying them never keeps the disks busy.
  */
 const RETRY_MAX = { ms: 10 * MINUTE_MS, msPerExtent: 5_000 }
-const UNTIDY_PAGE = 500
+/** Number of records that are read without letting other work run. */
+const PAGE = 500
+/** Interval between scans while the damaged groups look unchanged. */
+const RESCAN_MS = MINUTE_MS
 
 interface Attempt {
   /** Describes the holders. The delay starts over when they change. */
@@ -64,6 +74,7 @@ export class Rescue extends WorkerPart implements Part {
   readonly #peerId: string
   readonly #log: Log
   #damaged = new Set<ExtentNumber>()
+  #scanned = { key: '', untilMs: 0 }
   #attempts = new Map<ExtentNumber, Attempt>()
 
   constructor(components: RescueComponents, { peerId }: { peerId: string }) {
@@ -93,7 +104,7 @@ export class Rescue extends WorkerPart implements Part {
     if (overview.index === undefined) return POLL_MS
     const view = await metadata.read({ stale: true, signal })
     const members = this.#components.members()
-    const own = this.#scan(view, overview.index, members)
+    const own = await this.#scan(view, overview.index, members)
     const retryMsMax = Math.max(RETRY_MAX.ms, RETRY_MAX.msPerExtent * own.size)
     const files = new ReadableFiles(
       this.#components,
@@ -122,18 +133,30 @@ export class Rescue extends WorkerPart implements Part {
   }
 
   /** Finds the damaged extents, and returns the schedule of those that this node must rescue. */
-  #scan(
+  async #scan(
     view: View,
     index: Pick<ExtentIndex, 'groups' | 'extentsIn'>,
     members: ReadonlyMap<string, CopyMember>,
   ) {
     const answers = ({ peerId }: { peerId: string }) => members.get(peerId)?.answers === true
     const groups = index.groups().filter((group) => isBeyondRepair(group, members))
+    const takers = [...members.values()].filter(({ takes }) => takes).length
+    const lostHere = this.#components.lostHere()
+    // With two dead disks, every extent is damaged, and reading their records takes seconds.
+    const shapes = groups.map(({ extents, holders }) => [
+      extents,
+      ...holders.map((each) => `${each.state} ${answers(each)}`),
+    ])
+    const key = [takers, lostHere.length, ...shapes].join(' ')
+    const nowMs = this.#components.clock.monotonicMs()
+    if (groups.length > 0 && key === this.#scanned.key && nowMs < this.#scanned.untilMs)
+      return this.#attempts
+    this.#scanned = { key, untilMs: nowMs + RESCAN_MS }
     const unreadable = groups.length > 0 ? index.extentsIn(new Set(groups), Infinity) : []
     // The last holder of full copies stays confirmed, so only its own report shows such a loss. It
     // affects the other files only if another holder is waiting for the extent.
     const withLosses = new Set(
-      this.#components.lostHere().flatMap((fileId) => {
+      lostHere.flatMap((fileId) => {
         const { extent } = contentOf(view, fileId) ?? {}
         const holders = extent === undefined ? [] : (extentOf(view, extent)?.holders ?? [])
         return holders.some(({ state, missing }) => state === 'pending' || missing.length > 0)
@@ -146,11 +169,12 @@ export class Rescue extends WorkerPart implements Part {
       const present = holders.filter(answers)
       return withLosses.has(extent) || present[extent % present.length]?.peerId === this.#peerId
     }
-    const takers = [...members.values()].filter(({ takes }) => takes).length
-    const first = { dueMs: this.#components.clock.monotonicMs() + WAIT_MS, retryMs: WAIT_MS }
+    const first = { dueMs: nowMs + WAIT_MS, retryMs: WAIT_MS }
     const before = this.#attempts
     this.#attempts = new Map()
+    const pace = yieldEvery(PAGE)
     for (const extent of this.#damaged) {
+      await pace()
       const record = extentOf(view, extent)
       if (record === undefined || !isTurn(extent, record)) continue
       const holders = record.holders.map((each) => `${each.state} ${answers(each)}`)
@@ -182,11 +206,11 @@ export class Rescue extends WorkerPart implements Part {
 /** Yields the files that use only a part of one of the given objects. */
 async function* filesUsing(view: View, objects: ReadonlySet<KeyText>, signal: AbortSignal) {
   for (let after: FileId | undefined, isDone = objects.size === 0; !isDone; ) {
-    const fileIds = await untidyFiles(view, { after, limit: UNTIDY_PAGE, signal })
+    const fileIds = await untidyFiles(view, { after, limit: PAGE, signal })
     yield* fileIds.filter((fileId) =>
       segmentsOf(view, fileId)?.some((segment) => objects.has(contentKey(segment.fileId))),
     )
     after = fileIds.at(-1)
-    isDone = fileIds.length < UNTIDY_PAGE
+    isDone = fileIds.length < PAGE
   }
 }
