@@ -46,11 +46,38 @@ describe('a vault', { timeout: TIMEOUT_MS }, () => {
     const listed = (await fresh.run(['repair', 'ls'])).stdout
     expect(listed).toMatch(/^unavailable .*vault usb/m)
     expect(status + listed).not.toMatch(/\blost\b/)
+    expect((await fresh.run(['repair', 'give-up', '--force'])).stdout).toBe('')
     await fresh.ok(['disk', 'add', tempDir(), '--capacity', '1G'])
     await recover(fresh, [vault], words)
     await untilStatus(fresh, /^Your files are stored/)
     renameSync(vault, join(tempDir(), 'unplugged'))
     await files.check(fresh)
+  })
+
+  test('files that only a missing vault may have can be given up, but not by default', async () => {
+    const [server, disk] = [
+      await startMachine('server', { env: { DPS_STORE_CAPACITY: '64MiB' } }),
+      tempDir(),
+    ]
+    await server.ok(['disk', 'add', disk, '--capacity', '10G'])
+    await new Files().put(server, 80 * MIB)
+    const { vault } = await addVault(server)
+    await server.ok(['vault', 'run'], SLOW)
+    await server.stop()
+    const moved = join(tempDir(), 'disk')
+    renameSync(disk, moved)
+    renameSync(vault, join(tempDir(), 'unplugged'))
+    await server.start()
+    expect((await recover(server, [moved])).steps).toEqual(['attach-disks'])
+
+    await server.stop()
+    rmSync(moved, { recursive: true })
+    await server.start()
+    await server.ok(['disk', 'retire', moved, '--force'], SLOW)
+    await untilStatus(server, /^Some files have not been restored yet/)
+    expect((await server.run(['repair', 'give-up', '--force'], SLOW)).stdout).toBe('')
+    const { stdout } = await server.ok(['repair', 'give-up', '--unavailable', '--force'], SLOW)
+    expect(stdout).toContain('moved to the trash: /file-0')
   })
 
   test('files are called lost once the vault has been searched for them', async () => {

@@ -123,7 +123,8 @@ async function execute(recovery: Recovery, approved: RecoveryPlan, known: Recove
   for (;;) {
     const plan = planRecovery(facts, choices)
     const step = plan.steps.find(({ type }) => !done.has(type))
-    unreadable = facts.unreadable?.all ?? unreadable
+    // The import is the last step that needs the sources, and nothing is checked without them.
+    if (!done.has('import')) unreadable = facts.unreadable?.all
     if (plan.options.length > 0 || (step !== undefined && !isApproved(step))) {
       throw new DpsError('ABORTED', 'the situation has changed since the plan was made', {
         hint: `${node.isTemporary ? 'start the node, and ' : ''}see the new plan: dps-node recover`,

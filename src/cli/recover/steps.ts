@@ -64,14 +64,13 @@ export async function runStep(step: RecoveryStep, input: StepInput): Promise<num
     case 'mark-restored':
       await node.waitFor('the drive to accept a change', cluster.markRestored({}, node.call))
       return done('marked the drive as restored: clients that have newer files will merge them')
-    case 'discard':
-      for await (const { failure } of recovery.importNewer(
-        { discard: true },
-        { signal: context.signal },
-      ))
-        if (failure !== '')
-          throw new DpsError('UNAVAILABLE', `a disk could not discard its files: ${failure}`)
+    case 'discard': {
+      const outcomes = recovery.importNewer({ discard: true }, { signal: context.signal })
+      const [failure] = (await followCopies(input, 'discarding', outcomes, () => {})).values()
+      if (failure !== undefined)
+        throw new DpsError('UNAVAILABLE', `a disk could not discard its files: ${failure}`)
       return done('discarded the newer files')
+    }
     case 'restore-files':
       return await restoreFiles(step.locations, input)
     case 'import':
@@ -90,7 +89,7 @@ function requestFor(locations: readonly string[], { folders, vault }: Sources) {
 }
 
 /**
- * Shows the progress of a step that copies files, and calls `onCopied` for each one.
+ * Shows the progress of a step that handles many files, and calls `onCopied` for each one.
  *
  * @returns the reason for each path that could not be copied
  */
@@ -115,7 +114,7 @@ async function followCopies<T extends { path: string; sizeBytes: number; failure
     }
   }
   context.progress.start(label)
-  const what = () => `the files to be copied (${humanBytes(doneBytes)} so far)`
+  const what = () => `the node, which is ${label} files (${humanBytes(doneBytes)} so far)`
   await (context.progress.enabled ? follow() : node.waitFor(what, follow()))
   return failures
 }

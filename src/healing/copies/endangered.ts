@@ -59,12 +59,14 @@ export interface EndangeredFile {
   state: 'lost' | 'unavailable' | 'at-risk'
   /** Peer ids of the members that store part of the file and are not responding. */
   away: string[]
-  /** Titles of the members in `away`, in the same order. The disks of a machine may share one. */
+  /**
+   * Titles of the members in `away`, in the same order. The disks of a machine may share one. They
+   * are followed by a vault that may still have a file that is on no member.
+   */
   awayNames: string[]
   /**
    * Name of the vault that stores the file or its cold segments. A cold file is lost if no vault
-   * has it, and unavailable while its vault fails to deliver it. Also set if a vault may still have
-   * a file that is on no member.
+   * has it, and unavailable while its vault fails to deliver it.
    */
   vault?: string
 }
@@ -122,7 +124,9 @@ export async function* endangeredFiles(
     const found = await strictly(fileId, policy)
     if (found?.state !== 'lost' || found.vault) return found
     if (input.withBadDisk?.length) return { ...found, state: 'unavailable' }
-    return input.vault ? { ...found, state: 'unavailable', vault: input.vault } : found
+    if (input.vault === undefined) return found
+    const awayNames = [...found.awayNames, `the vault ${input.vault}`]
+    return { ...found, state: 'unavailable', awayNames }
   }
   const names = namesOfPath(path)
   const top = statEntry(view, { directoryId: ROOT_DIRECTORY, names })

@@ -342,6 +342,7 @@ export class VaultWriter {
       return
     let count = 0
     for await (const _ of lostContents(this.#components, view, options)) count++
+    if (count > last.count) this.#notInVault = -1
     const repeats = cause === last.cause && count === last.count ? last.repeats + 1 : 0
     const restMs =
       ((clock.monotonicMs() - startMs) / SCAN_SHARE) * 2 ** Math.min(repeats, REPEATS_MAX)
