@@ -34,7 +34,7 @@ const NAME_CHARS_MAX = 54
  * machine report.
  */
 export function protectedDisksOf(
-  { settings, peerId, log, metrics }: Environment,
+  { settings, peerId, clock, log, metrics }: Environment,
   { storage, host, metadataParts, durability }: Planes,
 ): ProtectedDisks {
   const { spawnDiskMember, dataDir } = settings
@@ -57,6 +57,7 @@ export function protectedDisksOf(
       overview,
       runtime,
       offline,
+      clock,
       log,
     },
     { peerId, dataDir },

@@ -32,7 +32,7 @@ export class MachineReporter {
   /** Returns the latest measurement of disk usage. Assigned once the space meter exists. */
   space: () => SpaceUse | undefined = () => undefined
   /** The service for protected disks. Assigned once it has been created. */
-  protectedDisks: Pick<ProtectedDisks, 'isActive' | 'withoutMember'> | undefined
+  protectedDisks: Pick<ProtectedDisks, 'isActive' | 'isAwaited' | 'withoutMember'> | undefined
   readonly #components: MachineReporterComponents
   readonly #version: string
   readonly #rates = new Map<string, { bytes: number; atMs: number }>()

@@ -74,6 +74,7 @@ import { HistoryArchive, KeptBranches } from '../recovery/index.js'
 import type { ChunkStore, MetaDb, References } from '../store/index.js'
 import { type ClusterNode, isTransactionClosed, Writes } from '../write/index.js'
 import { tableOf } from './environment.js'
+import type { MachineReporter } from './machine-report.js'
 
 export interface NamespacePartsInit {
   metadata: Metadata
@@ -438,10 +439,12 @@ export function nodesOf(
     members,
     reports,
     state,
+    machine,
   }: {
     members: Pick<ClusterMembers, 'records' | 'others'>
     reports: Pick<NodeReports, 'of'>
     state?(): Getter | undefined
+    machine?: Pick<MachineReporter, 'protectedDisks'>
   },
   host: Pick<Host, 'isConnected'> | undefined,
   self: string,
@@ -481,6 +484,7 @@ export function nodesOf(
     if (record?.leaving || !isCounted) return []
     const isThere = (record?.state ?? 'online') === 'online' && host?.isConnected(peerId) === true
     const isOnline = isThere && reports.of(peerId)?.diskTroubleMs === undefined
-    return [{ ...place, isOnline }]
+    const isAwaited = record !== undefined && machine?.protectedDisks?.isAwaited(record)
+    return [{ ...place, isOnline, ...(isAwaited && { isAwaited }) }]
   })
 }

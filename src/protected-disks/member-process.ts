@@ -64,6 +64,8 @@ export class MemberProcess {
    * running.
    */
   failure: DpsError | undefined
+  /** Monotonic time at which the last process was started. */
+  startedMs = 0
   /** Monotonic time at which the process was started, or last showed progress in starting. */
   activeMs = 0
   readonly #components: MemberProcessComponents
@@ -89,6 +91,7 @@ export class MemberProcess {
     const child = spawn()
     const startedMs = performance.now()
     this.#child = child
+    this.startedMs = startedMs
     this.activeMs = startedMs
     let reported: DpsError | undefined
     child.on('message', (message: MemberMessage) => {

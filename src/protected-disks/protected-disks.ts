@@ -29,6 +29,7 @@ import type { ChildProcess } from 'node:child_process'
 import { relative, resolve } from 'node:path'
 import {
   type AbortOptions,
+  type Clock,
   DpsError,
   delay,
   fileSystemSpace,
@@ -130,6 +131,8 @@ export interface ProtectedDisksComponents {
    * network too, only if the command needs them, and only once.
    */
   offline: { spawn(disk: ProtectedDisk, disks: number): ChildProcess } | undefined
+  /** The cluster's clock. */
+  clock: Pick<Clock, 'now'>
   log: Log
 }
 
@@ -143,6 +146,11 @@ const START_MS = 15_000
  * start can take hours, because it includes the repair of corrupt databases.
  */
 const START_IDLE_MS = 30_000
+/**
+ * How long writes keep waiting for a disk after its process has started, or after the cluster has
+ * found it to be unresponsive. After that, they continue without it.
+ */
+const AWAITED_MS = 60_000
 /** How long a command waits for a new member to join. */
 const JOIN_MS = 120_000
 const CALL_MS = 5_000
@@ -418,6 +426,21 @@ export class ProtectedDisks {
     }
     while (this.#list.disks.some(isPending) && performance.now() < untilMs)
       await delay(POLL_MS, options)
+  }
+
+  /**
+   * Checks whether a member is a disk of this machine that writes should wait for, because nothing
+   * shows that it is more than slow. A disk that is missing, refused or reports errors is not.
+   */
+  isAwaited({ peerId, state, stateSinceMs }: NodeRecord): boolean {
+    const { reports, runtime, clock } = this.#components
+    const disk = this.#list.disks.find((each) => each.peerId === peerId)
+    const member = runtime && disk && this.#processes.get(disk.path)
+    if (!disk || !member || member.failure || this.#refusalOf(disk)) return false
+    const { diskTroubleMs = 0, machine } = reports.of(peerId) ?? {}
+    if (machine?.disks[0]?.state === 'failing') return false
+    const silentMs = Math.max(diskTroubleMs, state === 'offline' ? clock.now() - stateSinceMs : 0)
+    return Math.min(silentMs, performance.now() - member.startedMs) < AWAITED_MS
   }
 
   /** The state of a stopped node says nothing about its disks now. */

@@ -18,6 +18,10 @@
  * nodes before the commit.
  *
  * A holder that is freeing up disk space does not count as slow, and the write waits for it.
+ *
+ * The protected disks of this machine are "awaited" until they fail (see `ClusterNode.isAwaited`).
+ * A write that needs one of them to reach `copiesMin` waits for it, even if it is silent, and fails
+ * if that takes too long. Slowness alone therefore never leaves a file on a single disk.
  */
 import type { CID } from 'multiformats/cid'
 import { batches, DpsError, freeMemory, Limit, raceSignal } from '../base/index.js'
@@ -87,6 +91,7 @@ export interface CopiesComponents {
     | 'spare'
     | 'avoid'
     | 'avoidSlow'
+    | 'isAwaited'
     | 'isGood'
     | 'nameOf'
     | 'partTimeNodes'
@@ -228,9 +233,9 @@ export class Copies {
     if (isUsed && known?.isDropped === false) return known
     const { holderChoice, log, peerId: self } = this.components
     const network = peerId === self ? this.#ownDisk() : this.components.network
-    const { wanted, ids } = this.init
+    const { wanted, ids, signal } = this.init
     const link = new HolderLink(
-      { holderChoice, network, log },
+      { holderChoice, network, log, signal },
       { isBackground: wanted.isRewrite, reserveShare: reserveShareOf(wanted, peerId), ids },
       peerId,
     )
@@ -442,6 +447,8 @@ export class ExtentCopies {
   readonly #lease: ExtentLease
   /** The links to the holders. With an erasure code, there is one per slice. */
   #links: readonly HolderLink[]
+  /** The links to the spare nodes that were tried as replacements. */
+  readonly #spares: HolderLink[] = []
   readonly #isSelfCounted: boolean
   readonly #onBytes: ExtentCopiesInit['onBytes']
   /** Number of unacknowledged messages per holder. */
@@ -524,11 +531,20 @@ export class ExtentCopies {
 
   /** Explains, for error messages, why the extent has fewer copies than requested. */
   get problem(): string {
-    const link = this.#failed
+    const link = this.#overdue ?? this.#failed
     if (link?.failure === undefined) return 'no other node can store files'
     // Hide the original message, because not every caller is allowed to know about the vault.
     const why = link.failure.reason === 'OVERFLOW_AWAY' ? 'its disk is full' : link.failure.message
     return `${this.#write.components.holderChoice.nameOf(link.peerId)}: ${why}`
+  }
+
+  get #overdue(): HolderLink | undefined {
+    return [...this.#links, ...this.#spares].find(({ isOverdue }) => isOverdue)
+  }
+
+  /** Whether holders that the extent needs to reach `copiesMin` are missing part of it. */
+  get #isShort(): boolean {
+    return this.#live().length < Math.min(this.linksNeeded, this.#links.length)
   }
 
   get #failed(): HolderLink | undefined {
@@ -662,6 +678,14 @@ export class ExtentCopies {
     if (!this.isReadable) throw this.#tooFewHolders()
   }
 
+  #tooSlow(): DpsError {
+    const message = `the file was not stored, because a disk that it needs is too slow (${this.problem})`
+    return new DpsError('UNAVAILABLE', message, {
+      cause: this.#overdue?.failure,
+      hint: 'try again later, or check the disks: dps-node disk ls',
+    })
+  }
+
   #tooFewHolders(): DpsError {
     const cause = this.#failed?.failure
     const isFull = cause?.code === 'RESOURCE_EXHAUSTED'
@@ -714,13 +738,14 @@ export class ExtentCopies {
    * @param cids the objects in the extent. If too many holders have failed, full copies of them are
    *   sent to spare nodes
    * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the remaining holders are not enough to read the
-   *   extent
+   *   extent. UNAVAILABLE if it has too few copies because an awaited disk took too long
    */
   async end(cids: readonly CID[]): Promise<PlacedHolder[]> {
     await this.sync()
     this.#checkReadable()
     if (this.code === undefined) await this.#replaceFailed(cids)
-    // Full protected disks must not quietly leave new files unprotected.
+    // Protected disks that are slow or full must not quietly leave new files unprotected.
+    if (this.#isShort && this.#overdue !== undefined) throw this.#tooSlow()
     const isFull = this.#links.some(({ failure }) => failure?.reason === 'DISK_FULL')
     if (isFull && this.copies < 2 && this.#write.components.holderChoice.isSelfWitness())
       throw this.#tooFewHolders()
@@ -740,12 +765,12 @@ export class ExtentCopies {
   }
 
   async #replaceFailed(cids: readonly CID[]): Promise<void> {
-    const tried: string[] = []
-    while (this.#live().length < Math.min(this.linksNeeded, this.#links.length)) {
+    while (this.#isShort) {
+      const tried = this.#spares.map(({ peerId }) => peerId)
       const spare = await this.#write.sendToSpare(cids, this.holders, tried, this.#lease)
       if (spare === undefined) return
       const { link, isComplete } = spare
-      tried.push(link.peerId)
+      this.#spares.push(link)
       if (!isComplete) continue
       const replaced =
         this.#links.find(({ peerId }) => peerId === link.peerId) ??

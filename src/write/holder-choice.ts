@@ -40,7 +40,7 @@ const SLOW_FACTOR = 4
  * Preference ranks for choosing nodes, where lower is better. A node is chosen only if there are
  * not enough nodes with a better rank.
  */
-const RANK = { good: 0, nearlyFull: 1, avoided: 2, offline: 3 } as const
+const RANK = { good: 0, nearlyFull: 1, avoided: 2, awaited: 3, offline: 4 } as const
 
 /** A cluster node that may hold files. */
 export interface ClusterNode {
@@ -58,6 +58,11 @@ export interface ClusterNode {
   isWitness?: boolean
   /** Whether the local node is connected to this node. */
   isOnline: boolean
+  /**
+   * Set for a protected disk of this machine that has not failed. Even if it is not online, it may
+   * just be slow or starting, so a write waits for it rather than settle for fewer copies.
+   */
+  isAwaited?: boolean
   /** Set if the node has lost data of which it is still listed as the last holder. */
   hasLosses?: boolean
   /** Free space available for new files, in bytes. A node with 0 is never chosen. */
@@ -74,7 +79,7 @@ export interface ChosenHolder {
   peerId: string
   /**
    * Whether the write sends data to this holder. False if the holder fetches it after the commit
-   * instead, because it is offline, or is being avoided and is not needed to reach `copiesMin`.
+   * instead, because it is offline, or is avoided or awaited and not needed to reach `copiesMin`.
    */
   isUsed: boolean
 }
@@ -214,26 +219,29 @@ export class HolderChoice {
     return this.#nodes().some((node) => node.peerId === peerId && node.isOnline)
   }
 
+  /** See {@link ClusterNode.isAwaited}. */
+  isAwaited(peerId: string): boolean {
+    return this.#nodes().some((node) => node.peerId === peerId && node.isAwaited)
+  }
+
   /**
-   * Chooses an online node with free space to replace a failed holder, excluding this node and
-   * `except`. Returns undefined if there is none.
+   * Chooses an online or awaited node with free space to replace a failed holder, excluding this
+   * node and `except`. Returns undefined if there is none.
    */
   spare(except: readonly string[]): string | undefined {
     const [best] = this.#nodes()
       .filter(({ peerId }) => peerId !== this.#peerId && !except.includes(peerId))
-      .filter(({ isOnline, freeBytes }) => isOnline && freeBytes > 0)
+      .filter((node) => isPresent(node) && node.freeBytes > 0)
       .sort((a, b) => this.#rankOf(a) - this.#rankOf(b) || b.freeBytes - a.freeBytes)
     return best?.peerId
   }
 
   /**
-   * Returns a function that counts an object's copies on the nodes that are currently online. Only
-   * those copies may be reported to the user.
+   * Returns a function that counts an object's copies on the nodes that are currently online or
+   * awaited. Only those copies may be reported to the user.
    */
   onlineCounter(): (state: Getter, fileId: Uint8Array) => number {
-    const online = new Set(
-      this.#nodes().flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])),
-    )
+    const online = new Set(this.#nodes().flatMap((node) => (isPresent(node) ? node.peerId : [])))
     return (state, fileId) => copiesCount(state, fileId, (peerId) => online.has(peerId))
   }
 
@@ -361,8 +369,8 @@ export class HolderChoice {
     return this.#group
   }
 
-  #rankOf({ peerId, isOnline, freeBytes }: ClusterNode): number {
-    if (!isOnline) return RANK.offline
+  #rankOf({ peerId, isOnline, isAwaited, freeBytes }: ClusterNode): number {
+    if (!isOnline) return isAwaited ? RANK.awaited : RANK.offline
     if (this.#avoided.has(peerId)) return RANK.avoided
     return freeBytes < EXTENT_BYTES ? RANK.nearlyFull : RANK.good
   }
@@ -385,8 +393,9 @@ export class HolderChoice {
   /**
    * Chooses holders for a redundancy scheme, going through the nodes from the best rank to the
    * worst.
-   * @param usedMin avoided nodes are sent data only while fewer than this many holders, including
-   *   `own`, have been chosen
+   * @param usedMin avoided and awaited nodes are sent data only while fewer than this many holders,
+   *   including `own`, have been chosen. An awaited node gets no slice, because the write can make
+   *   full copies on the others instead of waiting
    */
   #choose(
     nodes: readonly ClusterNode[],
@@ -402,8 +411,9 @@ export class HolderChoice {
       const layout = layoutOf([...own, ...disks], scheme)
       if (layout === undefined) continue
       const oneEach = { ...layout, limits: { ...layout.limits, perDisk: 1, perNode: 1 } }
+      const isUsable = rank === RANK.avoided || (rank === RANK.awaited && scheme.needed === 1)
       for (const disk of placeMore(oneEach, held, number)) {
-        const isNeeded = rank === RANK.avoided && held.length < usedMin
+        const isNeeded = isUsable && held.length < usedMin
         const isUsed = rank < RANK.avoided || isNeeded
         chosen.push({ peerId: disk.node, isUsed })
         held.push(disk)
@@ -411,6 +421,10 @@ export class HolderChoice {
     }
     return chosen
   }
+}
+
+function isPresent({ isOnline, isAwaited = false }: ClusterNode): boolean {
+  return isOnline || isAwaited
 }
 
 function diskOf({

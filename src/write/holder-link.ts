@@ -1,23 +1,34 @@
 /** Sends the chunks of one put to one holder. */
 
-import { childController, type DpsError, toDpsError } from '../base/index.js'
+import { childController, type DpsError, delay, toDpsError } from '../base/index.js'
 import type { StoreOptions, Unsynced } from '../exchange/index.js'
 import type { Log } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
 import type { NewChunk } from '../store/index.js'
 import type { HolderChoice } from './holder-choice.js'
 
+/**
+ * Time, in milliseconds, for which a call to an awaited disk is retried. A disk that is silent counts
+ * as failed sooner, so this limits only the wait for one that responds but stores nothing.
+ */
+const AWAITED_MS_MAX = 120_000
+const RETRY_MS = 250
+
 export interface HolderLinkComponents {
-  holderChoice: Pick<HolderChoice, 'avoid'>
+  holderChoice: Pick<HolderChoice, 'avoid' | 'isAwaited'>
   network: Pick<FilesNetwork, 'store' | 'sync'>
   log: Log
+  /** The signal of the write. */
+  signal: AbortSignal
 }
 
 type LinkOptions = Pick<StoreOptions, 'isBackground' | 'reserveShare' | 'ids'>
+type Call = (network: HolderLinkComponents['network'], signal: AbortSignal) => Promise<unknown>
 
 /**
  * A write's channel to one holder. After the first failure, or once the holder is dropped, all
- * further calls return false without sending anything.
+ * further calls return false without sending anything. A timeout or a lost connection is not a
+ * failure while the holder is awaited (see `ClusterNode.isAwaited`), and the call is retried.
  */
 export class HolderLink {
   readonly peerId: string
@@ -25,6 +36,8 @@ export class HolderLink {
   waitingBytes = 0
   /** The error that caused this holder to be dropped, if any. */
   failure: DpsError | undefined
+  /** True if the holder was given up although it was still awaited. */
+  isOverdue = false
   /** Total time, in milliseconds, for which this holder has delayed the put. */
   delayMs = 0
   /** Time, in milliseconds, for which calls have been pending since the holder's last response. */
@@ -92,14 +105,12 @@ export class HolderLink {
     )
   }
 
-  async #call(
-    call: (network: HolderLinkComponents['network'], signal: AbortSignal) => Promise<unknown>,
-  ): Promise<boolean> {
+  async #call(call: Call): Promise<boolean> {
     if (this.isDropped) return false
-    const { network, log, holderChoice } = this.#components
+    const { log, holderChoice } = this.#components
     this.#calls++
     try {
-      await call(network, this.#leaving.signal)
+      await this.#retrying(call)
       this.silentMs = 0
       return true
     } catch (error) {
@@ -119,4 +130,30 @@ export class HolderLink {
       this.#calls--
     }
   }
+
+  async #retrying(call: Call): Promise<unknown> {
+    const { network, holderChoice } = this.#components
+    const { signal } = this.#leaving
+    const untilMs = performance.now() + AWAITED_MS_MAX
+    while (true) {
+      try {
+        return await call(network, signal)
+      } catch (error) {
+        const isWanted = !this.isDropped && !this.#components.signal.aborted
+        if (!isWanted || !isTransient(error) || !holderChoice.isAwaited(this.peerId)) throw error
+        this.isOverdue = performance.now() >= untilMs
+        if (this.isOverdue) throw error
+      }
+      await delay(RETRY_MS, { signal })
+    }
+  }
+}
+
+/** Checks whether an error may only mean that the holder is slow or is still starting. */
+function isTransient(error: unknown): boolean {
+  const { code, reason } = toDpsError(error)
+  // A holder that is short of space has already made the call wait.
+  if (reason === 'MAKING_ROOM' || reason === 'OVERFLOW_AWAY') return false
+  // A starting node accepts connections before it supports the exchange protocol.
+  return code === 'DEADLINE_EXCEEDED' || code === 'UNAVAILABLE' || code === 'UNIMPLEMENTED'
 }

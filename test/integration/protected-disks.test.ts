@@ -6,9 +6,9 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
-import { isAlive } from '../../src/base/index.js'
-import { MIB } from '../support/data.js'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { delay, isAlive } from '../../src/base/index.js'
+import { MIB, randomBytes } from '../support/data.js'
 import { pairDevice } from '../support/devices.js'
 import { diskMembersOf, Files, invite, startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
@@ -143,6 +143,45 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await server.start()
     await untilStatus(server, /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/)
     await files.check(server)
+  })
+
+  test('a write waits for two silent disks, until they count as failed', async () => {
+    const { folders, server } = await setUp(3)
+    await server.ok(['disk', 'protect', ...folders])
+    await untilStatus(server, PROTECTED)
+    const members = async () => (await server.ok(['cluster', 'status', '--verbose'])).stdout
+    // The third disk and the host still form a majority.
+    const pids = diskMembersOf(server)
+    const learner = Number(/disk(\d) +learner/.exec(await members())![1]) - 1
+    const silent = [pids[learner]!, pids[(learner + 1) % 3]!]
+    const resume = () => {
+      for (const pid of silent.filter(isAlive)) process.kill(pid, 'SIGCONT')
+    }
+    onTestFinished(resume)
+    const silence = async () => {
+      for (const pid of silent) process.kill(pid, 'SIGSTOP')
+      await eventually('both are offline', async () => /offline.*offline/s.test(await members()))
+    }
+    const copiesOfPut = async (seed: number, sizeBytes: number) => {
+      const path = join(tempDir(), `${seed}`)
+      writeFileSync(path, randomBytes(sizeBytes, seed))
+      const { stdout } = await server.ok(['put', path, '/', '--json'], { timeoutMs: TIMEOUT_MS })
+      return jsonLines<{ copies: number }>(stdout).at(-1)!.copies
+    }
+
+    await silence()
+    const puts = Promise.all(
+      [3000, 2 * MIB, 9 * MIB].map((bytes, at) => copiesOfPut(at + 1, bytes)),
+    )
+    // The pause only gives a put that doesn't wait the chance to finish.
+    await Promise.race([puts, delay(5000)])
+    resume()
+    expect(Math.min(...(await puts))).toBe(2)
+
+    await untilStatus(server, PROTECTED)
+    await silence()
+    expect(await copiesOfPut(4, 3000)).toBe(1)
+    expect((await server.run(['status'])).stdout).toContain('not responding')
   })
 
   test('four disks: a power cut, a missing or hung disk, and a retirement', async () => {
