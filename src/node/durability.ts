@@ -280,6 +280,7 @@ export function durabilityPlane(
             !host?.isConnected(other),
         ),
     }),
+    isPending: paths.isPending,
     pathsOf: paths.pathsOf,
     checkMetadata: metadataParts.scrub,
     duringFullRead: (events) => diskScrubber.during(events),

@@ -142,6 +142,7 @@ export interface NamespaceParts {
   /** Records that the given objects are missing chunks on this node, so that it fetches them. */
   noteIncomplete(cids: readonly CID[], options: AbortOptions): Promise<void>
   repairSlice: HolderFetch['repairSlice']
+  isPending: HolderFetch['isPending']
   /** Reports the files that should be stored on this node but that no connected member can send. */
   facts(): Fact[]
   lostContents: HolderFetch['lostContents']
@@ -332,6 +333,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     ],
     settled,
     repairSlice: (cid, options) => holderFetch.repairSlice(cid, options),
+    isPending: (cid, options) => holderFetch.isPending(cid, options),
     noteIncomplete: async (cids, options) => {
       const { appliedIndex } = await metadata.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })

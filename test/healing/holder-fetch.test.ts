@@ -4,6 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, systemTime } from '../../src/base/index.js'
 import { digestOf, kindOf, parseCid } from '../../src/content/index.js'
+import { Verifier } from '../../src/healing/index.js'
 import { contentOf, extentOf, type PutItem } from '../../src/metadata/index.js'
 import { ATTRIBUTES } from '../metadata/namespace-support.js'
 import { randomBytes } from '../support/data.js'
@@ -229,6 +230,30 @@ describe('holders fetch their missing data', () => {
     const { source, it, isConfirmed } = await pending()
     it.connect(source.store)
     await eventually('it is confirmed', isConfirmed)
+  })
+
+  test('verify counts what a pending holder is fetching, and reports what the last holder has lost', async () => {
+    const verify = async (it: NamespaceWorld, { references, holderFetch }: Process) => {
+      const isPending = holderFetch.isPending.bind(holderFetch)
+      return (await collect(new Verifier({ store: it.store, references, isPending }).verify())).at(
+        -1,
+      )
+    }
+    const { source, it, node, cid, isConfirmed } = await pending()
+    // The only source goes away after it has sent the manifest.
+    const half = new MemoryChunkStore()
+    await half.put([{ digest: digestOf(cid), ...(await source.store.get(digestOf(cid)))! }])
+    it.connect(half)
+    await eventually('it is kept', async () => (await node.references.keptAmong([cid])).length > 0)
+    expect(await verify(it, node)).toMatchObject({ damaged: 0, pending: expect.any(Number) })
+    it.connect(source.store)
+    await eventually('it is confirmed', isConfirmed)
+    expect(await verify(it, node)).not.toHaveProperty('pending')
+
+    const { it: alone } = await wiped((process) => put(process, '/lost'))
+    const last = await alone.start()
+    await eventually('it is reported', () => listedBy(last.holderFetch).length > 0)
+    expect(await verify(alone, last)).toMatchObject({ damaged: 1 })
   })
 
   test('a pending holder confirms a file that was completed by its own put', async () => {

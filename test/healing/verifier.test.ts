@@ -10,6 +10,7 @@ import {
   formatCid,
   kindOf,
 } from '../../src/content/index.js'
+import type { VerifySummary } from '../../src/healing/checks/verifier.js'
 import { Verifier, type VerifyEvent } from '../../src/healing/index.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
@@ -71,6 +72,48 @@ test('verify: a file that is released and freed after being listed is not report
   await store.collect(each([digestOf(cid)]), { isGarbage: () => true })
   const verifier = new Verifier({ store, references, refetch })
   expect(damages(await all(verifier.verify({ quick: true, repair: true })))).toEqual([])
+})
+
+test('verify: garbage that is freed after being listed is not reported as missing', async () => {
+  const { store, references, other } = await world()
+  const listed = await all(store.list())
+  vi.spyOn(store, 'list').mockImplementation(() => each(listed))
+  await store.collect(each([other.digest]), { isGarbage: () => true })
+  const events = await all(new Verifier({ store, references }).verify())
+  expect([damages(events), summary(events)]).toMatchObject([[], { damaged: 0 }])
+})
+
+test('verify: a chunk that arrives while its copy is being checked is not reported', async () => {
+  const { store, references, cid, chunks } = await world()
+  await references.place([cid], { isPublic: false })
+  await references.unpin(cid)
+  await store.collect(each([chunks[0]!.digest]), { isGarbage: () => true })
+  const isPending = async () => {
+    await store.put([chunks[0]!])
+    return false
+  }
+  const events = await all(new Verifier({ store, references, isPending }).verify())
+  expect(summary(events)).toEqual({ type: 'summary', checked: 4, damaged: 0, repaired: 0 })
+})
+
+test('verify: a chunk is pending only if nothing but unfinished copies needs it', async () => {
+  const { store, references, cid, chunks, refetch } = await world()
+  await references.place([cid], { isPublic: false, isComplete: false })
+  await store.collect(each([chunks[0]!.digest]), { isGarbage: () => true })
+  const verifier = new Verifier({ store, references, refetch, isPending: async () => true })
+  const totals = async (options = {}) => {
+    const { checked: _, ...rest } = summary(await all(verifier.verify(options))) as VerifySummary
+    return rest
+  }
+  const none = { type: 'summary', damaged: 0, repaired: 0 }
+  expect(await totals(), 'the pin needs it too').toEqual({ ...none, damaged: 1 })
+  await references.unpin(cid)
+  expect(await totals()).toEqual({ ...none, pending: 1 })
+  expect(await totals({ cid })).toEqual({ ...none, pending: 1 })
+  store.damage(chunks[1]!.digest)
+  expect(await totals(), 'corruption counts').toEqual({ ...none, damaged: 1, pending: 1 })
+  expect(await totals({ repair: true })).toEqual({ ...none, damaged: 1, repaired: 1 })
+  expect(await store.has([chunks[0]!.digest])).toEqual([true])
 })
 
 test('verify: each run reports a corrupt chunk and the files that need it', async () => {

@@ -443,10 +443,17 @@ export async function reportVerify(
         context.line(`damaged ${cid}${where} ${outcome}${needed(files)}`)
       }
     } else if (event.case === 'summary') {
-      const { checked, damaged, repaired, skippedDisks } = event.value
-      const totals = `${count(checked, 'chunk')} checked, ${damaged} damaged, ${repaired} repaired`
+      const { checked, damaged, repaired, pending, skippedDisks } = event.value
+      const later = pending > 0 ? `, ${pending} still being fetched` : ''
+      const totals = `${count(checked, 'chunk')} checked, ${damaged} damaged, ${repaired} repaired${later}`
       const paths = skippedDisks.map(({ path }) => shown(tilde(path))).join(', ')
-      const summary = { checked, damaged, repaired, ...skippedField(event.value) }
+      const summary = {
+        checked,
+        damaged,
+        repaired,
+        ...(pending > 0 && { pending }),
+        ...skippedField(event.value),
+      }
       if (context.json) context.value({ event: 'summary', ...summary })
       else context.line(paths === '' ? totals : `${totals}; not fully checked: ${paths}`)
       const code = warnOfSkipped(context, event.value)

@@ -246,7 +246,12 @@ export class WholeMachine {
       found.damaged++
       if (event.repaired) found.repaired++
     })
-    yield { type: 'summary' as const, ...sumOf(summaries, ['checked']), ...found, skippedDisks }
+    yield {
+      type: 'summary' as const,
+      ...sumOf(summaries, ['checked', 'pending']),
+      ...found,
+      skippedDisks,
+    }
   }
 
   /**

@@ -13,7 +13,9 @@
  * - A chunk counts as repaired only after it has been made durable and has been read back intact.
  * - The CIDs of private files are requested only from members of the cluster.
  * - A missing chunk is reported only if its root is still kept, because garbage collection runs
- *   concurrently.
+ *   concurrently. It is also looked up a second time, because it may have arrived since.
+ * - A chunk that only an unfinished copy needs is counted as pending, and not as damaged. The
+ *   cluster doesn't rely on that copy, and this node is already fetching it.
  * - If a repair fails, the affected placed roots are passed to `onLost`, so that the cluster stops
  *   counting those copies.
  *
@@ -50,6 +52,8 @@ export interface VerifySummary {
   checked: number
   damaged: number
   repaired: number
+  /** Number of chunks that this node has yet to fetch for unfinished copies. Absent if none. */
+  pending?: number
 }
 
 export interface RefetchOptions extends AbortOptions {
@@ -73,6 +77,11 @@ export interface VerifierComponents {
   references: Pick<References, 'keptRoots' | 'keptAmong' | 'areReferenced' | 'settle' | 'arePublic'>
   /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
   refetch?(cid: CID, options: RefetchOptions): Promise<void>
+  /**
+   * Checks whether this node knows that a placed root is incomplete, and the cluster doesn't count
+   * it as a copy.
+   */
+  isPending?(root: CID, options: AbortOptions): Promise<boolean>
   /** Called with the roots placed on this node that are still missing chunks after a repair. */
   onLost?(roots: readonly CID[], options: AbortOptions): Promise<void>
   /**
@@ -145,6 +154,11 @@ interface Corruption {
   /** Roots that reference the chunk, limited to {@link FILES_MAX}. */
   roots: KeptRoot[]
   repaired: boolean
+  /**
+   * Whether only unfinished copies need this missing chunk. Undefined until a kept root is known to
+   * need it, and for a corrupt chunk.
+   */
+  isPending?: boolean
   /**
    * Fetch attempts that have already failed, recorded so that this verification does not repeat
    * them.
@@ -350,7 +364,8 @@ class VerifyRun {
     // walking the kept roots.
     if (this.#asked === undefined || this.#corruptions.size > 0) await this.#followKept(roots)
     const names = await this.#namesOfRoots()
-    let repaired = 0
+    const found = { damaged: 0, repaired: 0 }
+    let [pending, isFetched] = [0, false]
     const repair = async (corruption: Corruption) => {
       if (this.#repair) await this.#refetch(corruption, corruption.roots)
       // Frees memory, because a lost disk produces millions of these records.
@@ -359,15 +374,21 @@ class VerifyRun {
     }
     for await (const corruption of readAhead(this.#corruptions.values(), repair, REPAIRS_AT_ONCE)) {
       const { ref, reason, roots } = corruption
-      if (corruption.repaired) repaired++
+      isFetched ||= corruption.repaired
+      if (corruption.isPending) {
+        if (!corruption.repaired) pending++
+        continue
+      }
+      found.damaged++
+      if (corruption.repaired) found.repaired++
       const cid = formatCid(cidOf(ref.kind, ref.digest))
       const files = [...new Set(roots.flatMap((root) => names(root)))].slice(0, FILES_MAX)
       yield { type: 'damaged', cid, reason, repaired: corruption.repaired, files }
     }
     if (this.#repair) await this.#reportLost()
     // A repaired manifest may reference chunks that could not be counted before.
-    if (repaired > 0) await this.#components.references.settle(this.#options)
-    yield { type: 'summary', checked: this.#checked, damaged: this.#corruptions.size, repaired }
+    if (isFetched) await this.#components.references.settle(this.#options)
+    yield { type: 'summary', checked: this.#checked, ...found, ...(pending > 0 && { pending }) }
   }
 
   /**
@@ -398,7 +419,7 @@ class VerifyRun {
    * copies and this node keeps trying to complete them.
    */
   async #reportLost(): Promise<void> {
-    const lost = [...this.#corruptions.values()].filter(({ repaired }) => !repaired)
+    const lost = [...this.#corruptions.values()].filter((each) => !each.repaired && !each.isPending)
     const roots = lost.flatMap(({ roots }) => roots.filter(({ reason }) => reason === 'placed'))
     const cids = new Map(roots.map(({ cid }) => [formatCid(cid), cid]))
     if (cids.size > 0) await this.#components.onLost?.([...cids.values()], this.#options)
@@ -484,9 +505,10 @@ class VerifyRun {
       if (this.#isQuick) this.#checked += batch.length
       for (const [i, { ref, root }] of batch.entries()) {
         let corruption = this.#corruptions.get(digestKey(ref.digest))
-        const isMissing = !here[i] && corruption === undefined && this.#asked === undefined
-        if (isMissing && (await this.#isStillKept(root)))
-          corruption = this.#addCorruption(ref, MISSING)
+        const isMissing = corruption
+          ? corruption.reason === MISSING && !corruption.repaired
+          : !here[i] && this.#asked === undefined
+        if (isMissing) corruption = await this.#noteMissing(ref, root)
         if (corruption !== undefined && corruption.roots.length < FILES_MAX)
           corruption.roots.push(root)
       }
@@ -500,6 +522,27 @@ class VerifyRun {
       }
     }
     await checkBatch()
+    if (this.#asked !== undefined) return
+    // A chunk that was freed after it was listed is not missing, because no root needs it.
+    for (const [key, { reason, roots }] of this.#corruptions)
+      if (reason === MISSING && roots.length === 0) this.#corruptions.delete(key)
+  }
+
+  /**
+   * Records that a root needs a chunk that was not found. Returns undefined if the root has been
+   * released since, or if the chunk has arrived.
+   */
+  async #noteMissing(ref: Ref, root: KeptRoot): Promise<Corruption | undefined> {
+    const key = digestKey(ref.digest)
+    const known = this.#corruptions.get(key)
+    if (known?.isPending === false) return known
+    const isPending =
+      root.reason === 'placed' && (await this.#components.isPending?.(root.cid, this.#options))
+    // This lookup must follow the check above, because the copy may be completed in between.
+    const reason = isPending ? MISSING : await this.#check(ref)
+    if (reason === undefined) this.#corruptions.delete(key)
+    if (reason === undefined || !(await this.#isStillKept(root))) return undefined
+    return Object.assign(this.#addCorruption(ref, reason), { isPending: isPending === true })
   }
 
   /**
@@ -548,12 +591,13 @@ class VerifyRun {
   async #children(ref: Ref, root: KeptRoot): Promise<Ref[]> {
     let bytes = await this.#readable(ref.digest)
     if (!(bytes instanceof Uint8Array) && this.#repair) {
-      if (bytes === MISSING && this.#asked === undefined && !(await this.#isStillKept(root)))
-        return []
+      const corruption =
+        bytes === MISSING && (this.#asked === undefined || this.#isSpread)
+          ? await this.#noteMissing(ref, root)
+          : this.#addCorruption(ref, bytes)
       // The manifest is repaired immediately, so that its children can be checked too.
-      const corruption = this.#addCorruption(ref, bytes)
-      await this.#refetch(corruption, [root])
-      if (corruption.repaired) bytes = await this.#readable(ref.digest)
+      if (corruption !== undefined) await this.#refetch(corruption, [root])
+      if (corruption?.repaired !== false) bytes = await this.#readable(ref.digest)
     }
     if (!(bytes instanceof Uint8Array)) return []
     try {

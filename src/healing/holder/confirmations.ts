@@ -105,9 +105,7 @@ export class Confirmations {
   async withdraw(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {
     const lost = new Set<ExtentNumber>()
     for (const { bytes } of cids) {
-      const record = extentWith(view, bytes)
-      const own = record && ownOf(record, this.#peerId, bytes)
-      if (own !== undefined && hasBytes(own, bytes)) lost.add(contentOf(view, bytes)!.extent!)
+      if (this.isCounted(view, bytes)) lost.add(contentOf(view, bytes)!.extent!)
     }
     const extents = [...lost]
     while (extents.length > 0) {
@@ -117,6 +115,13 @@ export class Confirmations {
       // Check them again, because they may have become complete in the meantime.
       for (const extent of some) this.#extents.add(extent)
     }
+  }
+
+  /** Checks whether the cluster counts on this node to have all of the given object. */
+  isCounted(view: View, fileId: FileId): boolean {
+    const record = extentWith(view, fileId)
+    const own = record && ownOf(record, this.#peerId, fileId)
+    return own !== undefined && hasBytes(own, fileId)
   }
 
   /** Checks whether this node is being replaced as a holder of the given object. */

@@ -281,6 +281,17 @@ export class HolderFetch implements Part {
     return [...this.#failures.values()].filter(({ cid }) => !this.#remains.isPast(cid))
   }
 
+  /** Implements `VerifierComponents.isPending`. Returns false if the state can't be read. */
+  async isPending(cid: CID, options: AbortOptions = {}): Promise<boolean> {
+    const { metadata, references } = this.#components
+    const [isIncomplete] = await references.incomplete.includes([cid])
+    if (!isIncomplete) return false
+    const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
+    // A state that was rolled back or rebuilt may not know the object, which proves nothing.
+    if (view === undefined || contentOf(view, cid.bytes) === undefined) return false
+    return !this.#confirmations.isCounted(view, cid.bytes)
+  }
+
   /** See {@link Remains.chunks}. */
   get irreparableChunks(): IrreparableChunks {
     return this.#remains.chunks
