@@ -4,18 +4,19 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
+import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
-import type { TestNode } from '../support/processes.js'
+import { BIN, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
 const PROTECTED = /^The drive can tolerate the loss of 1 disk/
 const PATIENT = { timeoutMs: 300_000 }
 
 /** Starts a server with three protected disks, and a system disk that stores only metadata. */
-async function protectedServer(diskBytes: number) {
+async function protectedServer(diskBytes: number, bin = BIN) {
   const disks = [1, 2, 3].map(() => new LoopDisk(diskBytes))
-  const server = await startMachine('server', { env: { DPS_STORE_CAPACITY: '64MiB' } })
+  const server = await startMachine('server', { bin, env: { DPS_STORE_CAPACITY: '64MiB' } })
   await server.ok(['disk', 'protect', ...disks.map(({ folder }) => folder)])
   await untilStatus(server, PROTECTED)
   return { server, disks }
@@ -64,6 +65,19 @@ async function freeOverWebdav(server: TestNode): Promise<number> {
   return Number(/quota-available-bytes>(\d+)/.exec(text)![1])
 }
 
+/** Deletes four of five photos from a drive whose disks use `fullBytes`, and waits for the space. */
+async function expectSpaceToReturn(server: TestNode, fullBytes: number[]) {
+  const kept = await deletePhotos(server, (each) => each % 5 > 0)
+  const sum = (sizes: number[]) => sizes.reduce((a, b) => a + b)
+  const hasShrunk = async () => {
+    const used = await usedBytes(server)
+    // A disk that has not reported since the start shows nothing.
+    return used.slice(1).every((bytes) => bytes > 0) && sum(used) < 0.6 * sum(fullBytes)
+  }
+  await eventually('the space has returned without a command', hasShrunk, PATIENT)
+  await expectPhotos(server, kept, MIB)
+}
+
 describe.skipIf(!hasLoopDisks())('reclaiming space', () => {
   test('a full drive refuses files by naming a full disk, and deleting most frees their space', async () => {
     const { server, disks } = await protectedServer(200 * MIB)
@@ -80,12 +94,31 @@ describe.skipIf(!hasLoopDisks())('reclaiming space', () => {
     expect(onSystemDisk).toBeLessThan(MIB)
     await untilStatus(server, PROTECTED)
 
-    const kept = await deletePhotos(server, (each) => each % 5 > 0)
-    const sum = (sizes: number[]) => sizes.reduce((a, b) => a + b)
-    const hasShrunk = async () => sum(await usedBytes(server)) < 0.6 * sum(full)
-    await eventually('the space has returned without a command', hasShrunk, PATIENT)
-    await expectPhotos(server, kept, MIB)
+    await expectSpaceToReturn(server, full)
   })
+
+  test.skipIf(!hasRelease('0.4.0'))(
+    'so does deleting from a drive that 0.4.0 has filled',
+    async () => {
+      const { server } = await protectedServer(200 * MIB, await buildRelease('0.4.0'))
+      // That release continues on the system disk. Each refusal leaves garbage, which frees space.
+      for (const [first, count] of [
+        [1, 220],
+        [1000, 60],
+        [2000, 60],
+      ] as const) {
+        await server.ok(['gc'], PATIENT)
+        await importPhotos(server, first, count, MIB)
+      }
+      await untilStatus(server, /^Disk .* full$[\s\S]*^Disk .* full$/m)
+      const full = await usedBytes(server)
+      await server.stop()
+      server.bin = BIN
+      await server.start()
+      await expectSpaceToReturn(server, full)
+      await untilStatus(server, PROTECTED)
+    },
+  )
 
   test('a tenth is shown as reclaimable until gc, and the free space is one figure', async () => {
     const photoBytes = 30_000

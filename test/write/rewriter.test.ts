@@ -279,7 +279,9 @@ describe('rewriter: compaction', () => {
   }
 
   test('a tenth of an extent is left alone until gc asks for it', async () => {
-    const { compact, expectCompacted } = await withDeadBytes()
+    const { look, rewrites, compact, expectCompacted } = await withDeadBytes()
+    await look(...[1, 24, 30 * 24].map((hours) => hours * 60 * MINUTE_MS))
+    expect(rewrites()).toBe(1)
     await compact()
     await expectCompacted()
   })
