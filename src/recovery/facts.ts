@@ -95,7 +95,7 @@ export interface RecoveryFacts {
   sources: readonly SourceFacts[]
   /** Checked only if there is a source that is not in use. */
   unreadable?: UnreadableFacts | undefined
-  /** Space for recovered files, in bytes. Undefined if it is unknown, or if the drive can overflow. */
+  /** Space for new files, in bytes. Undefined if it is unknown, or if the drive can overflow. */
   freeBytes?: number | undefined
   /** The newer files that this machine has kept. `disk` is empty for its data directory. */
   kept: readonly (KeptNewerFiles & { disk: string })[]

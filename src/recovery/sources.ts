@@ -165,7 +165,6 @@ export function withSourceData<T>(
     for (const location of folders) data.push(await open(location))
     if (vault !== undefined) {
       const unlocked = await unlock(vault, scratch, onClose, options)
-      await unlocked.repository.refresh(options)
       data.push({ location: vault.address.location, stores: [], views: [], vault: unlocked })
     }
     return await use(data, sources)
@@ -265,6 +264,8 @@ async function unlock(
   const indexPath = join(scratch, 'vault')
   const vault = await UnlockedVault.open({ address, login, words, indexPath }, options)
   onClose(() => vault.close())
+  // Nothing can be read before the packs are indexed, not even the older blocks of the history.
+  await vault.repository.refresh(options)
   return vault
 }
 

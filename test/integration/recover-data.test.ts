@@ -84,8 +84,9 @@ describe('a vault', { timeout: TIMEOUT_MS }, () => {
     const old = await startMachine('old')
     await old.ok(['mkdir', '/cache'])
     await old.ok(['put', '-', '/cache/file'], { input: 'not backed up' })
-    const { vault, words } = await addVault(old)
-    await old.ok(['vault', 'set', 'usb', '--except', '/cache'])
+    const { vault, words } = await addVault(old, '--except', '/cache')
+    // A snapshot contains only the last 64 blocks itself.
+    for (let at = 0; at < 66; at++) await old.ok(['history', 'seal'], { ownProcess: false })
     await old.ok(['vault', 'run'], SLOW)
     const fresh = await startMachine('fresh')
     await fresh.run(['recover', vault, '--force', '--rehearse'], { ...SLOW, input: words })
@@ -161,8 +162,19 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     renameSync(vault, moved)
     await server.start()
 
-    const result = await server.run(['recover', moved, '--force'], { ...SLOW, input: words })
+    const run = () => server.run(['recover', moved, '--force'], { ...SLOW, input: words })
+    let result = await run()
     expect(result.stdout).toContain(`the vault ${moved} can bring back 2 files (72.0 MiB`)
+    if (survivor === 'learner') {
+      // After a takeover, the small system disk gets the second copy until the disks are replaced.
+      expect(result.stderr).toContain("the files won't fit")
+      for (const disk of disks.filter((each) => each !== alive)) {
+        disk.replace()
+        await server.ok(['disk', 'add', disk.folder], SLOW)
+      }
+      await untilStatus(server, /^Free +\d{3} MiB/m)
+      result = await run()
+    }
     expect(result.stdout, result.stderr).toContain('restored 2 files')
     expect(result.stderr).toContain("1 file still can't be read")
     expect(result.code).toBe(3)

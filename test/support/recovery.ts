@@ -44,9 +44,12 @@ export async function untilOnSpare(server: TestNode): Promise<void> {
   )
 }
 
-export async function addVault(node: TestNode): Promise<{ vault: string; words: string }> {
+export async function addVault(
+  node: TestNode,
+  ...flags: string[]
+): Promise<{ vault: string; words: string }> {
   const vault = tempDir()
-  const { stdout } = await node.ok(['vault', 'add', 'usb', vault, '--json'])
+  const { stdout } = await node.ok(['vault', 'add', 'usb', vault, '--json', ...flags])
   return { vault, words: [jsonLines<{ words: string }>(stdout)[0]!.words].flat().join(' ') }
 }
 

@@ -37,6 +37,7 @@ const HARMLESS: RecoveryStep['type'][] = [
   'import',
   'mark-restored',
 ]
+const IMPORT_KEPT: RecoveryStep = { type: 'import', locations: [] }
 
 /**
  * Runs `recover`. Exits with 3 if the drive still does not work afterwards, or if some files could
@@ -122,7 +123,10 @@ async function execute(recovery: Recovery, approved: RecoveryPlan, known: Recove
     HARMLESS.includes(step.type) || approved.steps.some((each) => isDeepStrictEqual(each, step))
   for (;;) {
     const plan = planRecovery(facts, choices)
-    const step = plan.steps.find(({ type }) => !done.has(type))
+    // A node that has just lost its leader can't tell whether it has kept newer files.
+    const owesImport = !plan.isBlocked && approved.steps.some(({ type }) => type === 'import')
+    const steps: RecoveryStep[] = owesImport ? [...plan.steps, IMPORT_KEPT] : plan.steps
+    const step = steps.find(({ type }) => !done.has(type))
     // The import is the last step that needs the sources, and nothing is checked without them.
     if (!done.has('import')) unreadable = facts.unreadable?.all
     if (plan.options.length > 0 || (step !== undefined && !isApproved(step))) {

@@ -71,11 +71,12 @@ export function wordPlan(plan: RecoveryPlan, facts: RecoveryFacts): WordedPlan {
 /** Returns the error with which a command for scripts reports a blocked plan. */
 export function blockedError({ advice }: RecoveryPlan): DpsError {
   const [first, ...others] = advice.flatMap(adviceText)
-  if (advice[0]?.type === 'add-space')
-    return new DpsError('RESOURCE_EXHAUSTED', first!, { hint: others.join('; ') })
-  return new DpsError('FAILED_PRECONDITION', 'nothing was changed', {
-    hint: [first, ...others].join('; '),
-  })
+  const { type } = advice[0]!
+  const code = type === 'add-space' ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION'
+  // Commands belong in the hint, and only these kinds of advice begin with a plain reason.
+  if (type === 'add-space' || type === 'rebuild-on-new-node')
+    return new DpsError(code, first!, { hint: others.join('; ') })
+  return new DpsError(code, 'nothing was changed', { hint: [first, ...others].join('; ') })
 }
 
 /** Says what a step will do. */
@@ -324,7 +325,10 @@ export function adviceText(advice: Advice): string | string[] {
     case 'rehearse':
       return 'if the original drive is still running and this is only a test, add: --rehearse'
     case 'rebuild-on-new-node':
-      return 'this node already has files, a vault or other members, so rebuild the drive on a new node with a different --data-dir. To get files back into this drive instead, run: dps-node recover LOCATION'
+      return [
+        'this node already has files of its own, a vault or other members',
+        'rebuild the drive on a new node, with a different --data-dir. To get files back into this drive instead, run: dps-node recover LOCATION',
+      ]
     case 'add-space': {
       // A drive can only be rebuilt on a node without other members, which protected disks are.
       const later =

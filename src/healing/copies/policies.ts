@@ -370,8 +370,7 @@ export class Policies {
   }
 
   /**
-   * Returns the space for recovered files, in bytes: what the default policy allows, or what one
-   * member can store, because a single copy is better than none. It is undefined if the files can
+   * Returns the space for new files under the default policy, in bytes. It is undefined if they can
    * overflow, or while a member has not reported its space yet.
    */
   freeBytes(view: View): number | undefined {
@@ -382,8 +381,7 @@ export class Policies {
     )
     const disks = this.#disks()
     const isKnown = disks.length > 0 && disks.every(({ node }) => this.#components.reportOf(node))
-    if (overflows || !isKnown) return undefined
-    return Math.max(usableBytes, ...disks.map(({ freeBytes }) => freeBytes))
+    return overflows || !isKnown ? undefined : usableBytes
   }
 
   #infoOf(view: View, name: string, policy: Policy): PolicyInfo {
