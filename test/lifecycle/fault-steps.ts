@@ -1,18 +1,32 @@
 /** The steps in which something goes wrong, and those in which the owner deals with it. */
+import { between } from '../support/data.js'
+import { corruptSamples } from './chunk-tables.js'
 import type { Household } from './household.js'
 import type { Disk } from './machine.js'
 import { repair } from './owner.js'
 import { promoteSpare } from './recovery.js'
-import { type Step, when } from './step.js'
+import { type Step, timesDone, when } from './step.js'
 
 /** Maximum number of faults before the drive is healthy again. */
 const FAULTS_MAX = 3
+const BAD_SECTORS_MAX = 3
 
 const namesOf = (disks: readonly Disk[]) => disks.map(({ name }) => name)
 const combine = (names: readonly string[], options: readonly string[]) =>
   names.flatMap((name) => options.map((option) => (option ? `${name},${option}` : name)))
 
-const isJustRestored = ({ history }: Household) => history.at(-1)?.startsWith('restore:system')
+const isAfter = ({ history }: Household, step: RegExp) => step.test(history.at(-1) ?? '')
+
+/** The variants of a double fault, which only happens to a healthy drive. */
+function pairsOfDisks({ server, isHealthy }: Household): string[] {
+  const names = when(isHealthy, namesOf(server.plugged))
+  return names.flatMap((first) =>
+    combine(
+      [first],
+      names.filter((name) => name !== first),
+    ),
+  )
+}
 
 /** Completes a fault. A second fault is likely to follow before the owner reacts to the first. */
 function fault({ weight, variants, run }: Step): Step {
@@ -38,6 +52,12 @@ function unplug(disk: Disk): void {
   disk.isPlugged = false
 }
 
+function destroy(home: Household, disk: Disk): void {
+  disk.fail()
+  home.removeDisk(disk)
+  home.ledger.lose(disk.medium)
+}
+
 /** Reconnects all disks and machines that still exist, and repairs the drive. */
 export async function bringBack(home: Household): Promise<void> {
   home.replug()
@@ -47,7 +67,7 @@ export async function bringBack(home: Household): Promise<void> {
 
 export const FAULT_STEPS: Record<string, Step> = {
   unplug: fault({
-    weight: (home) => (isJustRestored(home) ? 0.66 : 0.08),
+    weight: (home) => (isAfter(home, /^restore:system/) ? 0.66 : 0.08),
     variants: ({ server }) => namesOf(server.plugged),
     run: async (home, name) => unplug(home.disk(name)),
   }),
@@ -84,15 +104,78 @@ export const FAULT_STEPS: Record<string, Step> = {
   }),
 
   destroy: fault({
-    weight: () => 0.08,
+    weight: (home) => (isAfter(home, /^(rot|clone)/) ? 0.66 : 0.08),
     variants: ({ server }) => combine(namesOf(server.plugged), ['replace', 'replace', 'retire']),
     async run(home, variant) {
       const [name = '', remedy] = variant.split(',')
-      const disk = home.disk(name)
-      disk.fail()
-      home.removeDisk(disk)
-      home.ledger.lose(disk.medium)
+      destroy(home, home.disk(name))
       home.trouble.replacesDisks = remedy === 'replace'
+    },
+  }),
+
+  /** A disk gets a few bad sectors, each in a different photo. If a second is named, it dies. */
+  rot: fault({
+    weight: (home) =>
+      timesDone(home, 'rot') > 0 ? 0.04 : isAfter(home, /^(destroy|import|hoard)/) ? 0.66 : 0.2,
+    variants(home) {
+      const { server, ledger } = home
+      const names = namesOf(server.disks.length > 0 ? server.plugged : [server.system])
+      return when(
+        ledger.versions.some(({ sample }) => sample),
+        [...names, ...pairsOfDisks(home)],
+      )
+    },
+    async run(home, variant) {
+      const { ledger, random } = home
+      const [disk, dead] = variant.split(',').map((name) => home.disk(name)) as [Disk, Disk?]
+      const samples = ledger.versions.flatMap(({ sample }) => sample ?? [])
+      const count = corruptSamples(disk, samples, between(random, 1, BAD_SECTORS_MAX))
+      for (let at = 0; at < count; at++) ledger.badSectors.push(disk.medium)
+      home.log(`disk ${disk.name} has ${count} new bad sectors`)
+      if (dead === undefined) return
+      home.trouble.faults++
+      destroy(home, dead)
+    },
+  }),
+
+  /** The server boots with an earlier clone of a disk, while the original is still at hand. */
+  clone: fault({
+    weight: (home) => (isAfter(home, /^(write|import)/) ? 0.7 : 0.15),
+    variants: ({ server, trouble }) =>
+      when(
+        trouble.original === undefined,
+        namesOf(server.plugged.filter((disk) => disk.image?.isProtected === disk.isProtected)),
+      ),
+    async run(home, name) {
+      const disk = home.disk(name)
+      await home.server.shutDown()
+      home.trouble.original = { disk: home.copyOf(disk), medium: disk.renew() }
+      disk.restoreImage(disk.image!.path)
+      home.doubtDisks([disk])
+    },
+  }),
+
+  /**
+   * The first disk dies, but the owner pulls the second one, and tries to add a new disk in its
+   * place. The healthy disk later returns to the place of the dead one.
+   */
+  mispull: fault({
+    weight: () => 0.1,
+    variants: pairsOfDisks,
+    async run(home, variant) {
+      const { server } = home
+      const [dead, pulled] = variant.split(',').map((name) => home.disk(name)) as [Disk, Disk]
+      const { mountPoint } = pulled
+      home.trouble.faults++
+      destroy(home, dead)
+      await server.shutDown()
+      pulled.unmount()
+      pulled.mount(dead.mountPoint)
+      unplug(pulled)
+      home.doubtDisks([pulled])
+      const added = home.newDisk(mountPoint)
+      await server.boot()
+      if ((await server.run(['disk', 'add', added.folder])).code !== 0) home.removeDisk(added)
     },
   }),
 
@@ -113,7 +196,7 @@ export const FAULT_STEPS: Record<string, Step> = {
 
   /** A disk is rolled back to its image. A `silent` owner forgets to run `recover --restored`. */
   restore: fault({
-    weight: ({ history }) => (history.at(-1) === 'write' ? 0.9 : 0.08),
+    weight: (home) => (isAfter(home, /^(write|import)/) ? 0.9 : 0.08),
     variants({ server, trouble }) {
       const { system, plugged } = server
       const names = namesOf([system, system, system, ...plugged].filter(({ image }) => image))
@@ -170,7 +253,8 @@ export const FAULT_STEPS: Record<string, Step> = {
 
   /** The owner follows the remedies, without the disks and machines that are absent. */
   repair: {
-    weight: (home) => (home.trouble.faults > 1 ? 1 : isJustRestored(home) ? 0.2 : 0.4),
+    weight: (home) =>
+      home.trouble.faults > 1 ? 1 : isAfter(home, /^(restore:system|rot|clone)/) ? 0.15 : 0.4,
     variants: ({ trouble }) => when(trouble.isNew),
     run: repair,
   },

@@ -1,8 +1,21 @@
 /** The steps that change files. */
-import { between, MIB, randomBytes, sha256 } from '../support/data.js'
-import { hashOf, INSUFFICIENT_STORAGE, request, SHORT_TIMEOUT_MS, UNAVAILABLE } from './files.js'
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { between, KIB, MIB, randomBytes, sha256 } from '../support/data.js'
+import { jsonLines } from '../support/processes.js'
+import { tempDir } from '../support/temp.js'
+import { sampleOf } from './chunk-tables.js'
+import {
+  hashOf,
+  INSUFFICIENT_STORAGE,
+  listFiles,
+  request,
+  SHORT_TIMEOUT_MS,
+  UNAVAILABLE,
+} from './files.js'
 import type { Household } from './household.js'
-import { recordGuarantees } from './invariants.js'
+import { checkSpace, recordGuarantees, usedBytes } from './invariants.js'
+import type { Version } from './ledger.js'
 import { heal, untilHealthy } from './owner.js'
 import { type Step, timesDone, when } from './step.js'
 
@@ -10,12 +23,25 @@ const FILLER_BYTES = 12 * MIB
 /** Enough to fill any drive of this test. With an overflow, a drive never becomes full. */
 const FILLERS_MAX = 40
 const FILLERS_WITH_OVERFLOW = 16
+const PHOTO_BYTES = { min: 300 * KIB, max: 900 * KIB }
+/** Enough for each of three disks to flush some of them from LevelDB's log to a table. */
+const PHOTOS = 24
+/** The imports that fill a drive get smaller, to use up what the refused ones have left. */
+const FILLING_PHOTOS = [100, 12, 2]
+const FILLING_IMPORTS_MAX = 40
 
 /** Stops requiring the version of a file that the owner is about to replace or delete. */
 async function release(home: Household, name: string): Promise<void> {
   if (!home.ledger.versions.some((version) => version.name === name)) return
   // Another branch of the history may have a version that the owner has not seen. It must survive.
   home.ledger.release(name, await hashOf(home.server, `/${name}`))
+}
+
+function acknowledge(home: Household, file: Pick<Version, 'name' | 'sha256' | 'sample'>): void {
+  const { server, oldServer, ledger } = home
+  const media = [...home.mediaOf(server), ...(oldServer?.media ?? [])]
+  const guarantees = { server: { media, tolerated: 0 } }
+  ledger.versions.push({ ...file, guarantees, listedOn: [server.system.medium] })
 }
 
 /** Uploads a file, and returns whether the drive acknowledged it. */
@@ -31,14 +57,32 @@ async function upload(home: Household, name: string, body: Buffer): Promise<bool
   if (isHealthy && response.status === UNAVAILABLE) response = await heal(home).then(put)
   const { isOk, status, bytes } = response
   home.log(`PUT /${name}, ${body.length} bytes: ${isOk ? 'ok' : `${status} ${bytes}`}`)
-  if (isOk) {
-    const media = [...home.mediaOf(server), ...(home.oldServer?.media ?? [])]
-    const guarantees = { server: { media, tolerated: 0 } }
-    ledger.versions.push({ name, sha256: hash, guarantees, listedOn: [server.system.medium] })
-  } else if (isHealthy && status !== INSUFFICIENT_STORAGE) {
+  if (isOk) acknowledge(home, { name, sha256: hash })
+  else if (isHealthy && status !== INSUFFICIENT_STORAGE)
     throw new Error(`invariant 3: a healthy drive refused /${name}: ${status} ${bytes}`)
-  }
   return isOk
+}
+
+/** Imports a new folder of photos, which form bundles. Returns false if the drive is full. */
+async function importPhotos(home: Household, album: string, count: number): Promise<boolean> {
+  const { server, ledger, random } = home
+  const folder = tempDir('dps-photos-')
+  const photos = Array.from({ length: count }, (_, at) => {
+    const sizeBytes = between(random, PHOTO_BYTES.min, PHOTO_BYTES.max)
+    const body = randomBytes(sizeBytes, between(random, 1, 2 ** 30))
+    writeFileSync(join(folder, `${at}.jpg`), body)
+    return { name: `${album}/${at}.jpg`, sha256: sha256(body), sample: sampleOf(body, random) }
+  })
+  for (const { name, sha256 } of photos) ledger.noteUpload(name, sha256)
+  const { code, stdout, stderr } = await server.run(['put', '-r', folder, `/${album}`, '--json'])
+  rmSync(folder, { recursive: true })
+  const added = jsonLines(stdout).flatMap(({ event, path }) => (event === 'added' ? path : []))
+  for (const photo of photos)
+    if (code === 0 || added.includes(`/${photo.name}`)) acknowledge(home, photo)
+  if (code === 0 || /NO_SPACE|RESOURCE_EXHAUSTED/.test(stdout + stderr)) return code === 0
+  throw new Error(
+    `invariant 3: a healthy drive refused /${album}: ${stderr}${stdout.slice(-1_000)}`,
+  )
 }
 
 async function remove(home: Household, name: string): Promise<void> {
@@ -88,6 +132,18 @@ export const FILE_STEPS: Record<string, Step> = {
     run: writeFiles,
   },
 
+  import: {
+    weight: (home) => {
+      if (!home.server.isProtected) return 0.03
+      return timesDone(home, 'import') === 0 ? 1 : home.history.at(-1) === 'image' ? 0.5 : 0.03
+    },
+    variants: (home) => when(home.isHealthy && home.server.isUpdated),
+    async run(home) {
+      await importPhotos(home, `photos-${home.history.length}`, PHOTOS)
+      recordGuarantees(home, await heal(home, Date.now()), true)
+    },
+  },
+
   delete: {
     weight: () => 0.04,
     variants: (home) => when(isUsable(home) && home.ledger.versions.length > 0),
@@ -103,6 +159,7 @@ export const FILE_STEPS: Record<string, Step> = {
     variants: (home) => when(home.isHealthy && timesDone(home, 'fill') === 0),
     async run(home) {
       const isOverflow = home.vault?.isOverflow === true
+      const before = usedBytes(home)
       const written: string[] = []
       for (let at = 0; at < (isOverflow ? FILLERS_WITH_OVERFLOW : FILLERS_MAX); at++) {
         const name = `filler-${at}.bin`
@@ -110,10 +167,42 @@ export const FILE_STEPS: Record<string, Step> = {
         written.push(name)
       }
       if (!isOverflow) {
+        const full = usedBytes(home)
         for (const name of written.slice(2)) await remove(home, name)
         await home.server.ok(['trash', 'empty', '--all', '--force'])
         await home.server.run(['gc'])
+        if (written.length >= 8 && home.server.isUpdated) await checkSpace(home, before, full)
       }
+      await untilHealthy(home, Date.now())
+    },
+  },
+
+  /** Fills the drive with photos, and deletes five of every six, so that no bundle becomes empty. */
+  hoard: {
+    weight: ({ server }) => (server.disks.length > 2 ? 0.25 : 0.02),
+    variants: (home) =>
+      when(
+        home.isHealthy &&
+          home.server.isProtected &&
+          home.server.isUpdated &&
+          !home.vault?.isOverflow &&
+          timesDone(home, 'hoard') === 0,
+      ),
+    async run(home) {
+      const { server, ledger } = home
+      const before = usedBytes(home)
+      let imports = 0
+      for (const count of FILLING_PHOTOS) {
+        while (imports < FILLING_IMPORTS_MAX)
+          if (!(await importPhotos(home, `hoard-${imports++}`, count))) break
+      }
+      const full = usedBytes(home)
+      const photos = (await listFiles(server)).filter((path) => path.startsWith('/hoard-'))
+      const deleted = photos.filter((_, at) => at % 6 > 0)
+      for (const path of deleted) ledger.release(path.slice(1), undefined)
+      if (deleted.length > 0) await server.ok(['rm', ...deleted])
+      await server.ok(['trash', 'empty', '--all', '--force'])
+      await checkSpace(home, before, full)
       await untilHealthy(home, Date.now())
     },
   },

@@ -3,25 +3,26 @@ import { ApiClient } from '../../src/client/index.js'
 import { sha256 } from '../support/data.js'
 import type { Machine } from './machine.js'
 
-/** It only ends a request that hangs. */
+/** Invariant 6: every request ends, even if it fails. */
 const TIMEOUT_MS = 90_000
 /** A drive without a quorum may hold a write for a long time before it refuses. */
 export const SHORT_TIMEOUT_MS = 6_000
 export const UNAVAILABLE = 503
 export const INSUFFICIENT_STORAGE = 507
 
-/** Returns the response, with the status 0 if there was none in time. */
+/** Returns the response, with the status 0 if there was none, or none within `timeoutMs`. */
 export async function request(
   { node }: Machine,
   method: 'GET' | 'PUT' | 'DELETE',
   path: string,
-  { body, timeoutMs = TIMEOUT_MS }: { body?: Buffer; timeoutMs?: number } = {},
+  { body, timeoutMs }: { body?: Buffer; timeoutMs?: number } = {},
 ): Promise<{ isOk: boolean; status: number; bytes: Buffer }> {
+  const signal = AbortSignal.timeout(timeoutMs ?? TIMEOUT_MS)
   try {
     const response = await fetch(`${node.api}/v1/files${path}`, {
       method,
       headers: { authorization: `Bearer ${node.token}` },
-      signal: AbortSignal.timeout(timeoutMs),
+      signal,
       ...(body && { body: new Uint8Array(body) }),
     })
     const bytes = Buffer.from(await response.arrayBuffer())
@@ -30,6 +31,8 @@ export async function request(
     const isFull = !isOk && /NO_SPACE|RESOURCE_EXHAUSTED/.test(`${bytes}`)
     return { isOk, status: isFull ? INSUFFICIENT_STORAGE : response.status, bytes }
   } catch (error) {
+    if (signal.aborted && timeoutMs === undefined)
+      throw new Error(`invariant 6: ${method} ${path} did not end`)
     return { isOk: false, status: 0, bytes: Buffer.from(String(error)) }
   }
 }

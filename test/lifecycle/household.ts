@@ -1,7 +1,8 @@
 /** The state of a life: the machines, disks and vault, and what their owner knows. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { seededRandom } from '../support/data.js'
+import { MIB, seededRandom } from '../support/data.js'
+import { LoopDisk } from '../support/loop-disk.js'
 import { tempDir } from '../support/temp.js'
 import { Ledger, type Medium, VAULT } from './ledger.js'
 import { Disk, type Log, type Machine } from './machine.js'
@@ -22,6 +23,8 @@ class Trouble {
   announcesRestore = false
   /** Whether the owner buys a new disk for a destroyed one, instead of retiring it. */
   replacesDisks = true
+  /** The disk that a stale clone has replaced. It is mounted elsewhere, and keeps its medium. */
+  original: { disk: LoopDisk; medium: Medium } | undefined
   /** The output of the commands that have told the owner about unreadable files. */
   reports = ''
 }
@@ -76,7 +79,12 @@ export class Household {
     return [...machine.media, ...(this.vault?.isOverflow ? [VAULT] : [])]
   }
 
+  /** Forgets the faults. The owner now trusts the drive, and wipes the original of a clone. */
   endTrouble(): void {
+    const { original } = this.trouble
+    if (original) this.ledger.lose(original.medium)
+    original?.disk.unmount()
+    this.ledger.badSectors = []
     this.trouble = new Trouble()
   }
 
@@ -92,6 +100,13 @@ export class Household {
     this.server.disks.push(disk)
     this.log(`disk ${disk.name} is at ${disk.folder}`)
     return disk
+  }
+
+  /** Mounts an exact copy of a data disk at a path that the drive does not know. */
+  copyOf(disk: Disk): LoopDisk {
+    const copy = new LoopDisk(DATA_DISK_MIB * MIB)
+    copy.restoreImage(disk.takeImage())
+    return copy
   }
 
   disk(name: string): Disk {

@@ -1,12 +1,16 @@
 /** Compares the drive with the ledger. */
+import { between, MIB } from '../support/data.js'
 import { eventually } from '../support/temp.js'
+import { storedBytes } from './chunk-tables.js'
 import { hashOf, listFiles, nameOf } from './files.js'
 import type { Household } from './household.js'
-import { VAULT, type Version } from './ledger.js'
+import { type Medium, VAULT, type Version } from './ledger.js'
 import type { Status } from './machine.js'
 
 /** Time allowed for a file to become readable on a drive that is missing a disk or a machine. */
 const DEGRADED_READ_MS = 30_000
+/** Time allowed for the space of deleted files to return. */
+const RECLAIM_MS = 180_000
 
 type File = Pick<Version, 'name' | 'sha256'>
 
@@ -38,7 +42,16 @@ async function readFiles({ server, ledger }: Household, filter = (_name: string)
 export async function missingFiles(home: Household, absent = home.absent): Promise<Version[]> {
   const required = home.ledger.required(absent)
   const { readable } = await readFiles(home, (name) => required.some((v) => v.name === name))
-  return without(required, readable)
+  return home.ledger.unexcused(without(required, readable), absent)
+}
+
+async function untilReadable(invariant: string, home: Household, absent: Medium[]): Promise<void> {
+  const check = async () => {
+    const missing = await missingFiles(home, absent)
+    if (missing.length > 0) throw new Error(`unreadable: ${names(missing)}`)
+    return true
+  }
+  await eventually(invariant, check, { timeoutMs: DEGRADED_READ_MS })
 }
 
 /**
@@ -46,15 +59,9 @@ export async function missingFiles(home: Household, absent = home.absent): Promi
  * to tolerate another loss, the ledger holds the drive to that too.
  */
 export async function checkDegraded(home: Household, status: Status): Promise<void> {
-  const absent = [...home.absent, VAULT]
-  const check = async () => {
-    const missing = await missingFiles(home, absent)
-    if (missing.length > 0) throw new Error(`unreadable: ${names(missing)}`)
-    return true
-  }
-  await eventually('invariant 2: a tolerated loss costs no file', check, {
-    timeoutMs: DEGRADED_READ_MS,
-  })
+  const { original } = home.trouble
+  const absent = [...home.absent, VAULT, ...(original ? [original.medium] : [])]
+  await untilReadable('invariant 2: a tolerated loss costs no file', home, absent)
   if (!claimsTolerance(status)) return
   for (const { guarantees } of home.ledger.required(absent))
     guarantees.degraded = { media: home.mediaOf(home.server), tolerated: 1 }
@@ -67,7 +74,7 @@ export async function checkDegraded(home: Household, status: Status): Promise<vo
 export async function checkFiles(home: Household): Promise<void> {
   const { ledger, trouble } = home
   const { readable, unreadable } = await readFiles(home)
-  const lost = without(ledger.required(home.absent), readable)
+  const lost = ledger.unexcused(without(ledger.required(home.absent), readable), home.absent)
   if (lost.length > 0) {
     const evidence = JSON.stringify(lost[0]!.guarantees)
     throw new Error(`invariants 1, 2: surviving media had ${names(lost)}, as in ${evidence}`)
@@ -79,6 +86,43 @@ export async function checkFiles(home: Household): Promise<void> {
   ledger.versions = readable.map(
     (file) => ledger.versions.find(isSame(file)) ?? { ...file, guarantees: {}, listedOn: [] },
   )
+}
+
+/**
+ * Invariant 4, at the end of a life: whatever has happened to a protected drive, all of its files
+ * are redundant again. Instead of trusting `status`, this unplugs a disk and reads them.
+ */
+export async function checkRedundancy(home: Household): Promise<void> {
+  const disks = home.server.disks.filter(({ isProtected }) => isProtected)
+  const disk = disks[between(home.random, 0, disks.length - 1)]
+  if (disk === undefined) return
+  home.log(`reading all files without disk ${disk.name}`)
+  // The spare's copies must not stand in for those of the disks.
+  await home.spare?.shutDown()
+  disk.unplug()
+  await untilReadable(`invariant 4: all files are readable without ${disk.name}`, home, [])
+}
+
+/** Returns the size of the file data on the server's disks, as their file systems report it. */
+export function usedBytes({ server }: Household): number {
+  return storedBytes([server.system, ...server.plugged])
+}
+
+/**
+ * Invariant 5: after most of the files that filled the drive were deleted, at least half of the
+ * space that they had taken returns.
+ */
+export async function checkSpace(home: Household, before: number, full: number): Promise<void> {
+  const mib = (bytes: number) => `${Math.round(bytes / MIB)} MiB`
+  const check = () => {
+    const used = usedBytes(home)
+    const text = `the disks held ${mib(before)}, then ${mib(full)}, and now ${mib(used)}`
+    if (used > (before + full) / 2) throw new Error(text)
+    home.log(text)
+    return true
+  }
+  const options = { timeoutMs: RECLAIM_MS, everyMs: 1_000 }
+  await eventually('invariant 5: the space of deleted files returns', check, options)
 }
 
 /**

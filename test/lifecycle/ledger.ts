@@ -23,10 +23,17 @@ export interface Version {
   guarantees: Partial<Record<'server' | 'degraded' | 'spare' | 'vault' | 'image', Guarantee>>
   /** The media whose metadata lists this version. */
   listedOn: readonly Medium[]
+  /** A few bytes of a photo, by which a bad sector finds it on a disk. */
+  sample?: Buffer
 }
+
+/** A bad sector costs the file that it hits, and the one whose missing shard depends on it. */
+const FILES_PER_BAD_SECTOR = 2
 
 export class Ledger {
   versions: Version[] = []
+  /** The medium of each bad sector that the drive has not dealt with yet. */
+  badSectors: Medium[] = []
   readonly #lost = new Set<Medium>()
   /** Includes uploads that failed, because they may have been committed anyway. */
   readonly #uploaded = new Set<string>()
@@ -50,11 +57,27 @@ export class Ledger {
     this.#lost.add(medium)
   }
 
-  /** Returns the versions that must be readable while the `absent` media are disconnected. */
+  /**
+   * Returns the versions that must be readable while the `absent` media are disconnected, except
+   * for the few that {@link unexcused} allows bad sectors to cost.
+   */
   required(absent: readonly Medium[] = []): Version[] {
     const isMissing = (medium: Medium) => this.#lost.has(medium) || absent.includes(medium)
     const holds = ({ media, tolerated }: Guarantee) => media.filter(isMissing).length <= tolerated
     return this.versions.filter(({ guarantees }) => Object.values(guarantees).some(holds))
+  }
+
+  /**
+   * Returns those of the missing versions that bad sectors don't explain. They explain a bounded
+   * number, and only among the files that depend on a disk with bad sectors.
+   */
+  unexcused(missing: Version[], absent: readonly Medium[]): Version[] {
+    const safe = this.required([...absent, ...this.badSectors])
+    const exposed = missing.filter((version) => !safe.includes(version))
+    // Identical files share their chunks.
+    const count = new Set(exposed.map(({ sha256 }) => sha256)).size
+    const isExplained = count <= FILES_PER_BAD_SECTOR * this.badSectors.length
+    return isExplained ? missing.filter((version) => safe.includes(version)) : missing
   }
 
   /** Returns the versions that must be reported if they are unreadable. */

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { bringBack, FAULT_STEPS } from './fault-steps.js'
 import { FILE_STEPS } from './file-steps.js'
 import type { Household } from './household.js'
+import { checkRedundancy } from './invariants.js'
 import { INSTALL, SETUP_STEPS } from './setup-steps.js'
 import type { Step } from './step.js'
 
@@ -52,6 +53,7 @@ function commands(length: number): fc.Arbitrary<fc.AsyncCommand<Household, House
 async function finish(home: Household): Promise<void> {
   home.log('==== the end')
   await bringBack(home)
+  await checkRedundancy(home)
 }
 
 /** Runs `length` generated steps. There is no shrinking, because a life takes minutes. */

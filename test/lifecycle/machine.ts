@@ -10,8 +10,10 @@ import { BIN, type RunResult, type TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 import type { Medium, Version } from './ledger.js'
 
-/** It only ends a command that hangs. On a busy machine, a recovery takes minutes. */
+/** Invariant 6: every command ends. On a busy machine, a recovery takes minutes. */
 const COMMAND_TIMEOUT_MS = 300_000
+/** The lines that `put` and `rm` print for each file, which would flood the log. */
+const PER_FILE = /^({"event":"added"|{"note"|removed \/).*\n/gm
 
 export type Problem = ReturnType<typeof problemJson>
 export type Log = (line: string) => void
@@ -34,7 +36,7 @@ export class Disk extends LoopDisk {
   /** Whether the drive has a reason not to know the disk at its current path. */
   mayBeUnknown = false
   /** `versions` are the files that the image can supply without any other disk. */
-  image: { path: string; versions: readonly Version[] } | undefined
+  image: { path: string; versions: readonly Version[]; isProtected: boolean } | undefined
   #generation = ++generations
 
   constructor(name: string, sizeMib: number, mountPoint?: string) {
@@ -107,7 +109,8 @@ export class Machine {
   async shutDown(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
     if (!this.node.running) return
     const members = diskMembersOf(this.node)
-    await this.node.kill(signal)
+    if ((await this.node.kill(signal)) === -1 && signal === 'SIGTERM')
+      throw new Error(`invariant 6: ${this.name} did not shut down by itself`)
     for (const pid of members.filter(isAlive)) process.kill(pid, 'SIGKILL')
     await eventually('the disk members exit', () => !members.some(isAlive))
   }
@@ -116,8 +119,10 @@ export class Machine {
   async run(args: readonly string[], input = ''): Promise<RunResult> {
     const ownProcess = !this.isUpdated || args[0] === 'recover'
     const options = { input, ownProcess, bin: this.node.bin, timeoutMs: COMMAND_TIMEOUT_MS }
-    const result = await this.node.run(args, options)
-    const output = `${result.stdout}${result.stderr}`.trim().slice(0, 5_000)
+    const result = await this.node.run(args, options).catch((cause) => {
+      throw new Error(`invariant 6: ${args[0]} did not end`, { cause })
+    })
+    const output = `${result.stdout}${result.stderr}`.replace(PER_FILE, '').trim().slice(0, 5_000)
     this.#log(`${this.name}$ ${args.join(' ').slice(0, 300)}: exit ${result.code}\n${output}`)
     return result
   }

@@ -5,8 +5,9 @@ import type { Household } from './household.js'
 import { checkDegraded, checkFiles, claimsTolerance, recordGuarantees } from './invariants.js'
 import { VAULT } from './ledger.js'
 import type { Machine, Status } from './machine.js'
-import { recover, reinstall, sources } from './recovery.js'
+import { recover, recoverOriginal, reinstall, sources } from './recovery.js'
 import { introductions, type Remedy, remedyFor, unlistedDisks } from './remedies.js'
+import { timesDone } from './step.js'
 
 const POLL_MS = 700
 /** Time allowed for the drive to become healthy. It only ends a life that is stuck. */
@@ -46,6 +47,8 @@ async function inspect(home: Household, sinceMs: number) {
   for (const [machine, { peerId, health, cluster }] of statuses) {
     if (cluster.id !== status.cluster.id) complaints.push(`${machine.name} is a separate drive`)
     for (const problem of health.problems) {
+      // The owner keeps a disk that has had bad sectors, so this warning lasts for a month.
+      if (problem.code === 'disk-unreliable' && timesDone(home, 'rot') > 0) continue
       complaints.push(`${machine.name}: ${problem.code} (${problem.message}; ${problem.hint})`)
       const isHere = problem.node === '' ? machine === home.server : problem.node === peerId
       const isDetached = cluster.id !== status.cluster.id
@@ -88,13 +91,13 @@ async function followRemedies(
   }
 }
 
-/** Invariant 3: the remedies lead to a healthy drive. Returns its status, and reads no files. */
+/** Invariants 3 and 4: the remedies lead to a healthy drive. Returns its status. */
 export async function heal(home: Household, sinceMs = 0): Promise<Status> {
   const isHealthy = ({ complaints }: { complaints: string[] }) => complaints.length === 0
   const { status, complaints, isDone } = await followRemedies(home, HEALING_MS, sinceMs, isHealthy)
   if (!isDone) {
     const reasons = complaints.join('\n') || 'it refuses changes'
-    throw new Error(`invariant 3: the remedies did not lead to a healthy drive:\n${reasons}`)
+    throw new Error(`invariants 3, 4: the remedies did not lead to a healthy drive:\n${reasons}`)
   }
   return status
 }
@@ -125,7 +128,16 @@ export async function repair(home: Household): Promise<void> {
     await recover(home, home.server, [...sources(home), '--restored'])
     trouble.announcesRestore = false
   }
+  if (trouble.original) {
+    await home.server.boot()
+    await recoverOriginal(home)
+  }
   if (home.absent.length > 0) return await runDegraded(home)
+  if (home.ledger.badSectors.length > 0) {
+    await heal(home)
+    // This stands for the periodic scrub, which finds the bad sectors that nothing has read.
+    await home.server.run(['scrub', 'run'])
+  }
   // The hourly backup is what notices that the vault has newer files.
   const awaitsBackup = home.vault !== undefined && trouble.isRolledBack
   if (awaitsBackup) {

@@ -30,9 +30,15 @@ export async function recover(
   return result.code
 }
 
-/** Returns the folders of the server's disks and of the vault, as arguments for `recover`. */
-export function sources({ server, vault }: Household): string[] {
-  return [...server.plugged, ...(vault ? [vault] : [])].map(({ folder }) => folder)
+/** Returns the folders of all disks at hand and of the vault, as arguments for `recover`. */
+export function sources({ server, trouble, vault }: Household): string[] {
+  return [...server.plugged, trouble.original?.disk, vault].flatMap((each) => each?.folder ?? [])
+}
+
+/** Passes the original of a stale clone to `recover`, if there is one. */
+export async function recoverOriginal(home: Household): Promise<void> {
+  const { original } = home.trouble
+  if (original) await recover(home, home.server, [original.disk.folder])
 }
 
 /** Makes the spare the server. It still has to be recovered, which its status will ask for. */

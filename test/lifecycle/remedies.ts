@@ -1,10 +1,11 @@
 /** Translates the problems that `status` lists into what the owner does about them. */
 import { dirname } from 'node:path'
 import { jsonLines } from '../support/processes.js'
+import { hashOf } from './files.js'
 import type { Household } from './household.js'
 import { missingFiles } from './invariants.js'
 import type { Disk, Machine, Problem, Status } from './machine.js'
-import { recover, rejoin } from './recovery.js'
+import { recover, recoverOriginal, rejoin } from './recovery.js'
 
 export interface Remedy {
   /** Identifies the remedy from one poll to the next. */
@@ -122,12 +123,17 @@ async function replaceDisk(home: Household, status: Status, problem: Problem): P
   await server.run(['disk', 'retire', dead?.id ?? problem.disk, '--force'])
 }
 
-/** Notes which files are reported as unreadable, and removes them. */
+/** Notes which files are reported as unreadable, and removes them once all others are safe. */
 async function giveUpFiles(home: Household): Promise<void> {
-  if (!(await mayGiveUp(home))) return
+  if (!(await mayGiveUp(home))) return await recoverOriginal(home)
   const { stdout } = await home.server.run(['repair', 'ls', '--json'])
-  for (const { path, state } of jsonLines<{ path: string; state: string }>(stdout))
-    if (state !== 'at-risk') home.trouble.reports += `${path}\n`
+  const listed = jsonLines<{ path?: string; state: string }>(stdout)
+  // Invariant 4: no readable file is called lost, and on protected disks none stays at risk.
+  for (const { path, state } of listed) {
+    if (path === undefined || (state === 'at-risk' && !home.server.isProtected)) continue
+    if (await hashOf(home.server, path)) return home.log(`${path} is readable, but ${state}`)
+  }
+  for (const { path, state } of listed) if (state !== 'at-risk') home.trouble.reports += `${path}\n`
   await home.server.run(['repair', 'give-up', '--unavailable', '--force'])
 }
 

@@ -10,6 +10,8 @@ import { backUp, untilHealthy } from './owner.js'
 import { type Step, timesDone, when } from './step.js'
 
 const SYSTEM_DISK_MIB = 240
+/** Next to three data disks, a `small` system disk stores only metadata. */
+const SMALL_DISK_MIB = 165
 /** A spare has space for all files. */
 const SPARE_DISK_MIB = 900
 const DISKS_MAX = 4
@@ -34,10 +36,11 @@ const isQuiet = (home: Household) => home.isHealthy && home.oldServer === undefi
 /** The first step of every life. */
 export const INSTALL: Step = {
   weight: () => 1,
-  variants: () => ['current', 'current', 'current', ...when(hasRelease(RELEASE), [RELEASE])],
+  variants: () => ['current', 'current', 'small', 'small', ...when(hasRelease(RELEASE), [RELEASE])],
   async run(home, version) {
     const bin = version === RELEASE ? await buildRelease(RELEASE) : BIN
-    home.server = await install(home, 'server', SYSTEM_DISK_MIB, bin)
+    const sizeMib = version === 'small' ? SMALL_DISK_MIB : SYSTEM_DISK_MIB
+    home.server = await install(home, 'server', sizeMib, bin)
     await writeFiles(home)
   },
 }
@@ -69,7 +72,7 @@ export const SETUP_STEPS: Record<string, Step> = {
   protect: {
     weight: () => 0.7,
     variants: (home) =>
-      when(isQuiet(home) && !home.server.isProtected, ['1', '1', '1', '2', '3', '3']).filter(
+      when(isQuiet(home) && !home.server.isProtected, ['1', '1', '2', '3', '3', '3']).filter(
         (count) => Number(count) >= home.server.disks.length,
       ),
     async run(home, count) {
@@ -143,7 +146,7 @@ export const SETUP_STEPS: Record<string, Step> = {
       const isSelfContained = server.disks.length === 0 && !vault?.isOverflow
       const versions = isSelfContained ? [...ledger.versions] : []
       for (const disk of [server.system, ...server.disks])
-        disk.image = { path: disk.takeImage(), versions }
+        disk.image = { path: disk.takeImage(), versions, isProtected: disk.isProtected }
     },
   },
 }
