@@ -478,6 +478,7 @@ export function nodesOf(
       capacityBytes,
       isCounted,
       ...(record?.kind === 'witness' && { isWitness: true }),
+      ...(record?.machine === self && peerId !== self && { isOwnDisk: true }),
       hasLosses,
       ...streaming,
     }

@@ -95,7 +95,7 @@ export interface CopiesComponents {
     | 'isGood'
     | 'nameOf'
     | 'partTimeNodes'
-    | 'isSelfWitness'
+    | 'needsSecondCopy'
   >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: FreeSpaceQueue | undefined }
@@ -747,7 +747,8 @@ export class ExtentCopies {
     // Protected disks that are slow or full must not quietly leave new files unprotected.
     if (this.#isShort && this.#overdue !== undefined) throw this.#tooSlow()
     const isFull = this.#links.some(({ failure }) => failure?.reason === 'DISK_FULL')
-    if (isFull && this.copies < 2 && this.#write.components.holderChoice.isSelfWitness())
+    const copiesMin = Math.min(2, this.#write.init.wanted.copiesMin)
+    if (isFull && this.copies < copiesMin && this.#write.components.holderChoice.needsSecondCopy())
       throw this.#tooFewHolders()
     const others = this.#links.map((link): PlacedHolder => {
       return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }

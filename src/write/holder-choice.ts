@@ -56,6 +56,8 @@ export interface ClusterNode {
   isCounted: boolean
   /** Set if the node is meant to store only metadata. */
   isWitness?: boolean
+  /** Set if the node is a protected disk of the local node. */
+  isOwnDisk?: boolean
   /** Whether the local node is connected to this node. */
   isOnline: boolean
   /**
@@ -171,9 +173,14 @@ export class HolderChoice {
     return this.#nodes().find((node) => node.peerId === peerId)?.name || peerId
   }
 
-  /** Checks whether this node is meant to store only metadata. */
-  isSelfWitness(): boolean {
-    return this.#nodes().some(({ peerId, isWitness }) => isWitness && peerId === this.#peerId)
+  /**
+   * Checks whether this node refuses a file that full disks would leave with a single copy. That
+   * is so if it has protected disks, or is meant to store only metadata.
+   */
+  needsSecondCopy(): boolean {
+    return this.#nodes().some(
+      ({ peerId, isWitness, isOwnDisk }) => isOwnDisk || (isWitness && peerId === this.#peerId),
+    )
   }
 
   /** Makes new writes avoid a node that has failed, by default for a minute. */
@@ -320,9 +327,9 @@ export class HolderChoice {
       )
     }
     // With an overflow vault, a full node frees up space.
-    if (!this.isSelfWitness() || nodes.some(({ roomBytes }) => roomBytes !== undefined))
+    if (!this.needsSecondCopy() || nodes.some(({ roomBytes }) => roomBytes !== undefined))
       return nodes
-    // A witness would keep the file itself if too few nodes seem to have space. It asks them instead,
+    // This node would keep the only copy if too few nodes seem to have space. It asks them instead,
     // because they may be able to free some.
     return limitedTo(count(hasSpace) >= 2 ? hasSpace : () => true)
   }

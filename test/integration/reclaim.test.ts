@@ -120,6 +120,19 @@ describe.skipIf(!hasLoopDisks())('reclaiming space', () => {
     },
   )
 
+  test('a system disk that stores files takes no single copies once the other disk is full', async () => {
+    const disk = new LoopDisk(120 * MIB)
+    const server = await startMachine('server')
+    await server.ok(['disk', 'protect', disk.folder])
+    await untilStatus(server, PROTECTED)
+    // The second import starts when the disk is already known to be full.
+    for (const first of [1, 1000]) {
+      const refused = await importPhotos(server, first, 60, MIB)
+      expect(refused.stderr).toMatch(new RegExp(`^error: .*${disk.folder}\\S* is full`, 'm'))
+      await untilStatus(server, PROTECTED)
+    }
+  })
+
   test('a tenth is shown as reclaimable until gc, and the free space is one figure', async () => {
     const photoBytes = 30_000
     const { server, disks } = await protectedServer(500 * MIB)

@@ -79,6 +79,8 @@ async function importPhotos(home: Household, album: string, count: number): Prom
   const added = jsonLines(stdout).flatMap(({ event, path }) => (event === 'added' ? path : []))
   for (const photo of photos)
     if (code === 0 || added.includes(`/${photo.name}`)) acknowledge(home, photo)
+  if (server.isProtected && stdout.includes('"copies":1,'))
+    throw new Error(`invariant 4: a protected drive kept a single copy of /${album}`)
   if (code === 0 || /NO_SPACE|RESOURCE_EXHAUSTED/.test(stdout + stderr)) return code === 0
   throw new Error(
     `invariant 3: a healthy drive refused /${album}: ${stderr}${stdout.slice(-1_000)}`,
