@@ -37,23 +37,22 @@ export function sampleOf(content: Buffer, random: () => number): Buffer {
 
 /**
  * Flips a bit in the first `count` samples that the disk's tables contain, and returns how many it
- * has found. Only the bytes of chunks change, so LevelDB never parses corrupt input.
+ * has found. Only the bytes of chunks change, so LevelDB never parses corrupt input. The node must
+ * be stopped.
  */
 export function corruptSamples(disk: Disk, samples: readonly Buffer[], count: number): number {
   const tables = chunkFiles(disk)
     .filter((path) => path.endsWith('.ldb'))
-    .map((path) => ({ path, bytes: unlessDeleted(Buffer.alloc(0), () => readFileSync(path)) }))
+    .map((path) => ({ path, bytes: readFileSync(path) }))
   let found = 0
   for (const sample of samples) {
     if (found === count) break
     const hits = tables.filter(({ bytes }) => bytes.includes(sample))
     for (const { path, bytes } of hits) {
-      unlessDeleted(undefined, () => {
-        const file = openSync(path, 'r+')
-        const middle = SAMPLE_BYTES / 2
-        writeSync(file, Buffer.of(sample[middle]! ^ 1), 0, 1, bytes.indexOf(sample) + middle)
-        closeSync(file)
-      })
+      const file = openSync(path, 'r+')
+      const middle = SAMPLE_BYTES / 2
+      writeSync(file, Buffer.of(sample[middle]! ^ 1), 0, 1, bytes.indexOf(sample) + middle)
+      closeSync(file)
     }
     if (hits.length > 0) found++
   }

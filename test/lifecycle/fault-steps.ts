@@ -128,6 +128,8 @@ export const FAULT_STEPS: Record<string, Step> = {
     async run(home, variant) {
       const { ledger, random } = home
       const [disk, dead] = variant.split(',').map((name) => home.disk(name)) as [Disk, Disk?]
+      // A running node would still have recent photos in memory.
+      await home.server.shutDown()
       const samples = ledger.versions.flatMap(({ sample }) => sample ?? [])
       const count = corruptSamples(disk, samples, between(random, 1, BAD_SECTORS_MAX))
       for (let at = 0; at < count; at++) ledger.badSectors.push(disk.medium)

@@ -27,8 +27,8 @@ const PHOTO_BYTES = { min: 300 * KIB, max: 900 * KIB }
 /** Enough for each of three disks to flush some of them from LevelDB's log to a table. */
 const PHOTOS = 24
 /** The imports that fill a drive get smaller, to use up what the refused ones have left. */
-const FILLING_PHOTOS = [100, 12, 2]
-const FILLING_IMPORTS_MAX = 40
+const FILLING_PHOTOS = [60, 8, 1]
+const ALBUMS_MAX = 40
 
 /** Stops requiring the version of a file that the owner is about to replace or delete. */
 async function release(home: Household, name: string): Promise<void> {
@@ -93,6 +93,13 @@ async function remove(home: Household, name: string): Promise<void> {
     timeoutMs: SHORT_TIMEOUT_MS,
   })
   home.log(`DELETE /${name}: ${status}`)
+}
+
+/** Deletes files permanently. */
+async function erase({ server, ledger }: Household, paths: readonly string[]): Promise<void> {
+  for (const path of paths) ledger.release(path.slice(1), undefined)
+  if (paths.length > 0) await server.ok(['rm', ...paths])
+  await server.ok(['trash', 'empty', '--all', '--force'])
 }
 
 function anyName({ ledger, random }: Household): string | undefined {
@@ -173,7 +180,8 @@ export const FILE_STEPS: Record<string, Step> = {
         for (const name of written.slice(2)) await remove(home, name)
         await home.server.ok(['trash', 'empty', '--all', '--force'])
         await home.server.run(['gc'])
-        if (written.length >= 8 && home.server.isUpdated) await checkSpace(home, before, full)
+        if (written.length > 2 && home.server.isUpdated)
+          await checkSpace(home, full, (full - before) * (1 - 2 / written.length))
       }
       await untilHealthy(home, Date.now())
     },
@@ -191,20 +199,26 @@ export const FILE_STEPS: Record<string, Step> = {
           timesDone(home, 'hoard') === 0,
       ),
     async run(home) {
-      const { server, ledger } = home
       const before = usedBytes(home)
-      let imports = 0
+      let [albums, bundled] = [0, 0]
       for (const count of FILLING_PHOTOS) {
-        while (imports < FILLING_IMPORTS_MAX)
-          if (!(await importPhotos(home, `hoard-${imports++}`, count))) break
+        while (albums < ALBUMS_MAX)
+          if (!(await importPhotos(home, `hoard-${albums++}`, count))) break
+        bundled ||= Math.max(1, albums - 1)
+        await home.server.run(['gc'])
       }
       const full = usedBytes(home)
-      const photos = (await listFiles(server)).filter((path) => path.startsWith('/hoard-'))
-      const deleted = photos.filter((_, at) => at % 6 > 0)
-      for (const path of deleted) ledger.release(path.slice(1), undefined)
-      if (deleted.length > 0) await server.ok(['rm', ...deleted])
-      await server.ok(['trash', 'empty', '--all', '--force'])
-      await checkSpace(home, before, full)
+      // The last photos have full copies, so deleting them would free space without a compaction.
+      const photos = (await listFiles(home.server)).filter((path) => path.startsWith('/hoard-'))
+      const isBundled = (path: string) => Number(/\d+/.exec(path)) < bundled
+      const deleted = photos.filter(isBundled).filter((_, at) => at % 6 > 0)
+      await erase(home, deleted)
+      if (deleted.length > 0)
+        await checkSpace(home, full, ((full - before) * deleted.length) / photos.length)
+      await erase(
+        home,
+        photos.filter((path) => !isBundled(path)),
+      )
       await untilHealthy(home, Date.now())
     },
   },

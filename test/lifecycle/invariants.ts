@@ -109,15 +109,19 @@ export function usedBytes({ server }: Household): number {
 }
 
 /**
- * Invariant 5: after most of the files that filled the drive were deleted, at least half of the
- * space that they had taken returns.
+ * Invariant 5: at least half of the space of deleted files returns. The store keeps some garbage
+ * until a whole region is worth reclaiming.
  */
-export async function checkSpace(home: Household, before: number, full: number): Promise<void> {
+export async function checkSpace(
+  home: Household,
+  fullBytes: number,
+  deletedBytes: number,
+): Promise<void> {
   const mib = (bytes: number) => `${Math.round(bytes / MIB)} MiB`
   const check = () => {
-    const used = usedBytes(home)
-    const text = `the disks held ${mib(before)}, then ${mib(full)}, and now ${mib(used)}`
-    if (used > (before + full) / 2) throw new Error(text)
+    const freedBytes = fullBytes - usedBytes(home)
+    const text = `${mib(deletedBytes)} of ${mib(fullBytes)} were deleted, and ${mib(freedBytes)} freed`
+    if (freedBytes < deletedBytes / 2) throw new Error(text)
     home.log(text)
     return true
   }
