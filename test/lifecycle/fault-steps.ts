@@ -151,8 +151,7 @@ export const FAULT_STEPS: Record<string, Step> = {
     async run(home, name) {
       const disk = home.disk(name)
       await home.server.shutDown()
-      home.trouble.original = { disk: home.copyOf(disk), medium: disk.renew() }
-      disk.restoreImage(disk.image!.path)
+      home.trouble.original = disk.replaceWithClone()
       home.doubtDisks([disk])
     },
   }),

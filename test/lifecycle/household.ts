@@ -1,8 +1,7 @@
 /** The state of a life: the machines, disks and vault, and what their owner knows. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { MIB, seededRandom } from '../support/data.js'
-import { LoopDisk } from '../support/loop-disk.js'
+import { seededRandom } from '../support/data.js'
 import { tempDir } from '../support/temp.js'
 import { Ledger, type Medium, VAULT } from './ledger.js'
 import { Disk, type Log, type Machine } from './machine.js'
@@ -23,8 +22,8 @@ class Trouble {
   announcesRestore = false
   /** Whether the owner buys a new disk for a destroyed one, instead of retiring it. */
   replacesDisks = true
-  /** The disk that a stale clone has replaced. It is mounted elsewhere, and keeps its medium. */
-  original: { disk: LoopDisk; medium: Medium } | undefined
+  /** The disk that a stale clone has replaced. It is mounted elsewhere. */
+  original: Disk | undefined
   /** The output of the commands that have told the owner about unreadable files. */
   reports = ''
 }
@@ -83,7 +82,7 @@ export class Household {
   endTrouble(): void {
     const { original } = this.trouble
     if (original) this.ledger.lose(original.medium)
-    original?.disk.unmount()
+    original?.unmount()
     this.ledger.badSectors = []
     this.trouble = new Trouble()
   }
@@ -102,11 +101,16 @@ export class Household {
     return disk
   }
 
-  /** Mounts an exact copy of a data disk at a path that the drive does not know. */
-  copyOf(disk: Disk): LoopDisk {
-    const copy = new LoopDisk(DATA_DISK_MIB * MIB)
-    copy.restoreImage(disk.takeImage())
-    return copy
+  /** Discards the stale clone if the drive has taken its original back. */
+  noteDisksInUse(folders: readonly string[]): void {
+    const { original } = this.trouble
+    if (original === undefined || !folders.includes(original.folder)) return
+    for (const clone of this.server.disks.filter(({ name }) => name === original.name)) {
+      this.removeDisk(clone)
+      this.ledger.lose(clone.medium)
+    }
+    this.server.disks.push(original)
+    this.trouble.original = undefined
   }
 
   disk(name: string): Disk {

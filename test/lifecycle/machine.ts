@@ -37,11 +37,13 @@ export class Disk extends LoopDisk {
   mayBeUnknown = false
   /** `versions` are the files that the image can supply without any other disk. */
   image: { path: string; versions: readonly Version[]; isProtected: boolean } | undefined
+  readonly #sizeMib: number
   #generation = ++generations
 
   constructor(name: string, sizeMib: number, mountPoint?: string) {
     super(sizeMib * MIB, mountPoint)
     this.name = name
+    this.#sizeMib = sizeMib
   }
 
   get medium(): Medium {
@@ -51,6 +53,16 @@ export class Disk extends LoopDisk {
   /** Whether the disk is mounted, and holds a replica of the drive's metadata. */
   get isProtected(): boolean {
     return this.isPlugged && existsSync(join(this.folder, 'member'))
+  }
+
+  /** Puts the disk's image in its place, and returns the original, which is mounted elsewhere. */
+  replaceWithClone(): Disk {
+    const original = new Disk(this.name, this.#sizeMib)
+    original.restoreImage(this.takeImage())
+    original.#generation = this.#generation
+    this.renew()
+    this.restoreImage(this.image!.path)
+    return original
   }
 
   /** Makes the disk a new medium, and returns the former one. */

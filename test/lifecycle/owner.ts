@@ -42,6 +42,7 @@ async function inspect(home: Household, sinceMs: number) {
   await Promise.all(home.machines.map((machine) => machine.boot()))
   for (const machine of home.machines) statuses.set(machine, await machine.status())
   const status = statuses.get(home.server)!
+  home.noteDisksInUse(status.disks.map(({ path }) => path))
   const remedies = introductions(home, status)
   const complaints: string[] = []
   for (const [machine, { peerId, health, cluster }] of statuses) {

@@ -32,13 +32,13 @@ export async function recover(
 
 /** Returns the folders of all disks at hand and of the vault, as arguments for `recover`. */
 export function sources({ server, trouble, vault }: Household): string[] {
-  return [...server.plugged, trouble.original?.disk, vault].flatMap((each) => each?.folder ?? [])
+  return [...server.plugged, trouble.original, vault].flatMap((each) => each?.folder ?? [])
 }
 
 /** Passes the original of a stale clone to `recover`, if there is one. */
 export async function recoverOriginal(home: Household): Promise<void> {
   const { original } = home.trouble
-  if (original) await recover(home, home.server, [original.disk.folder])
+  if (original) await recover(home, home.server, [original.folder])
 }
 
 /** Makes the spare the server. It still has to be recovered, which its status will ask for. */
