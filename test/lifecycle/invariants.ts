@@ -109,8 +109,9 @@ export function usedBytes({ server }: Household): number {
 }
 
 /**
- * Invariant 5: at least half of the space of deleted files returns. The store keeps some garbage
- * until a whole region is worth reclaiming.
+ * Invariant 5: the space of deleted files returns. A quarter must return without a command, because
+ * only disks that are short of space collect garbage at once. Half must return after `gc`, because
+ * the store keeps garbage until a whole region is worth reclaiming.
  */
 export async function checkSpace(
   home: Household,
@@ -118,15 +119,17 @@ export async function checkSpace(
   deletedBytes: number,
 ): Promise<void> {
   const mib = (bytes: number) => `${Math.round(bytes / MIB)} MiB`
-  const check = () => {
+  const hasFreed = (share: number) => () => {
     const freedBytes = fullBytes - usedBytes(home)
     const text = `${mib(deletedBytes)} of ${mib(fullBytes)} were deleted, and ${mib(freedBytes)} freed`
-    if (freedBytes < deletedBytes / 2) throw new Error(text)
+    if (freedBytes < share * deletedBytes) throw new Error(text)
     home.log(text)
     return true
   }
   const options = { timeoutMs: RECLAIM_MS, everyMs: 1_000 }
-  await eventually('invariant 5: the space of deleted files returns', check, options)
+  await eventually('invariant 5: space returns without a command', hasFreed(1 / 4), options)
+  await home.server.run(['gc'])
+  await eventually('invariant 5: space returns after gc', hasFreed(1 / 2), options)
 }
 
 /**
