@@ -56,6 +56,8 @@ const PARTS = {
       'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',
       'src/cli/recover/recover.ts',
+      'src/cli/recover/single-steps.ts',
+      'src/cli/recover/wording.ts',
       'src/cli/vault/restore.ts',
     ],
   },

@@ -15,8 +15,8 @@ export type {
   AbsentMember,
   Advice,
   Base,
-  Loss,
   RecoveryChoices,
+  RecoveryLoss,
   RecoveryPlan,
   RecoveryStep,
 } from './plan-types.js'

@@ -55,7 +55,7 @@ export interface BaseOption {
   others: Base[]
 }
 
-export type Loss =
+export type RecoveryLoss =
   | TakeoverLoss
   /** Changes other than files that only this data directory has. */
   | { type: 'own-changes' }
@@ -106,7 +106,7 @@ export interface RecoveryPlan {
   first: Advice[]
   /** The state that the drive continues from. Undefined if it stays as it is. */
   base: Base | undefined
-  losses: Loss[]
+  losses: RecoveryLoss[]
   steps: RecoveryStep[]
   /** The states that a person has to choose from. There are no steps until then. */
   options: BaseOption[]

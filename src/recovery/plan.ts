@@ -24,8 +24,8 @@ import {
 import type {
   Advice,
   Base,
-  Loss,
   RecoveryChoices,
+  RecoveryLoss,
   RecoveryPlan,
   RecoveryStep,
 } from './plan-types.js'
@@ -376,7 +376,7 @@ function takeOver(
   plan: RecoveryPlan,
   facts: WithOwn,
   { continueFrom }: RecoveryChoices,
-  losses: readonly Loss[],
+  losses: readonly RecoveryLoss[],
 ): undefined {
   const { own } = facts
   const machines = otherMachines(own)

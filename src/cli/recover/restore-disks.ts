@@ -128,7 +128,7 @@ async function untilRestored(node: RecoveryNode) {
       if (restoring.hint !== last.hint) last = { hint: restoring.hint, sinceMs: nowMs }
       if (nowMs - startMs > RESTORE_MS || (last.hint && nowMs - last.sinceMs > STALLED_MS)) {
         throw new DpsError('DEADLINE_EXCEEDED', `the restore has not finished${reason()}`, {
-          hint: 'it will continue when you start the node: dps-node start. To only copy the files out, run: dps-node salvage DIR --to OUT',
+          hint: 'it will continue when you start the node: dps-node start; to only copy the files out, run: dps-node salvage DIR --to OUT',
         })
       }
       await delay(POLL_MS, node.call)

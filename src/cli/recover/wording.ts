@@ -15,10 +15,10 @@ import {
   type Base,
   type FileCounts,
   HERE,
-  type Loss,
   missingDisks,
   otherMachines,
   type RecoveryFacts,
+  type RecoveryLoss,
   type RecoveryPlan,
   type RecoveryStep,
   type SourceFacts,
@@ -232,7 +232,7 @@ function asOfText(base: Base, { own }: RecoveryFacts): string {
 }
 
 /** Returns the sentence for a loss. */
-export function lossText(loss: Loss): string {
+export function lossText(loss: RecoveryLoss): string {
   switch (loss.type) {
     case 'own-changes':
       return 'any renames, removals and revocations that only this data directory has. Its newer files are kept'
