@@ -51,6 +51,7 @@ export {
 } from './space/collector.js'
 export { explainSpace } from './space/explain.js'
 export { LastCopies } from './space/last-copies.js'
+export { NewerChunks } from './space/newer-chunks.js'
 export { PurgedContents } from './space/purged-contents.js'
 export { type FolderBytes, SpaceMeter } from './space/space-meter.js'
 export { UncleanStart } from './space/unclean-start.js'

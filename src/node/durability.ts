@@ -48,6 +48,7 @@ import {
   LastCopies,
   Monitor,
   measureDevices,
+  NewerChunks,
   Policies,
   ProblemList,
   PurgedContents,
@@ -164,6 +165,11 @@ export function durabilityPlane(
     },
     { wasUnclean: dir.wasUnclean },
   )
+  const newerChunks = new NewerChunks({
+    ...{ store, references, log },
+    table: tableOf(environment, 'durability'),
+    hasOthers: () => cluster.others().length > 0,
+  })
   const { metadata, clock } = metadataParts
   const members = () =>
     copyMembers({
@@ -220,7 +226,7 @@ export function durabilityPlane(
       lastCopies,
       changes,
       freeUpSpace: () => storage.freeUpSpace(TIGHT_BYTES),
-      check: (options) => uncleanStart.check(options),
+      check: (options) => uncleanStart.check(options).then(() => newerChunks.hold(options)),
       isNearlyFull: () => {
         const own = reports.of(peerId)
         return own !== undefined && isNearlyFull(own)
@@ -513,6 +519,7 @@ export function durabilityPlane(
   )
   const parts: Part[] = [
     uncleanStart,
+    newerChunks,
     collector,
     ...space.parts,
     ...(settings.offline

@@ -367,7 +367,7 @@ async function confirmFormer(context: CommandContext): Promise<void> {
 }
 
 function formerText(contents: number): string {
-  return `${count(contents, 'file or part of a file', 'files or parts of files')} stored here by previous clusters`
+  return `${count(contents, 'file or part of a file', 'files or parts of files')} stored here by previous clusters, or before a restore`
 }
 
 function leasedJson({ purpose, subject, chunks, bytes, untilMs, isRunning }: LeasedSpace) {
