@@ -117,6 +117,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         ...{ cluster, namespace, protectedDisks, copies, policies, store },
         network: data.network,
         writes: paths.writes,
+        renewReport: () => metadataParts.reports.renewOwn(),
         metadata: metadataParts.metadata,
         keptBranches: paths.keptBranches,
         problems: durability.problems,

@@ -34,6 +34,7 @@ import {
   sharedChunks,
 } from '../read/index.js'
 import type { UnlockedVault } from '../vault/index.js'
+import { unlessLost } from './read-plan.js'
 import { SavedChunks } from './saved-chunks.js'
 
 /** The state of a drive, and the chunks that its node and the other members have. */
@@ -47,7 +48,7 @@ export interface SourceData {
   stores: readonly SlicedExtentComponents['store'][]
   /** The states in the folder. They describe erasure-coded extents that the drive has replaced. */
   views: readonly View[]
-  vault?: Pick<UnlockedVault, 'read' | 'repository'>
+  vault?: UnlockedVault
 }
 
 const STALL_MS = 15_000
@@ -115,8 +116,8 @@ export class CombinedReader {
       }
       return true
     } catch (error) {
-      if (toDpsError(error).code !== 'NOT_FOUND' && toDpsError(error).code !== 'DATA_LOSS')
-        throw error
+      // One archived pack must not hide what the rest of a vault can supply.
+      if (toDpsError(error).reason !== 'READ_REFUSED') unlessLost(error)
       return false
     } finally {
       close()

@@ -50,7 +50,7 @@ export interface SourceFacts {
   peerId?: string | undefined
   /** Peer id of the host that a protected disk belongs to. */
   machine?: string | undefined
-  /** True for a protected disk that is mounted read-only. */
+  /** True for a folder that is mounted read-only. */
   isReadOnly?: boolean
   /** The id of a `disk`. */
   diskId?: string | undefined
@@ -61,6 +61,8 @@ export interface SourceFacts {
   supplies?: FileCounts
   /** For a vault, the size of the files that a rebuild downloads, in bytes. */
   downloadBytes?: number
+  /** For a vault, the snapshots and other objects that can't be read. */
+  warnings?: readonly string[]
   /** Why its file names can't be read. */
   failure?: string | undefined
 }

@@ -80,6 +80,8 @@ export type Advice =
   | { type: 'mount-writable'; folder: string; all: string[] }
   | { type: 'replace-disk'; folder: string }
   | { type: 'protect-again'; folder: string }
+  /** The disk belonged to a machine that has left the drive. */
+  | { type: 'empty-disk'; folder: string }
   | { type: 'turn-on'; machines: string[]; because?: 'resumes' | 'has-taken-over' }
   | { type: 'recover-there'; machine: string; because: 'is-ahead' | 'has-diverged' }
   | { type: 'recover-there-if-read-only'; machines: string[] }

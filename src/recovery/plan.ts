@@ -259,7 +259,8 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
   const moved = [
     ...ownDisks.filter((each) => isKnown(each) && !isInUse(each)),
     ...sources.filter(({ diskId }) => diskId && facts.absentDisks?.some(({ id }) => id === diskId)),
-  ]
+    // A read-only disk can't run, so its files are copied instead.
+  ].filter(({ isReadOnly }) => !isReadOnly)
   const allFolders = [...new Set([...foldersInUse(facts), ...locationsOf(ownDisks)])]
   const fromDisks = (base = latestOf(ownDisks)): undefined => {
     // The disks of a running node can't be read, so its own list of members has to do.
@@ -291,6 +292,15 @@ function planRepair(plan: RecoveryPlan, facts: WithOwn, choices: RecoveryChoices
 
   for (const { location } of unknown.filter((each) => !hasNewerFiles(each)))
     plan.advice.push({ type: 'protect-again', folder: location })
+  const isLeftOver = (each: WithHistory) =>
+    ![undefined, own.peerId].includes(each.machine) &&
+    own.others.every(({ peerId }) => peerId !== each.machine) &&
+    areRelated(own.lineage, each.history.lineage) &&
+    !hasNewerFiles(each) &&
+    facts.unreadable !== undefined &&
+    total(facts.unreadable.all) === 0
+  for (const { location } of sources.filter(hasHistory).filter(isLeftOver))
+    plan.advice.push({ type: 'empty-disk', folder: location })
 
   if (moved.length > 0) plan.steps.push({ type: 'attach-disks', folders: locationsOf(moved) })
   const others = own.others.map((member): OtherMember => {
@@ -498,9 +508,10 @@ export function responseOf(
     : { kind: 'stranger' }
 }
 
-/** Returns the disks of this machine that are not in use, and not among the sources either. */
+/** Returns the disks of this machine that are not in use, and can't be taken back from the sources. */
 export function missingDisks(facts: RecoveryFacts): RecoveryFacts['disks'] {
-  const { disks, absentDisks = [], sources } = facts
+  const { disks, absentDisks = [] } = facts
+  const sources = facts.sources.filter(({ isReadOnly }) => !isReadOnly)
   const isFound = (peerId: string | undefined) =>
     peerId !== undefined && sources.some((each) => each.peerId === peerId && !each.failure)
   // A disk that is being converted is in both lists.

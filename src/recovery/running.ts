@@ -17,6 +17,7 @@ import {
 } from '../protected-disks/index.js'
 import { absentDisks, DataDir } from '../store/index.js'
 import type { Writes } from '../write/index.js'
+import { CombinedReader, type SourceData } from './combined-reader.js'
 import type { RecoveryFacts, SourceFacts } from './facts.js'
 import {
   type ImportComponents,
@@ -26,7 +27,7 @@ import {
 } from './import-newer.js'
 import { addedDisksInUse, ownFactsOf } from './inspect.js'
 import type { KeptBranches, KeptNewerFiles } from './kept-branches.js'
-import { eachBranchOf, inspectSources, type Sources, withSourceData } from './sources.js'
+import { branchesIn, inspectSources, type Sources, withSourceData } from './sources.js'
 import { type DamagedDrive, type RestoredFile, restoreUnreadable } from './unreadable-files.js'
 
 export interface RunningRecoveryComponents extends ImportComponents {
@@ -39,6 +40,8 @@ export interface RunningRecoveryComponents extends ImportComponents {
   store: DamagedDrive['store']
   network: DamagedDrive['network']
   writes: Pick<Writes, 'begin'>
+  /** Measures this node's disks again. */
+  renewReport(): Promise<unknown>
   noteRecovery(options: AbortOptions): Promise<void>
 }
 
@@ -73,6 +76,8 @@ export class RunningRecovery {
   async inspect(given: Sources, options: AbortOptions = {}): Promise<RecoveryFacts> {
     const { cluster, metadata, keptBranches, protectedDisks, problems, policies } = this.#components
     await protectedDisks.settled(options)
+    // A disk may just have been added, because the last plan asked for more space.
+    await this.#components.renewReport()
     const membership = await cluster.inspect(options)
     const view = await metadata.read({ ...options, stale: true }).catch(() => undefined)
     const own = ownFactsOf(membership, view)
@@ -139,8 +144,7 @@ export class RunningRecovery {
     const read = (call: AbortOptions) => metadata.read(call)
     return withHeartbeats(async (onFile, signal) => {
       await protectedDisks.settled({ signal })
-      const inUse = await addedDisksInUse(this.#dataDir)
-      const restore: Parameters<typeof withSourceData<void>>[1] = async (sources, described) => {
+      const restore = async (sources: readonly SourceData[], described: readonly SourceFacts[]) => {
         const drive = this.#dataOf(
           await read({ signal }),
           await cluster.inspect({ signal }),
@@ -148,7 +152,7 @@ export class RunningRecovery {
         )
         await restoreUnreadable({ writes, read }, drive, sources, { onFile, signal })
       }
-      await withSourceData(this.#unused(given, inUse), restore, { signal })
+      await withSourceData(await this.#notInUse(given), restore, { signal })
     }, options)
   }
 
@@ -188,21 +192,30 @@ export class RunningRecovery {
       }
       if (failure !== undefined) await onFile({ path: disk.path, sizeBytes: 0, failure })
     }
-    await eachBranchOf(
-      this.#unused(sources),
-      (branch) => importNewer(this.#components, branch, call),
-      call,
-    )
+    const { metadata, store, network } = this.#components
+    const importAll = async (data: readonly SourceData[]) => {
+      // The drive's own disks may have chunks of these files, if only its data directory is older.
+      const drive = { view: await metadata.read(call), store, network }
+      const reader = new CombinedReader(drive, data, { signal })
+      for await (const branch of branchesIn(data, { signal }))
+        await importNewer(this.#components, { ...branch, open: (cid) => reader.open(cid) }, call)
+    }
+    await withSourceData(await this.#notInUse(sources), importAll, { signal })
+  }
+
+  /** Omits all folders whose chunks this node or its disk members have open. */
+  async #notInUse(sources: Sources): Promise<Sources> {
+    const { folders, ...others } = this.#unused(sources)
+    const added = await addedDisksInUse(this.#dataDir)
+    return { ...others, folders: folders.filter((path) => !added.includes(path)) }
   }
 
   /** Omits the folders that this node is running on. */
-  #unused(sources: Sources, others: readonly string[] = []): Sources {
+  #unused(sources: Sources): Sources {
     const inUse = this.#components.protectedDisks
       .identities()
       .flatMap(({ path, failure }) => (failure === undefined ? path : []))
-    const folders = sources.folders.filter(
-      (path) => ![this.#dataDir, ...inUse, ...others].includes(path),
-    )
+    const folders = sources.folders.filter((path) => ![this.#dataDir, ...inUse].includes(path))
     return { ...sources, folders }
   }
 }

@@ -28,7 +28,6 @@ import { HistoryKeys } from '../signed-history/index.js'
 import { DataDir, diskIdOf, MEMBER_FOLDER, openSavedDisk } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
 import type { SourceData } from './combined-reader.js'
-import type { ReadableBranch } from './import-newer.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'
 import { namesIn, SavedFiles } from './saved-files.js'
@@ -135,18 +134,6 @@ export class Salvage {
     } catch (error) {
       await closeAll(opened.closers)
       throw error
-    }
-  }
-
-  /**
-   * Yields the state of each directory with the data of its files, starting with the newest. The
-   * directories may be on different branches of the history.
-   */
-  async *branches(): AsyncGenerator<ReadableBranch> {
-    for (const { directory, open } of this.#opened.metadata) {
-      const state = await open(keysIn(directory)).catch(() => undefined)
-      if (state !== undefined)
-        yield { view: state.view, open: (cid) => this.#open(cid, state.view) }
     }
   }
 

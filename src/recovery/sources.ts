@@ -31,9 +31,7 @@ import {
 } from '../vault/index.js'
 import type { SourceData } from './combined-reader.js'
 import { HERE, type HistoryFacts, type SourceFacts, type UnreadableFacts } from './facts.js'
-import type { ReadableBranch } from './import-newer.js'
-import { openSavedFolder, Salvage } from './salvage.js'
-import { vaultBlocks } from './snapshot-files.js'
+import { openSavedFolder } from './salvage.js'
 import { type DamagedDrive, surveyUnreadable } from './unreadable-files.js'
 
 /** The places that a recovery reads from. */
@@ -103,7 +101,13 @@ export function inspectSources(
       const { branches, history } = await branchesOf(unlocked, snapshot, options)
       const { location } = vault.address
       const downloadBytes = await downloadBytesOf(snapshot, branches[0]!.view, options)
-      sources.push({ location, kind: 'vault', history, downloadBytes })
+      sources.push({
+        location,
+        kind: 'vault',
+        history,
+        downloadBytes,
+        warnings: unlocked.warnings(),
+      })
       histories.push({ location, branch: branches[0]!, older: branches.slice(1), facts: history })
       data.push({ location, stores: [], views: [], vault: unlocked })
     }
@@ -205,17 +209,15 @@ async function inspectFolder(
   scratch: string,
 ): Promise<{ source: SourceFacts; state?: SavedState }> {
   const kind = (await kindOfFolder(location)) ?? 'disk'
-  const source: SourceFacts = { location, kind }
+  const isReadOnly = await access(location, constants.W_OK).then(
+    () => false,
+    ({ code }) => code === 'EROFS',
+  )
+  const source: SourceFacts = { location, kind, isReadOnly }
   if (kind === 'disk') return { source: { ...source, diskId: await diskIdOf(location) } }
   try {
     const isProtected = kind === 'protected-disk'
-    if (isProtected) {
-      source.machine = await machineOfFolder(location)
-      source.isReadOnly = await access(location, constants.W_OK).then(
-        () => false,
-        ({ code }) => code === 'EROFS',
-      )
-    }
+    if (isProtected) source.machine = await machineOfFolder(location)
     const opened = await openSavedMember(isProtected ? memberDirOf(location) : location, scratch)
     if (opened === undefined) return { source: { ...source, failure: 'it has no list of files' } }
     const { saved, state } = opened
@@ -234,23 +236,15 @@ async function inspectFolder(
   }
 }
 
-/** Calls `use` with each state in the folders, and then with each branch in the vault. */
-export function eachBranchOf(
-  { folders, vault }: Sources,
-  use: (branch: ReadableBranch) => Promise<unknown>,
+/** Yields the states in the folders, newest first, and then each branch in the vault. */
+export async function* branchesIn(
+  sources: readonly SourceData[],
   options: AbortOptions,
-): Promise<void> {
-  return withResources(async (scratch, onClose) => {
-    if (folders.length > 0) {
-      const salvage = await Salvage.open({ directories: folders, scratch })
-      onClose(() => salvage.close())
-      for await (const branch of salvage.branches()) await use(branch)
-    }
-    if (vault === undefined) return
-    const unlocked = await unlock(vault, scratch, onClose, options)
-    for (const branch of (await branchesOf(unlocked, unlocked.choose({}), options)).branches)
-      await use(branch)
-  })
+): AsyncGenerator<Branch> {
+  const views = sources.flatMap(({ views }) => views)
+  for (const view of views.sort((a, b) => b.appliedIndex - a.appliedIndex)) yield { view }
+  for (const { vault } of sources)
+    if (vault) yield* (await branchesOf(vault, vault.choose({}), options)).branches
 }
 
 type OnClose = (close: () => Promise<unknown>) => void
@@ -277,8 +271,8 @@ async function branchesOf(
   vault: UnlockedVault,
   newest: VaultSnapshot,
   options: AbortOptions,
-): Promise<{ branches: ReadableBranch[]; history: HistoryFacts }> {
-  const branches: (ReadableBranch & { notes: readonly string[] })[] = []
+): Promise<{ branches: Branch[]; history: HistoryFacts }> {
+  const branches: Required<Branch>[] = []
   const earlier = vault.snapshots.filter(({ sequence }) => sequence <= newest.sequence)
   for (const snapshot of new Set([newest, ...earlier.reverse()])) {
     const { height, root } = snapshot.block
@@ -289,11 +283,7 @@ async function branchesOf(
     if (isAncestor) continue
     const notes = await vault.repository.chainOf(snapshot, options)
     const view = new SealedView(await vault.pagesOf(snapshot, options), snapshot.block)
-    branches.push({
-      view,
-      notes,
-      open: vaultBlocks(vault, new Set(snapshot.missing), options).open,
-    })
+    branches.push({ view, notes })
   }
   const { term, index, timeMs: changedAtMs } = newest.block
   const lineage = lineageOfNotes(branches[0]!.notes)

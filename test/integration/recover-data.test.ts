@@ -102,6 +102,32 @@ describe('a vault', { timeout: TIMEOUT_MS }, () => {
   })
 })
 
+test('an older copy of the data directory leaves the newer files on an added disk alone', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const server = await startMachine('server', { env: { DPS_STORE_CAPACITY: '64MiB' } })
+  const [older, newer, files] = [join(tempDir(), 'older'), join(tempDir(), 'newer'), new Files()]
+  await server.ok(['disk', 'add', tempDir(), '--capacity', '10G'])
+  await server.stop()
+  execFileSync('cp', ['-a', server.dataDir, older])
+  await server.start()
+  const path = await files.put(server, 20 * MIB)
+  await server.stop()
+  renameSync(server.dataDir, newer)
+  renameSync(older, server.dataDir)
+  await server.start()
+  await server.restart()
+  await server.ok(['gc'])
+  const { into } = await recover(server, [newer])
+  files.acknowledged.set(into + path, files.acknowledged.get(path)!)
+  await files.check(server, [into + path])
+
+  await server.ok(['rm', '-r', into!])
+  await server.ok(['trash', 'empty', '--all', '--force'])
+  await server.ok(['gc', '--former', '--force'])
+  expect(JSON.parse((await server.ok(['status', '--json'])).stdout).content.bytes).toBeLessThan(MIB)
+})
+
 describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () => {
   test('the original of a stale clone supplies the slices that the clone is missing', async () => {
     const { disks, folders, server, files } = await withDisks(3)

@@ -221,6 +221,25 @@ const SITUATIONS: Record<string, Row> = {
     facts: { own: own(), sources: [dataDir()], freeBytes: 1024 },
     plan: 'blocked',
   },
+  'a clone of a missing disk is read-only': {
+    facts: {
+      ...cannotRead(2, 2),
+      disks: [listed('b', MISSING)],
+      sources: [{ ...disk('b', ['b']), location: '/x', isReadOnly: true, supplies: files(2) }],
+    },
+    plan: 'restore-files',
+    says: /unseen: the disk \/b: it is missing/,
+  },
+  'a disk of the former server has nothing that the drive needs': {
+    facts: { ...cannotRead(0, 0), own: own({ peerId: 'new' }), sources: [disk('a', ['a'])] },
+    plan: '',
+    says: /advice: the disk \/a is from an earlier installation.*disk protect \/a/,
+  },
+  'the newest snapshot of a vault is damaged': {
+    facts: { sources: [{ ...vault(), warnings: ['the snapshot 12 is damaged'] }] },
+    plan: 'rebuild-from-vault take-over-vault',
+    says: /unseen: the vault \/usb: the snapshot 12 is damaged/,
+  },
   'nothing is wrong': {
     facts: { own: own({ others: [machine('pi', ONLINE)] }), sources: [dataDir(NONE)] },
     plan: '',

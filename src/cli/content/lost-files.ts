@@ -43,7 +43,7 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
     )
   if (files.some(({ state }) => state === 'lost')) {
     context.note(
-      `hint: upload the lost files again, let a former member rejoin, or give up on them: dps-node repair give-up ${shellWord(String(path))}`,
+      `hint: upload the lost files again, or pass old disks and vaults to: dps-node recover FOLDER; or give up on them: dps-node repair give-up ${shellWord(String(path))}`,
     )
   }
   return isWhole ? 0 : EXIT_PARTIAL

@@ -160,9 +160,11 @@ async function execute(recovery: Recovery, approved: RecoveryPlan, known: Recove
 function finish({ context, node }: Recovery, last: RecoveryPlan, approved: RecoveryPlan): void {
   // A temporary node has problems that the real one will not have.
   const current = node.isTemporary && !last.isBlocked ? [] : last.advice
-  // The steps may have made space, or resolved a problem.
-  const lasting = approved.advice.filter(({ type }) => type !== 'add-space' && type !== 'problem')
-  const advice = new Set([...lasting, ...current].flatMap(adviceText))
+  // The steps may have made space, and the list of problems lags behind them.
+  const lasting = approved.advice.filter(({ type }) => type !== 'add-space')
+  const advice = new Set(
+    [...lasting, ...current].filter(({ type }) => type !== 'problem').flatMap(adviceText),
+  )
   if (context.json) {
     context.value({ event: 'finished', advice: [...advice] })
     return

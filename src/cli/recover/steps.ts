@@ -140,7 +140,7 @@ async function restoreFiles(locations: string[], input: StepInput): Promise<numb
   })
   if (context.json)
     context.value({ event: 'restoredFiles', files: restored.count, pastFiles: restored.pastCount })
-  else context.line(`restored ${countsText(restored)}`)
+  else if (restored.count + restored.pastCount > 0) context.line(`restored ${countsText(restored)}`)
   printFailures(context, failures, { event: 'notRestored', verb: 'restore' })
   return failures.size > 0 ? EXIT_PARTIAL : 0
 }

@@ -185,6 +185,7 @@ function* unseenText(plan: RecoveryPlan, facts: RecoveryFacts): Generator<string
   for (const source of sources) {
     const isListed = disks.some(({ path }) => path === source.location)
     if (source.failure !== undefined && !isListed) yield `${titleOf(source)}: ${source.failure}`
+    for (const warning of source.warnings ?? []) yield `${titleOf(source)}: ${warning}`
   }
   for (const { disk, failure } of kept)
     if (failure !== undefined) yield `a former list of files on ${placeOf(disk)}: ${failure}`
@@ -293,6 +294,8 @@ export function adviceText(advice: Advice): string | string[] {
     }
     case 'protect-again':
       return `the disk ${advice.folder} is not part of the drive, and has no newer files. To use it again, run: dps-node disk protect ${shellWord(advice.folder)}`
+    case 'empty-disk':
+      return `the disk ${advice.folder} is from an earlier installation, and the drive has all of its current files. To use it again, delete everything in that folder, including the trash and earlier versions that only it may have, and run: dps-node disk protect ${shellWord(advice.folder)}`
     case 'turn-on': {
       const reasons = {
         resumes: ', and the drive resumes by itself',

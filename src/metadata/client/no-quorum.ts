@@ -44,10 +44,13 @@ export function explainNoQuorum(
     return { message: loss ? `${headline}. ${readersText(loss)}` : headline, hint }
   }
   const names = loss.absent.join(' and ')
-  const [is, it, them] = loss.absent.length === 1 ? ['is', 'it', 'it'] : ['are', 'they', 'them']
+  // A title may stand for several disks, as in "2 disks on nas".
+  const [areDisks, isOne] = [/^(a disk|\d+ disks) on /.test(names), !/^\d+ disks on /.test(names)]
+  const [is, it, them] =
+    isOne && loss.absent.length === 1 ? ['is', 'it', 'it'] : ['are', 'they', 'them']
   return {
     message: `${headline}. ${names} ${is} offline. ${readersText(loss)}`,
-    hint: `${names.startsWith('a disk ') ? 'reconnect' : 'start'} ${names}, and the drive will resume automatically. If ${it} ${is} permanently lost, see what you would lose by continuing without ${them}: dps-node recover`,
+    hint: `${areDisks ? 'reconnect' : 'start'} ${names}, and the drive will resume automatically. If ${it} ${is} permanently lost, see what you would lose by continuing without ${them}: dps-node recover`,
   }
 }
 
