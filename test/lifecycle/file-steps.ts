@@ -14,7 +14,7 @@ import {
   UNAVAILABLE,
 } from './files.js'
 import type { Household } from './household.js'
-import { checkSpace, recordGuarantees, usedBytes } from './invariants.js'
+import { checkSpace, measureFull, recordGuarantees, usedBytes } from './invariants.js'
 import type { Version } from './ledger.js'
 import { heal, untilHealthy } from './owner.js'
 import { type Step, timesDone, when } from './step.js'
@@ -176,12 +176,12 @@ export const FILE_STEPS: Record<string, Step> = {
         written.push(name)
       }
       if (!isOverflow) {
-        const full = usedBytes(home)
+        const full = measureFull(home)
         for (const name of written.slice(2)) await remove(home, name)
         await home.server.ok(['trash', 'empty', '--all', '--force'])
         await home.server.run(['gc'])
         if (written.length > 2 && home.server.isUpdated)
-          await checkSpace(home, full, (full - before) * (1 - 2 / written.length))
+          await checkSpace(home, full, (full.bytes - before) * (1 - 2 / written.length))
       }
       await untilHealthy(home, Date.now())
     },
@@ -207,14 +207,14 @@ export const FILE_STEPS: Record<string, Step> = {
         bundled ||= Math.max(1, albums - 1)
         await home.server.run(['gc'])
       }
-      const full = usedBytes(home)
+      const full = measureFull(home)
       // The last photos have full copies, so deleting them would free space without a compaction.
       const photos = (await listFiles(home.server)).filter((path) => path.startsWith('/hoard-'))
       const isBundled = (path: string) => Number(/\d+/.exec(path)) < bundled
       const deleted = photos.filter(isBundled).filter((_, at) => at % 6 > 0)
       await erase(home, deleted)
       if (deleted.length > 0)
-        await checkSpace(home, full, ((full - before) * deleted.length) / photos.length)
+        await checkSpace(home, full, ((full.bytes - before) * deleted.length) / photos.length)
       await erase(
         home,
         photos.filter((path) => !isBundled(path)),

@@ -1,4 +1,5 @@
 /** Compares the drive with the ledger. */
+import { statfsSync } from 'node:fs'
 import { between, MIB } from '../support/data.js'
 import { eventually } from '../support/temp.js'
 import { storedBytes } from './chunk-tables.js'
@@ -9,8 +10,13 @@ import type { Status } from './machine.js'
 
 /** Time allowed for a file to become readable on a drive that is missing a disk or a machine. */
 const DEGRADED_READ_MS = 30_000
-/** Time allowed for the space of deleted files to return. */
-const RECLAIM_MS = 180_000
+/**
+ * Time allowed for the space of deleted files to return. A drive also refuses files if only its system
+ * disk is full, and the other disks then collect their garbage only every five minutes.
+ */
+const RECLAIM_MS = { full: 180_000, otherwise: 400_000 }
+/** A data disk with less free space is low on space: its reserve, and a tenth of the rest. */
+const LOW_BYTES = 48 * MIB
 
 type File = Pick<Version, 'name' | 'sha256'>
 
@@ -108,6 +114,14 @@ export function usedBytes({ server }: Household): number {
   return storedBytes([server.system, ...server.plugged])
 }
 
+/** Measures a drive that has just refused a file. */
+export function measureFull(home: Household) {
+  const free = home.server.plugged.map(({ folder }) => statfsSync(folder))
+  const freeBytes = free.map(({ bavail, bsize }) => bavail * bsize)
+  home.log(`free on the data disks: ${freeBytes.map((each) => Math.round(each / MIB))} MiB`)
+  return { bytes: usedBytes(home), areDisksFull: freeBytes.every((each) => each < LOW_BYTES) }
+}
+
 /**
  * Invariant 5: the space of deleted files returns. A quarter must return without a command, because
  * only disks that are short of space collect garbage at once. Half must return after `gc`, because
@@ -115,7 +129,7 @@ export function usedBytes({ server }: Household): number {
  */
 export async function checkSpace(
   home: Household,
-  fullBytes: number,
+  { bytes: fullBytes, areDisksFull }: ReturnType<typeof measureFull>,
   deletedBytes: number,
 ): Promise<void> {
   const mib = (bytes: number) => `${Math.round(bytes / MIB)} MiB`
@@ -126,7 +140,7 @@ export async function checkSpace(
     home.log(text)
     return true
   }
-  const options = { timeoutMs: RECLAIM_MS, everyMs: 1_000 }
+  const options = { timeoutMs: RECLAIM_MS[areDisksFull ? 'full' : 'otherwise'], everyMs: 1_000 }
   await eventually('invariant 5: space returns without a command', hasFreed(1 / 4), options)
   await home.server.run(['gc'])
   await eventually('invariant 5: space returns after gc', hasFreed(1 / 2), options)
