@@ -5,7 +5,7 @@
 import type { EntryChange, FeedPosition } from '../api-protocol/index.js'
 import { delay } from '../base/index.js'
 import { type Inode, isPlacedSince } from './inodes.js'
-import type { NodeLink } from './node-link.js'
+import { isNodeAway, type NodeLink } from './node-link.js'
 import type { KernelNotice } from './protocol/replies.js'
 import type { Tree } from './tree.js'
 
@@ -34,8 +34,8 @@ export class ChangeFollower {
     const { signal } = this.#link
     let since: FeedPosition | undefined
     while (!signal.aborted) {
+      const client = await this.#link.client()
       try {
-        const client = await this.#link.client()
         const request = since === undefined ? {} : { since }
         const pages = client?.namespace.followChanges(request, { signal }) ?? []
         for await (const { position, isReset, changes } of pages) {
@@ -47,9 +47,9 @@ export class ChangeFollower {
           }
           since = position
         }
-      } catch {
-        // The node has stopped or left the cluster. The next attempt reports the changes that were
-        // missed.
+      } catch (error) {
+        // The next attempt reports the changes that were missed.
+        if (client !== undefined && isNodeAway(error)) this.#link.drop(client)
       }
       this.#tree.isFollowed = false
       await delay(RETRY_MS, { signal }).catch(() => {})

@@ -121,7 +121,7 @@ export class ContentReader {
       if (done < arriving.length)
         throw new DpsError('DATA_LOSS', `${cid} is shorter than its recorded size`)
     }
-    this.#link.call(load).catch((error) => {
+    this.#link.call(load, { needsData: true }).catch((error) => {
       for (const { reject } of arriving.slice(done)) reject(error)
     })
     return arriving[0]!.promise

@@ -14,25 +14,24 @@
  *
  * Invariants:
  * - Reads from the node, resizes and syncs flush the buffer first, so they see all earlier writes.
- * - A failed write is sticky. The program has already been told that it succeeded, so all later
- *   writes, flushes and syncs fail, and closing discards the uncommitted changes instead of
- *   committing part of them.
+ * - A write that the node refuses is sticky. The program has already been told that it succeeded, so
+ *   all later writes, flushes and syncs fail, and closing discards the uncommitted changes instead
+ *   of committing part of them.
+ * - A write that can't reach the node stays in the buffer, and one that has reached it is kept
+ *   until it is durable (see remote-file.ts). If such changes can't be committed, closing hands
+ *   them to `onUnsaved`.
  * - `onProgress` reports where the latest changes are, so that after a crash the next server can
  *   tell whether any were lost.
  */
 
 import type { FileState, OpenedFile } from '../api-protocol/index.js'
-import {
-  DpsError,
-  freeMemory,
-  nowNs,
-  SerialQueue,
-  toDpsError,
-  withDeadline,
-} from '../base/index.js'
-import type { ApiClient } from '../client/index.js'
+import { DpsError, delay, nowNs, toDpsError, withDeadline } from '../base/index.js'
+import { type ContentChange, type SentRange, TRUNCATE } from './content-change.js'
 import type { JournalWriting } from './journal.js'
-import { type CallAttempt, NODE_TIMEOUT_MS, type NodeLink } from './node-link.js'
+import { isTransient } from './node-link.js'
+import { isHandleLost, RemoteFile, type RemoteFileOwner, type RemoteWork } from './remote-file.js'
+import type { RemoteFiles } from './remote-files.js'
+import type { UnsavedChanges } from './unsaved-files.js'
 
 /**
  * Maximum size, in bytes, of the data in one call to the node. Matches the kernel's largest write.
@@ -49,16 +48,13 @@ const RANGES_MAX = 1000
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
 /** Maximum size, in bytes, of a sequentially written file that is kept in memory in full. */
 const WHOLE_BYTES_MAX = 1024 * 1024
+/** Delay, in milliseconds, between attempts to commit a closed file while the drive is unreachable. */
+const CLOSE_RETRY_MS = 1_000
 
 interface BufferedRange {
   offset: number
   pieces: Buffer[]
   length: number
-}
-
-interface SentRange {
-  offset: number
-  data: Buffer
 }
 
 /** File attributes to apply with the next commit. `mtimeNs` is in nanoseconds since the epoch. */
@@ -71,36 +67,37 @@ export interface PendingAttributes {
 
 /** A new file that has not been created on the node yet. */
 export interface UnsentFile {
-  /**
-   * Creates the file on the node and leaves it open. Used when the file grows large, or needs any
-   * operation other than closing.
-   */
-  open(): Promise<OpenedFile>
   /** Creates the file with the given content, and resolves once it is committed. */
   save(data: Buffer, attributes: PendingAttributes): Promise<FileState>
 }
 
-export interface EditedContentEvents {
+export interface EditedContentOwner extends Pick<RemoteFileOwner, 'path' | 'onFailure'> {
+  /** Returns the attributes that programs see. */
+  attributes(): ReturnType<RemoteFileOwner['attributes']> & { mtimeNs: bigint }
   /** Called with the file's state after each response from the node. */
   onState(state: FileState): void
   /**
-   * Called to report where the latest changes are stored. `handle` is the node's handle, or
-   * negative if the file does not exist on the node yet.
+   * Called to report where the latest changes are stored. The handle is negative if
+   * the file does not exist on the node yet.
    */
-  onProgress(state: JournalWriting['state'] | 'ended', handle: number): void
+  onProgress(
+    state: JournalWriting['state'] | 'ended',
+    file: Pick<RemoteFile, 'handle' | 'mayMap'>,
+  ): void
+  /**
+   * Takes over the changes of a closed file that could not be committed.
+   * @param cause the conflict, or undefined if the folder was unmounted first
+   */
+  onUnsaved(unsaved: UnsavedChanges, cause: unknown): void
 }
-
-export type EditClient = ApiClient['edit']
 
 /** A file that is open for writing on the node, together with its buffered writes. */
 export class EditedContent {
-  #handle: number
-  /** Callbacks that create the file on the node. Undefined once the file exists there. */
+  readonly remote: RemoteFile
+  /** Creates the file together with others. Undefined once the file exists on the node. */
   #unsent: UnsentFile | undefined
-  #introducing: Promise<void> | undefined
-  readonly #link: NodeLink
-  readonly #onState: EditedContentEvents['onState']
-  readonly #onProgress: EditedContentEvents['onProgress']
+  readonly #files: RemoteFiles
+  readonly #owner: EditedContentOwner
   #buffered: BufferedRange[] = []
   #bufferedBytes = 0
   /** End offset of the writes that the node may not have received yet. */
@@ -116,7 +113,12 @@ export class EditedContent {
   #syncing: Promise<void> | undefined
   /** Number of syncs started so far. */
   #syncs = 0
+  /** The error with which the node has refused a write. */
   #failure: unknown
+  /** The error that has stopped the send loop, although its writes can be sent again later. */
+  #stall: unknown
+  /** Number of commits in progress. */
+  #committing = 0
   /**
    * The entire content, as long as the file is small and has been written sequentially from empty.
    */
@@ -154,10 +156,6 @@ export class EditedContent {
    */
   isIdle = false
   /**
-   * Whether this mount holds the mapping claim, so that no other machine may memory-map the file.
-   */
-  mayMap = false
-  /**
    * Additional handles that the node has opened for this file. They are closed together with the
    * main handle.
    */
@@ -166,24 +164,29 @@ export class EditedContent {
   closing: Promise<void> | undefined
   /** Resolves once the node is certain to see the close before any later call. */
   closeSent: Promise<void> | undefined
-  /**
-   * Serializes save retries with renames and removals. If they overlapped, a retry could bring the
-   * old name back.
-   */
-  readonly naming = new SerialQueue()
   /** The pending retry of the save. Set only after closing has failed. */
   savingAgain: Promise<void> | undefined
 
+  /** @param opened.truncates true if opening has truncated the file */
   constructor(
-    link: NodeLink,
-    opened: Pick<OpenedFile, 'handle' | 'file'> & { unsent?: UnsentFile },
-    { onState, onProgress }: EditedContentEvents,
+    files: RemoteFiles,
+    opened: Pick<OpenedFile, 'handle' | 'file'> & { unsent?: UnsentFile; truncates?: boolean },
+    owner: EditedContentOwner,
   ) {
-    this.#handle = opened.handle
     this.#unsent = opened.unsent
-    this.#link = link
-    this.#onState = onState
-    this.#onProgress = onProgress
+    this.#files = files
+    this.#owner = owner
+    this.remote = new RemoteFile(files, opened, {
+      ...owner,
+      isChanged: () => !this.isCommitted,
+      onReopened: (state, formerHandle) => {
+        owner.onProgress('ended', { handle: formerHandle, mayMap: false })
+        this.#unsent = undefined
+        this.#report(this.#progress)
+        this.take(state)
+      },
+    })
+    if (opened.truncates) this.remote.kept.add(TRUNCATE)
     this.#isEmpty = opened.file?.sizeBytes === 0
     if (this.#isEmpty) this.#whole = { pieces: [], sizeBytes: 0 }
     this.#hasQuota = opened.file?.hasQuota ?? false
@@ -191,16 +194,31 @@ export class EditedContent {
     this.#report(this.isChanged ? 'sent' : 'clean')
   }
 
-  /** The node's handle for this file. Only valid after {@link flush}. */
+  /** The node's handle for this file. It changes when the file is reopened. */
   get handle(): number {
-    return this.#handle
+    return this.remote.handle
+  }
+
+  /** Whether all changes are committed. Unlike `!isChanged`, it is false during the commit. */
+  get isCommitted(): boolean {
+    return !this.isChanged && this.#committing === 0
+  }
+
+  get #progress(): JournalWriting['state'] {
+    return this.#bufferedBytes > 0 ? 'buffered' : this.isCommitted ? 'clean' : 'sent'
+  }
+
+  /** Records that this mount holds the mapping claim, or that it was refused. */
+  setMayMap(mayMap: boolean): void {
+    this.remote.mayMap = mayMap
+    this.#report(this.#progress)
   }
 
   #report(state: JournalWriting['state'] | 'ended'): void {
     if (state === 'clean') [this.isKept, this.#keptBytes] = [false, undefined]
     // A file that does not exist on the node yet would be lost in a crash.
     const shown = this.isKept ? 'kept' : this.#unsent === undefined ? state : 'buffered'
-    this.#onProgress(state === 'ended' ? state : shown, this.#handle)
+    this.#owner.onProgress(state === 'ended' ? state : shown, this.remote)
   }
 
   /**
@@ -212,7 +230,7 @@ export class EditedContent {
    */
   keep(): { added: Buffer; isFirst: boolean } | undefined {
     // After a crash, the content is rewritten through a new handle, which would not hold any locks.
-    if (this.#whole === undefined || this.isLocked || this.mayMap || this.hasFailed)
+    if (this.#whole === undefined || this.isLocked || this.remote.mayMap || this.hasFailed)
       return undefined
     const { pieces, sizeBytes } = this.#whole
     // Under a quota, the program must get an error if the data doesn't fit.
@@ -265,38 +283,20 @@ export class EditedContent {
    */
   async ensureCreated(): Promise<void> {
     if (this.#unsent === undefined) return
-    if (this.closing === undefined) await this.#introduce()
+    if (this.closing === undefined) await this.remote.resume()
     else await this.closing.catch(() => {})
   }
 
   /**
    * Waits until the file is committed, if it is being closed.
-   * @throws if the commit fails, or if retrying it takes longer than `NODE_TIMEOUT_MS`
+   * @throws if the commit fails, or takes longer than a call may wait for the drive
    */
   async closed(): Promise<void> {
-    await this.closing?.catch((error) => {
-      const { savingAgain } = this
-      if (savingAgain === undefined) throw error
-      return withDeadline(NODE_TIMEOUT_MS, 'the node', () => savingAgain)
-    })
-  }
-
-  async #introduce(): Promise<void> {
-    if (this.#unsent === undefined || this.#failure !== undefined) return
-    this.#introducing ??= this.#open(this.#unsent)
-    await this.#introducing
-  }
-
-  async #open(unsent: UnsentFile): Promise<void> {
-    try {
-      const { handle } = await unsent.open()
-      this.#report('ended')
-      this.#unsent = undefined
-      this.#handle = handle
-      this.#report(this.#bufferedBytes > 0 ? 'buffered' : 'sent')
-    } catch (error) {
-      this.#failure = error
-    }
+    const { closing } = this
+    if (closing === undefined) return
+    await withDeadline(this.#files.link.maxWaitMs, 'the node', () =>
+      closing.catch((error) => this.savingAgain ?? Promise.reject(error)),
+    )
   }
 
   /**
@@ -328,6 +328,7 @@ export class EditedContent {
     while (this.#bufferedBytes >= BUFFERED_BYTES_MAX && this.#sending !== undefined) {
       await (this.#calls.size > 0 ? Promise.race(this.#calls) : this.#sending)
     }
+    if (this.#bufferedBytes >= BUFFERED_BYTES_MAX) throw this.#stall
   }
 
   #add(offset: number, data: Buffer): void {
@@ -342,13 +343,16 @@ export class EditedContent {
 
   /**
    * Sends all buffered writes, and resolves once the node has received them.
-   * @throws if any write has failed, including an earlier one
+   * @throws if any write has failed, including an earlier one; UNAVAILABLE if the drive can't be
+   *   reached, in which case the writes stay buffered
    */
   async flush(): Promise<void> {
-    await this.#introduce()
+    this.#throwFailure()
+    if (this.#unsent !== undefined) await this.remote.resume()
     while (this.#bufferedBytes > 0 || this.#sending !== undefined) {
       this.#send()
       await this.#sending
+      if (this.#stall !== undefined) throw this.#stall
     }
     this.#throwFailure()
   }
@@ -363,7 +367,7 @@ export class EditedContent {
   }
 
   get #isSmall(): boolean {
-    const isNew = this.#isEmpty && this.#sending === undefined && this.#failure === undefined
+    const isNew = this.#isEmpty && this.#sending === undefined && !this.hasFailed
     const [first, ...others] = this.#buffered
     if (!isNew || this.#hasQuota || others.length > 0) return false
     return first === undefined ? this.#unsent !== undefined : first.offset === 0
@@ -381,7 +385,7 @@ export class EditedContent {
    * wait, because the later write must win.
    */
   #startCalls(): void {
-    while (this.#buffered[0] !== undefined && this.#failure === undefined) {
+    while (this.#buffered[0] !== undefined && (this.#failure ?? this.#stall) === undefined) {
       const mustWait =
         this.#calls.size >= CALLS_AT_ONCE || this.#buffered[0].offset < this.#callsEnd
       if (mustWait && this.#calls.size > 0) return
@@ -393,7 +397,7 @@ export class EditedContent {
   }
 
   async #sendAll(): Promise<void> {
-    await this.#introduce()
+    this.#stall = undefined
     for (this.#startCalls(); this.#calls.size > 0; this.#startCalls())
       await Promise.race(this.#calls)
     if (this.#failure !== undefined) {
@@ -427,14 +431,22 @@ export class EditedContent {
 
   async #sendRanges(ranges: SentRange[]): Promise<void> {
     this.#isEmpty = false
-    const { handle } = this
     try {
-      await this.#call((edit, options) => edit.writeFile({ handle, ranges }, options))
+      const isShared = this.#whole !== undefined
+      const sizeBytes = ranges.reduce((sum, { data }) => sum + data.byteLength, 0)
+      this.take(await this.remote.apply({ kind: 'write', ranges }, { isShared }))
+      this.#bufferedBytes -= sizeBytes
     } catch (error) {
-      this.#failure = error
+      this.#putBack(ranges)
+      if (isTransient(error) || this.remote.failure) this.#stall = error
+      else this.#failure = error
     }
-    this.#bufferedBytes -= ranges.reduce((sum, { data }) => sum + data.byteLength, 0)
-    if (this.#whole === undefined) for (const { data } of ranges) freeMemory(data)
+  }
+
+  /** Returns ranges to the front of the buffer. Ranges in flight never overlap, so any order works. */
+  #putBack(ranges: SentRange[]): void {
+    const back = ranges.map(({ offset, data }) => ({ offset, pieces: [data], length: data.length }))
+    this.#buffered.unshift(...back)
   }
 
   /**
@@ -454,35 +466,27 @@ export class EditedContent {
    */
   async read(offset: number, length: number): Promise<Buffer> {
     await this.flush()
-    const request = { handle: this.handle, offset, length }
-    try {
-      const read = await this.#link.call(({ edit }, options) => edit.readFile(request, options))
-      return asBuffer(read.data)
-    } catch (error) {
-      // The node has restarted. Committed data is still there, but uncommitted changes and locks
-      // are lost.
-      const isUnknown = toDpsError(error).code === 'FAILED_PRECONDITION'
-      if (isUnknown && (this.isChanged || this.isLocked)) this.#failure ??= error
-      throw error
-    }
+    const read = await this.remote.call(
+      (edit, options, handle) => edit.readFile({ handle, offset, length }, options),
+      { needsData: true },
+    )
+    return asBuffer(read.data)
   }
 
   /**
-   * Flushes the buffer, then runs `work`, a modification that must be ordered after all earlier
-   * writes.
+   * Flushes the buffer, then applies a change that must be ordered after all earlier writes.
+   * @param first a cheaper call with the same effect, which is tried first
    */
-  async change(
-    work: (edit: EditClient, options: CallAttempt, handle: number) => Promise<FileState>,
-  ): Promise<void> {
+  async change(change: ContentChange, first?: RemoteWork<FileState>): Promise<void> {
     await this.flush()
     this.#changing('sent', !this.isChanged)
     this.forgetContent()
-    await this.#call((edit, options) => work(edit, options, this.handle))
+    this.take(await this.remote.apply(change, { ...(first && { first }) }))
   }
 
   /** Truncates or extends the file to `sizeBytes`. */
   async resize(sizeBytes: number): Promise<void> {
-    await this.change((edit, options, handle) => edit.resizeFile({ handle, sizeBytes }, options))
+    await this.change({ kind: 'resize', sizeBytes })
     if (sizeBytes > 0 || this.#unsentEnd > 0) return
     this.#whole = { pieces: [], sizeBytes }
     this.#keptBytes = undefined
@@ -495,25 +499,33 @@ export class EditedContent {
   }
 
   /**
-   * Runs the node call `work` with the pending attributes. If the call fails, they stay pending for
-   * the next call.
+   * Runs `work`, which commits the file with the pending attributes. If it fails, they stay pending
+   * for the next commit.
    */
-  async #callWithAttributes(
-    work: (edit: EditClient, given: PendingAttributes, options: CallAttempt) => Promise<FileState>,
-  ): Promise<void> {
+  async #commit(work: (given: PendingAttributes) => RemoteWork<FileState>): Promise<void> {
     const given = this.#attributes
+    // The mtime identifies the commit if its response is lost.
+    if (!this.remote.kept.isEmpty) given.mtimeNs ??= this.#owner.attributes().mtimeNs
     this.#attributes = {}
+    this.#committing++
     try {
-      await this.#call((edit, options) => work(edit, given, options))
+      this.take(await this.remote.commit(given.mtimeNs, work(given)))
     } catch (error) {
       this.#attributes = { ...given, ...this.#attributes }
       throw error
+    } finally {
+      this.#committing--
     }
   }
 
-  /** Whether any data that a program wrote has been lost. */
+  /** Whether a write was refused, or the file could not be resumed after an outage. */
   get hasFailed(): boolean {
-    return this.#failure !== undefined
+    return (this.#failure ?? this.remote.failure) !== undefined
+  }
+
+  /** Makes the writes that the node has received durable, so that their memory is released. */
+  checkpoint(): Promise<void> {
+    return this.closing ?? this.remote.checkpoint(() => this.sync())
   }
 
   /** Commits all changes, and resolves once the commit is complete. */
@@ -533,10 +545,9 @@ export class EditedContent {
   async #sync(): Promise<void> {
     this.isChanged = false
     const number = ++this.#syncs
-    const { handle } = this
     try {
-      await this.#callWithAttributes((edit, given, options) =>
-        edit.syncFile({ handle, ...given }, options),
+      await this.#commit(
+        (given) => (edit, options, handle) => edit.syncFile({ handle, ...given }, options),
       )
     } catch (error) {
       this.isChanged = true
@@ -547,17 +558,49 @@ export class EditedContent {
   }
 
   /**
-   * Closes the file on the node, and resolves once its changes are committed. If only the close
-   * call itself fails, the node commits them later.
+   * Closes the file on the node, and resolves once its changes are committed. While the drive is
+   * unreachable, it keeps trying, unless the journal has the file.
    */
   close(): Promise<void> {
     if (this.closing === undefined) {
       this.closeSent = new Promise((resolve) => {
-        this.closing = this.#close(resolve)
+        this.closing = this.#closeOrKeep(resolve)
         this.closing.catch(() => {}).then(resolve)
       })
     }
     return this.closing!
+  }
+
+  async #closeOrKeep(onSent: () => void): Promise<void> {
+    const { remote } = this
+    const { signal } = this.#files.link
+    try {
+      for (;;) {
+        const error = await this.#close(onSent).catch((error: unknown) => error)
+        if (error === undefined) return
+        const isUnsaved = !this.isCommitted && !remote.isUnlinked && !this.isKept
+        if (!isUnsaved || !(isTransient(error) || remote.failure)) throw error
+        if (remote.failure || signal.aborted) {
+          this.#handOver()
+          throw error
+        }
+        await delay(CLOSE_RETRY_MS, { signal }).catch(() => {})
+      }
+    } finally {
+      remote.end()
+    }
+  }
+
+  #handOver(): void {
+    const { remote } = this
+    // Part of the changes would be a mix of old and new content.
+    if (!remote.isComplete || this.#failure !== undefined) return
+    const changes = remote.kept.all()
+    while (this.#buffered.length > 0) changes.push({ kind: 'write', ranges: this.#takeRanges() })
+    const { mode, uid, gid, mtimeNs } = { ...this.#owner.attributes(), ...this.#attributes }
+    const attributes = { mode, uid, gid, mtimeNs }
+    this.#owner.onUnsaved({ base: remote.base, changes, attributes }, remote.failure)
+    remote.end({ keepsCheckpoint: true })
   }
 
   /** Saves a small file that does not exist on the node yet, in a batch with other new files. */
@@ -566,7 +609,7 @@ export class EditedContent {
     this.#bufferedBytes = 0
     const state = await unsent.save(range?.data ?? Buffer.alloc(0), this.#attributes)
     this.isDiscarded = isDiscarded(state)
-    this.#onState(state)
+    this.#owner.onState(state)
     this.#end()
   }
 
@@ -582,31 +625,51 @@ export class EditedContent {
   }
 
   async #close(onSent: () => void): Promise<void> {
-    await this.#introducing
+    const { remote } = this
+    await remote.naming.settled()
     if (this.#unsent !== undefined && this.#isSmall) return await this.#save(this.#unsent)
-    const ranges = this.#isSmall ? this.#takeRanges() : []
-    const hasAll = ranges.length === 0
-    if (hasAll) await this.flush().catch(() => {})
-    else this.#bufferedBytes = 0
+    await remote.checkpointed()
     await this.#syncing?.catch(() => {})
-    if (this.#unsent !== undefined) return this.#end()
+    const isWanted = !this.isCommitted && !remote.isUnlinked
+    const hasAll = !this.#isSmall || !isWanted
+    const stall = hasAll && isWanted && (await this.flush().catch((error: unknown) => error))
+    if (isTransient(stall)) throw stall
+    await this.#sending
+    for (const other of this.otherHandles.splice(0)) await this.#release(other, this.hasFailed)
     // If some writes failed, committing the rest would mix old and new content.
-    const discard = this.#failure !== undefined
-    if (hasAll) this.#report(discard ? 'buffered' : 'closed')
-    for (const other of this.otherHandles) {
-      await this.#call((edit, options) => edit.closeFile({ handle: other, discard }, options))
+    if (this.hasFailed || !isWanted) {
+      this.#report(this.hasFailed ? 'buffered' : 'closed')
+      const released = this.#release(this.handle, this.hasFailed)
+      if (this.isCommitted) onSent()
+      await released
+      if (remote.failure) throw remote.failure
+      return this.#end()
     }
-    const { handle } = this
-    await this.#callWithAttributes((edit, given, options) => {
-      const closed = edit.closeFile({ handle, discard, ranges, ...given }, options)
-      if (hasAll && !discard && !this.isKept) onSent()
-      return closed
-    })
+    if (hasAll) this.#report('closed')
+    const ranges = this.#takeRanges()
+    try {
+      await this.#commit(
+        (given) => (edit, options, handle) => edit.closeFile({ handle, ranges, ...given }, options),
+      )
+    } catch (error) {
+      this.#putBack(ranges)
+      throw error
+    }
+    this.#bufferedBytes = 0
     this.#end()
   }
 
-  async #call(work: (edit: EditClient, options: CallAttempt) => Promise<FileState>): Promise<void> {
-    this.take(await this.#link.call(({ edit }, options) => work(edit, options)))
+  /** Closes a handle that has nothing to commit, so it doesn't matter if the node has lost it. */
+  async #release(handle: number, discard: boolean): Promise<void> {
+    if (handle < 0) return
+    try {
+      const request = { handle, discard }
+      this.take(
+        await this.#files.link.call(({ edit }, options) => edit.closeFile(request, options)),
+      )
+    } catch (error) {
+      if (!isHandleLost(error)) throw error
+    }
   }
 
   /**
@@ -616,7 +679,8 @@ export class EditedContent {
   take(state: FileState): void {
     this.isDiscarded = isDiscarded(state)
     const sizeBytes = Math.max(state.sizeBytes, this.#unsentEnd)
-    this.#onState({ ...state, ...this.#attributes, sizeBytes })
+    this.remote.learn(state)
+    this.#owner.onState({ ...state, ...this.#attributes, sizeBytes })
   }
 
   /**
@@ -624,10 +688,11 @@ export class EditedContent {
    * fail.
    */
   #throwFailure(): void {
-    if (this.#failure === undefined) return
-    const isFull = toDpsError(this.#failure).code === 'RESOURCE_EXHAUSTED'
+    const cause = this.#failure ?? this.remote.failure
+    if (cause === undefined) return
+    const isFull = toDpsError(cause).code === 'RESOURCE_EXHAUSTED'
     const code = isFull ? 'RESOURCE_EXHAUSTED' : 'INTERNAL'
-    throw new DpsError(code, 'a write to the file failed', { cause: this.#failure })
+    throw new DpsError(code, 'a write to the file failed', { cause })
   }
 }
 

@@ -117,7 +117,7 @@ export class EntryEdits {
       touch(parent)
       if (inode === undefined) return
       inode.facts = { ...inode.facts, ctimeNs: timeOf('now') }
-      files.removed(inode)
+      files.removed(inode, path)
       tree.inodes.detach(inode)
     })
   }
@@ -144,18 +144,23 @@ export class EntryEdits {
     if (replaced !== undefined && hasNewFiles(replaced)) throw new ErrnoError('ENOTEMPTY')
     files.newFiles.stopBatching(fromParent)
     await Promise.all([moved?.edited?.ensureCreated(), files.beforeRemoval(replaced)])
-    // Before the node replaces a file that is in use, it commits the new file, so it needs the
-    // content.
+    // Before the node replaces a file that is in use, it commits the new file. Do that here, so
+    // that the commit has all of the content and is recognized after an outage.
     const edited = replaced && moved?.edited
-    if (edited?.closing === undefined) await edited?.flush()
-    else if (replaced?.opened) await edited.closing.catch(() => {})
+    const mustCommit = replaced?.opened && moved?.facts.version === 0
+    if (edited?.closing === undefined) await (mustCommit ? edited?.sync() : edited?.flush())
+    else if (replaced?.opened) await edited.closed().catch(() => {})
     const move = async () => {
       const answer = await this.#changeName(moved, ({ edit }, options) =>
         edit.renamePath(request, options),
       )
       touch(fromParent)
       touch(toParent)
-      if (replaced !== undefined && replaced !== moved) files.removed(replaced)
+      if (replaced !== undefined && replaced !== moved) {
+        const base = { cid: replaced.facts.cid, replaces: [], commits: [] }
+        moved?.edited?.remote.replace(replaced.edited?.remote.base ?? base)
+        files.removed(replaced, request.to)
+      }
       if (moved === undefined) return
       tree.inodes.move(moved, toParent, to)
       const version = answer?.version ?? moved.facts.version
@@ -182,9 +187,8 @@ export class EntryEdits {
     inode: Inode | undefined,
     work: (client: ApiClient, options: Omit<CallAttempt, 'isRepeated'>) => Promise<T>,
   ): Promise<T | undefined> {
-    // After a crash, the node may not have the file. It will then be saved from the journal, under
-    // its new name.
-    const isOnItsWay = inode?.edited?.isKept === true && inode.facts.version === 0
+    // After a restart, the node may not have a new file. It is then sent again, under its new name.
+    const isOnItsWay = inode?.edited !== undefined && inode.facts.version === 0
     return this.#components.link.call((client, { isRepeated, ...options }) =>
       work(client, options).catch(acceptIf(isRepeated || isOnItsWay, 'NOT_FOUND')),
     )
@@ -294,8 +298,8 @@ function acceptIf(isRepeated: boolean, code: string) {
   }
 }
 
-/** Runs `work` while holding off any retries of the given files' failed commits. */
+/** Runs `work` while none of the given files is being reopened or saved again. */
 function betweenSaves(inodes: (Inode | undefined)[], work: () => Promise<void>): Promise<void> {
-  const queues = inodes.flatMap((inode) => inode?.edited?.naming ?? [])
+  const queues = inodes.flatMap((inode) => inode?.edited?.remote.naming ?? [])
   return queues.reduce((next, queue) => () => queue.run(next), work)()
 }

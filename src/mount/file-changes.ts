@@ -28,16 +28,12 @@ export class FileChanges {
     const keepSize = (mode & KEEP_SIZE) !== 0
     const kind = mode & ~KEEP_SIZE
     if (kind === PUNCH_HOLE || kind === ZERO_RANGE) {
-      await this.#files.change(open, (edit, options, handle) =>
-        edit.zeroRange({ handle, offset, length, keepSize }, options),
-      )
+      await this.#files.change(open, { kind: 'zero', offset, length, keepSize })
     } else if (kind !== 0) throw new ErrnoError('EOPNOTSUPP')
     // Space can't be reserved, because modifying a chunk always creates a new one.
     else if (!keepSize) {
       const sizeBytes = offset + length
-      await this.#files.change(open, (edit, options, handle) =>
-        edit.resizeFile({ handle, sizeBytes, growOnly: true }, options),
-      )
+      await this.#files.change(open, { kind: 'resize', sizeBytes, growOnly: true })
     }
   }
 
@@ -57,11 +53,17 @@ export class FileChanges {
     const length = Math.min(wanted, source.facts.sizeBytes - fromOffset, 0x4000_0000)
     if (length <= 0) return 0
     await this.#files.editBriefly(source, async (edited) => {
-      await edited.flush()
-      await this.#files.change({ node: toNode, handle: toHandle }, (edit, options, handle) => {
-        const request = { fromHandle: edited.handle, fromOffset, handle, offset: toOffset, length }
-        return edit.copyRange(request, options)
-      })
+      // Only committed content could be copied again after a restart of the node.
+      if (edited.isChanged && edited.writing.size === 0) await edited.sync()
+      if (!edited.isCommitted) throw new ErrnoError('EXDEV')
+      const { path, cid } = edited.remote.base
+      const range = { fromOffset, offset: toOffset, length }
+      await this.#files.change(
+        { node: toNode, handle: toHandle },
+        { kind: 'copy', source: { path, cid }, ...range },
+        (edit, options, handle) =>
+          edit.copyRange({ fromHandle: edited.handle, handle, ...range }, options),
+      )
     })
     return length
   }

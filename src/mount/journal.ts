@@ -33,6 +33,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { posix } from 'node:path'
+import { deserialize, serialize } from 'node:v8'
 import {
   DpsError,
   FORMAT,
@@ -42,6 +43,8 @@ import {
   unsupportedFormatError,
 } from '../base/index.js'
 import { ROOT_NODE } from './protocol/numbers.js'
+import type { HeldRange } from './remote-file.js'
+import type { UnsavedChanges } from './unsaved-files.js'
 
 export interface JournalInode {
   node: number
@@ -77,6 +80,8 @@ export interface JournalWriting {
    * - `kept`: the journal has the entire content.
    */
   state: 'clean' | 'buffered' | 'sent' | 'closed' | 'kept'
+  /** True if the mount holds the file's mapping claim. */
+  mayMap?: true
 }
 
 /** The entire content of a small file at the time a program closed it. */
@@ -98,9 +103,23 @@ export interface StrandedFile {
   name: string
   /** The file's path in the cluster, or undefined if that path is gone or unknown. */
   path: string | undefined
+  /** The path that the file had, if it can't be saved there. */
+  formerPath?: string | undefined
   /** The cluster path that was mounted. */
   root: string
   content: JournalContent
+}
+
+/** A closed file whose changes could not be committed, and that is too large to be kept whole. */
+export interface UnsavedFile extends Omit<StrandedFile, 'content'>, UnsavedChanges {
+  /** Describes the conflict that prevents saving the file at its path, if there is one. */
+  conflict?: string
+}
+
+/** An {@link UnsavedFile} in V8's serialization format, which is backward compatible, as base64. */
+interface UnsavedLine {
+  id: string
+  file: string
 }
 
 type StrandedLine = Omit<StrandedFile, 'content'> & { lines: KeptLine[] }
@@ -133,6 +152,8 @@ export interface JournalLock {
   /** The handle through which the owner last locked the file. `pid` is the locking process. */
   handle: number
   pid: number
+  /** The locked ranges. Version 0.4.0 didn't record them. */
+  ranges?: HeldRange[]
 }
 
 type Line =
@@ -142,6 +163,7 @@ type Line =
   | { kept: KeptLine }
   | { unkept: number }
   | { stranded: StrandedLine }
+  | { unsaved: UnsavedLine }
   | { stored: string }
   | { open: JournalOpen }
   | { closed: number }
@@ -173,6 +195,7 @@ export class MountJournal {
   readonly #locks = new Map<string, JournalLock>()
   readonly #kept = new Map<number, KeptLine[]>()
   readonly #stranded = new Map<string, StrandedLine>()
+  readonly #unsaved = new Map<string, UnsavedLine>()
   /** Number of lines that could not be parsed, not counting an incomplete last line. */
   corruptLines = 0
   #client = ''
@@ -331,6 +354,12 @@ export class MountJournal {
     return lines && contentOf(lines)
   }
 
+  /** Returns the paths of the closed files whose content only the journal has. */
+  keptNames(): string[] {
+    const kept = this.writings().filter(({ state }) => state === 'kept')
+    return kept.flatMap(({ node }) => (this.#kept.has(node) && this.#pathOf(node)) || [])
+  }
+
   /**
    * Discards the content held for an inode. Schedules a flush even if no request follows, because a
    * later mount must not save the file again.
@@ -355,8 +384,11 @@ export class MountJournal {
     const isEmpty = lines.every(({ data }) => data === '')
     if (isEmpty && this.opened().some((open) => open.node === node && open.writes)) return
     const { name = 'file' } = this.#inodes.get(node) ?? {}
-    const path = hasPlace ? this.#pathOf(node) : undefined
-    this.#add({ stranded: { id: randomUUID().slice(0, 8), name, path, root: this.#root, lines } })
+    const known = this.#pathOf(node)
+    const place = hasPlace ? { path: known } : { path: undefined, formerPath: known }
+    this.#add({
+      stranded: { id: randomUUID().slice(0, 8), name, ...place, root: this.#root, lines },
+    })
   }
 
   /**
@@ -369,8 +401,23 @@ export class MountJournal {
     }
   }
 
+  /** Records the changes to a file until {@link dropStranded} is called. */
+  addUnsaved(file: Omit<UnsavedFile, 'id' | 'root'>): void {
+    const id = randomUUID().slice(0, 8)
+    const bytes = serialize({ ...file, id, root: this.#root })
+    this.#add({ unsaved: { id, file: bytes.toString('base64') } })
+    // Rewriting the file also syncs it, and these changes may wait for days.
+    this.#superfluousData = Infinity
+  }
+
+  /** Yields the files with unsaved changes, oldest first. */
+  *unsaved(): Iterable<UnsavedFile> {
+    for (const { file } of [...this.#unsaved.values()])
+      yield deserialize(Buffer.from(file, 'base64'))
+  }
+
   /**
-   * Removes a stranded file from the journal. Call this only after the cluster has stored the file.
+   * Removes a stranded or unsaved file from the journal. Call this only after the cluster has stored the file.
    */
   dropStranded(id: string): void {
     this.#add({ stored: id })
@@ -447,8 +494,12 @@ export class MountJournal {
     else if ('stranded' in line) {
       this.#unkeep(line.stranded.lines[0]!.node)
       this.#stranded.set(line.stranded.id, line.stranded)
-    } else if ('stored' in line) this.#stranded.delete(line.stored)
-    else if ('open' in line) this.#opened.set(line.open.handle, line.open)
+    } else if ('unsaved' in line) this.#unsaved.set(line.unsaved.id, line.unsaved)
+    else if ('stored' in line) {
+      this.#superfluousData += this.#unsaved.get(line.stored)?.file.length ?? 0
+      this.#unsaved.delete(line.stored)
+      this.#stranded.delete(line.stored)
+    } else if ('open' in line) this.#opened.set(line.open.handle, line.open)
     else if ('closed' in line) this.#opened.delete(line.closed)
     else if ('damage' in line) this.#corruptions.set(line.damage.node, line.damage)
     else if ('writing' in line) this.#writing.set(line.writing.handle, line.writing)
@@ -489,13 +540,14 @@ export class MountJournal {
     // Stranded files go first, because replaying one drops any kept content under its former node
     // ID.
     for (const stranded of this.#stranded.values()) lines.push({ stranded })
+    for (const unsaved of this.#unsaved.values()) lines.push({ unsaved })
     for (const kept of [...this.#kept.values()].flat()) lines.push({ kept })
     this.#superfluousData = 0
     const fd = openSync(`${this.#path}.new`, 'w', 0o600)
     try {
       writeFileSync(fd, lines.map(textOf).join(''))
       // Stranded files may wait for days, and the file being replaced has already reached the disk.
-      if (this.#stranded.size > 0) fsyncSync(fd)
+      if (this.#stranded.size + this.#unsaved.size > 0) fsyncSync(fd)
       renamePathSync(`${this.#path}.new`, this.#path)
     } catch (error) {
       closeSync(fd)

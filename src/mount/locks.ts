@@ -6,6 +6,7 @@ import type { JournalLock, MountJournal } from './journal.js'
 import type { MountedFiles } from './mounted-files.js'
 import type { NodeLink } from './node-link.js'
 import type { LockRequest } from './protocol/request.js'
+import type { RemoteFile } from './remote-file.js'
 
 /** Timeout, in milliseconds, of one blocking lock call. The call is repeated when it times out. */
 const WAIT_MS = 30_000
@@ -57,22 +58,33 @@ export class MountLocks {
     await this.#releasing.get(inode.node)
     const { cid, sizeBytes } = inode.facts
     const edited = await files.editLocked(inode)
-    await edited.flush()
+    const { remote } = edited
+    // Locking commits a new file. Do that here, so that the commit is recognized after an outage.
+    await (inode.facts.version === 0 && sizeBytes > 0 ? edited.sync() : edited.flush())
     const owner = ownerOf(request)
-    const lock = { handle: edited.handle, wait, ...rangeOf(request) }
+    const range = rangeOf(request)
     const controller = childController(link.signal)
     const { signal } = controller
     this.#waiting.set(id, controller)
     try {
       for (;;) {
-        const answer = await link
-          .call(({ edit }) => edit.lockFile(lock, { signal, ...(wait && { timeoutMs: WAIT_MS }) }))
-          .catch((error) => {
-            const { code } = toDpsError(error)
-            if (code === 'PERMISSION_DENIED' && request.type === 'read') return 'skipped' as const
-            if (!wait || code !== 'DEADLINE_EXCEEDED') throw error
-            return undefined
-          })
+        const answer = await remote.call(
+          (edit, options, handle) =>
+            edit
+              .lockFile(
+                { handle, wait, ...range },
+                { signal, timeoutMs: wait ? WAIT_MS : options.timeoutMs },
+              )
+              .catch((error) => {
+                if (signal.aborted) throw signal.reason
+                const { code } = toDpsError(error)
+                if (code === 'PERMISSION_DENIED' && request.type === 'read')
+                  return 'skipped' as const
+                if (!wait || code !== 'DEADLINE_EXCEEDED') throw error
+                return undefined
+              }),
+          { follows: true },
+        )
         // A read-only user can't take locks. Report success anyway, because programs like SQLite
         // won't read without a lock.
         if (answer === 'skipped') return
@@ -88,20 +100,21 @@ export class MountLocks {
     }
     const { isFlock, handle, pid } = request
     const held = { node: inode.node, owner, isFlock, handle, pid }
-    this.#remember(held)
-    this.#components.journal.addLock(held)
+    remote.setLock(range, true)
+    this.#record(held, remote)
     // The previous lock owner may have changed the file on another machine.
     if (inode.facts.cid !== cid || inode.facts.sizeBytes !== sizeBytes) await forget(inode)
   }
 
   /** Returns a lock that conflicts with `request`, or undefined if there is none (`getlk`). */
   async test(inode: Inode, request: LockRequest): Promise<LockRequest | undefined> {
-    const { link, files } = this.#components
     await this.#releasing.get(inode.node)
-    const edited = await files.editLocked(inode)
+    const edited = await this.#components.files.editLocked(inode)
     await edited.flush()
-    const lock = { handle: edited.handle, ...rangeOf(request) }
-    const { state, conflict } = await link.call(({ edit }, options) => edit.testLock(lock, options))
+    const { state, conflict } = await edited.remote.call(
+      (edit, options, handle) => edit.testLock({ handle, ...rangeOf(request) }, options),
+      { follows: true },
+    )
     if (state === 'held' || conflict === undefined) return undefined
     const { owner, start, end, exclusive } = conflict
     const type = exclusive ? 'write' : 'read'
@@ -111,26 +124,40 @@ export class MountLocks {
   }
 
   async #unlock(inode: Inode, request: LockRequest): Promise<void> {
-    const { link, files } = this.#components
+    const { files } = this.#components
     const owner = ownerOf(request)
-    if (!this.#held.get(inode.node)?.has(owner)) return
-    const edited = await files.editLocked(inode)
+    const held = this.#held.get(inode.node)?.get(owner)
+    if (held === undefined) return
+    // Without the node's handle, the file has already lost its locks.
+    const { edited } = inode
+    const isOpen = edited !== undefined && edited.closing === undefined
     // Unlocking would commit the changes too, but without their mtime.
-    const failure = await edited.sync().catch((error: unknown) => ({ error }))
-    if (edited.hasFailed) {
+    const failure = isOpen && (await edited.sync().catch((error: unknown) => ({ error })))
+    if (!isOpen || edited.hasFailed) {
       // The next owner must not see partial changes. Discarding them releases all locks on the
       // file.
-      files.discardChanges(inode, edited)
-      for (const each of this.#held.get(inode.node)?.keys() ?? []) this.#forget(inode.node, each)
+      if (isOpen) files.discardChanges(inode, edited)
+      this.#forgetAll(inode)
     } else {
-      const lock = { handle: edited.handle, ...rangeOf(request) }
-      try {
-        edited.take(await link.call(({ edit }, options) => edit.unlockFile(lock, options)))
-      } finally {
-        if (request.start === 0 && request.end >= OFFSET_MAX / 2) this.#forget(inode.node, owner)
-      }
+      const { remote } = edited
+      const range = rangeOf(request)
+      const unlocked = remote.unlock(range)
+      if (request.start === 0 && request.end >= OFFSET_MAX / 2) this.#forget(inode.node, owner)
+      else this.#record(held, remote)
+      const state = await unlocked
+      if (state !== undefined) edited.take(state)
     }
     if (failure) throw failure.error
+  }
+
+  #forgetAll({ node }: Inode): void {
+    for (const owner of this.#held.get(node)?.keys() ?? []) this.#forget(node, owner)
+  }
+
+  #record(lock: JournalLock, { locks }: RemoteFile): void {
+    const ranges = locks.filter(({ owner }) => owner === lock.owner)
+    this.#remember(lock)
+    this.#components.journal.addLock({ ...lock, ranges })
   }
 
   #forget(node: number, owner: string): void {

@@ -18,23 +18,28 @@
  * Invariants:
  * - After the last writer's `close` returns, its changes survive a crash of the node or of the
  *   mount server.
- * - If any acknowledged write is lost, all existing handles of the file fail with EIO, and later
- *   opens see the last committed content.
+ * - A restart of the node only delays the programs (see remote-file.ts). The changes that are kept
+ *   for it use at most `KEPT_BYTES_MAX` of memory.
+ * - If any acknowledged write is lost, or conflicts with someone else's after an outage, all
+ *   existing handles of the file fail with EIO, and later opens see the last committed content.
  * - New changes to a file never overtake an earlier close whose commit is still pending.
  */
 import { existsSync } from 'node:fs'
 import type { FileState, OpenedFile } from '../api-protocol/index.js'
 import { DpsError, delay, nowNs, toDpsError } from '../base/index.js'
+import { type ContentChange, type EditClient, TRUNCATE } from './content-change.js'
 import type { ContentReader } from './content-reader.js'
-import { type EditClient, EditedContent, type UnsentFile } from './edited-content.js'
+import { EditedContent, type UnsentFile } from './edited-content.js'
 import { ErrnoError } from './errors.js'
 import { newFacts, takeState } from './file-state.js'
-import { type Inode, isRemoved, touch } from './inodes.js'
+import { type Inode, isRemoved, isUnlinked, touch } from './inodes.js'
 import type { JournalContent, JournalWriting, MountJournal } from './journal.js'
 import { NewFiles } from './new-files.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
 import { type FileReference, OpenHandles, writesWith } from './open-handles.js'
 import { OPEN, OPEN_FLAG } from './protocol/numbers.js'
+import type { RemoteWork } from './remote-file.js'
+import { KEPT_BYTES_MAX, type RemoteFiles } from './remote-files.js'
 import { type SaveAgainComponents, saveAgain } from './save-again.js'
 import { seekIn } from './seek.js'
 import type { Tree } from './tree.js'
@@ -44,6 +49,8 @@ import type { Tree } from './tree.js'
  * minute without contact.
  */
 const KEEP_OPEN_MS = 15_000
+/** Pause, in milliseconds, after checkpoints have failed. */
+const RELEASE_RETRY_MS = 1_000
 
 /**
  * Matches names that suggest a lock file, such as git's `index.lock`. Lock files may be used for
@@ -70,6 +77,7 @@ export interface NewFile {
 export interface MountedFilesComponents extends SaveAgainComponents {
   tree: Tree
   link: NodeLink
+  remotes: RemoteFiles
   reader: ContentReader
   journal: MountJournal
   /**
@@ -90,7 +98,7 @@ export interface WrittenData {
   appends: boolean
 }
 
-type NewHandle = Pick<OpenedFile, 'handle' | 'file'> & { unsent?: UnsentFile }
+type NewHandle = Pick<OpenedFile, 'handle' | 'file'> & { unsent?: UnsentFile; truncates?: boolean }
 
 interface EditOptions {
   truncatesWith?: number | undefined
@@ -112,6 +120,10 @@ export class MountedFiles {
   readonly #handles: OpenHandles
   /** For each inode, the CID of the content in the kernel's page cache. */
   readonly #cachedCids = new WeakMap<Inode, string>()
+  /** The files that are open on the node, including those that are being closed. */
+  readonly #edited = new Set<EditedContent>()
+  /** The checkpoints that were started to release memory. Rejects if none of them succeeded. */
+  #releasing: Promise<unknown> | undefined
   /** Background opens, closes and commits that are still in progress. */
   readonly #running = new Set<Promise<unknown>>()
   /**
@@ -147,7 +159,7 @@ export class MountedFiles {
    * Restores one file that was open for writing. Returns its inode if the kernel's cache must be
    * invalidated, for example because some writes were lost.
    */
-  async #recover({ node, handle, state }: JournalWriting): Promise<Inode | undefined> {
+  async #recover({ node, handle, state, mayMap }: JournalWriting): Promise<Inode | undefined> {
     const inode = this.#tree.inodes.get(node)
     const isComplete = state === 'sent' || state === 'clean'
     // A new file that the node has never seen has a negative handle.
@@ -165,11 +177,24 @@ export class MountedFiles {
               if (toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
               return undefined
             })
-    if (isComplete && file !== undefined && inode !== undefined) {
-      const edited = this.#attach(inode, { handle, file })
-      const { writing } = edited
+    const locks = this.#journal.locks().filter((lock) => lock.node === node)
+    // If the node has restarted too, an unchanged file can still retake its locks.
+    const mustReclaim = state === 'clean' && file === undefined && (locks.length > 0 || mayMap)
+    if (((isComplete && file !== undefined) || mustReclaim) && inode !== undefined) {
+      const path = this.#pathOf(inode) ?? ''
+      const known = { ...inode.facts, path, offset: 0, isChanged: false, hasQuota: false }
+      const edited = this.#attach(inode, { handle, file: file ?? known })
+      const { writing, remote } = edited
       edited.forgetContent()
-      edited.isLocked = this.#journal.locks().some((lock) => lock.node === node)
+      edited.isLocked = locks.length > 0
+      remote.locks = locks.flatMap(({ ranges = [] }) => ranges)
+      remote.isUnlinked = isUnlinked(inode)
+      remote.isComplete = !edited.isChanged && locks.every(({ ranges }) => ranges !== undefined)
+      edited.setMayMap(mayMap === true)
+      if (mustReclaim) {
+        remote.doubt()
+        await remote.resume().catch(() => this.discardChanges(inode, edited))
+      }
       edited.staysOpen = edited.isLocked || isRemoved(inode)
       // It is no longer known which handles have written, so assume that all writable ones have.
       if (state === 'sent') for (const each of this.#handles.writersOf(inode)) writing.add(each)
@@ -196,7 +221,13 @@ export class MountedFiles {
   async #rewrite(inode: Inode, { data, attributes }: JournalContent): Promise<boolean> {
     if (isRemoved(inode)) return false
     const { client } = this.#journal
-    const request = { client, path: this.#tree.pathOf(inode), create: true, truncate: true }
+    const request = {
+      client,
+      path: this.#tree.pathOf(inode),
+      create: true,
+      truncate: true,
+      replays: true,
+    }
     const opened = await this.#link
       .call(({ edit }, options) => edit.openWrite(request, options))
       .catch((error) => {
@@ -210,7 +241,7 @@ export class MountedFiles {
       await this.#link.call(({ edit }, options) => edit.closeFile(request, options))
       return false
     }
-    const edited = this.#attach(inode, opened)
+    const edited = this.#attach(inode, { ...opened, truncates: true })
     if (data.byteLength > 0) void edited.write(0, data)
     edited.setAttributes(attributes)
     inode.facts = { ...inode.facts, ...attributes, sizeBytes: data.byteLength }
@@ -251,7 +282,8 @@ export class MountedFiles {
    */
   discardChanges(inode: Inode, edited: EditedContent): void {
     if (edited.closing !== undefined) return
-    if (edited.isKept) this.#components.stranded.add(inode.node)
+    const hasPlace = edited.remote.failure === undefined
+    if (edited.isKept) this.#components.stranded.add(inode.node, { hasPlace })
     const end = () => {
       this.#journal.endWriting(edited.handle)
       if (inode.edited === undefined) this.#journal.dropKept(inode.node)
@@ -259,7 +291,7 @@ export class MountedFiles {
     }
     inode.edited = undefined
     this.#lose(inode)
-    this.#forgotten = Promise.all([this.#forgotten, edited.close().then(end, end)])
+    this.#forgotten = Promise.all([this.#forgotten, this.#close(edited).then(end, end)])
   }
 
   /**
@@ -304,13 +336,15 @@ export class MountedFiles {
    * @returns false if a program on another machine may have memory-mapped the file
    */
   async #claimMapping(inode: Inode, edited: EditedContent): Promise<boolean> {
-    if (edited.mayMap) return true
-    await (edited.isKept ? edited.sync() : edited.flush())
-    const { handle } = edited
-    const { isGranted, file } = await this.#link.call(({ edit }, options) =>
+    if (edited.remote.mayMap) return true
+    // Claiming commits a new file. Do that here, so that the commit is recognized after an outage.
+    const { version, sizeBytes } = inode.facts
+    await (edited.isKept || (version === 0 && sizeBytes > 0) ? edited.sync() : edited.flush())
+    const { isGranted, file } = await edited.remote.call((edit, options, handle) =>
       edit.claimMapping({ handle }, options),
     )
-    edited.mayMap = isGranted
+    edited.setMayMap(isGranted)
+    if (file !== undefined) edited.remote.learn(file)
     // Another machine created the file concurrently.
     if (file !== undefined && file.sizeBytes > 0 && edited.whole?.byteLength === 0) {
       edited.forgetContent()
@@ -345,7 +379,7 @@ export class MountedFiles {
     const path = this.#tree.childPath(parent, name)
     const truncate = (flags & OPEN_FLAG.truncate) !== 0
     const { client } = this.#journal
-    const request = { client, path, create: true, truncate, ...attributes }
+    const request = { client, path, create: true, truncate, replays: true, ...attributes }
     const isLock = LOCK_NAME.test(name)
     const wait = attributes.exclusive && (this.#tree.isStrict || isLock)
     const open = (edit: EditClient, { isRepeated, ...options }: CallAttempt) =>
@@ -360,7 +394,7 @@ export class MountedFiles {
     const inode = this.#tree.inodes.put(parent, name, newFacts(file))
     if (opened.created) touch(parent)
     if (opened.handle > 0) this.newFiles.created(parent, file.hasQuota)
-    const edited = this.#attach(inode, opened)
+    const edited = this.#attach(inode, { ...opened, truncates: truncate })
     const handle = this.#handles.add(inode, flags)
     if (opened.created || truncate) edited.writing.add(handle)
     try {
@@ -405,13 +439,13 @@ export class MountedFiles {
     }
     // The node must see the close first. Otherwise, other clients could see the next changes too
     // early.
-    await known?.closeSent
-    if (known?.isKept) await known.closed().catch((error) => this.#throwIfPending(inode, error))
+    if (known?.isCommitted) await known.closeSent
+    else await known?.closed().catch((error) => this.#throwIfPending(inode, error))
     const path = this.#tree.pathOf(inode)
     const { client } = this.#journal
     const isShared = inode.opened > 1 && known === undefined && !follows
     const truncate = truncatesWith !== undefined && !isShared
-    const request = { client, path, truncate }
+    const request = { client, path, truncate, replays: true }
     const opened = await this.#link.call(({ edit }, options) => edit.openWrite(request, options))
     const isOther = opened.file?.cid !== inode.facts.cid && inode.facts.version >= 0
     if (isShared && isOther && inode.edited === undefined) {
@@ -419,7 +453,7 @@ export class MountedFiles {
       await this.#tree.refresh(inode)
       throw new ErrnoError('ESTALE')
     }
-    const edited = this.#attach(inode, opened)
+    const edited = this.#attach(inode, { ...opened, truncates: truncate })
     if (truncate) {
       edited.writing.add(truncatesWith)
       // Truncation updates the mtime even if the file was already empty.
@@ -460,12 +494,12 @@ export class MountedFiles {
     this.finish(inode)
   }
 
-  /**
-   * Drops a file's uncommitted content from the journal, after a local program has removed or
-   * replaced the file.
-   */
-  removed({ node }: Inode): void {
+  /** Records that a local program has removed or replaced the file at `path`. */
+  removed({ node, edited }: Inode, path: string): void {
     this.#journal.dropKept(node)
+    if (edited === undefined) return
+    edited.remote.isUnlinked = true
+    edited.remote.base.path = path
   }
 
   async #truncate(edited: EditedContent, handle: number): Promise<void> {
@@ -496,25 +530,43 @@ export class MountedFiles {
     if (known !== undefined && known.closing === undefined) {
       // Two programs opened the file concurrently.
       known.otherHandles.push(opened.handle)
+      if (opened.truncates) known.remote.kept.add(TRUNCATE)
       return known
     }
     const { node } = inode
-    const edited: EditedContent = new EditedContent(this.#link, opened, {
+    const edited: EditedContent = new EditedContent(this.#components.remotes, opened, {
+      path: () => this.#pathOf(inode),
+      attributes: () => inode.facts,
+      onFailure: () => this.discardChanges(inode, edited),
+      onUnsaved: (unsaved, cause) => {
+        const conflict = cause === undefined ? {} : { conflict: toDpsError(cause).message }
+        const file = { ...unsaved, ...conflict, name: inode.name, path: this.#pathOf(inode) }
+        this.#components.stranded.addUnsaved(file)
+      },
       onState: (state) => {
         if (inode.edited === undefined || inode.edited === edited) takeState(inode, state)
       },
-      onProgress: (state, handle) => {
+      onProgress: (state, { handle, mayMap }) => {
         if (state === 'ended') this.#journal.endWriting(handle)
-        else this.#journal.addWriting({ node, handle, state })
+        else this.#journal.addWriting({ node, handle, state, ...(mayMap && { mayMap }) })
         if (state !== 'clean') return
         this.#journal.dropKept(node)
         this.#handles.recordContent(inode)
       },
     })
     inode.edited = edited
+    this.#edited.add(edited)
     if (opened.file !== undefined) takeState(inode, opened.file)
     this.#handles.recordContent(inode)
     return edited
+  }
+
+  #pathOf(inode: Inode): string | undefined {
+    return isRemoved(inode) ? undefined : this.#tree.pathOf(inode)
+  }
+
+  #close(edited: EditedContent): Promise<void> {
+    return edited.close().finally(() => this.#edited.delete(edited))
   }
 
   /**
@@ -542,11 +594,9 @@ export class MountedFiles {
     return edited.read(offset, size).then(
       (bytes) => [bytes],
       (error) => {
-        if (edited.hasFailed || toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
-        // The node restarted after all changes were committed.
-        if (inode.edited === edited) inode.edited = undefined
-        this.#journal.endWriting(edited.handle)
-        return this.read(open, offset, size)
+        if (!(error instanceof ErrnoError) || !edited.isCommitted) throw error
+        // The file was replaced while the node restarted, and its handles keep the old content.
+        return this.#reader.read(inode.facts, offset, size, position)
       },
     )
   }
@@ -572,18 +622,49 @@ export class MountedFiles {
     // The kernel has cached the data at the wrong offset. The invalidation takes effect after the
     // reply.
     if (at !== offset) void this.#forget(inode)
-    return accepted
+    const { keptBytes } = this.#components.remotes
+    if (keptBytes >= KEPT_BYTES_MAX / 2) this.#releaseMemory()
+    return keptBytes < KEPT_BYTES_MAX ? accepted : Promise.all([accepted, this.#room()]).then()
   }
 
-  /** Runs the modification `work` on the node, on behalf of a program that has the file open. */
+  /** Starts checkpoints of the files that keep the most memory, unless some are in progress. */
+  #releaseMemory(): Promise<unknown> {
+    if (this.#releasing !== undefined) return this.#releasing
+    const files = [...this.#edited].filter(({ remote }) => remote.kept.sizeBytes > 0)
+    const averageBytes = this.#components.remotes.keptBytes / files.length
+    const largest = files.filter(({ remote }) => remote.kept.sizeBytes >= averageBytes / 2)
+    const releasing = Promise.allSettled(largest.map((file) => file.checkpoint())).then(
+      async (results) => {
+        const [first] = results
+        const isStuck = results.every(({ status }) => status === 'rejected')
+        // Don't try again for every write while the drive is full.
+        if (isStuck) await delay(RELEASE_RETRY_MS)
+        this.#releasing = undefined
+        if (isStuck && first?.status === 'rejected') throw first.reason
+      },
+    )
+    releasing.catch(() => {})
+    this.#releasing = releasing
+    return releasing
+  }
+
+  /** Waits until the kept changes are within their bound again. */
+  async #room(): Promise<void> {
+    while (this.#components.remotes.keptBytes >= KEPT_BYTES_MAX) await this.#releaseMemory()
+  }
+
+  /**
+   * Applies a change on behalf of a program that has the file open.
+   * @param first a cheaper call with the same effect, which is tried first
+   */
   async change(
     open: FileReference,
-    work: Parameters<EditedContent['change']>[0],
-  ): Promise<EditedContent> {
+    change: ContentChange,
+    first?: RemoteWork<FileState>,
+  ): Promise<void> {
     const edited = await this.edit(this.inodeOf(open))
     edited.writing.add(open.handle)
-    await edited.change(work)
-    return edited
+    await edited.change(change, first)
   }
 
   /** Truncates or extends an open file to `sizeBytes` (`ftruncate`). */
@@ -725,7 +806,7 @@ export class MountedFiles {
       }
       this.#tree.inodes.dropUnused(inode)
     }
-    const closing = edited.close().catch((error) => {
+    const closing = this.#close(edited).catch((error) => {
       this.#savingAgain++
       edited.savingAgain = saveAgain(this.#components, inode, edited, error).finally(() => {
         this.#savingAgain--
@@ -753,6 +834,15 @@ export class MountedFiles {
   async settled(): Promise<void> {
     await Promise.all(this.#running)
     await this.#components.stranded.settled()
+    await this.#components.remotes.settled()
+  }
+
+  /**
+   * Closes the files that are still open after the node link was stopped, which records their
+   * changes in the journal.
+   */
+  async closeAll(): Promise<void> {
+    await Promise.allSettled([...this.#edited].map((edited) => this.#close(edited)))
   }
 
   /**
@@ -774,9 +864,7 @@ export class MountedFiles {
    */
   async sendKeepalive(): Promise<void> {
     const edited = [...this.#handles.edited()].flatMap((inode) => inode.edited ?? [])
-    if (edited.length === 0) return
-    const { client } = this.#journal
-    await this.#link.call(({ edit }, options) => edit.keepOpen({ client }, options))
+    await this.#components.remotes.keepOpen()
     for (const file of edited) {
       const isLog = file.isChanged && [...file.writing].every((each) => this.#handles.isLog(each))
       if (isLog) this.inBackground(file.sync())

@@ -32,6 +32,8 @@ interface ClosedFile {
   path(): string
   data: Buffer
   attributes: PendingAttributes
+  /** The connection on which the name was known to be free. See `NodeLink.epoch`. */
+  epoch: number
   done(file: FileState): void
   failed(error: unknown): void
 }
@@ -95,13 +97,10 @@ export class NewFiles {
     if (!this.#isFilling(folder) || this.#tree.inodes.child(folder, name)) return undefined
     const attributes = { mode, uid, gid }
     const path = () => this.#tree.childPath(folder, name)
-    const request = { client: this.#client, create: true, ...attributes }
+    const { epoch } = this.#link
     const unsent: UnsentFile = {
-      open: () =>
-        this.#link.call(({ edit }, options) =>
-          edit.openWrite({ ...request, path: path() }, options),
-        ),
-      save: (data, changed) => this.#save(path, data, { ...attributes, ...changed }),
+      save: (data, changed) =>
+        this.#save({ path, data, epoch, attributes: { ...attributes, ...changed } }),
     }
     const mtimeNs = nowNs()
     const file: FileState = {
@@ -124,9 +123,9 @@ export class NewFiles {
     return files >= FILLING && isRecent && this.#tree.isFollowed && !this.#tree.isStrict
   }
 
-  #save(path: () => string, data: Buffer, attributes: PendingAttributes): Promise<FileState> {
+  #save(file: Omit<ClosedFile, 'done' | 'failed'>): Promise<FileState> {
     return new Promise((done, failed) => {
-      this.#waiting.push({ path, data, attributes, done, failed })
+      this.#waiting.push({ ...file, done, failed })
       this.#send()
     })
   }
@@ -181,13 +180,16 @@ export class NewFiles {
   }
 
   async #call(closed: readonly ClosedFile[]): Promise<FileState[]> {
-    const saved = closed.map(({ path, data, attributes }) => ({
-      path: path(),
-      data,
-      ...attributes,
-    }))
-    const request = { client: this.#client, saved }
-    const answer = await this.#link.call(({ edit }, options) => edit.saveFiles(request, options))
+    const answer = await this.#link.call(({ edit }, options) => {
+      const saved = closed.map(({ path, data, attributes, epoch }) => ({
+        path: path(),
+        data,
+        ...attributes,
+        // Someone else may have taken the name during an outage.
+        ...(epoch !== options.epoch && { version: 0 }),
+      }))
+      return edit.saveFiles({ client: this.#client, saved, replays: true }, options)
+    })
     return answer.files
   }
 

@@ -1,14 +1,17 @@
-/** The mount's connection to the node. Calls are retried while the node restarts. */
-import { type AbortOptions, childController, DpsError, delay, toDpsError } from '../base/index.js'
+/** The mount's connection to the node. Calls are retried while the drive is unreachable. */
+import type { PathEntry } from '../api-protocol/index.js'
+import { childController, DpsError, delay, toDpsError, withDeadline } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import { ErrnoError } from './errors.js'
 
 /**
- * Time, in milliseconds, that a call waits for the node to come back. After that, the call fails
- * and the program gets EIO.
+ * Default time, in milliseconds, that a call waits for the drive. After that, the call fails and
+ * the program gets EIO.
  */
-export const NODE_TIMEOUT_MS = 30_000
+const WAIT_MS = 120_000
 const RETRY_MS = 100
+/** Delay, in milliseconds, before retrying on a node that is running but has no quorum. */
+const NO_QUORUM_RETRY_MS = 500
 /**
  * Timeout, in milliseconds, of a single attempt. A node without a quorum responds after about 10
  * seconds.
@@ -23,10 +26,10 @@ export interface NodeLinkInit {
    */
   connect(onStale: (since: string) => void): Promise<ApiClient | undefined>
   /**
-   * Maximum time, in milliseconds, that a call waits for the node.
-   * @default 30_000
+   * Maximum time, in milliseconds, that a call waits for the drive.
+   * @default 120_000
    */
-  maxWaitMs?: number
+  maxWaitMs?: number | undefined
 }
 
 /**
@@ -43,6 +46,15 @@ export interface CallAttempt {
    * lost.
    */
   isRepeated: boolean
+  /** The {@link NodeLink.epoch} of the connection that this attempt uses. */
+  epoch: number
+}
+
+/** Callbacks for a new connection that replaces a lost one. */
+export interface Reconnection {
+  /** Runs before any other call on the connection. Its errors are ignored. */
+  prepare(client: ApiClient, options: Pick<CallAttempt, 'signal' | 'timeoutMs'>): Promise<void>
+  onReady(): void
 }
 
 /** A shared API client for the node that reconnects and retries when the node is unreachable. */
@@ -52,9 +64,19 @@ export class NodeLink {
    * from that response. Each response creates a new object, so callers can compare by identity.
    */
   lastStale: { since: string } | undefined
+  /**
+   * Number of connections lost so far. Like NFS's write verifier, a change means that the node may
+   * have lost the state of open files.
+   */
+  epoch = 0
+  reconnection: Reconnection | undefined
+  /** Maximum time, in milliseconds, that a call waits for the drive. */
+  readonly maxWaitMs: number
   readonly #init: NodeLinkInit
   readonly #stopped = childController()
   #client: Promise<ApiClient | undefined> | undefined
+  /** The result of `#client`, once it is connected. */
+  #ready: ApiClient | undefined
   /**
    * The error from the last attempt to connect, for example because the running node uses a
    * different format.
@@ -63,55 +85,71 @@ export class NodeLink {
 
   constructor(init: NodeLinkInit) {
     this.#init = init
+    this.maxWaitMs = init.maxWaitMs ?? WAIT_MS
   }
 
   /**
-   * Runs `work` against the node, and retries it if the node has stopped or is unreachable.
+   * Runs `work` against the node, and retries it while the node is unreachable, silent or without a
+   * quorum.
    *
-   * @throws UNAVAILABLE if no node is reachable for 30 seconds
+   * @param options.needsData true if the call reads file data. It then isn't retried on a running
+   *   node, because the data may be lost for good
+   * @throws UNAVAILABLE or DEADLINE_EXCEEDED after {@link maxWaitMs}
    */
   async call<T>(
     work: (client: ApiClient, attempt: CallAttempt) => Promise<T>,
-    options: AbortOptions = {},
+    { needsData = false } = {},
   ): Promise<T> {
-    const { maxWaitMs = NODE_TIMEOUT_MS } = this.#init
+    const { maxWaitMs } = this
     let deadline = performance.now() + maxWaitMs
     let longAttempts = 0
     const controller = childController(this.#stopped.signal)
     const { signal } = controller
     try {
       for (let isRepeated = false; ; ) {
-        options.signal?.throwIfAborted()
-        const client = await this.client()
+        signal.throwIfAborted()
+        const client = this.#ready ?? (await this.#clientBefore(deadline))
+        let refusal: DpsError | undefined
         if (client !== undefined) {
           const startMs = performance.now()
           try {
-            return await work(client, { signal, timeoutMs: CALL_MS, isRepeated })
+            return await work(client, { signal, timeoutMs: CALL_MS, isRepeated, epoch: this.epoch })
           } catch (thrown) {
             if (thrown instanceof ErrnoError) throw thrown
             const error = toDpsError(thrown)
-            if (!isNodeAway(error) || signal.aborted) throw error
+            if (signal.aborted) throw error
+            if (isNodeAway(error)) {
+              this.drop(client)
+              // The node was reachable during that time, for example over a slow link, so the wait
+              // for it only starts now.
+              if (performance.now() - startMs > CALL_MS / 2 && ++longAttempts <= LONG_ATTEMPTS_MAX)
+                deadline = performance.now() + maxWaitMs
+            } else if (needsData || !isTransient(error)) throw error
+            else refusal = error
             isRepeated = true
-            // The node was reachable during that time, for example over a slow link, so the wait
-            // for it only starts now.
-            if (
-              performance.now() - startMs > NODE_TIMEOUT_MS &&
-              ++longAttempts <= LONG_ATTEMPTS_MAX
-            )
-              deadline = performance.now() + maxWaitMs
           }
-          this.#forget(client)
         }
-        if (performance.now() > deadline)
-          throw new DpsError('UNAVAILABLE', 'no node is running', {
-            reason: 'NODE_NOT_RUNNING',
-            cause: this.#connectError,
-          })
-        await delay(RETRY_MS, { signal })
+        if (performance.now() >= deadline) throw refusal ?? this.#unreachable()
+        await delay(refusal ? NO_QUORUM_RETRY_MS : RETRY_MS, { signal })
       }
     } finally {
       controller.dispose()
     }
+  }
+
+  #clientBefore(deadline: number): Promise<ApiClient | undefined> {
+    const leftMs = Math.max(RETRY_MS, deadline - performance.now())
+    return withDeadline(leftMs, 'the node', () => this.client()).catch(() => undefined)
+  }
+
+  #unreachable(): DpsError {
+    const details = { reason: 'NODE_NOT_RUNNING', cause: this.#connectError } as const
+    return new DpsError('UNAVAILABLE', "the drive can't be reached", details)
+  }
+
+  /** Whether the node responded the last time that it was tried. */
+  get isConnected(): boolean {
+    return this.#ready !== undefined
   }
 
   /**
@@ -119,16 +157,33 @@ export class NodeLink {
    * if the node can't be reached.
    */
   async client(): Promise<ApiClient | undefined> {
-    this.#connectError = undefined
-    this.#client ??= this.#init.connect((since) => {
-      this.lastStale = { since }
-    })
+    this.#client ??= this.#connect()
     const connecting = this.#client
-    const client = await connecting.catch((error) => {
-      this.#connectError = error
-      return undefined
-    })
+    const client = await connecting
     if (client === undefined && this.#client === connecting) this.#client = undefined
+    return client
+  }
+
+  async #connect(): Promise<ApiClient | undefined> {
+    let client: ApiClient | undefined
+    try {
+      client = await this.#init.connect((since) => {
+        this.lastStale = { since }
+      })
+      const options = { signal: this.signal, timeoutMs: CALL_MS }
+      if (client !== undefined && this.epoch > 0) {
+        await this.reconnection?.prepare(client, options).catch((thrown) => {
+          if (isTransient(thrown)) throw thrown
+        })
+        setImmediate(() => this.reconnection?.onReady())
+      }
+      this.#connectError = undefined
+    } catch (error) {
+      client?.close()
+      client = undefined
+      this.#connectError = error
+    }
+    this.#ready = client
     return client
   }
 
@@ -143,15 +198,33 @@ export class NodeLink {
     return this.#stopped.signal
   }
 
-  /** Drops a client, so that the next call locates the node again. Its address may have changed. */
-  #forget(client: ApiClient): void {
-    const known = this.#client
-    if (known === undefined) return
-    void known.then((current) => {
-      if (current !== client || this.#client !== known) return
-      this.#client = undefined
-      client.close()
-    })
+  /**
+   * Drops a client whose connection was lost, so that the next call locates the node again. Its
+   * address may have changed.
+   */
+  drop(client: ApiClient): void {
+    if (client !== this.#ready) return
+    this.#client = undefined
+    this.#ready = undefined
+    this.epoch++
+    client.close()
+  }
+}
+
+/** Checks whether an error only means that the drive can't be reached, or that the mount has ended. */
+export function isTransient(thrown: unknown): boolean {
+  if (thrown instanceof ErrnoError) return false
+  return ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED'].includes(toDpsError(thrown).code)
+}
+
+/** Returns the current entry at a path, or undefined if there is none. */
+export async function entryAt(link: NodeLink, path: string): Promise<PathEntry | undefined> {
+  try {
+    return (await link.call(({ namespace }, options) => namespace.statPath({ path }, options)))
+      .entry
+  } catch (thrown) {
+    if (toDpsError(thrown).code !== 'NOT_FOUND') throw thrown
+    return undefined
   }
 }
 
@@ -159,7 +232,8 @@ export class NodeLink {
  * Checks whether an error means that the node itself has stopped, rather than that part of its
  * cluster is offline.
  */
-function isNodeAway({ code, reason }: DpsError): boolean {
+export function isNodeAway(thrown: unknown): boolean {
+  const { code, reason } = toDpsError(thrown)
   if (reason === 'NODE_UNREACHABLE' || reason === 'NODE_STOPPING') return true
   return code === 'CANCELLED' || code === 'UNAUTHENTICATED'
 }

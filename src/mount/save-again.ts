@@ -9,9 +9,11 @@ import { DpsError, delay, PacedWorker, plural, systemTime, toDpsError } from '..
 import { type EditedContent, isDiscarded } from './edited-content.js'
 import { takeState } from './file-state.js'
 import type { Inode } from './inodes.js'
-import type { JournalContent, MountJournal, StrandedFile } from './journal.js'
-import type { NodeLink } from './node-link.js'
+import type { JournalContent, MountJournal, StrandedFile, UnsavedFile } from './journal.js'
+import { entryAt, isTransient, type NodeLink } from './node-link.js'
+import type { RemoteFiles } from './remote-files.js'
 import type { Tree } from './tree.js'
+import { dropCheckpointOf, saveAsCopy, saveInPlace } from './unsaved-files.js'
 
 const RETRY_MS = 2_000
 const RETRY_MS_MAX = 16_000
@@ -40,6 +42,7 @@ export interface SaveAgainComponents {
 
 /**
  * Retries saving a closed file from the journal until it is committed or the node link is stopped.
+ * If someone else has changed the file in the meantime, it is stranded instead.
  *
  * @param error the error from closing the file. It is rethrown if the file is not in the journal,
  *   was removed locally, or has become stranded
@@ -53,17 +56,22 @@ export async function saveAgain(
   const attempt = async () => {
     const content = journal.kept(inode.node)
     if (content === undefined || edited.isDiscarded) return undefined
-    return await save(link, journal.client, () => ({ path: tree.pathOf(inode) }), content)
+    const path = tree.pathOf(inode)
+    const entry = await entryAt(link, path)
+    const isOwn = !entry || edited.remote.isOwn(entry) || entry.sha256 === sha256Of(content)
+    if (!isOwn) return undefined
+    return await save(link, journal.client, { path, version: entry?.version ?? 0 }, content)
   }
   if (!edited.isKept) throw error
   for (;;) {
     try {
-      const state = await edited.naming.run(attempt)
+      const state = await edited.remote.naming.run(attempt)
       if (state !== undefined) return takeState(inode, state)
       break
     } catch (thrown) {
       if (link.signal.aborted) throw error
-      if (!PASSING.has(toDpsError(thrown).code)) break
+      const { code } = toDpsError(thrown)
+      if (!PASSING.has(code) && !CONFLICTS.has(code)) break
     }
     await delay(RETRY_MS, { signal: link.signal })
   }
@@ -73,6 +81,7 @@ export async function saveAgain(
 
 export interface StrandedFilesComponents {
   link: NodeLink
+  remotes: RemoteFiles
   journal: MountJournal
   /**
    * Called when closed files can't be committed at their paths. There is no program left to report
@@ -90,7 +99,7 @@ export class StrandedFiles {
   readonly #worker: PacedWorker
 
   constructor(components: StrandedFilesComponents) {
-    const { journal, onFailure } = components
+    const { onFailure } = components
     this.#components = components
     this.#worker = new PacedWorker({ ...systemTime, log: {} }, () => this.#storeAll(), {
       name: 'stranded-files',
@@ -98,7 +107,7 @@ export class StrandedFiles {
       retryMaxMs: RETRY_MS_MAX,
       onError: (cause, { failures }) => {
         if (failures > 1) return
-        const files = plural([...journal.stranded()].length, 'closed file')
+        const files = plural(this.names().length, 'closed file')
         const message = `${files} could not be saved to the drive yet; the data is kept in the mount's journal`
         onFailure(new DpsError('UNAVAILABLE', message, { cause }))
       },
@@ -112,6 +121,20 @@ export class StrandedFiles {
     journal.strand(node, options)
     journal.flush()
     this.#worker.wake()
+  }
+
+  /** Records the changes to a file that could not be committed, and schedules them to be saved. */
+  addUnsaved(file: Omit<UnsavedFile, 'id' | 'root'>): void {
+    const { journal } = this.#components
+    journal.addUnsaved(file)
+    journal.flush()
+    this.#worker.wake()
+  }
+
+  /** Returns the paths or, if those are gone, the names of the files that are not saved yet. */
+  names(): string[] {
+    const { journal } = this.#components
+    return [...journal.stranded(), ...journal.unsaved()].map(({ path, name }) => path ?? name)
   }
 
   /**
@@ -129,14 +152,15 @@ export class StrandedFiles {
   async #storeAll(): Promise<undefined> {
     const { journal } = this.#components
     let failure: DpsError | undefined
-    for (const file of journal.stranded()) {
+    for (const file of [...journal.stranded(), ...journal.unsaved()]) {
       try {
-        if (!(await this.#storeAtPath(file))) await this.#rescue(file)
+        if ('changes' in file) await this.#storeChanges(file)
+        else if (!(await this.#storeAtPath(file))) await this.#storeElsewhere(file)
         journal.dropStranded(file.id)
       } catch (thrown) {
         failure = toDpsError(thrown)
         // Each remaining file would wait just as long for the same error.
-        if (failure.code === 'UNAVAILABLE' || failure.code === 'DEADLINE_EXCEEDED') break
+        if (isTransient(failure)) break
       }
     }
     if (failure !== undefined) throw failure
@@ -154,8 +178,8 @@ export class StrandedFiles {
       // Compare times too, because a file that was renamed after its `close` doesn't have the
       // version of its new name.
       if (version > content.version && ctimeNs / 1_000_000n >= content.closedAtMs)
-        return sha256 === createHash('sha256').update(content.data).digest('hex')
-      await save(link, journal.client, () => ({ path, version }), content)
+        return sha256 === sha256Of(content)
+      await save(link, journal.client, { path, version }, content)
       return true
     } catch (thrown) {
       const { code } = toDpsError(thrown)
@@ -164,47 +188,74 @@ export class StrandedFiles {
     }
   }
 
-  async #rescue({ id, name, root, content }: StrandedFile): Promise<void> {
-    const { link, journal, onFailure } = this.#components
-    const folder = posix.join(root, LOST_AND_FOUND.name)
-    // Keep the end of the name, which has the extension. 60 characters always fit, however many
-    // bytes each one takes.
-    const path = `${folder}/${id}-${[...name].slice(-60).join('')}`
-    const request = { path: folder, mode: LOST_AND_FOUND.mode, uid: 0, gid: 0, parents: true }
-    await link.call(({ namespace }, options) => namespace.mkdir(request, options))
-    await save(link, journal.client, () => ({ path }), content)
-    onFailure(
-      new DpsError(
-        'ABORTED',
-        `${name} could not be saved in its original location, so it was saved as ${path}`,
-      ),
+  async #storeElsewhere(file: StrandedFile): Promise<void> {
+    const { link, journal } = this.#components
+    const path = await this.#rescuePath(file, file.path ?? file.formerPath)
+    await save(link, journal.client, { path }, file.content)
+    this.#report(
+      `${file.name} could not be saved in its original location, so it was saved as ${path}`,
     )
   }
-}
 
-async function entryAt(link: NodeLink, path: string) {
-  try {
-    return (await link.call(({ namespace }, options) => namespace.statPath({ path }, options)))
-      .entry
-  } catch (thrown) {
-    if (toDpsError(thrown).code !== 'NOT_FOUND') throw thrown
-    return undefined
+  async #storeChanges(file: UnsavedFile): Promise<void> {
+    const { remotes } = this.#components
+    const { path, name, conflict } = file
+    if (conflict !== undefined || path === undefined || !(await saveInPlace(remotes, path, file))) {
+      const copy = await this.#rescuePath(file, file.base.path)
+      const isComplete = await saveAsCopy(remotes, copy, file)
+      const why = conflict ?? `${path ?? name} has changed since it was written here`
+      const gaps = isComplete ? '' : ', with zeros in place of data that the drive no longer has'
+      this.#report(`${why}, so the version from this mount was saved as ${copy}${gaps}`)
+    }
+    dropCheckpointOf(remotes, file)
+  }
+
+  #report(message: string): void {
+    this.#components.onFailure(new DpsError('ABORTED', message))
+  }
+
+  /**
+   * Creates `lost+found`, and returns a path in it for a file. The folder is at the top of the mount
+   * or, for a device with limited permissions, in the highest folder above the file that it may
+   * change.
+   */
+  async #rescuePath(
+    { id, name, root }: Omit<StrandedFile, 'content'>,
+    formerPath = root,
+  ): Promise<string> {
+    const below = posix.relative(root, posix.dirname(formerPath)).split('/')
+    for (let above = root; ; ) {
+      const path = posix.join(above, LOST_AND_FOUND.name)
+      const request = { path, mode: LOST_AND_FOUND.mode, uid: 0, gid: 0, parents: true }
+      try {
+        await this.#components.link.call(({ namespace }, options) =>
+          namespace.mkdir(request, options),
+        )
+        // Keep the end of the name, which has the extension. 60 characters always fit, however many
+        // bytes each one takes.
+        return `${path}/${id}-${[...name].slice(-60).join('')}`
+      } catch (error) {
+        const next = below.shift()
+        if (toDpsError(error).code !== 'PERMISSION_DENIED' || !next || next === '..') throw error
+        above = posix.join(above, next)
+      }
+    }
   }
 }
 
-/**
- * Saves content from the journal to the node in a single call.
- *
- * @param target called for each attempt, because a folder may be moved between attempts
- */
+function sha256Of({ data }: JournalContent): string {
+  return createHash('sha256').update(data).digest('hex')
+}
+
+/** Saves content from the journal to the node in a single call. */
 async function save(
   link: NodeLink,
   client: string,
-  target: () => { path: string; version?: number },
+  target: { path: string; version?: number },
   { data, attributes }: JournalContent,
 ): Promise<FileState> {
   const { files } = await link.call(({ edit }, options) =>
-    edit.saveFiles({ client, saved: [{ ...target(), data, ...attributes }] }, options),
+    edit.saveFiles({ client, saved: [{ ...target, data, ...attributes }], replays: true }, options),
   )
   if (isDiscarded(files[0]!))
     throw new DpsError('NOT_FOUND', 'the file was removed before it could be saved')

@@ -23,14 +23,13 @@ export async function seekIn(
 ): Promise<number> {
   const asData = wanted.hole ? inode.facts.sizeBytes : wanted.offset
   if (inode.facts.sizeBytes < HOLE_BYTES_MIN || inode.height > 0) return asData
-  const seek = async (handle: number) => {
-    const request = { handle, ...wanted }
-    return (await link.call(({ edit }, options) => edit.seekFile(request, options))).offset
-  }
   const { edited } = inode
   if (edited !== undefined && edited.closing === undefined) {
     await edited.flush()
-    return await seek(edited.handle)
+    const found = await edited.remote.call((edit, options, handle) =>
+      edit.seekFile({ handle, ...wanted }, options),
+    )
+    return found.offset
   }
   await edited?.closed()
   if (isRemoved(inode)) return asData
@@ -41,7 +40,9 @@ export async function seekIn(
   if (opened === undefined) return asData
   const { handle, file } = opened
   try {
-    return file?.cid === inode.facts.cid && !file.isChanged ? await seek(handle) : asData
+    if (file?.cid !== inode.facts.cid || file.isChanged) return asData
+    const found = link.call(({ edit }, options) => edit.seekFile({ handle, ...wanted }, options))
+    return (await found.catch(() => undefined))?.offset ?? asData
   } finally {
     link.call(({ edit }, options) => edit.closeFile({ handle }, options)).catch(() => {})
   }

@@ -1,5 +1,6 @@
 /** Serves a mounted folder until it is unmounted. */
-import { DpsError, withDeadline } from '../base/index.js'
+import { readFileSync } from 'node:fs'
+import { DpsError, delay, plural } from '../base/index.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
 import { FuseDevice, WRITE_BYTES_MAX } from './device.js'
@@ -14,17 +15,23 @@ import { MountJournal } from './journal.js'
 import { LazyMount } from './lazy-mount.js'
 import { MountLocks } from './locks.js'
 import { MountedFiles } from './mounted-files.js'
-import { NODE_TIMEOUT_MS, NodeLink, type NodeLinkInit } from './node-link.js'
+import { NodeLink, type NodeLinkInit } from './node-link.js'
 import { Notifier } from './notifier.js'
 import { FEATURES, MINOR } from './protocol/numbers.js'
 import { encodeInit } from './protocol/replies.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
+import { RemoteFiles } from './remote-files.js'
 import { StrandedFiles } from './save-again.js'
 import { SpaceReport } from './space-report.js'
 import { SpanCache } from './span-cache.js'
 import { HISTORY_NAME, Tree } from './tree.js'
 
 const INTERRUPT_MS = 1_000
+/** Mask of SIGHUP, SIGINT, SIGQUIT, SIGKILL and SIGTERM, the signals that ask a program to stop. */
+const STOP_SIGNALS = 0b100_0001_0000_0111
+/** Time, in milliseconds, for which an unmounted folder waits for a node that is unreachable. */
+const UNMOUNT_MS = 5_000
+const UNMOUNT_POLL_MS = 100
 
 export interface MountServerInit {
   /** File descriptor of the mounted `/dev/fuse`. */
@@ -32,6 +39,7 @@ export interface MountServerInit {
   /** A duplicate of `fd`, from which the requests are read. */
   readFd: number
   connect: NodeLinkInit['connect']
+  maxWaitMs?: NodeLinkInit['maxWaitMs']
   /** The cluster path that is mounted. */
   path: string
   /** Height of the history block to show, or 0 for the current state. */
@@ -72,11 +80,15 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
       ),
     )
   }
-  const stranded = new StrandedFiles({ link, journal, onFailure })
+  const remotes = new RemoteFiles(link, journal.client)
+  const stranded = new StrandedFiles({ link, remotes, journal, onFailure })
   // Save the files left over from the previous mount first, so that programs can find them.
   if (!isSuccessor) await stranded.settled()
   const notifier = new Notifier(fd)
-  const starting = new LazyMount(() => start(init, { link, journal, notifier, stranded }), journal)
+  const starting = new LazyMount(
+    () => start(init, { link, remotes, journal, notifier, stranded }),
+    journal,
+  )
   const running = starting.run({ retries: isSuccessor })
   // The first server waits for startup, so that it can report why the folder can't be mounted.
   if (!isSuccessor) await running
@@ -94,17 +106,35 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
     device.start()
     onReady()
   })
-  // If no node is running, closed files stay in the journal.
-  const settled = starting.started?.files.settled() ?? Promise.resolve()
-  await withDeadline(NODE_TIMEOUT_MS, 'the node', () => settled).catch(() => {})
+  const files = starting.started?.files
+  if (files !== undefined) await whileConnected(link, files.settled())
   link.stop()
+  await files?.closeAll()
   await stranded.stop()
   journal.flush()
+  const names = new Set([...stranded.names(), ...journal.keptNames()])
+  if (names.size > 0) {
+    const what = `the changes to ${plural(names.size, 'file')} are not on the drive yet`
+    const list = [...names].slice(0, 10).join(', ')
+    const next = 'they are kept on this machine, and are saved when you mount this folder again'
+    onFailure(new DpsError('UNAVAILABLE', `${what} (${list}); ${next}`))
+  }
   await Promise.all(starting.started?.background ?? [])
+}
+
+/** Waits for `work`, but only briefly while the node is unreachable, and never beyond the timeout. */
+async function whileConnected(link: NodeLink, work: Promise<void>): Promise<void> {
+  const done = work.then(() => true)
+  const untilMs = performance.now() + Math.max(link.maxWaitMs, UNMOUNT_MS)
+  for (let awayMs = 0; awayMs < UNMOUNT_MS && performance.now() < untilMs; ) {
+    if (await Promise.race([done, delay(UNMOUNT_POLL_MS)])) return
+    awayMs = link.isConnected ? 0 : awayMs + UNMOUNT_POLL_MS
+  }
 }
 
 interface StartComponents {
   link: NodeLink
+  remotes: RemoteFiles
   journal: MountJournal
   notifier: Notifier
   stranded: StrandedFiles
@@ -116,7 +146,7 @@ interface StartComponents {
  */
 async function start(
   init: MountServerInit,
-  { link, journal, notifier, stranded }: StartComponents,
+  { link, remotes, journal, notifier, stranded }: StartComponents,
 ) {
   const { path, height, isStrict, owner, isSuccessor } = init
   const root = await rootOf(link, init)
@@ -125,8 +155,14 @@ async function start(
   const reader = new ContentReader(link, new SpanCache(init.cacheBytes))
   const forget = ({ node }: Pick<Inode, 'node'>) =>
     notifier.sent({ kind: 'inode', node, onlyAttributes: false })
-  const files = new MountedFiles({ tree, link, reader, journal, forget, stranded })
+  const files = new MountedFiles({ tree, link, remotes, reader, journal, forget, stranded })
   if (isSuccessor) await files.recover()
+  link.reconnection = {
+    prepare: ({ edit }, options) => remotes.closeUnused(edit, options),
+    onReady: () => remotes.reclaim(),
+  }
+  // The previous server may have crashed during a replay.
+  if (isSuccessor) await link.call(({ edit }, options) => remotes.closeUnused(edit, options))
   const space = new SpaceReport(link, path)
   const entries = new EntryEdits({ tree, link, files })
   const changes = new FileChanges(files)
@@ -143,7 +179,7 @@ async function start(
 class OpenRequests {
   readonly #interruptWait: (id: number) => boolean
   /** Callbacks that complete a request early, keyed by request ID. */
-  readonly #open = new Map<number, () => void>()
+  readonly #open = new Map<number, { pid: number; end(): void }>()
 
   constructor(interruptWait: (id: number) => boolean) {
     this.#interruptWait = interruptWait
@@ -177,9 +213,9 @@ class OpenRequests {
       }
       // If the request is interrupted, its late reply is dropped.
       const { early } = parts
-      this.#open.set(id, () =>
-        early ? device.reply({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR'),
-      )
+      const end = () =>
+        early ? device.reply({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR')
+      this.#open.set(id, { pid: request.pid, end })
       parts
         .then(
           (late) => this.#open.delete(id) && device.reply({ id, isResent }, ...(late ?? [])),
@@ -192,18 +228,30 @@ class OpenRequests {
   }
 
   /**
-   * Handles the interrupt that the kernel sends when a program receives a signal. Most requests
-   * complete quickly, and programs don't expect file operations to be interrupted, so a request
-   * only fails if it takes long. This lets the user kill a program that is waiting for the node.
+   * Handles the interrupt that the kernel sends when a program receives a signal. Programs don't
+   * expect file operations to be interrupted, so a request only fails if it takes long and the
+   * program is asked to stop. The kernel reports only the first signal, so later ones are polled.
    */
   #interrupt(id: number): void {
     if (this.#interruptWait(id)) return
-    const timer = setTimeout(() => {
-      const end = this.#open.get(id)
+    const timer = setInterval(() => {
+      const open = this.#open.get(id)
+      if (open !== undefined && !isAskedToStop(open.pid)) return
+      clearInterval(timer)
       this.#open.delete(id)
-      end?.()
+      open?.end()
     }, INTERRUPT_MS)
     timer.unref()
+  }
+}
+
+/** Checks whether a thread has a pending signal that asks it to stop. True if that is unknown. */
+function isAskedToStop(pid: number): boolean {
+  try {
+    const masks = readFileSync(`/proc/${pid}/status`, 'latin1').matchAll(/^S..Pnd:.*(\w{4})$/gm)
+    return [...masks].some(([, mask]) => (Number.parseInt(mask!, 16) & STOP_SIGNALS) !== 0)
+  } catch {
+    return true
   }
 }
 

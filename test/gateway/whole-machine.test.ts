@@ -56,7 +56,8 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   EditService: {
     host: `openRead openWrite readFile seekFile writeFile resizeFile zeroRange copyRange
       setFileAttributes statFile syncFile closeFile saveFiles lockFile unlockFile testLock
-      claimMapping renamePath unlinkPath setUserAttribute keepOpen`,
+      claimMapping renamePath unlinkPath setUserAttribute keepOpen copyStored saveCheckpoint
+      dropCheckpoint`,
   },
   HistoryService: {
     host: 'verifyHistory',

@@ -11,6 +11,7 @@ import { MountJournal } from '../../src/mount/journal.js'
 import { LazyMount } from '../../src/mount/lazy-mount.js'
 import { MountedFiles } from '../../src/mount/mounted-files.js'
 import { OPEN } from '../../src/mount/protocol/numbers.js'
+import { RemoteFiles } from '../../src/mount/remote-files.js'
 import { StrandedFiles } from '../../src/mount/save-again.js'
 import { SpaceReport } from '../../src/mount/space-report.js'
 import { Tree } from '../../src/mount/tree.js'
@@ -61,7 +62,9 @@ function fakeNode(answers: Record<string, object> = {}) {
   const client = new Proxy({}, { get: () => service })
   const link = {
     signal: new AbortController().signal,
-    call: async (work: (...args: unknown[]) => unknown) => await work(client, {}),
+    epoch: 0,
+    maxWaitMs: 120_000,
+    call: async (work: (...args: unknown[]) => unknown) => await work(client, { epoch: 0 }),
   }
   return { calls, requests, link: link as never }
 }
@@ -87,13 +90,15 @@ function mountOf(
   const path = successorOf?.path ?? join(tempDir(), 'journal')
   const journal = new MountJournal(path, successorOf !== undefined && !successorOf.hasEnded)
   const log: string[] = []
-  const stranded = new StrandedFiles({ link, journal, onFailure: (error) => log.push(`${error}`) })
+  const remotes = new RemoteFiles(link, journal.client)
+  const onFailure = (error: unknown) => log.push(`${error}`)
+  const stranded = new StrandedFiles({ link, remotes, journal, onFailure })
   cleanUp(() => stranded.stop())
   const init = { path: '/', height: 0, isStrict }
   const tree = new Tree({ ...init, link, root: ROOT as never, journal })
   const reader = { read: ({ cid }: { cid: string }) => [Buffer.from(cid)] }
   const forget = async () => void calls.push('forget')
-  const files = new MountedFiles({ tree, link, journal, reader: reader as never, forget, stranded })
+  const files = new MountedFiles({ tree, link, remotes, journal, reader: reader as never, forget, stranded })
   const create = async (name: string, flags: number, folder = tree.inodes.root) => {
     const entry = { name, flags, mode: 0o644, uid: 0, gid: 0, exclusive: false }
     const [inode, { handle }] = await files.create(folder, entry)

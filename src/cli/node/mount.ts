@@ -136,6 +136,7 @@ interface ServerOptions {
   height: number
   isStrict: boolean
   cacheBytes: number
+  maxWaitMs?: number | undefined
   journalPath: string
   client: string
   owner?: { uid: number; gid: number }
@@ -147,12 +148,13 @@ function serverOptions(path: string, height: number, options: Options) {
     throw usageError(`invalid value for --consistency: ${consistency}`, 'accepted: close, strict')
   }
   const cacheBytes = Number(options.cache ?? CACHE_BYTES)
+  const maxWaitMs = options.timeout as number | undefined
   const [uid, gid] = [process.getuid!(), process.getgid!()]
   // Anyone who can run this command may access all files. Their stored owners come from other
   // machines, so a private mount presents them as owned by the current user.
   const isPrivate = uid !== 0 && options.allowOther !== true
   const owner = isPrivate ? { owner: { uid, gid } } : {}
-  return { path, height, isStrict: consistency === 'strict', cacheBytes, ...owner }
+  return { path, height, isStrict: consistency === 'strict', cacheBytes, maxWaitMs, ...owner }
 }
 
 /**

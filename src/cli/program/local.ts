@@ -1,6 +1,6 @@
 /** Defines the `web`, `mount`, `umount`, `service` and `demo` commands. */
 import { Option } from 'commander'
-import { momentArgument, sizeArgument, wholeNumber } from '../options.js'
+import { durationArgument, momentArgument, sizeArgument, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 /**
@@ -41,6 +41,11 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
       .option(
         '--consistency <kind>',
         'close: changes by others appear once they close the file; strict: check with the cluster on every access (default: close)',
+      )
+      .option(
+        '--timeout <duration>',
+        "how long programs wait while the drive can't be reached, before they get an error (default: 2m)",
+        durationArgument('--timeout'),
       )
       .option('--wait', 'wait up to two minutes for the node to start; useful at boot')
       .addOption(new Option('--serve <options>').hideHelp()),

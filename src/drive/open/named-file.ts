@@ -56,6 +56,11 @@ export interface NamedFile {
    * succeeds only if nobody else has changed the entry.
    */
   readonly isConditional?: boolean
+  /**
+   * True while all clients that have opened the file for writing keep their changes until they are
+   * committed. They may have committed them through another node since.
+   */
+  isReplayed?: boolean
   /** The name under which the file is locked if it has never had a namespace entry. */
   lockName?: string
   /**

@@ -118,6 +118,8 @@ export class NodeLocks {
     { waits, signal }: AbortOptions & { waits: boolean },
   ): Promise<LockOutcome> {
     const { state, id, conflict } = await this.#set(session, waits ? 'wait' : 'lock', file, wanted)
+    const isFormer = conflict !== undefined && (await this.#endFormer(session, conflict))
+    if (isFormer && state !== 'waiting') return this.#lock(session, file, wanted, { waits, signal })
     if (state !== 'waiting') return conflict === undefined ? { state } : { state, conflict }
     try {
       await this.#granted(session, file, id, signal)
@@ -180,6 +182,21 @@ export class NodeLocks {
       throw error
     })
     return this.#session
+  }
+
+  /**
+   * Closes the session that holds a conflicting lock, if an earlier process of this node opened it.
+   * Otherwise, clients that retake their locks after a crash would have to wait until it expires.
+   *
+   * @returns false if the lock belongs to another node or to the current session
+   */
+  async #endFormer(own: OwnLockSession, { session }: FileLock): Promise<boolean> {
+    const { metadata, peerId } = this.#components
+    if (session >= own.id) return false
+    const view = await metadata.read({ stale: true })
+    if (lockSessionOf(view, session)?.holder !== peerId) return false
+    await metadata.execute({ type: 'endLockSessions', sessions: [session] })
+    return true
   }
 
   async #open(): Promise<OwnLockSession> {

@@ -68,7 +68,7 @@ import {
 import { fetchAllButBases, type RemoteBaseComponents } from './remote-base.js'
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
-import type { Staging } from './staging.js'
+import type { StagedState, Staging } from './staging.js'
 
 /** Maximum length of one read, in bytes, so that the response fits into memory. */
 const READ_BYTES_MAX = 8 * 1024 * 1024
@@ -458,6 +458,31 @@ export class OpenFile {
     await written
   }
 
+  /**
+   * Copies a byte range from a file that the cluster has into this one. The two share the chunks.
+   *
+   * @param options.isOwn true if the source is an earlier, uncommitted state of this file
+   */
+  async copyStored(
+    cid: CID,
+    range: { from: number; offset: number; length: number },
+    { isOwn }: { isOwn: boolean },
+  ): Promise<void> {
+    const { from: cidOffset, offset, length } = range
+    await this.#contents.keep({ cid, base: cid })
+    this.isOwnBase ||= isOwn
+    await this.write(offset, [{ length, cid, cidOffset, base: cid }])
+  }
+
+  /**
+   * Moves the current state into the cluster as a hidden file, which makes it durable.
+   *
+   * @param onMoved called with the location of the hidden file, before another move can replace it
+   */
+  async stage(onMoved: StagedState['onMoved']): Promise<void> {
+    await this.#flushes.run(() => this.#flush(undefined, onMoved))
+  }
+
   /** Updates the given attributes. They become visible to other nodes with the next commit. */
   setAttributes(changed: Partial<Attributes>): void {
     this.attributes = { ...this.attributes, ...changed }
@@ -531,7 +556,10 @@ export class OpenFile {
     }
   }
 
-  async #flush(finished: Snapshot | undefined): Promise<FlushedFile> {
+  async #flush(
+    finished: Snapshot | undefined,
+    onMoved?: StagedState['onMoved'],
+  ): Promise<FlushedFile> {
     const state = finished ?? this.#snapshot()
     const { id, sizeBytes, pieces } = state
     this.#touched = { borders: new Set(), sizeBytes: 0 }
@@ -540,8 +568,8 @@ export class OpenFile {
     // A stored object can have only one base, so a state with several must be moved into the
     // cluster. A finished state is not moved to free space, because it is about to be committed.
     const moved =
-      bases.length > 1
-        ? await this.#move(cid, state, bases)
+      bases.length > 1 || onMoved !== undefined
+        ? await this.#move(cid, state, bases, onMoved)
         : finished === undefined
           ? await this.#moveIfFull(cid, state, bases)
           : undefined
@@ -585,9 +613,7 @@ export class OpenFile {
     try {
       await staging.measure()
       if (staging.usedBytes < staging.limitBytes) return undefined
-      const moved = await this.#move(cid, state, bases)
-      this.isOwnBase ||= bases.length === 0
-      return moved
+      return await this.#move(cid, state, bases)
     } catch (err) {
       log.warn(
         { err },
@@ -597,9 +623,16 @@ export class OpenFile {
     }
   }
 
-  #move(cid: CID, { sizeBytes }: Snapshot, bases: readonly CID[]): Promise<SharedLease> {
-    const sources = this.sourcesWith(bases)
-    return this.#components.staging.move({ cid, sizeBytes, sources, place: this.#placeOf() })
+  async #move(
+    cid: CID,
+    { sizeBytes }: Snapshot,
+    bases: readonly CID[],
+    onMoved?: StagedState['onMoved'],
+  ): Promise<SharedLease> {
+    const state = { cid, sizeBytes, sources: this.sourcesWith(bases), onMoved }
+    const lease = await this.#components.staging.move({ ...state, place: this.#placeOf() })
+    this.isOwnBase ||= bases.length === 0
+    return lease
   }
 
   /**

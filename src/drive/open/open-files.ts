@@ -20,6 +20,7 @@
  * background until it succeeds or the node stops.
  */
 import { randomUUID } from 'node:crypto'
+import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   DpsError,
@@ -53,6 +54,7 @@ import {
   plainPath,
   quotaExceeded,
   quotasAbove,
+  ROOT_DIRECTORY,
   resolveAttributes,
   S3_LOCK_ATTRIBUTE,
   S3_VERSIONS_ATTRIBUTE,
@@ -61,6 +63,7 @@ import {
   UPLOADS_BUDGET,
   unsetAttributes,
   type View,
+  versionsAround,
   withUserAttribute,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -68,6 +71,7 @@ import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
 import { allowanceAt, checkQuota, type GarbageBudget } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
+import { contentOfCheckpoint, dropCheckpoint, saveCheckpoint } from './checkpoints.js'
 import { type Client, type Handle, type HandleOwner, Handles } from './handles.js'
 import { MappingClaims } from './mapping-claims.js'
 import { checkNotLost, type EntryPlace, type HeldLock, type NamedFile } from './named-file.js'
@@ -111,6 +115,8 @@ const OPEN_FILES_BUDGET = {
   factor: 2,
   name: 'openFiles',
 }
+/** Marks a commit that no client waits for. */
+const UNAWAITED = AbortSignal.abort()
 
 export interface OpenFilesComponents
   extends Omit<OpenFileComponents, 'small' | 'memory' | 'staging'>,
@@ -147,7 +153,12 @@ export interface OpenOptions extends HandleOwner {
    */
   version?: number
   attributes?: Partial<Attributes>
+  /** True if the client keeps its changes until they are committed. See `NamedFile.isReplayed`. */
+  replays?: boolean
 }
+
+/** Content to copy from: a checkpoint, or a current or earlier version of the file at a path. */
+export type StoredSource = { checkpoint: string } | { path: string; cid: CID }
 
 interface RenameOptions {
   noReplace?: boolean
@@ -259,6 +270,7 @@ export class OpenFiles implements Part {
     const isWriting = created || (truncate && canWrite)
     const handle = this.#handles.add({ named, canWrite, appends, client, isWriting })
     if (isWriting) named.caller = call.caller
+    if (canWrite) named.isReplayed = options.replays === true && named.isReplayed !== false
     if (truncate && canWrite) named.file.resize(0)
     if (created && wait) {
       try {
@@ -366,13 +378,59 @@ export class OpenFiles implements Part {
    * @throws FAILED_PRECONDITION if the file has lost a lock or some writes; any error from the
    *   commit
    */
-  async sync(handle: Handle): Promise<void> {
+  async sync(handle: Handle, { signal: waiting }: AbortOptions = {}): Promise<void> {
     const { named } = handle
     checkNotLost(named)
     handle.isWriting = false
-    await this.#commit(named, { isUrgent: true })
+    await this.#commit(named, { isUrgent: true, waiting })
     // Check again, because nothing is committed if the lock was lost in the meantime.
     checkNotLost(named)
+  }
+
+  /**
+   * Makes the file's current content durable under a name, without committing it. See
+   * `checkpoints.ts`.
+   *
+   * @throws RESOURCE_EXHAUSTED if the cluster or a quota has no space for it
+   */
+  async saveCheckpoint({ named, client }: Handle, name: string, call: CallOptions): Promise<void> {
+    const directoryId = named.quotaFolder ?? ROOT_DIRECTORY
+    const file = { directoryId, names: [name] }
+    const checkpoint = { owner: client.owner, name }
+    await named.file.stage((staged) => {
+      // An abandoned call must not replace a newer checkpoint that another node has saved.
+      call.signal?.throwIfAborted()
+      checkNotLost(named)
+      return saveCheckpoint(this.#components, checkpoint, { staged, file }, call)
+    })
+  }
+
+  /** Deletes one of an owner's checkpoints, if it exists. */
+  dropCheckpoint(name: string, owner: string, call: CallOptions): Promise<void> {
+    return dropCheckpoint(this.#components, { owner, name }, call)
+  }
+
+  /**
+   * Copies a byte range from stored content into an open file, up to the end of the source. The
+   * caller must be allowed to read the source's path.
+   *
+   * @throws NOT_FOUND if the source is no longer kept; RESOURCE_EXHAUSTED if a quota is exceeded
+   */
+  async copyStored(
+    handle: Handle,
+    source: StoredSource,
+    { from, offset, length: wanted }: { from: number; offset: number; length: number },
+    call: CallOptions,
+  ): Promise<void> {
+    const view = await this.#components.metadata.read(call)
+    const isOwn = 'checkpoint' in source
+    const { cid, sizeBytes } = isOwn
+      ? contentOfCheckpoint(view, { owner: handle.client.owner, name: source.checkpoint })
+      : await versionWithCid(view, source, call)
+    const length = Math.min(wanted, sizeBytes - from)
+    if (length <= 0) return
+    await this.checkQuota(handle, offset + length)
+    await handle.named.file.copyStored(cid, { from, offset, length }, { isOwn })
   }
 
   /**
@@ -382,13 +440,17 @@ export class OpenFiles implements Part {
    *
    * @param options.discard discards the unfinished changes if this handle made any. All other
    *   handles on the file then fail too, because they share those changes
+   * @param options.signal aborted once the client no longer waits. It doesn't cancel the commit
    */
-  async close(handle: Handle, { discard = false } = {}): Promise<void> {
+  async close(
+    handle: Handle,
+    { discard = false, signal }: AbortOptions & { discard?: boolean } = {},
+  ): Promise<void> {
     if (!this.#handles.remove(handle)) return
     const { named } = handle
     named.file.handles--
     try {
-      await this.#closed(handle, discard)
+      await this.#closed(handle, discard, discard ? UNAWAITED : signal)
     } finally {
       if (named.claim?.handle === handle.id) named.claim = undefined
       // A failure here means that the cluster is unreachable, in which case the locks expire on
@@ -397,26 +459,30 @@ export class OpenFiles implements Part {
     }
   }
 
-  async #closed({ named, isWriting }: Handle, discard: boolean): Promise<void> {
+  async #closed(
+    { named, isWriting }: Handle,
+    discard: boolean,
+    waiting?: AbortSignal,
+  ): Promise<void> {
     if (discard && isWriting && named.file.isUnfinished) {
       named.lost = 'writes'
       // Commit the changes of handles that were closed earlier, so that only the unfinished changes
       // are lost.
-      await named.commits.run(() => this.#writeBack.commitNow(named)).catch(() => {})
+      await named.commits.run(() => this.#writeBack.commitNow(named, { waiting })).catch(() => {})
       this.#files.forget(named)
     }
     // Don't commit if the changes belong to other open handles, whose clients may be in the middle
     // of writing.
     if (!isWriting && named.file.handles > 0) return
-    const release = this.#release(named)
+    const release = this.#release(named, waiting)
     this.#releases.add(release)
     await release.finally(() => this.#releases.delete(release))
   }
 
-  async #release(named: NamedFile): Promise<void> {
+  async #release(named: NamedFile, waiting: AbortSignal | undefined): Promise<void> {
     const { file, path } = named
     try {
-      await this.#commit(named)
+      await this.#commit(named, { waiting })
     } catch (err) {
       this.#components.log.warn({ err, path }, 'could not commit a closed file')
       // Drop a conditional write, because its client retries, and every attempt would otherwise
@@ -448,6 +514,7 @@ export class OpenFiles implements Part {
     wanted: WantedLock,
     { waits, signal, caller }: CallOptions & { waits: boolean },
   ): Promise<LockOutcome> {
+    checkNotLost(named)
     this.#checkLockRoom(party)
     const file = await this.#lockedFile(named, kind)
     const outcome = await this.#locks.lock(file, wanted, { waits, ...abortOf({ signal }) })
@@ -745,11 +812,19 @@ export class OpenFiles implements Part {
   /**
    * Renews the lease on a client's handles.
    *
-   * @returns the lease duration in milliseconds, and the number of handles that the client has open
+   * @param only if given, the client's other handles are closed and their changes are discarded
+   * @returns the lease duration in milliseconds, and the number of the client's usable handles
    * @throws RESOURCE_EXHAUSTED if the client is new and there are too many clients
    */
-  keepOpen(client: string, owner: HandleOwner): { leaseMs: number; handles: number } {
-    return { leaseMs: LEASE_MS, handles: this.#handles.clientOf(client, owner).handles.size }
+  async keepOpen(
+    client: string,
+    owner: HandleOwner,
+    only?: ReadonlySet<number>,
+  ): Promise<{ leaseMs: number; handles: number }> {
+    const { handles } = this.#handles.clientOf(client, owner)
+    const others = [...handles].filter(({ id }) => only?.has(id) === false)
+    await this.#abandon({ handles: new Set(others) })
+    return { leaseMs: LEASE_MS, handles: [...handles].filter(({ named }) => !named.lost).length }
   }
 
   async #find(
@@ -827,7 +902,7 @@ export class OpenFiles implements Part {
 
   async #tidy(signal: AbortSignal): Promise<number> {
     for (const client of this.#handles.takeIdle(LEASE_MS)) await this.#abandon(client)
-    for (const named of this.#unsaved) await this.#release(named).catch(() => {})
+    for (const named of this.#unsaved) await this.#release(named, UNAWAITED).catch(() => {})
     await this.#closeRevoked()
     await this.#components.staging.removeStrays({ signal }).catch(() => {})
     return RETRY_MS
@@ -855,9 +930,24 @@ export class OpenFiles implements Part {
    * have written only part of its data, which others must not see.
    */
   async #abandon({ handles }: Pick<Client, 'handles'>): Promise<void> {
-    const close = (handle: Handle) => this.close(handle, { discard: handle.isWriting })
+    const close = (handle: Handle) =>
+      this.close(handle, { discard: handle.isWriting, signal: UNAWAITED })
     await Promise.allSettled([...handles].map(close))
   }
+}
+
+async function versionWithCid(
+  view: View,
+  { path, cid }: { path: string; cid: CID },
+  call: CallOptions,
+): Promise<{ cid: CID; sizeBytes: number }> {
+  const { directoryId, name } = entryPlaceOf(view, path)
+  const past = await versionsAround(view, placeOf(path), { ...call, limit: 1000 })
+  for (const each of [entryIn(view, directoryId, name), ...past.map(({ entry }) => entry)]) {
+    if (each?.kind === 'file' && each.fileId && cid.equals(cidOfBytes(each.fileId)))
+      return { cid, sizeBytes: each.sizeBytes }
+  }
+  throw new DpsError('NOT_FOUND', `this version of ${path} is no longer kept`)
 }
 
 function rangesOf(view: View, { file, owner }: HeldLock): FileLock[] {

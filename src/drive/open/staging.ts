@@ -59,6 +59,8 @@ export interface StagedState {
    * The location at which the file will be committed, or undefined if the file has been removed.
    */
   place: Place | undefined
+  /** Called with the location of the hidden file once it exists. If it fails, so does the move. */
+  onMoved?: ((staged: Place) => Promise<void>) | undefined
 }
 
 /**
@@ -112,6 +114,7 @@ export class Staging {
       const folder = { id: name, view, file, about: {}, ttlMs: LEASE_TTL_MS }
       await createPartFolder(this.#components, folder, call)
       await repeatIfGone(() => this.#put(name, state))
+      await state.onMoved?.(contentPlaceOf(name))
     } catch (error) {
       this.#used.delete(name)
       this.#hasStrays = true
@@ -140,7 +143,7 @@ export class Staging {
       const file = write.beginFile({ isContinuation: true })
       const written = await write.addStored(cid, sizeBytes, { file, sources })
       const item = {
-        place: placeOf(folderOf(`${name}/content`)),
+        place: contentPlaceOf(name),
         content: { kind: 'file' as const, fileId: cid.bytes, sizeBytes, policy },
         attributes: { ...unsetAttributes('file', nowNs()), mode: 0o600 },
       }
@@ -184,6 +187,10 @@ export class Staging {
       if (toDpsError(error).code !== 'NOT_FOUND') throw error
     })
   }
+}
+
+function contentPlaceOf(name: string): Place {
+  return placeOf(folderOf(`${name}/content`))
 }
 
 function policyAt(view: View, place: Place | undefined): string {

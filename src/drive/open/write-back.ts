@@ -3,6 +3,7 @@
  * client is waiting.
  */
 import { DpsError, delay, toDpsError } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
 import {
   callerKey,
   DEFAULT_POLICY,
@@ -46,6 +47,8 @@ export interface WriteBackOptions {
   isUrgent?: boolean
   /** Fails with ALREADY_EXISTS if another node has created the file in the meantime. */
   isNew?: boolean
+  /** Aborted once the client no longer waits for the commit. */
+  waiting?: AbortSignal | undefined
 }
 
 interface Sharing {
@@ -162,6 +165,10 @@ export class WriteBack {
         view = await metadata.read()
         entry = this.#files.locate(named, view)
         if (isGone(named, entry)) return this.#files.forget(named)
+      }
+      if (named.isReplayed && options.waiting?.aborted && isOvertaken(named, entry)) {
+        named.lost = 'writes'
+        return this.#files.forget(named)
       }
       const { place } = named as NamedFile
       if (place === undefined) return
@@ -280,4 +287,10 @@ function isGone(
     entry === undefined ||
     ((locks.size > 0 || claim !== undefined) && id !== undefined && entry.id !== id)
   )
+}
+
+/** Checks whether other content was committed after the version that the open file is based on. */
+function isOvertaken({ file: { committed } }: NamedFile, entry: EntryInfo | undefined): boolean {
+  if (entry?.fileId === undefined || entry.version <= committed.version) return false
+  return !cidOfBytes(entry.fileId).equals(committed.cid)
 }

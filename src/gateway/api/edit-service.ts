@@ -30,8 +30,8 @@ import {
   type WantedLock,
   type WrittenRange,
 } from '../../api-protocol/index.js'
-import { formatCid } from '../../content/index.js'
-import type { Handle } from '../../drive/index.js'
+import { formatCid, parseCid } from '../../content/index.js'
+import { checkNotLost, type Handle } from '../../drive/index.js'
 import {
   type Caller,
   END_OF_FILE,
@@ -83,17 +83,18 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       await editing.close(handle, { discard: true })
       throw error
     }
-    await waitFor(handle, editing.close(handle))
+    await waitFor(handle, editing.close(handle, call.options))
     return stateOf(handle, call)
   }
   const save = async (
-    client: string,
+    { client, replays }: { client: string; replays: boolean },
     { path, data, version, ...given }: SavedFile,
     call: ApiCall,
   ) => {
     const attributes = attributesFromWire(given)
     const options = {
       client,
+      replays,
       ...ownerOf(call),
       canWrite: true,
       create: true,
@@ -203,6 +204,39 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
         return stateOf(handle, call)
       },
     },
+    copyStored: {
+      verb: 'write',
+      paths: noPaths,
+      waitsForRoom: true,
+      audit: 'continued',
+      async run({ handle: id, checkpoint, path, cid, fromOffset: from, ...range }, call) {
+        const handle = writes(id, call)
+        if (checkpoint === '') call.usePaths([lastPathOf(handle)], { sources: [path] })
+        const source = checkpoint === '' ? { path, cid: parseCid(cid) } : { checkpoint }
+        await waitFor(handle, editing.copyStored(handle, source, { from, ...range }, call.options))
+        return stateOf(handle, call)
+      },
+    },
+    saveCheckpoint: {
+      verb: 'write',
+      paths: noPaths,
+      waitsForRoom: true,
+      audit: 'continued',
+      async run({ handle: id, checkpoint }, call) {
+        const handle = writes(id, call)
+        await waitFor(handle, editing.saveCheckpoint(handle, checkpoint, call.options))
+        return stateOf(handle, call)
+      },
+    },
+    dropCheckpoint: {
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      async run({ checkpoint }, call) {
+        await editing.dropCheckpoint(checkpoint, identityOf(call.principal), call.options)
+        return {}
+      },
+    },
     setFileAttributes: {
       verb: 'write',
       paths: noPaths,
@@ -216,7 +250,11 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     statFile: {
       verb: 'read',
       paths: noPaths,
-      run: ({ handle }, call) => stateOf(reads(handle, call), call),
+      run({ handle: id }, call) {
+        const handle = reads(id, call)
+        checkNotLost(handle.named)
+        return stateOf(handle, call)
+      },
     },
     syncFile: {
       verb: 'write',
@@ -226,7 +264,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       async run({ handle: id, ...given }, call) {
         const handle = reads(id, call)
         setAttributes(id, given, call)
-        await waitFor(handle, editing.sync(handle))
+        await waitFor(handle, editing.sync(handle, call.options))
         return stateOf(handle, call)
       },
     },
@@ -248,10 +286,10 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       waitsForRoom: true,
       size: { requestBytesMax: CALL_BYTES_MAX, workBytes: 8 * MIB },
       audit: 'stepwise',
-      async run({ client, saved }, call) {
+      async run({ saved, ...sender }, call) {
         // Each file adds an abort listener while it is being opened.
         setMaxListeners(0, call.options.signal)
-        const outcomes = await Promise.allSettled(saved.map((file) => save(client, file, call)))
+        const outcomes = await Promise.allSettled(saved.map((file) => save(sender, file, call)))
         return {
           files: outcomes.map((each) => {
             if (each.status === 'rejected') throw each.reason
@@ -347,7 +385,11 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     keepOpen: {
       verb: 'read',
       paths: noPaths,
-      run: ({ client }, call) => editing.keepOpen(client, ownerOf(call)),
+      size: { requestBytesMax: MIB },
+      run({ client, closesOthers, handles }, call) {
+        const used = closesOthers ? new Set(handles.map(({ handle }) => handle)) : undefined
+        return editing.keepOpen(client, ownerOf(call), used)
+      },
     },
   }
 }
