@@ -559,16 +559,23 @@ export class ApiClient {
    * @param options.stale reads from the node's local replica, which may be missing the latest
    *   changes
    * @param options.at the height of a history block, to read the file as it was in that block
+   * @param options.past the number of an earlier version, as listed by `versions.listVersions`
    * @param options.cid the CID that the file must have, as formatted by `formatCid`
    * @throws NOT_FOUND if the path doesn't exist, FAILED_PRECONDITION if the file's CID differs from
    *   `options.cid`
    */
   async downloadPath(
     path: string,
-    options: Omit<DownloadOptions, 'path'> & { stale?: boolean; at?: number; cid?: string } = {},
+    options: Omit<DownloadOptions, 'path'> & {
+      stale?: boolean
+      at?: number
+      past?: number
+      cid?: string
+    } = {},
   ): Promise<Download> {
-    const { timeoutMs, stale, at, cid } = options
-    return this.#download(`${pathUrl(path)}?${queryOf({ timeoutMs, stale, at })}`, options, cid)
+    const { timeoutMs, stale, at, past, cid } = options
+    const query = queryOf({ timeoutMs, stale, at, past })
+    return this.#download(`${pathUrl(path)}?${query}`, options, cid)
   }
 
   async #download(url: string, options: DownloadOptions, cid?: string): Promise<Download> {

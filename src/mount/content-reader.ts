@@ -1,16 +1,12 @@
 /** Reads file content from the node, with readahead for programs that read sequentially. */
 import { DpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
+import { ContentSource, type ReadContent } from './content-source.js'
 import type { NodeLink } from './node-link.js'
 import { SPAN_BYTES, type SpanCache, type SpanPieces } from './span-cache.js'
 
 /** Maximum size of the readahead window, in spans of `SPAN_BYTES` each. */
 const AHEAD_MAX = 64
-
-export interface ReadContent {
-  cid: string
-  sizeBytes: number
-}
 
 /** The readahead state of one open file. */
 export interface ReadPosition {
@@ -26,6 +22,7 @@ export interface ReadPosition {
 export class ContentReader {
   readonly #link: NodeLink
   readonly #cache: SpanCache
+  readonly #source = new ContentSource()
   readonly #aheadMax: number
 
   constructor(link: NodeLink, cache: SpanCache) {
@@ -103,7 +100,7 @@ export class ContentReader {
     const load = async (client: ApiClient, { signal }: { signal: AbortSignal }) => {
       const from = done * SPAN_BYTES
       const range = { offset: offset + from, length: length - from, signal }
-      const { body } = await client.download(cid, range)
+      const { body } = await this.#source.download(client, content, range)
       let span: Buffer[] = []
       let missing = Math.min(SPAN_BYTES, length - from)
       for await (const piece of body) {

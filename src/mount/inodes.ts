@@ -59,6 +59,8 @@ export interface Inode {
    * uses.
    */
   parent: Inode | undefined
+  /** The folder from which the entry was detached, where its earlier versions are listed. */
+  formerParent?: Inode | undefined
   name: string
   facts: EntryMetadata
   /** The version of the most recent rename that this mount has seen. */
@@ -308,6 +310,7 @@ export class Inodes {
   detach(inode: Inode): void {
     const { parent, name } = inode
     if (parent?.children?.get(name) === inode) parent.children.delete(name)
+    inode.formerParent ??= parent
     inode.parent = undefined
     this.#record(inode)
     this.dropUnused(inode)
@@ -321,6 +324,7 @@ export class Inodes {
     if (replaced !== undefined) this.detach(replaced)
     inode.parent?.children?.delete(inode.name)
     inode.parent = parent
+    inode.formerParent = undefined
     inode.name = name
     parent.children ??= new Map()
     parent.children.set(name, inode)

@@ -57,7 +57,8 @@ export class MountLocks {
     if (request.type === 'unlock') return await this.#unlock(inode, request)
     await this.#releasing.get(inode.node)
     const { cid, sizeBytes } = inode.facts
-    const edited = await files.editLocked(inode)
+    const edited = await files.editLocked(inode).catch(unlessReadOnly(request.type === 'read'))
+    if (edited === undefined) return
     const { remote } = edited
     // Locking commits a new file. Do that here, so that the commit is recognized after an outage.
     await (inode.facts.version === 0 && sizeBytes > 0 ? edited.sync() : edited.flush())
@@ -109,7 +110,9 @@ export class MountLocks {
   /** Returns a lock that conflicts with `request`, or undefined if there is none (`getlk`). */
   async test(inode: Inode, request: LockRequest): Promise<LockRequest | undefined> {
     await this.#releasing.get(inode.node)
-    const edited = await this.#components.files.editLocked(inode)
+    const { files } = this.#components
+    const edited = await files.editLocked(inode).catch(unlessReadOnly(true))
+    if (edited === undefined) return undefined
     await edited.flush()
     const { state, conflict } = await edited.remote.call(
       (edit, options, handle) => edit.testLock({ handle, ...rangeOf(request) }, options),
@@ -221,6 +224,17 @@ export class MountLocks {
  */
 function ownerOf({ owner, isFlock }: Pick<LockRequest, 'owner' | 'isFlock'>): string {
   return `${isFlock ? 'f' : 'p'}${owner.toString(16)}`
+}
+
+/**
+ * Returns an error handler that, if `isOptional`, ignores that the caller may not write the file.
+ * Such a caller can't take part in locking, and reads the version that it opened.
+ */
+function unlessReadOnly(isOptional: boolean) {
+  return (error: unknown): undefined => {
+    if (!isOptional || toDpsError(error).code !== 'PERMISSION_DENIED') throw error
+    return undefined
+  }
 }
 
 function rangeOf(request: LockRequest) {

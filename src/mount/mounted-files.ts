@@ -580,7 +580,7 @@ export class MountedFiles {
     }
     const { edited } = inode
     if (edited === undefined || edited.isIdle)
-      return this.#reader.read(inode.facts, offset, size, position)
+      return this.#reader.read(this.#tree.contentOf(inode), offset, size, position)
     const { whole } = edited
     if (whole !== undefined) return [whole.subarray(offset, offset + size)]
     // The node's handle is no longer valid, so wait for the commit and read the new content.
@@ -596,7 +596,7 @@ export class MountedFiles {
       (error) => {
         if (!(error instanceof ErrnoError) || !edited.isCommitted) throw error
         // The file was replaced while the node restarted, and its handles keep the old content.
-        return this.#reader.read(inode.facts, offset, size, position)
+        return this.#reader.read(this.#tree.contentOf(inode), offset, size, position)
       },
     )
   }

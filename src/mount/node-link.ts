@@ -129,6 +129,9 @@ export class NodeLink {
             isRepeated = true
           }
         }
+        // A device that was removed would wait in vain.
+        if (this.#connectError instanceof DpsError && this.#connectError.code === 'UNAUTHENTICATED')
+          throw this.#connectError
         if (performance.now() >= deadline) throw refusal ?? this.#unreachable()
         await delay(refusal ? NO_QUORUM_RETRY_MS : RETRY_MS, { signal })
       }

@@ -64,9 +64,10 @@ export class SpaceReport {
     const [{ disks, content, vaults }, { usableBytes, overflows }, { quotas = [] }] =
       await this.#link.call(async (client, options) => {
         const { policy } = await client.namespace.statPath({ path, stale: true }, options)
+        // A limited caller isn't told the policy of a folder that only leads to its own folders.
         const all = [
           client.node.status({}, options),
-          client.durability.showPolicy({ name: policy }, options),
+          client.durability.showPolicy({ name: policy || 'default' }, options),
           client.namespace.listQuotas({}, options),
         ] as const
         return await Promise.all(all)

@@ -2,6 +2,7 @@
 
 import type { PathEntry } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
+import type { ReadContent } from './content-source.js'
 import { ErrnoError } from './errors.js'
 import { type EntryMetadata, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
@@ -83,6 +84,18 @@ export class Tree {
     const names = this.inodes.namesOf(inode)
     if (names === undefined) throw new ErrnoError(inode.isReplaced ? 'ESTALE' : 'ENOENT')
     return joined(this.#init.path, names)
+  }
+
+  /** Returns the committed version of a file that its open handles read. */
+  contentOf(inode: Inode): ReadContent {
+    const { cid, sizeBytes } = inode.facts
+    const locate = () => {
+      const { formerParent, name, height } = inode
+      const names = this.inodes.namesOf(formerParent ?? inode)
+      if (formerParent !== undefined) names?.push(name)
+      return names && { path: joined(this.#init.path, names), at: height }
+    }
+    return { cid, sizeBytes, locate }
   }
 
   /**

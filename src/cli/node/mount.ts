@@ -12,6 +12,7 @@ import { entryAt, readStateOf } from '../api/paths.js'
 import { pathWord, tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
+import { awaitDrive, deviceConnector } from './mount-device.js'
 
 const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
@@ -34,10 +35,12 @@ export const mount: CliCommand = async (context, [given], options) => {
   }
   if (options.serve !== undefined) return await serve(context, options)
   if (given === undefined || given === 'ls') return await list(context)
-  context.requireOwnNode(
-    'mount',
-    'omit --node and DPS_NODE to use the node on this machine, or mount the remote one over WebDAV: dps-node connect davfs2',
-  )
+  if (!context.isDevice) {
+    context.requireOwnNode(
+      'mount',
+      'omit --node and DPS_NODE to use the node on this machine, or mount the remote one over WebDAV: dps-node connect davfs2',
+    )
+  }
   const mounts = await import('../../mount/index.js')
   const folder = resolve(String(given))
   await removeDeadMount(folder)
@@ -50,7 +53,8 @@ export const mount: CliCommand = async (context, [given], options) => {
   if (entry.kind !== 'directory') {
     throw new DpsError('FAILED_PRECONDITION', `${shown(path)} is not a folder`)
   }
-  const isReadOnly = options.readOnly === true || at > 0
+  const isReader = context.isDevice && (await client.access.whoAmI({})).role === 'reader'
+  const isReadOnly = options.readOnly === true || at > 0 || isReader
   const { dataDir } = context.settings
   const statePath = join(resolve(dataDir), 'mounts', encodeURIComponent(folder))
   const logPath = `${statePath}.log`
@@ -99,6 +103,7 @@ async function awaitRootAttributes(folder: string): Promise<void> {
 /** Waits up to two minutes for the node to start, because the machine may still be booting. */
 async function nodeOf(context: CommandContext): Promise<void> {
   const untilMs = performance.now() + WAIT_MS
+  if (context.isDevice) return await awaitDrive(await context.deviceLink(), untilMs, context)
   while ((await context.findNode()) === undefined && performance.now() < untilMs) {
     await delay(WAIT_STEP_MS, { signal: context.signal })
   }
@@ -161,24 +166,30 @@ function serverOptions(path: string, height: number, options: Options) {
  * Serves the FUSE mount. This runs in the server process, which is started by the mount's
  * supervising keeper process.
  */
-async function serve({ settings, io, err }: CommandContext, options: Options): Promise<void> {
+async function serve(context: CommandContext, options: Options): Promise<void> {
+  const { settings, io, err } = context
   const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, SUCCESSOR_VARIABLE } = await import(
     '../../mount/index.js'
   )
   const given = JSON.parse(String(options.serve)) as ServerOptions
   let loggedSince: string | undefined
+  const connectDevice = context.isDevice
+    ? deviceConnector(await context.deviceLink(), (error) => onFailure(error))
+    : undefined
   const connect = async (report: (since: string) => void) => {
-    const found = readApiFile(settings.dataDir)
-    if (!found || !isAlive(found.pid)) return undefined
-    // A mount outlives its node, which may be restarted with a different version.
-    checkDataFormat(settings.dataDir)
     const onStale = (since: string) => {
       report(since)
       if (since === loggedSince) return
       loggedSince = since
       err.line(`${new Date().toISOString()} no quorum: changes made since ${since} may be missing`)
     }
-    return new ApiClient(given.isStrict ? found : { ...found, onStale })
+    const reads = given.isStrict ? {} : { onStale }
+    if (connectDevice !== undefined) return await connectDevice(reads)
+    const found = readApiFile(settings.dataDir)
+    if (!found || !isAlive(found.pid)) return undefined
+    // A mount outlives its node, which may be restarted with a different version.
+    checkDataFormat(settings.dataDir)
+    return new ApiClient({ ...found, ...reads })
   }
   const isSuccessor = io.env[SUCCESSOR_VARIABLE] !== undefined
   const onFailure = (thrown: unknown) => {
