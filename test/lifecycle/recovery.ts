@@ -26,6 +26,11 @@ export async function recover(
   }
   const choice = options[Math.floor(home.random() * options.length)]
   if (choice !== undefined) result = await run('--continue-from', choice.value)
+  // Continuing from the spare's history is a takeover, after which the server has to rejoin.
+  if (machine === home.spare && choice?.value === 'here' && result.code === 0) {
+    home.oldServer = home.server
+    promoteSpare(home)
+  }
   if (result.code === 3 && !isBlocked) home.trouble.reports += result.stdout + result.stderr
   return result.code
 }
