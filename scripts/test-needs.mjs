@@ -70,6 +70,7 @@ const NEEDS = [
   program('WebDAV', 'litmus'),
   program('WebDAV', 'cadaver'),
   program('WebDAV', 'mount.davfs', 'davfs2'),
+  program('mounts', 'aria2c', 'aria2'),
   program('mounts', 'fio'),
   program('mounts', 'rsync'),
   program('a share for Windows', 'smbd', 'samba'),

@@ -182,11 +182,15 @@ export class EditedContent {
       onReopened: (state, formerHandle) => {
         owner.onProgress('ended', { handle: formerHandle, mayMap: false })
         this.#unsent = undefined
+        // A new file must not inherit the attributes of the one that it replaces.
+        const { mode, uid, gid } = owner.attributes()
+        const isReplacing = this.remote.base.cid === '' && state.version > 0
+        if (isReplacing) this.setAttributes({ mode, uid, gid })
         this.#report(this.#progress)
         this.take(state)
       },
     })
-    if (opened.truncates) this.remote.kept.add(TRUNCATE)
+    if (opened.truncates && opened.file?.isChanged) this.remote.kept.add(TRUNCATE)
     this.#isEmpty = opened.file?.sizeBytes === 0
     if (this.#isEmpty) this.#whole = { pieces: [], sizeBytes: 0 }
     this.#hasQuota = opened.file?.hasQuota ?? false

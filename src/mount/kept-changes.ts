@@ -6,6 +6,7 @@ import {
   isTruncation,
   replaceWith,
   type SentRange,
+  TRUNCATE,
 } from './content-change.js'
 
 /**
@@ -48,6 +49,13 @@ export class KeptChanges {
     if (isTruncation(change)) this.dropBefore(this.#end)
     this.#entries.push({ change, position: this.#end++, isShared })
     this.#resize(bytesOf(change))
+  }
+
+  /** Makes the changes apply to an empty file instead of the committed content. */
+  startEmpty(): void {
+    if (this.hasCheckpoint || isTruncation(this.#entries[0]?.change)) return
+    this.#entries.unshift({ change: TRUNCATE, position: -1, isShared: false })
+    this.#resize(bytesOf(TRUNCATE))
   }
 
   /**

@@ -22,7 +22,6 @@ import {
   isTruncation,
   replaceWith,
   sendChange,
-  TRUNCATE,
 } from './content-change.js'
 import { ErrnoError } from './errors.js'
 import { KeptChanges } from './kept-changes.js'
@@ -77,7 +76,7 @@ export interface RemoteFileOwner {
   }
   /** Checks whether the file has uncommitted changes, including any that were not sent yet. */
   isChanged(): boolean
-  /** Called after the file has got a new handle. */
+  /** Called after the file has got a new handle, before `base` is updated from `state`. */
   onReopened(state: FileState, formerHandle: number): void
   /** Called when the file can't be resumed. All later calls fail with this error. */
   onFailure(error: unknown): void
@@ -200,7 +199,8 @@ export class RemoteFile {
       })
       // A replay that has begun in the meantime doesn't include this change.
       if (used !== this.handle || this.#nextHandle !== undefined) continue
-      this.kept.add(change, isShared)
+      // A change without effect must not be replayed, because a lock may bring in new content.
+      if (state.isChanged) this.kept.add(change, isShared)
       if (isTruncation(change)) this.isComplete = true
       return state
     }
@@ -419,8 +419,8 @@ export class RemoteFile {
       if (state.version === 0 && !this.isUnlinked) await this.#setUserAttributes(state.path)
       const former = this.handle
       this.handle = handle
-      this.learn(state)
       this.#owner.onReopened(state, former)
+      this.learn(state)
     } catch (error) {
       if (!isTransient(error)) await this.#discard(handle)
       throw error
@@ -430,10 +430,11 @@ export class RemoteFile {
   }
 
   #changesFor({ sizeBytes }: FileState): ContentChange[] {
-    const changes = this.kept.all()
     const { path, cid } = this.base
-    if (isTruncation(changes[0])) return changes
-    if (cid === '') return sizeBytes > 0 ? [TRUNCATE, ...changes] : changes
+    // A new file has opened the one that it replaces.
+    if (cid === '' && sizeBytes > 0) this.kept.startEmpty()
+    const changes = this.kept.all()
+    if (cid === '' || isTruncation(changes[0])) return changes
     return this.isUnlinked ? [...replaceWith({ path, cid }), ...changes] : changes
   }
 

@@ -309,6 +309,7 @@ async function twoNodes(): Promise<[Process, Process, NamespaceWorld]> {
   const first = await NamespaceWorld.create()
   const second = await NamespaceWorld.create(first.metadata)
   second.store = first.store
+  second.editingPeerId = 'second'
   return [await first.start(), await second.start(), first]
 }
 

@@ -145,19 +145,24 @@ test('mount: after the node and server crash, a program continues with the data 
   expect(String(files.read(file, 0, 100))).toBe('committed')
 })
 
-test('mount: after a node restart, committed files are readable even if a program has them open', async () => {
-  const unknown = { readFile: UNKNOWN_HANDLE, closeFile: UNKNOWN_HANDLE }
-  const answers = { openWrite: NEW, writeFile: FILE, syncFile: COMMITTED, ...unknown }
-  const { files, create } = mountOf(answers)
-  for (const isClosed of [false, true]) {
-    const { inode, file } = await create(String(isClosed), READ_WRITE)
-    await files.write(file, textAt(9, 'more'))
-    await files.sync(file)
-    const { handle } = await files.open(inode, 0)
-    if (isClosed) files.release(file.handle)
-    await files.settled()
-    expect(String(await files.read({ node: inode.node, handle }, 0, 100))).toBe('committed')
+test.each([
+  { writer: 'this mount', isOwn: true },
+  { writer: 'another machine', isOwn: false },
+])('mount: after a lost response, a commit by $writer is recognized', async ({ isOwn }) => {
+  let entry = COMMITTED
+  const opened = () => ({ handle: entry === COMMITTED ? 1 : 2, file: entry })
+  const syncFile = ({ handle, mtimeNs }: { handle: number; mtimeNs: bigint }) => {
+    if (handle === 2) return entry
+    entry = { ...COMMITTED, version: 6, cid: 'newer', mtimeNs: isOwn ? mtimeNs : 7n }
+    return UNKNOWN_HANDLE
   }
+  const unknown = { statFile: UNKNOWN_HANDLE, closeFile: UNKNOWN_HANDLE }
+  const answers = { openWrite: opened, writeFile: () => ({ ...entry, isChanged: true }), syncFile, ...unknown }
+  const { files, create, requests } = mountOf(answers)
+  const { file } = await create('a', WRITE_ONLY)
+  const outcome = await files.sync(file).catch((error) => error.code)
+  expect(outcome).toBe(isOwn ? undefined : 'ABORTED')
+  if (isOwn) expect(requests.writeFile).toMatchObject({ handle: 2, ranges: [{ offset: 0 }] })
 })
 
 test('mount: a file whose changes failed can be reopened, and has its old content', async () => {

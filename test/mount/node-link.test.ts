@@ -2,7 +2,7 @@ import { createServer } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, MINUTE_MS } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
-import { NodeLink } from '../../src/mount/node-link.js'
+import { type CallAttempt, NodeLink } from '../../src/mount/node-link.js'
 
 /** Makes a call whose first attempt is `first`. Resolves with `isRepeated` of the second one. */
 function afterFailure(first: (client: ApiClient) => Promise<unknown>, url = 'http://127.0.0.1:1') {
@@ -19,9 +19,14 @@ test('node link: retries a call when the node stops, regardless of the message',
   expect(await afterFailure(() => Promise.reject(stopping))).toBe(true)
 })
 
-test('node link: does not retry a call whose error only sounds as if the node had stopped', async () => {
+test('node link: waits for a quorum on the same connection, but not for missing data', async () => {
+  const link = new NodeLink({ connect: async () => new ApiClient({ url: 'http://a', token: '' }) })
+  onTestFinished(() => link.stop())
   const ofPeer = new DpsError('UNAVAILABLE', 'the node is stopping')
-  await expect(afterFailure(() => Promise.reject(ofPeer))).rejects.toBe(ofPeer)
+  const work = async (_: unknown, { isRepeated, epoch }: CallAttempt) =>
+    isRepeated ? epoch : Promise.reject(ofPeer)
+  expect(await link.call(work)).toBe(0)
+  await expect(link.call(work, { needsData: true })).rejects.toBe(ofPeer)
 })
 
 test('node link: retries a call when the node closes or refuses the connection', async () => {

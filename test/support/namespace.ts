@@ -128,6 +128,8 @@ export class NamespaceWorld {
   store = new MemoryChunkStore()
   readonly metadata: SoloMetadata
   importing = false
+  /** Tells apart the locks of two worlds that share their metadata. */
+  editingPeerId = SELF
   hasQuarantined = false
   /** Added to the time of the namespace. */
   laterMs = 0
@@ -301,6 +303,7 @@ export class NamespaceWorld {
     const pins = new ClusterPins(shared)
     const editing = new OpenFiles({
       ...shared,
+      peerId: this.editingPeerId,
       namespace,
       log: silentLog,
       feed: metadata.feed,
