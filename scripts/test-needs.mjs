@@ -73,6 +73,7 @@ const NEEDS = [
   program('mounts', 'aria2c', 'aria2'),
   program('mounts', 'fio'),
   program('mounts', 'rsync'),
+  program('backups onto a mount', 'rsnapshot'),
   program('a share for Windows', 'smbd', 'samba'),
   program('a share for Windows', 'smbclient'),
   apt(

@@ -19,6 +19,8 @@ export interface EntryEditsComponents {
   tree: Tree
   link: NodeLink
   files: MountedFiles
+  /** If true, `link` makes a copy instead of failing. */
+  linksAsCopies?: boolean | undefined
 }
 
 export interface NewEntry {
@@ -71,6 +73,22 @@ export class EntryEdits {
     const { name, target, uid, gid } = entry
     return await this.#create(parent, name, ({ namespace }, path, options) =>
       namespace.symlink({ path, target, mode: 0o777, uid, gid, version: 0 }, options),
+    )
+  }
+
+  /**
+   * Implements `link` as a copy that shares the content of `source`, but is a separate file from
+   * then on. The drive has no hard links, so this fails with EPERM unless the mount allows copies.
+   */
+  async link(source: Inode, parent: Inode, name: string): Promise<Inode> {
+    const { tree, linksAsCopies } = this.#components
+    if (!linksAsCopies) throw new ErrnoError('EPERM')
+    // The node copies only within the current state.
+    if (source.height > 0 || parent.height > 0) throw new ErrnoError('EXDEV')
+    // The node copies what is committed.
+    await source.edited?.sync()
+    return await this.#create(parent, name, ({ namespace }, to, options) =>
+      namespace.copy({ from: tree.pathOf(source), to, exactly: true, versionTo: 0 }, options),
     )
   }
 

@@ -165,9 +165,10 @@ export class FileSystem {
       case 'copyFileRange':
         tree.inode(request.toNode).writerPid = request.pid
         return changes.copyRange(request).then((length) => [encodeWritten(length)])
-      case 'link':
-        // Hard links are not supported, because each name is a separate entry in the cluster.
-        throw new ErrnoError('EPERM')
+      case 'link': {
+        const { target, node, name } = request
+        return this.#created(entries.link(tree.inode(target), tree.inode(node), name))
+      }
       case 'fsyncdir':
         return files.syncFolder(tree.inode(request.node)).then(done)
       case 'destroy':

@@ -48,6 +48,8 @@ export interface MountServerInit {
   isStrict: boolean
   /** If set, all entries appear to be owned by this user and group. */
   owner?: { uid: number; gid: number } | undefined
+  /** If true, `link` makes a copy instead of failing. */
+  linksAsCopies?: boolean
   /** Size of the in-memory read cache, in bytes. */
   cacheBytes: number
   /** Called with the underlying error whenever a program gets EIO, and for background failures. */
@@ -164,7 +166,7 @@ async function start(
   // The previous server may have crashed during a replay.
   if (isSuccessor) await link.call(({ edit }, options) => remotes.closeUnused(edit, options))
   const space = new SpaceReport(link, path)
-  const entries = new EntryEdits({ tree, link, files })
+  const entries = new EntryEdits({ tree, link, files, linksAsCopies: init.linksAsCopies })
   const changes = new FileChanges(files)
   const locks = new MountLocks({ link, files, journal, forget })
   const attributes = new ExtendedAttributes(tree, link)

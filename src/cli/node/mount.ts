@@ -140,6 +140,7 @@ interface ServerOptions {
   path: string
   height: number
   isStrict: boolean
+  linksAsCopies: boolean
   cacheBytes: number
   maxWaitMs?: number | undefined
   journalPath: string
@@ -159,7 +160,8 @@ function serverOptions(path: string, height: number, options: Options) {
   // machines, so a private mount presents them as owned by the current user.
   const isPrivate = uid !== 0 && options.allowOther !== true
   const owner = isPrivate ? { owner: { uid, gid } } : {}
-  return { path, height, isStrict: consistency === 'strict', cacheBytes, maxWaitMs, ...owner }
+  const features = { linksAsCopies: options.linkAsCopy === true }
+  return { path, height, isStrict: consistency === 'strict', cacheBytes, maxWaitMs, ...owner, ...features }
 }
 
 /**

@@ -34,6 +34,10 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
         'let other users of this machine access the mount, subject to file permissions',
       )
       .option(
+        '--link-as-copy',
+        'when a program creates a hard link, make a copy that shares the content instead of failing',
+      )
+      .option(
         '--cache <size>',
         'size of the in-memory file cache (default: 256MiB)',
         sizeArgument('--cache'),
