@@ -48,7 +48,7 @@ export function settingFlags(command: Command): Record<string, unknown> {
 /** Returns an option parser that accepts an integer from `min` to `max`, inclusive. */
 export function wholeNumber(flag: string, min: number, max: number): (text: string) => number {
   return (text) => {
-    const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
+    const value = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN
     if (value >= min && value <= max) return value
     throw badArgument(flag, text, `a whole number from ${min} to ${max}`)
   }

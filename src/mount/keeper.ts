@@ -17,6 +17,8 @@ export interface KeeperInit {
   isReadOnly: boolean
   /** Whether other users may access the mount. */
   allowOther: boolean
+  /** Additional options for the kernel, such as `noexec`. */
+  kernelOptions: readonly string[]
   /** The command line of the mount server, which receives `/dev/fuse` as descriptors 3 and 5. */
   server: readonly string[]
   /** Path of the file that receives the output of the keeper and the server. */
@@ -121,20 +123,24 @@ export async function startKeeper(init: KeeperInit): Promise<number> {
   throw new DpsError('INTERNAL', `mounting ${init.folder} failed: ${failure}`, hintFor(failure))
 }
 
-function rootCommand({ folder, source, isReadOnly, allowOther, server }: KeeperInit): string[] {
+function commonOptions({ isReadOnly, allowOther, kernelOptions }: KeeperInit): string[] {
+  return [...(isReadOnly ? ['ro'] : []), ...(allowOther ? ['allow_other'] : []), ...kernelOptions]
+}
+
+function rootCommand(init: KeeperInit): string[] {
+  const { folder, source, server } = init
   const options = [
     `fd=${FUSE_FD},rootmode=40000,user_id=0,group_id=0,nosuid,nodev,default_permissions`,
-    ...(isReadOnly ? ['ro'] : []),
-    ...(allowOther ? ['allow_other'] : []),
+    ...commonOptions(init),
   ]
   return ['/bin/sh', '-c', MOUNT_AS_ROOT, 'dps-mount', options.join(), source, folder, ...server]
 }
 
-function userCommand({ folder, source, isReadOnly, allowOther, server }: KeeperInit): string[] {
+function userCommand(init: KeeperInit): string[] {
+  const { folder, source, server } = init
   const options = [
     `fsname=${source.replace(/[\\,]/g, '\\$&')},subtype=dps,default_permissions`,
-    ...(isReadOnly ? ['ro'] : []),
-    ...(allowOther ? ['allow_other'] : []),
+    ...commonOptions(init),
   ]
   return ['perl', '-e', MOUNT_AS_USER, options.join(), KEEP_AS_USER, folder, ...server]
 }

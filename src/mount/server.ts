@@ -47,7 +47,7 @@ export interface MountServerInit {
   /** If true, every access queries the node instead of using cached metadata. */
   isStrict: boolean
   /** If set, all entries appear to be owned by this user and group. */
-  owner?: { uid: number; gid: number } | undefined
+  owner?: { uid?: number; gid?: number } | undefined
   /** If true, `link` makes a copy instead of failing. */
   linksAsCopies?: boolean
   /** Size of the in-memory read cache, in bytes. */

@@ -31,7 +31,7 @@ export interface TreeInit {
    */
   isStrict: boolean
   /** If set, all entries appear to be owned by this user and group. */
-  owner?: { uid: number; gid: number } | undefined
+  owner?: { uid?: number; gid?: number } | undefined
 }
 
 /**

@@ -13,6 +13,7 @@ import { pathWord, tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 import { awaitDrive, deviceConnector } from './mount-device.js'
+import { kernelOptionsOf, ownerOf } from './mount-options.js'
 
 const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
@@ -43,6 +44,8 @@ export const mount: CliCommand = async (context, [given], options) => {
   }
   const mounts = await import('../../mount/index.js')
   const folder = resolve(String(given))
+  const kernelOptions = kernelOptionsOf(options)
+  const owner = ownerOf(options)
   await removeDeadMount(folder)
   checkFolder(folder)
   const path = String(options.path ?? '/')
@@ -64,6 +67,7 @@ export const mount: CliCommand = async (context, [given], options) => {
     source: `${mounts.SOURCE_PREFIX}${entry.path}`,
     isReadOnly,
     allowOther: options.allowOther === true,
+    kernelOptions,
     logPath,
     env: { [LOG_FILE_VARIABLE]: logPath },
     server: [
@@ -74,6 +78,7 @@ export const mount: CliCommand = async (context, [given], options) => {
       '--serve',
       JSON.stringify({
         ...serverOptions(entry.path, at, options),
+        owner,
         client: randomUUID(),
         journalPath: `${statePath}.journal`,
       }),
@@ -104,7 +109,9 @@ async function awaitRootAttributes(folder: string): Promise<void> {
 async function nodeOf(context: CommandContext): Promise<void> {
   const untilMs = performance.now() + WAIT_MS
   if (context.isDevice) return await awaitDrive(await context.deviceLink(), untilMs, context)
-  while ((await context.findNode()) === undefined && performance.now() < untilMs) {
+  // `findNode` gives up sooner on a node that is still opening its data directory.
+  const find = () => context.findNode().catch(() => undefined)
+  while ((await find()) === undefined && performance.now() < untilMs) {
     await delay(WAIT_STEP_MS, { signal: context.signal })
   }
 }
@@ -145,7 +152,7 @@ interface ServerOptions {
   maxWaitMs?: number | undefined
   journalPath: string
   client: string
-  owner?: { uid: number; gid: number }
+  owner?: { uid?: number; gid?: number }
 }
 
 function serverOptions(path: string, height: number, options: Options) {
@@ -155,13 +162,8 @@ function serverOptions(path: string, height: number, options: Options) {
   }
   const cacheBytes = Number(options.cache ?? CACHE_BYTES)
   const maxWaitMs = options.timeout as number | undefined
-  const [uid, gid] = [process.getuid!(), process.getgid!()]
-  // Anyone who can run this command may access all files. Their stored owners come from other
-  // machines, so a private mount presents them as owned by the current user.
-  const isPrivate = uid !== 0 && options.allowOther !== true
-  const owner = isPrivate ? { owner: { uid, gid } } : {}
   const features = { linksAsCopies: options.linkAsCopy === true }
-  return { path, height, isStrict: consistency === 'strict', cacheBytes, maxWaitMs, ...owner, ...features }
+  return { path, height, isStrict: consistency === 'strict', cacheBytes, maxWaitMs, ...features }
 }
 
 /**

@@ -3,6 +3,9 @@ import { Option } from 'commander'
 import { durationArgument, momentArgument, sizeArgument, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
+/** The largest user or group ID on Linux. */
+const ID_MAX = 2 ** 32 - 2
+
 /**
  * Registers the commands that act on this machine: `web`, `mount`, `umount`, `service` and `demo`.
  */
@@ -32,6 +35,16 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
       .option(
         '--allow-other',
         'let other users of this machine access the mount, subject to file permissions',
+      )
+      .option('--uid <id>', 'show all files as owned by this user', wholeNumber('--uid', 0, ID_MAX))
+      .option(
+        '--gid <id>',
+        'show all files as owned by this group',
+        wholeNumber('--gid', 0, ID_MAX),
+      )
+      .option(
+        '--options <list>',
+        'options of mount(8), separated by commas: noexec, noatime, nodiratime, nosymfollow, sync, dirsync',
       )
       .option(
         '--link-as-copy',
