@@ -17,3 +17,4 @@ export {
 } from './keeper.js'
 export { listMounts, SOURCE_PREFIX, unmount } from './mounts.js'
 export { serveMount } from './server.js'
+export { claimSlot } from './slots.js'

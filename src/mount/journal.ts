@@ -27,7 +27,6 @@ import {
   existsSync,
   fstatSync,
   fsyncSync,
-  openSync,
   readFileSync,
   rmSync,
   writeFileSync,
@@ -42,6 +41,7 @@ import {
   renamePathSync,
   unsupportedFormatError,
 } from '../base/index.js'
+import { replaceOwnedFile } from './owned-files.js'
 import { ROOT_NODE } from './protocol/numbers.js'
 import type { HeldRange } from './remote-file.js'
 import type { UnsavedChanges } from './unsaved-files.js'
@@ -543,7 +543,7 @@ export class MountJournal {
     for (const unsaved of this.#unsaved.values()) lines.push({ unsaved })
     for (const kept of [...this.#kept.values()].flat()) lines.push({ kept })
     this.#superfluousData = 0
-    const fd = openSync(`${this.#path}.new`, 'w', 0o600)
+    const fd = replaceOwnedFile(`${this.#path}.new`)
     try {
       writeFileSync(fd, lines.map(textOf).join(''))
       // Stranded files may wait for days, and the file being replaced has already reached the disk.

@@ -6,8 +6,9 @@
  * It never reads or polls the descriptor, and mounts it before passing it to any other process.
  */
 import { spawn } from 'node:child_process'
-import { constants, openSync, readFileSync } from 'node:fs'
+import { closeSync, readFileSync } from 'node:fs'
 import { DpsError } from '../base/index.js'
+import { replaceOwnedFile } from './owned-files.js'
 
 export interface KeeperInit {
   /** The mount point, which must be an empty folder. */
@@ -23,6 +24,8 @@ export interface KeeperInit {
   server: readonly string[]
   /** Path of the file that receives the output of the keeper and the server. */
   logPath: string
+  /** The lock on the mount's slot. The keeper takes it over, and this process closes it. */
+  lockFd: number
   /** Additional environment variables for the server. */
   env?: Record<string, string>
 }
@@ -102,16 +105,16 @@ exec('/bin/sh', '-c', $keeper, 'dps-mount', $dir, @server);
  * @throws INTERNAL if mounting fails or the server doesn't start. The message includes their output
  */
 export async function startKeeper(init: KeeperInit): Promise<number> {
-  const { O_WRONLY, O_CREAT, O_TRUNC, O_APPEND } = constants
-  // Use append mode, because the log may be truncated while it is open.
-  const log = openSync(init.logPath, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0o600)
+  // The log is in append mode, so it can be truncated while it is open.
+  const log = replaceOwnedFile(init.logPath)
   const [command, ...args] = process.getuid?.() === 0 ? rootCommand(init) : userCommand(init)
   const child = spawn(command!, args, {
     cwd: '/',
     env: { ...process.env, ...init.env },
     detached: true,
-    stdio: ['ignore', log, log, 'ignore', 'pipe'],
+    stdio: ['ignore', log, log, 'ignore', 'pipe', 'ignore', init.lockFd],
   })
+  for (const fd of [log, init.lockFd]) closeSync(fd)
   const failure = await new Promise<string | undefined>((resolve) => {
     child.once('error', (error) => resolve(error.message))
     child.once('exit', () => resolve(readFileSync(init.logPath, 'utf8').trim()))

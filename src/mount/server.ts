@@ -22,6 +22,7 @@ import { encodeInit } from './protocol/replies.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import { RemoteFiles } from './remote-files.js'
 import { StrandedFiles } from './save-again.js'
+import { OtherSlots, reportCorruption } from './slots.js'
 import { SpaceReport } from './space-report.js'
 import { SpanCache } from './span-cache.js'
 import { HISTORY_NAME, Tree } from './tree.js'
@@ -74,18 +75,14 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const { fd, isSuccessor, onFailure } = init
   const link = new NodeLink(init)
   const journal = new MountJournal(init.journalPath, isSuccessor, init.path, init.client)
-  if (journal.corruptLines > 0) {
-    onFailure(
-      new DpsError(
-        'DATA_LOSS',
-        `${init.journalPath} is damaged, so recently closed files may have been lost`,
-      ),
-    )
-  }
+  reportCorruption(journal, init.journalPath, onFailure)
   const remotes = new RemoteFiles(link, journal.client)
   const stranded = new StrandedFiles({ link, remotes, journal, onFailure })
   // Save the files left over from the previous mount first, so that programs can find them.
   if (!isSuccessor) await stranded.settled()
+  const otherSlots = new OtherSlots(init.journalPath, { link, onFailure })
+  if (!isSuccessor) await otherSlots.check()
+  void otherSlots.run()
   const notifier = new Notifier(fd)
   const starting = new LazyMount(
     () => start(init, { link, remotes, journal, notifier, stranded }),

@@ -5,9 +5,10 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { unitText } from '../../src/cli/service/systemd.js'
-import { noMountReason } from '../support/mounts.js'
+import { MountJournal } from '../../src/mount/journal.js'
+import { mountServerOf, noMountReason } from '../support/mounts.js'
 import { BIN, ROOT, spawnNode } from '../support/processes.js'
-import { cleanUp, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const GENERATOR = '/usr/lib/systemd/system-generators/systemd-fstab-generator'
 const NOBODY = { uid: 65534, gid: 65534 }
@@ -66,5 +67,56 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     const ran = spawnSync('sh', ['-c', script], { ...NOBODY, encoding: 'utf8' })
     expect(ran).toMatchObject({ stdout: 'written\n', status: 126 })
     expect(fs.statSync(folder)).toMatchObject(NOBODY)
+  })
+
+  test("leaves nothing of root's in the data directory of a user", async () => {
+    const node = await spawnNode()
+    fs.chownSync(node.dataDir, NOBODY.uid, NOBODY.gid)
+    const state = join(node.dataDir, 'mounts')
+    const folder = mountPoint()
+    // Version 0.4.0 left this folder to root. Its owner may also plant symlinks there.
+    fs.mkdirSync(state, { recursive: true })
+    const victim = join(tempDir(), 'victim')
+    fs.writeFileSync(victim, 'precious')
+    for (const suffix of ['.log', '.journal.new']) {
+      fs.symlinkSync(victim, join(state, encodeURIComponent(folder) + suffix))
+    }
+    await node.ok(['mount', folder])
+    for (const name of ['.', ...fs.readdirSync(state)]) {
+      expect(fs.lstatSync(join(state, name)), name).toMatchObject(NOBODY)
+    }
+    expect(fs.readFileSync(victim, 'utf8')).toBe('precious')
+  })
+
+  test('is not disturbed by a later mount of its folder', async () => {
+    const node = await spawnNode()
+    const [folder, container] = [mountPoint(), mountPoint()]
+    await node.ok(['mount', folder])
+    const first = mountServerOf(folder)
+    execFileSync('mount', ['--bind', folder, container])
+    await node.ok(['umount', folder])
+    await node.ok(['mount', folder])
+    fs.writeFileSync(join(container, 'a'), 'first')
+    // The successor needs the journal of its own mount.
+    process.kill(first, 'SIGKILL')
+    await eventually('a successor', () => !fs.existsSync(`/proc/${first}`))
+    fs.writeFileSync(join(folder, 'b'), 'second')
+    expect(fs.readFileSync(join(container, 'a'), 'utf8')).toBe('first')
+    await eventually('b', () => fs.readFileSync(join(container, 'b'), 'utf8') === 'second')
+  })
+
+  test('saves the files that another mount of its folder has left', async () => {
+    const node = await spawnNode()
+    const folder = mountPoint()
+    fs.mkdirSync(join(node.dataDir, 'mounts'), { recursive: true })
+    const path = join(node.dataDir, 'mounts', `${encodeURIComponent(folder)}@2.journal`)
+    const journal = new MountJournal(path, false)
+    journal.addInode({ node: 2, parent: 1, ino: 2, name: 'left', kind: 'file', height: 0 })
+    const facts = { mode: 0o644, uid: 0, gid: 0, mtimeNs: 0n, version: 0 }
+    journal.keep(2, Buffer.from('text'), true, facts)
+    journal.strand(2)
+    journal.close()
+    await node.ok(['mount', folder])
+    expect(fs.readFileSync(join(folder, 'left'), 'utf8')).toBe('text')
   })
 })

@@ -1,9 +1,9 @@
 /** The `mount` and `umount` commands, which make the drive available as a local folder. */
 
 import { randomUUID } from 'node:crypto'
-import { closeSync, mkdirSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
+import { closeSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { DpsError, delay, isAlive, toDpsError } from '../../base/index.js'
 import { ApiClient, checkDataFormat, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -59,9 +59,7 @@ export const mount: CliCommand = async (context, [given], options) => {
   const isReader = context.isDevice && (await client.access.whoAmI({})).role === 'reader'
   const isReadOnly = options.readOnly === true || at > 0 || isReader
   const { dataDir } = context.settings
-  const statePath = join(resolve(dataDir), 'mounts', encodeURIComponent(folder))
-  const logPath = `${statePath}.log`
-  mkdirSync(dirname(logPath), { recursive: true })
+  const { logPath, journalPath, lockFd } = await mounts.claimSlot(join(dataDir, 'mounts'), folder)
   await mounts.startKeeper({
     folder,
     source: `${mounts.SOURCE_PREFIX}${entry.path}`,
@@ -69,6 +67,7 @@ export const mount: CliCommand = async (context, [given], options) => {
     allowOther: options.allowOther === true,
     kernelOptions,
     logPath,
+    lockFd,
     env: { [LOG_FILE_VARIABLE]: logPath },
     server: [
       ...ownCommand(),
@@ -80,7 +79,7 @@ export const mount: CliCommand = async (context, [given], options) => {
         ...serverOptions(entry.path, at, options),
         owner,
         client: randomUUID(),
-        journalPath: `${statePath}.journal`,
+        journalPath,
       }),
     ],
   })

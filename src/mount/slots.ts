@@ -1,0 +1,142 @@
+/**
+ * Gives each mount a log and a journal of its own. A mount point can have several mounts, after a
+ * lazy unmount or in different mount namespaces, so it has several slots: `NAME`, `NAME@2` and so
+ * on. A mount holds an `flock` on its slot, which the kernel releases when its last process ends.
+ */
+import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import * as fs from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { DpsError, delay } from '../base/index.js'
+import { MountJournal } from './journal.js'
+import { createOwnedFile, ensureOwnedFolder } from './owned-files.js'
+import { openPathOf, processIds } from './processes.js'
+import { StrandedFiles, type StrandedFilesComponents } from './save-again.js'
+
+const SLOTS_MAX = 1000
+const JOURNAL = '.journal'
+/** Bounds of the interval between checks whether another mount of the folder has ended. */
+const CHECK_MS_MIN = 1_000
+const CHECK_MS_MAX = 60_000
+
+export interface MountSlot {
+  logPath: string
+  journalPath: string
+  /** The slot is taken for as long as any process has this descriptor open. */
+  lockFd: number
+}
+
+/** Takes the first free slot for the mount point `folder`, among the files in `stateFolder`. */
+export async function claimSlot(stateFolder: string, folder: string): Promise<MountSlot> {
+  ensureOwnedFolder(stateFolder)
+  const first = join(fs.realpathSync(stateFolder), encodeURIComponent(folder))
+  for (let number = 1; number <= SLOTS_MAX; number++) {
+    const slot = number === 1 ? first : `${first}@${number}`
+    const lockFd = await lock(slot)
+    if (lockFd !== undefined) return { logPath: `${slot}.log`, journalPath: slot + JOURNAL, lockFd }
+  }
+  throw new DpsError('RESOURCE_EXHAUSTED', `${folder} has too many mounts that are still in use`)
+}
+
+/** Locks a slot and returns the lock's descriptor, or undefined if the slot is not available. */
+async function lock(slot: string): Promise<number | undefined> {
+  // Mounts of 0.4.0 take no lock, and only root can read the journals that root's mounts left.
+  if (processIds().some((pid) => openPathOf(pid, 2) === `${slot}.log`)) return undefined
+  if (isForbidden(slot + JOURNAL)) return undefined
+  const fd = openLockFile(`${slot}.lock`)
+  let isLocked = false
+  try {
+    // Node.js has no `flock`. The lock belongs to the descriptor, so it outlasts the command. The
+    // shell searches `PATH`, because `spawn` would block the server if that included its mount.
+    const child = spawn('/bin/sh', ['-c', 'flock -n 0'], { stdio: [fd, 'ignore', 'ignore'] })
+    const [code] = await once(child, 'exit')
+    isLocked = code === 0
+    if (isLocked || code === 1) return isLocked ? fd : undefined
+    throw new DpsError('FAILED_PRECONDITION', `${slot}.lock could not be locked`, {
+      hint: 'check that the program flock is installed, which is part of util-linux',
+    })
+  } finally {
+    if (!isLocked) fs.closeSync(fd)
+  }
+}
+
+function isForbidden(path: string): boolean {
+  try {
+    fs.accessSync(path, fs.constants.R_OK)
+    return false
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EACCES'
+  }
+}
+
+function openLockFile(path: string): number {
+  try {
+    return createOwnedFile(path)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+    return fs.openSync(path, fs.constants.O_WRONLY | fs.constants.O_NOFOLLOW)
+  }
+}
+
+/**
+ * Saves the stranded files in the other slots of a mount point, once their mounts have ended.
+ * Without this, they would wait for a mount that happens to get the same slot.
+ */
+export class OtherSlots {
+  readonly #components: Omit<StrandedFilesComponents, 'journal'>
+  /** The slots that were in use, or still had stranded files, at the last check. */
+  readonly #waiting: Set<string>
+
+  /** @param journalPath the journal of this mount */
+  constructor(journalPath: string, components: Omit<StrandedFilesComponents, 'journal'>) {
+    this.#components = components
+    const [folder, own] = [dirname(journalPath), basename(journalPath)]
+    const pointOf = (name: string) => /^(.*?)(@\d+)?\.journal$/.exec(name)?.[1]
+    const names = fs.readdirSync(folder).filter((name) => pointOf(name) === pointOf(own))
+    const others = names.filter((name) => name !== own)
+    this.#waiting = new Set(others.map((name) => join(folder, basename(name, JOURNAL))))
+  }
+
+  /** Tries each slot once. Failures are reported, not thrown. */
+  async check(): Promise<void> {
+    for (const slot of this.#waiting) await this.#save(slot).catch(this.#components.onFailure)
+  }
+
+  /** Repeats the check until nothing is left or the node link is stopped. */
+  async run(): Promise<void> {
+    const { signal } = this.#components.link
+    for (let ms = CHECK_MS_MIN; this.#waiting.size > 0; ms = Math.min(2 * ms, CHECK_MS_MAX)) {
+      await delay(ms, { signal }).catch(() => {})
+      if (signal.aborted) return
+      await this.check()
+    }
+  }
+
+  async #save(slot: string): Promise<void> {
+    const lockFd = await lock(slot)
+    if (lockFd === undefined) return
+    try {
+      const journal = new MountJournal(slot + JOURNAL, false, '/', randomUUID())
+      reportCorruption(journal, slot + JOURNAL, this.#components.onFailure)
+      const stranded = new StrandedFiles({ ...this.#components, journal })
+      await stranded.settled()
+      await stranded.stop()
+      journal.close()
+      if ([...journal.stranded()].length === 0) this.#waiting.delete(slot)
+    } finally {
+      fs.closeSync(lockFd)
+    }
+  }
+}
+
+/** Reports that the journal at `path` had corrupt lines, if it did. */
+export function reportCorruption(
+  { corruptLines }: MountJournal,
+  path: string,
+  onFailure: (error: unknown) => void,
+): void {
+  if (corruptLines === 0) return
+  const message = `${path} is damaged, so recently closed files may have been lost`
+  onFailure(new DpsError('DATA_LOSS', message))
+}
