@@ -41,6 +41,7 @@ export interface FuseDeviceInit {
 export class FuseDevice {
   readonly #init: FuseDeviceInit
   #mustGiveUp = false
+  #reader: ReturnType<typeof readRequests>
 
   constructor(init: FuseDeviceInit) {
     this.#init = init
@@ -68,7 +69,7 @@ export class FuseDevice {
 
   /** Starts reading requests and passing them to `onRequest`. */
   start(): void {
-    readRequests({
+    this.#reader = readRequests({
       fd: this.#init.readFd,
       bytesMax: WRITE_BYTES_MAX + HEAD_ROOM_BYTES,
       onRequest: (bytes) => {
@@ -78,6 +79,16 @@ export class FuseDevice {
       },
       onEnd: this.#init.onEnd,
     })
+  }
+
+  /** Leaves new requests in the kernel until {@link resume}. Returns false if that is impossible. */
+  pause(): boolean {
+    return this.#reader?.pause() !== undefined
+  }
+
+  /** Continues reading requests after {@link pause}. */
+  resume(): void {
+    this.#reader?.resume()
   }
 
   /** Replies to a request with success. `parts` are concatenated to form the body. */

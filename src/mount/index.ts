@@ -12,9 +12,11 @@ export {
   FUSE_FD,
   FUSE_READ_FD,
   READY_FD,
+  RELOAD_EXIT_CODE,
   SUCCESSOR_VARIABLE,
   startKeeper,
 } from './keeper.js'
 export { listMounts, SOURCE_PREFIX, unmount } from './mounts.js'
+export { reloadMount } from './reload.js'
 export { serveMount } from './server.js'
 export { claimSlot } from './slots.js'

@@ -38,6 +38,8 @@ export const FUSE_FD = 3
 export const FUSE_READ_FD = 5
 /** The environment variable that tells a server that it is taking over from one that crashed. */
 export const SUCCESSOR_VARIABLE = 'DPS_MOUNT_SUCCESSOR'
+/** The exit code with which a server asks for a successor. It doesn't count as a crash. */
+export const RELOAD_EXIT_CODE = 75
 
 /**
  * Shell script that runs the server and restarts it after a crash. On SIGTERM or SIGINT it unmounts
@@ -52,7 +54,7 @@ while [ "$tries" -lt 10 ]; do
   wait "$pid"; code=$?
   while kill -0 "$pid" 2>/dev/null; do wait "$pid"; code=$?; done
   [ "$code" -eq 0 ] && exit 0
-  [ $(($(date +%s) - started)) -lt 60 ] || tries=0
+  [ $(($(date +%s) - started)) -lt 60 ] && [ "$code" -ne ${RELOAD_EXIT_CODE} ] || tries=0
   tries=$((tries + 1))
   export ${SUCCESSOR_VARIABLE}=1
   sleep 0.1

@@ -41,6 +41,11 @@ export class Notifier {
     })
   }
 
+  /** Whether the kernel has processed all notices. */
+  get isIdle(): boolean {
+    return this.#sending === undefined
+  }
+
   /** Queues a notice without waiting for the kernel to process it. */
   send(notice: KernelNotice): void {
     this.#queue.push(encodeNotice(notice))

@@ -39,11 +39,16 @@ export interface RequestReaderInit {
  * Starts reading requests. Reads on the event loop if this version of Node.js allows it, because
  * waking a thread for each request costs more than handling most of them. See
  * docs/internals/clients.md#reading-requests.
+ *
+ * @returns the means to pause reading, unless threads are used
  */
-export function readRequests(init: RequestReaderInit): void {
+export function readRequests(
+  init: RequestReaderInit,
+): Pick<Socket, 'pause' | 'resume'> | undefined {
   const handle = streamHandleOf(init.fd)
-  if (handle === undefined) readInThreads(init)
-  else readInEventLoop(handle, init)
+  if (handle !== undefined) return readInEventLoop(handle, init)
+  readInThreads(init)
+  return undefined
 }
 
 /**
@@ -66,7 +71,7 @@ interface PipeBinding {
   constants: { SOCKET: number }
 }
 
-function readInEventLoop(handle: object, { bytesMax, onRequest, onEnd }: RequestReaderInit): void {
+function readInEventLoop(handle: object, { bytesMax, onRequest, onEnd }: RequestReaderInit) {
   const buffer = Buffer.allocUnsafeSlow(bytesMax)
   const stayAwake = poller()
   const callback = (length: number) => {
@@ -78,6 +83,7 @@ function readInEventLoop(handle: object, { bytesMax, onRequest, onEnd }: Request
   const socket = new Socket(options as SocketConstructorOpts)
   socket.on('error', (error) => onEnd(isEnded(error) ? undefined : error))
   socket.on('end', () => onEnd())
+  return socket
 }
 
 /** Returns a function that keeps the event loop from sleeping for the next `AWAKE_MS`. */

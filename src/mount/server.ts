@@ -20,6 +20,7 @@ import { Notifier } from './notifier.js'
 import { FEATURES, MINOR } from './protocol/numbers.js'
 import { encodeInit } from './protocol/replies.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
+import { RELOAD_SIGNAL, Reloader, type Successor } from './reload.js'
 import { RemoteFiles } from './remote-files.js'
 import { StrandedFiles } from './save-again.js'
 import { OtherSlots, reportCorruption } from './slots.js'
@@ -61,6 +62,7 @@ export interface MountServerInit {
   client: string
   /** Whether this server is taking over from one that crashed. */
   isSuccessor: boolean
+  successor: Successor
 }
 
 /**
@@ -92,17 +94,21 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   // The first server waits for startup, so that it can report why the folder can't be mounted.
   if (!isSuccessor) await running
   const requests = new OpenRequests((id) => starting.started?.locks.interrupt(id) ?? false)
+  const commitAll = async () => await starting.started?.commitAll()
+  const { successor } = init
+  const reloader = new Reloader({ system: starting, journal, notifier, commitAll, successor })
   await new Promise<void>((resolve, reject) => {
     running.catch(reject)
     const device: FuseDevice = new FuseDevice({
       fd,
       readFd: init.readFd,
       beforeAnswer: () => journal.flush(),
-      onRequest: (request) => requests.answer(device, starting, request, onFailure),
+      onRequest: (request) => requests.answer(device, reloader, request, onFailure),
       onEnd: (error) => (error === undefined ? resolve() : reject(error)),
     })
     if (isSuccessor) device.takeOver()
     device.start()
+    process.on(RELOAD_SIGNAL, () => reloader.reload(device).catch(onFailure))
     onReady()
   })
   const files = starting.started?.files
@@ -171,7 +177,11 @@ async function start(
   const system = new FileSystem({ tree, files, space, history, ...changing })
   const follower = new ChangeFollower(tree, link, (notice) => notifier.send(notice))
   const background = height === 0 ? [follower.run(), files.keepOpen()] : []
-  return { system, files, locks, background }
+  const commitAll = async () => {
+    await Promise.all([...tree.inodes.values()].map(({ edited }) => edited?.sync()))
+    await files.settled()
+  }
+  return { system, files, locks, background, commitAll }
 }
 
 /** Tracks the requests that are awaiting a reply, so that they can be interrupted. */

@@ -1,6 +1,7 @@
 // @module-tag full
 /** Mounts that serve services: the set-up at boot, updates, and several mounts of one folder. */
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -103,6 +104,41 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     fs.writeFileSync(join(folder, 'b'), 'second')
     expect(fs.readFileSync(join(container, 'a'), 'utf8')).toBe('first')
     await eventually('b', () => fs.readFileSync(join(container, 'b'), 'utf8') === 'second')
+  })
+
+  test('switches to an updated program while a container uses it', async () => {
+    const node = await spawnNode()
+    const [folder, container] = [mountPoint(), mountPoint()]
+    const program = join(tempDir(), 'dps-node.cjs')
+    const install = (version: string) => {
+      const mark = `require('fs').writeFileSync('${program}.' + process.pid, '${version}')`
+      fs.writeFileSync(program, `${mark}; require('${BIN}')`)
+    }
+    install('old')
+    execFileSync(process.execPath, [program, '--data-dir', node.dataDir, 'mount', folder])
+    execFileSync('mount', ['--bind', folder, container])
+    const script =
+      'exec 3>log; flock 3; i=0; until [ -e stop ]; do echo $((i+=1)) >&3; done; echo $i'
+    const writer = spawn('bash', ['-ec', script], { cwd: container })
+    cleanUp(() => void writer.kill('SIGKILL'))
+    const lines = once(writer.stdout, 'data')
+    const exited = once(writer, 'exit')
+    const log = join(folder, 'log')
+    await eventually('the first lines', () => fs.statSync(log).size > 0)
+    fs.rmSync(program)
+    process.kill(mountServerOf(folder), 'SIGUSR2')
+    const mountLog = join(node.dataDir, 'mounts', `${encodeURIComponent(folder)}.log`)
+    await eventually('a refusal', () => fs.readFileSync(mountLog, 'utf8').includes('--version'))
+    install('new')
+    // The keeper gives up after ten crashes.
+    for (let i = 0; i < 11; i++) await node.ok(['mount', '--reload', folder])
+    expect(fs.readFileSync(`${program}.${mountServerOf(folder)}`, 'utf8')).toBe('new')
+    expect(spawnSync('flock', ['-n', log, 'true']).status).toBe(1)
+    fs.writeFileSync(join(folder, 'stop'), '')
+    expect(await exited).toEqual([0, null])
+    const count = String(await lines).trim()
+    execFileSync('sh', ['-c', `seq ${count} | cmp - ${log}`])
+    expect((await node.run(['mount', '--reload', tempDir()])).stderr).toContain('no mount of yours')
   })
 
   test('saves the files that another mount of its folder has left', async () => {

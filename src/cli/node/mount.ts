@@ -1,9 +1,11 @@
 /** The `mount` and `umount` commands, which make the drive available as a local folder. */
 
+import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { closeSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { DpsError, delay, isAlive, toDpsError } from '../../base/index.js'
 import { ApiClient, checkDataFormat, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -35,7 +37,11 @@ export const mount: CliCommand = async (context, [given], options) => {
     })
   }
   if (options.serve !== undefined) return await serve(context, options)
+  if (given === undefined && options.reload === true) {
+    throw usageError('--reload requires a folder', 'list the mounts with: dps-node mount ls')
+  }
   if (given === undefined || given === 'ls') return await list(context)
+  if (options.reload === true) return await reload(context, resolve(String(given)), options)
   if (!context.isDevice) {
     context.requireOwnNode(
       'mount',
@@ -77,6 +83,7 @@ export const mount: CliCommand = async (context, [given], options) => {
       '--serve',
       JSON.stringify({
         ...serverOptions(entry.path, at, options),
+        folder,
         owner,
         client: randomUUID(),
         journalPath,
@@ -129,6 +136,17 @@ export const umount: CliCommand = async (context, [given], options) => {
   else context.line(`unmounted ${shown(tilde(folder))}`)
 }
 
+/** Implements `mount --reload`. */
+async function reload(context: CommandContext, folder: string, options: Options): Promise<void> {
+  if (Object.keys(options).length > 1) {
+    throw usageError("--reload can't change options", 'unmount the folder and mount it again')
+  }
+  const { reloadMount } = await import('../../mount/index.js')
+  await reloadMount(folder)
+  if (context.json) context.value({ event: 'reloaded', folder })
+  else context.line(`reloaded ${shown(tilde(folder))}`)
+}
+
 async function list(context: CommandContext): Promise<void> {
   const { listMounts } = await import('../../mount/index.js')
   const mounts = listMounts()
@@ -143,6 +161,7 @@ async function list(context: CommandContext): Promise<void> {
 }
 
 interface ServerOptions {
+  folder: string
   path: string
   height: number
   isStrict: boolean
@@ -171,9 +190,8 @@ function serverOptions(path: string, height: number, options: Options) {
  */
 async function serve(context: CommandContext, options: Options): Promise<void> {
   const { settings, io, err } = context
-  const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, SUCCESSOR_VARIABLE } = await import(
-    '../../mount/index.js'
-  )
+  const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, RELOAD_EXIT_CODE, SUCCESSOR_VARIABLE } =
+    await import('../../mount/index.js')
   const given = JSON.parse(String(options.serve)) as ServerOptions
   let loggedSince: string | undefined
   const connectDevice = context.isDevice
@@ -201,7 +219,12 @@ async function serve(context: CommandContext, options: Options): Promise<void> {
     err.line(`${new Date().toISOString()} ${message}${why}`)
   }
   const descriptors = { fd: FUSE_FD, readFd: FUSE_READ_FD }
-  await serveMount({ ...given, ...descriptors, connect, isSuccessor, onFailure }, () => {
+  const [program, ...args] = ownCommand()
+  const successor = {
+    check: () => promisify(execFile)(program, [...args, '--version']),
+    start: () => io.exit(RELOAD_EXIT_CODE),
+  }
+  await serveMount({ ...given, ...descriptors, successor, connect, isSuccessor, onFailure }, () => {
     try {
       writeSync(READY_FD, 'ready\n')
       closeSync(READY_FD)

@@ -65,6 +65,10 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
         durationArgument('--timeout'),
       )
       .option('--wait', 'wait up to two minutes for the node to start; useful at boot')
+      .option(
+        '--reload',
+        'after an update, switch this mount to the new version without unmounting',
+      )
       .addOption(new Option('--serve <options>').hideHelp()),
     async () => (await mounts()).mount,
   )
