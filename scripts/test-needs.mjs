@@ -74,6 +74,8 @@ const NEEDS = [
   program('mounts', 'fio'),
   program('mounts', 'rsync'),
   program('backups onto a mount', 'rsnapshot'),
+  program('watchers of a mount', 'inotifywait', 'inotify-tools'),
+  program('a media server on a mount', 'minidlnad', 'minidlna'),
   program('a share for Windows', 'smbd', 'samba'),
   program('a share for Windows', 'smbclient'),
   apt(

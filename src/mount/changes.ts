@@ -11,11 +11,19 @@ import type { Tree } from './tree.js'
 
 const RETRY_MS = 250
 
+/** Learns of changes before they are applied to the inode table. */
+export interface ChangeObserver {
+  changed(change: EntryChange): void
+  /** Called if changes after `version` may have been missed. */
+  missed(version: number): void
+}
+
 /**
  * Applies namespace changes to this mount's inode table, and sends the matching invalidation
  * notices to the kernel.
  */
 export class ChangeFollower {
+  observer: ChangeObserver | undefined
   readonly #tree: Tree
   readonly #link: NodeLink
   readonly #notify: (notice: KernelNotice) => void
@@ -41,8 +49,10 @@ export class ChangeFollower {
         for await (const { position, isReset, changes } of pages) {
           if (isReset) this.#forgetAll()
           this.#tree.isFollowed = true
+          if (isReset && since !== undefined) this.observer?.missed(since.index)
           for (const change of changes) {
             if (change.kind === 'moved') await this.#lookUpTarget(change)
+            this.observer?.changed(change)
             this.apply(change)
           }
           since = position

@@ -1,7 +1,11 @@
 /** Lists and unmounts the mounts on this machine. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { DpsError, parseMountTable } from '../base/index.js'
+import { DpsError, delay, parseMountTable } from '../base/index.js'
+
+/** A mount that raises inotify events is briefly in use by its own helper. */
+const BUSY_RETRIES = 10
+const BUSY_RETRY_MS = 100
 
 export interface MountedFolder {
   folder: string
@@ -48,11 +52,17 @@ export async function unmount(
     process.getuid?.() === 0
       ? ['umount', ...(isLazy ? ['-l'] : []), folder]
       : ['fusermount3', isLazy ? '-uz' : '-u', '--', folder]
-  const failure = await new Promise<string | undefined>((resolve) => {
-    execFile(command!, args, (error, _, stderr) => {
-      resolve(error === null ? undefined : stderr.trim() || error.message)
+  const attempt = () =>
+    new Promise<string | undefined>((resolve) => {
+      execFile(command!, args, (error, _, stderr) => {
+        resolve(error === null ? undefined : stderr.trim() || error.message)
+      })
     })
-  })
+  let failure = await attempt()
+  for (let i = 0; i < BUSY_RETRIES && /busy/i.test(failure ?? ''); i++) {
+    await delay(BUSY_RETRY_MS)
+    failure = await attempt()
+  }
   if (failure === undefined) return
   if (/busy/i.test(failure)) {
     throw new DpsError('FAILED_PRECONDITION', `${folder} is in use by a program`, {

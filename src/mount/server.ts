@@ -11,6 +11,7 @@ import { FileChanges } from './file-changes.js'
 import { FileSystem } from './file-system.js'
 import { HistoryFolder } from './history-folder.js'
 import type { Inode } from './inodes.js'
+import { WatchedMount } from './inotify/watched-mount.js'
 import { MountJournal } from './journal.js'
 import { LazyMount } from './lazy-mount.js'
 import { MountLocks } from './locks.js'
@@ -52,6 +53,8 @@ export interface MountServerInit {
   owner?: { uid?: number; gid?: number } | undefined
   /** If true, `link` makes a copy instead of failing. */
   linksAsCopies?: boolean
+  /** The mount point without symlinks, if inotify watchers must learn of changes by others. */
+  watchedAt?: string
   /** Size of the in-memory read cache, in bytes. */
   cacheBytes: number
   /** Called with the underlying error whenever a program gets EIO, and for background failures. */
@@ -86,17 +89,23 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   if (!isSuccessor) await otherSlots.check()
   void otherSlots.run()
   const notifier = new Notifier(fd)
-  const starting = new LazyMount(
-    () => start(init, { link, remotes, journal, notifier, stranded }),
-    journal,
-  )
+  const answer = (request: FuseRequest) => starting.answer(request)
+  const watched = init.watchedAt ? new WatchedMount(init.watchedAt, { answer }) : undefined
+  const components: StartComponents = { link, remotes, journal, notifier, stranded, watched }
+  const starting = new LazyMount(() => start(init, components), journal)
   const running = starting.run({ retries: isSuccessor })
   // The first server waits for startup, so that it can report why the folder can't be mounted.
   if (!isSuccessor) await running
   const requests = new OpenRequests((id) => starting.started?.locks.interrupt(id) ?? false)
   const commitAll = async () => await starting.started?.commitAll()
   const { successor } = init
-  const reloader = new Reloader({ system: starting, journal, notifier, commitAll, successor })
+  const reloader = new Reloader({
+    system: watched ?? starting,
+    journal,
+    notifier,
+    commitAll,
+    successor,
+  })
   await new Promise<void>((resolve, reject) => {
     running.catch(reject)
     const device: FuseDevice = new FuseDevice({
@@ -143,6 +152,7 @@ interface StartComponents {
   journal: MountJournal
   notifier: Notifier
   stranded: StrandedFiles
+  watched: WatchedMount | undefined
 }
 
 /**
@@ -151,7 +161,7 @@ interface StartComponents {
  */
 async function start(
   init: MountServerInit,
-  { link, remotes, journal, notifier, stranded }: StartComponents,
+  { link, remotes, journal, notifier, stranded, watched }: StartComponents,
 ) {
   const { path, height, isStrict, owner, isSuccessor } = init
   const root = await rootOf(link, init)
@@ -176,6 +186,7 @@ async function start(
   const changing = { entries, changes, locks, attributes }
   const system = new FileSystem({ tree, files, space, history, ...changing })
   const follower = new ChangeFollower(tree, link, (notice) => notifier.send(notice))
+  follower.observer = watched?.announce(tree, init.onFailure)
   const background = height === 0 ? [follower.run(), files.keepOpen()] : []
   const commitAll = async () => {
     await Promise.all([...tree.inodes.values()].map(({ edited }) => edited?.sync()))

@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { closeSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
+import { closeSync, readdirSync, readFileSync, realpathSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -52,8 +52,15 @@ export const mount: CliCommand = async (context, [given], options) => {
   const folder = resolve(String(given))
   const kernelOptions = kernelOptionsOf(options)
   const owner = ownerOf(options)
+  if (options.inotify === true && (options.readOnly === true || options.at !== undefined)) {
+    throw usageError(
+      '--inotify requires a writable mount',
+      'give the watching program a read-only bind mount of a writable one',
+    )
+  }
   await removeDeadMount(folder)
   checkFolder(folder)
+  const realFolder = realpathSync(folder)
   const path = String(options.path ?? '/')
   if (options.wait === true) await nodeOf(context)
   const { client } = await context.running()
@@ -84,6 +91,7 @@ export const mount: CliCommand = async (context, [given], options) => {
       JSON.stringify({
         ...serverOptions(entry.path, at, options),
         folder,
+        ...(options.inotify === true && { watchedAt: realFolder }),
         owner,
         client: randomUUID(),
         journalPath,
@@ -166,6 +174,7 @@ interface ServerOptions {
   height: number
   isStrict: boolean
   linksAsCopies: boolean
+  watchedAt?: string
   cacheBytes: number
   maxWaitMs?: number | undefined
   journalPath: string

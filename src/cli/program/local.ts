@@ -46,6 +46,7 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
         '--options <list>',
         'options of mount(8), separated by commas: noexec, noatime, nodiratime, nosymfollow, sync, dirsync',
       )
+      .option('--inotify', 'let programs that watch folders see changes made outside this mount')
       .option(
         '--link-as-copy',
         'when a program creates a hard link, make a copy that shares the content instead of failing',
