@@ -19,4 +19,4 @@ export {
 export { listMounts, SOURCE_PREFIX, unmount } from './mounts.js'
 export { reloadMount } from './reload.js'
 export { serveMount } from './server.js'
-export { claimSlot } from './slots.js'
+export { claimSlot, unmountAndSave } from './slots.js'

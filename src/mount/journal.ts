@@ -214,15 +214,17 @@ export class MountJournal {
 
   /**
    * Opens or creates the journal at `path`.
-   * @param isSuccessor whether to resume from the state that a previous server of this mount wrote
+   * @param isSuccessor whether to resume from the state that a previous server of this mount wrote.
+   *   If undefined, the journal is only read
    * @param root the cluster path that is mounted
    * @param client identifies the mount, and is the same for all of its servers
    * @throws if this is a successor, and the file can't be written or belongs to another mount
    */
-  constructor(path: string, isSuccessor: boolean, root = '/', client = 'mount') {
+  constructor(path: string, isSuccessor?: boolean, root = '/', client = 'mount') {
     this.#path = path
     this.#root = root
     if (existsSync(path)) this.#read()
+    if (isSuccessor === undefined) return
     if (!isSuccessor) {
       this.#endEarlierMount()
       this.#add({ client, root })
@@ -354,10 +356,12 @@ export class MountJournal {
     return lines && contentOf(lines)
   }
 
-  /** Returns the paths of the closed files whose content only the journal has. */
-  keptNames(): string[] {
-    const kept = this.writings().filter(({ state }) => state === 'kept')
-    return kept.flatMap(({ node }) => (this.#kept.has(node) && this.#pathOf(node)) || [])
+  /** Returns the paths or, if those are gone, the names of the files with uncommitted changes. */
+  unsavedNames(): string[] {
+    const changed = this.writings().filter(({ state }) => state !== 'clean')
+    const closed = [...this.#stranded.values(), ...this.unsaved()]
+    const names = closed.map(({ path, name }) => path ?? name)
+    return [...new Set([...names, ...changed.flatMap(({ node }) => this.#pathOf(node) ?? [])])]
   }
 
   /**

@@ -3,15 +3,13 @@
  * exits at a moment when the journal describes all of its state, and the keeper starts a successor
  * just as it does after a crash.
  */
-import { readFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { DpsError, delay, isAlive, withDeadline } from '../base/index.js'
 import type { FuseDevice } from './device.js'
 import type { FileSystem } from './file-system.js'
 import type { MountJournal } from './journal.js'
-import { FUSE_READ_FD } from './keeper.js'
 import type { Notifier } from './notifier.js'
-import { openPathOf, processIds } from './processes.js'
+import { openPathOf, serversOf } from './processes.js'
 import type { FuseRequest } from './protocol/request.js'
 
 /** The signal that asks a server to make way for a successor. */
@@ -127,17 +125,4 @@ export async function reloadMount(folder: string): Promise<void> {
   }
   // The kernel never caches this call, so it returns once the successor handles requests.
   await statfs(folder)
-}
-
-/** Finds the servers whose `--serve` options have this `folder`. Those of 0.4.0 have none. */
-function serversOf(folder: string): number[] {
-  return processIds().filter((pid) => {
-    if (openPathOf(pid, FUSE_READ_FD) !== '/dev/fuse') return false
-    try {
-      const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
-      return JSON.parse(args[args.indexOf('--serve') + 1]!).folder === folder
-    } catch {
-      return false
-    }
-  })
 }

@@ -99,7 +99,7 @@ export class StrandedFiles {
   readonly #worker: PacedWorker
 
   constructor(components: StrandedFilesComponents) {
-    const { onFailure } = components
+    const { journal, onFailure } = components
     this.#components = components
     this.#worker = new PacedWorker({ ...systemTime, log: {} }, () => this.#storeAll(), {
       name: 'stranded-files',
@@ -107,7 +107,7 @@ export class StrandedFiles {
       retryMaxMs: RETRY_MS_MAX,
       onError: (cause, { failures }) => {
         if (failures > 1) return
-        const files = plural(this.names().length, 'closed file')
+        const files = plural([...journal.stranded(), ...journal.unsaved()].length, 'closed file')
         const message = `${files} could not be saved to the drive yet; the data is kept in the mount's journal`
         onFailure(new DpsError('UNAVAILABLE', message, { cause }))
       },
@@ -129,12 +129,6 @@ export class StrandedFiles {
     journal.addUnsaved(file)
     journal.flush()
     this.#worker.wake()
-  }
-
-  /** Returns the paths or, if those are gone, the names of the files that are not saved yet. */
-  names(): string[] {
-    const { journal } = this.#components
-    return [...journal.stranded(), ...journal.unsaved()].map(({ path, name }) => path ?? name)
   }
 
   /**
@@ -241,6 +235,16 @@ export class StrandedFiles {
       }
     }
   }
+}
+
+/** Creates the error that reports the files whose changes only a mount's journal has. */
+export function unsavedError(names: readonly string[]): DpsError {
+  const list = [...names.slice(0, 10), ...(names.length > 10 ? ['…'] : [])].join(', ')
+  const what = `the changes to ${plural(names.length, 'file')} are not on the drive yet (${list})`
+  return new DpsError(
+    'UNAVAILABLE',
+    `${what}; they are kept on this machine, and are saved when you mount this folder again`,
+  )
 }
 
 function sha256Of({ data }: JournalContent): string {

@@ -1,6 +1,6 @@
 /** Serves a mounted folder until it is unmounted. */
 import { readFileSync } from 'node:fs'
-import { DpsError, delay, plural } from '../base/index.js'
+import { DpsError, delay } from '../base/index.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
 import { FuseDevice, WRITE_BYTES_MAX } from './device.js'
@@ -23,7 +23,7 @@ import { encodeInit } from './protocol/replies.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import { RELOAD_SIGNAL, Reloader, type Successor } from './reload.js'
 import { RemoteFiles } from './remote-files.js'
-import { StrandedFiles } from './save-again.js'
+import { StrandedFiles, unsavedError } from './save-again.js'
 import { OtherSlots, reportCorruption } from './slots.js'
 import { SpaceReport } from './space-report.js'
 import { SpanCache } from './span-cache.js'
@@ -85,7 +85,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const stranded = new StrandedFiles({ link, remotes, journal, onFailure })
   // Save the files left over from the previous mount first, so that programs can find them.
   if (!isSuccessor) await stranded.settled()
-  const otherSlots = new OtherSlots(init.journalPath, { link, onFailure })
+  const otherSlots = new OtherSlots(init.journalPath, { link, remotes, onFailure })
   if (!isSuccessor) await otherSlots.check()
   void otherSlots.run()
   const notifier = new Notifier(fd)
@@ -126,13 +126,8 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   await files?.closeAll()
   await stranded.stop()
   journal.flush()
-  const names = new Set([...stranded.names(), ...journal.keptNames()])
-  if (names.size > 0) {
-    const what = `the changes to ${plural(names.size, 'file')} are not on the drive yet`
-    const list = [...names].slice(0, 10).join(', ')
-    const next = 'they are kept on this machine, and are saved when you mount this folder again'
-    onFailure(new DpsError('UNAVAILABLE', `${what} (${list}); ${next}`))
-  }
+  const names = journal.unsavedNames()
+  if (names.length > 0) onFailure(unsavedError(names))
   await Promise.all(starting.started?.background ?? [])
 }
 

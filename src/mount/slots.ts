@@ -8,17 +8,21 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { DpsError, delay } from '../base/index.js'
+import { type AbortOptions, DpsError, delay, isAlive } from '../base/index.js'
 import { MountJournal } from './journal.js'
 import { createOwnedFile, ensureOwnedFolder } from './owned-files.js'
-import { openPathOf, processIds } from './processes.js'
-import { StrandedFiles, type StrandedFilesComponents } from './save-again.js'
+import { openPathOf, processIds, serversOf } from './processes.js'
+import { StrandedFiles, type StrandedFilesComponents, unsavedError } from './save-again.js'
 
 const SLOTS_MAX = 1000
 const JOURNAL = '.journal'
 /** Bounds of the interval between checks whether another mount of the folder has ended. */
 const CHECK_MS_MIN = 1_000
 const CHECK_MS_MAX = 60_000
+/** Maximum time for which `umount` waits for the remaining changes, and when it says so. */
+const SAVE_MS = 130_000
+const SAVE_NOTE_MS = 1_000
+const SAVE_POLL_MS = 50
 
 export interface MountSlot {
   logPath: string
@@ -123,11 +127,37 @@ export class OtherSlots {
       await stranded.settled()
       await stranded.stop()
       journal.close()
-      if ([...journal.stranded()].length === 0) this.#waiting.delete(slot)
+      if (journal.unsavedNames().length === 0) this.#waiting.delete(slot)
     } finally {
       fs.closeSync(lockFd)
     }
   }
+}
+
+/**
+ * Runs `unmount`, and then waits until the folder's servers have saved their remaining changes or
+ * have given up.
+ *
+ * @param onWait called if there are changes to wait for
+ * @returns the error that lists the files whose changes only a journal has, if there are any
+ */
+export async function unmountAndSave(
+  folder: string,
+  unmount: () => Promise<void>,
+  { onWait, signal }: AbortOptions & { onWait(): void },
+): Promise<DpsError | undefined> {
+  const servers = serversOf(folder)
+  const journals = servers.flatMap((pid) => openPathOf(pid, 2)?.replace(/\.log$/, JOURNAL) ?? [])
+  const unsaved = () => journals.flatMap((path) => new MountJournal(path).unsavedNames())
+  await unmount()
+  if (unsaved().length === 0) return undefined
+  // A container may still use the mount, in which case its server doesn't end.
+  for (let ms = 0; ms < SAVE_MS && servers.some(isAlive); ms += SAVE_POLL_MS) {
+    if (ms === SAVE_NOTE_MS) onWait()
+    await delay(SAVE_POLL_MS, { signal })
+  }
+  const names = unsaved()
+  return names.length === 0 ? undefined : unsavedError(names)
 }
 
 /** Reports that the journal at `path` had corrupt lines, if it did. */

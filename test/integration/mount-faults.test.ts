@@ -23,7 +23,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
     let mounted: MountedHosts
 
     beforeAll(async () => {
-      mounted = await mountHosts(3)
+      mounted = await mountHosts(3, '--timeout', '45s')
     })
 
     /** Returns the number of a host that doesn't lead, and that of the third host. */
@@ -110,6 +110,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       check()
       await node.start()
       await goesOn('after the restart of its node')
+      expect(writer.errors()).toEqual([])
 
       process.kill(mountServerOf(folders[here]!), 'SIGKILL')
       check()

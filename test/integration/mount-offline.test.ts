@@ -15,7 +15,7 @@ test.skipIf(noMountReason !== undefined)(
     const [a, b] = await Promise.all([spawnNode(), spawnNode()])
     const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
     await b.ok(['cluster', 'join', '--full-time', token])
-    const folder = await mountNode(a)
+    const folder = await mountNode(a, '--timeout', '1s')
     writeFileSync(join(folder, 'text'), 'still here')
     await eventually('the file is committed', async () => {
       return (await b.run(['cat', '/text'])).stdout === 'still here'

@@ -44,7 +44,11 @@ result = db.execute('pragma integrity_check').fetchone()[0], found == [(n, b'%d'
  */
 async function runServices(
   folder: string,
-  { rounds, fault, reader }: { rounds: number; fault(round: number): Promise<void>; reader(): TestNode },
+  {
+    rounds,
+    fault,
+    reader,
+  }: { rounds: number; fault(round: number): Promise<void>; reader(): TestNode },
 ): Promise<void> {
   const slices = Array.from({ length: rounds + 1 }, (_, at) => randomBytes(20 * MIB, at))
   const server = createServer().listen(0, '127.0.0.1')

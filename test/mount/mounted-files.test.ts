@@ -98,7 +98,15 @@ function mountOf(
   const tree = new Tree({ ...init, link, root: ROOT as never, journal })
   const reader = { read: ({ cid }: { cid: string }) => [Buffer.from(cid)] }
   const forget = async () => void calls.push('forget')
-  const files = new MountedFiles({ tree, link, remotes, journal, reader: reader as never, forget, stranded })
+  const files = new MountedFiles({
+    tree,
+    link,
+    remotes,
+    journal,
+    reader: reader as never,
+    forget,
+    stranded,
+  })
   const create = async (name: string, flags: number, folder = tree.inodes.root) => {
     const entry = { name, flags, mode: 0o644, uid: 0, gid: 0, exclusive: false }
     const [inode, { handle }] = await files.create(folder, entry)
@@ -157,7 +165,12 @@ test.each([
     return UNKNOWN_HANDLE
   }
   const unknown = { statFile: UNKNOWN_HANDLE, closeFile: UNKNOWN_HANDLE }
-  const answers = { openWrite: opened, writeFile: () => ({ ...entry, isChanged: true }), syncFile, ...unknown }
+  const answers = {
+    openWrite: opened,
+    writeFile: () => ({ ...entry, isChanged: true }),
+    syncFile,
+    ...unknown,
+  }
   const { files, create, requests } = mountOf(answers)
   const { file } = await create('a', WRITE_ONLY)
   const outcome = await files.sync(file).catch((error) => error.code)

@@ -190,6 +190,8 @@ const FIELDS: [name: RegExp, value: (draw: Draw, message: string, field: string)
       message.includes('Attribute') ? 'user.note' : draw.one(['single', 'default', 'reader']),
   ],
   [/^(client|owner)$/, () => 'c'],
+  [/^checkpoint$/, (draw, message) => (message.startsWith('Copy') && draw.chance(0.4) ? '' : 'k')],
+  [/^closesOthers$/, (draw) => draw.chance(0.1)],
   [/^mode$/, (draw) => (draw.option() ? 0o750 : undefined)],
 ]
 

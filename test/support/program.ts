@@ -31,7 +31,9 @@ export interface Program {
  * starts would close them, and so wait for a node that is stopped.
  */
 export function startProgram(folder: string): Program {
-  const child = spawn('python3', ['-c', INTERPRETER, folder], { stdio: ['pipe', 'pipe', 'inherit'] })
+  const child = spawn('python3', ['-c', INTERPRETER, folder], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  })
   cleanUp(() => void child.kill('SIGKILL'))
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   return {

@@ -11,7 +11,7 @@ import { ApiClient, checkDataFormat, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
 import { entryAt, readStateOf } from '../api/paths.js'
-import { pathWord, tilde, usageError } from '../output/errors.js'
+import { EXIT_PARTIAL, pathWord, tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 import { awaitDrive, deviceConnector } from './mount-device.js'
@@ -132,16 +132,23 @@ async function nodeOf(context: CommandContext): Promise<void> {
 
 /** Implements `umount`: unmounts a folder that was mounted with `mount`. */
 export const umount: CliCommand = async (context, [given], options) => {
-  const { listMounts, unmount } = await import('../../mount/index.js')
+  const { listMounts, unmount, unmountAndSave } = await import('../../mount/index.js')
   const folder = resolve(String(given))
   if (!listMounts().some((one) => one.folder === folder)) {
     throw new DpsError('NOT_FOUND', `no drive is mounted at ${shown(tilde(folder))}`, {
       hint: 'list the mounts with: dps-node mount ls',
     })
   }
-  await unmount(folder, { isLazy: options.lazy === true })
+  const onWait = () => context.note('saving the remaining changes to the drive')
+  const unsaved =
+    options.lazy === true
+      ? await unmount(folder, { isLazy: true })
+      : await unmountAndSave(folder, () => unmount(folder), { onWait, signal: context.signal })
   if (context.json) context.value({ event: 'unmounted', folder })
   else context.line(`unmounted ${shown(tilde(folder))}`)
+  if (!unsaved) return
+  context.noteAsIs(`warning: ${unsaved.message}`)
+  return EXIT_PARTIAL
 }
 
 /** Implements `mount --reload`. */

@@ -63,7 +63,7 @@ import {
   UPLOADS_BUDGET,
   unsetAttributes,
   type View,
-  versionsAround,
+  versionsAt,
   withUserAttribute,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -115,6 +115,8 @@ const OPEN_FILES_BUDGET = {
   factor: 2,
   name: 'openFiles',
 }
+/** Maximum number of a path's earlier versions to search for a CID. */
+const VERSIONS_MAX = 1000
 /** Marks a commit that no client waits for. */
 const UNAWAITED = AbortSignal.abort()
 
@@ -942,7 +944,8 @@ async function versionWithCid(
   call: CallOptions,
 ): Promise<{ cid: CID; sizeBytes: number }> {
   const { directoryId, name } = entryPlaceOf(view, path)
-  const past = await versionsAround(view, placeOf(path), { ...call, limit: 1000 })
+  const all = await versionsAt(view, placeOf(path), { ...call, limit: VERSIONS_MAX })
+  const past = all.filter(({ isHistoryOnly }) => !isHistoryOnly)
   for (const each of [entryIn(view, directoryId, name), ...past.map(({ entry }) => entry)]) {
     if (each?.kind === 'file' && each.fileId && cid.equals(cidOfBytes(each.fileId)))
       return { cid, sizeBytes: each.sizeBytes }
