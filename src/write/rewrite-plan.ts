@@ -33,9 +33,9 @@ import type { WantedCopies } from './wanted-copies.js'
 
 /**
  * Minimum utilization of a segment, in percent. A segment is compacted if the only file that refers
- * to it uses less.
+ * to it uses less. A person who runs `gc` accepts more rewriting for the same space.
  */
-const USED_PERCENT_MIN = 50
+const USED_PERCENT_MIN = { background: 50, manual: 80 }
 
 /**
  * Checks whether a group of extents must be rewritten to add, change or remove an erasure code.
@@ -153,6 +153,7 @@ export function needsSegments(view: View, fileId: FileId): boolean {
 /**
  * Decides whether a segmented file should be rewritten.
  *
+ * @param trigger whether a person has asked for the space
  * @returns undefined if no rewrite is needed. Otherwise `without` lists the segments to stop using,
  *   and `isUrgent` is false if the rewrite would only save space
  */
@@ -160,6 +161,7 @@ export function compactionOf(
   view: View,
   fileId: FileId,
   segments: readonly Segment[],
+  trigger: keyof typeof USED_PERCENT_MIN = 'background',
 ): { without: Segment[]; isUrgent: boolean } | undefined {
   const content = contentOf(view, fileId)
   if (content === undefined) return undefined
@@ -173,7 +175,7 @@ export function compactionOf(
   if (purged.length > 0) return { without: purged, isUrgent: true }
   if (isPartlyCold || isOnlyPast(content.policies.map(({ policy }) => policy))) return undefined
   const wasted = partly.filter((segment) => {
-    if (segment.usedPercent >= USED_PERCENT_MIN) return false
+    if (segment.usedPercent >= USED_PERCENT_MIN[trigger]) return false
     // A segment has one reference per policy of each file that uses it.
     const shared = contentOf(view, segment.fileId)
     return shared !== undefined && referencesOf(shared) === content.policies.length

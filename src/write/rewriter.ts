@@ -581,7 +581,7 @@ export function rewriter(
       const fileIds = await untidyFiles(view, { after, limit: TURN_FILES, signal })
       for (const fileId of fileIds) {
         const { without = [], isUrgent } =
-          compactionOf(view, fileId, segmentsOf(view, fileId) ?? []) ?? {}
+          compactionOf(view, fileId, segmentsOf(view, fileId) ?? [], 'manual') ?? {}
         if (isUrgent || unusedBytesOn(view, without, isMeant) === 0) continue
         wasted.set(textOf(fileId), without)
         watch(fileId)

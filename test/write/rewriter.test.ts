@@ -326,6 +326,17 @@ describe('rewriter: compaction', () => {
       expect([contentOf(state, base.bytes), reclaimableBytes()]).toEqual([undefined, 0])
     },
   )
+
+  test('only gc reclaims a segment of which a third is unused', async () => {
+    const { node, state, look, compact } = await cluster()
+    const base = await putBytes(node, '/a', randomBytes(12 * MIB, 1))
+    await edit(node, '/a', (file) => file.resize(8 * MIB))
+    await node.namespace.past.empty({ all: true })
+    await look(0, 11 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeDefined()
+    await compact()
+    expect(contentOf(state, base.bytes)).toBeUndefined()
+  })
 })
 
 describe('rewriter: files', () => {
