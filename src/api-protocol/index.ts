@@ -42,6 +42,7 @@ export {
   DIRECTORY_BYTES_MAX,
   DIRECTORY_ENTRIES_MAX,
   READ_BACK_FILES_MAX,
+  TEMPORARY_FILE_MS,
   VERIFIED_FILES_MAX,
 } from './limits.js'
 export { checkedInteger, checkJsonEnums, fromWire, toWire } from './mapping.js'

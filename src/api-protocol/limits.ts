@@ -13,3 +13,6 @@ export const READ_BACK_FILES_MAX = 256
  * header of a call between members.
  */
 export const VERIFIED_FILES_MAX = 1000
+
+/** Maximum age of a file that skips the trash when the client that created it removes it. */
+export const TEMPORARY_FILE_MS = 10_000

@@ -161,6 +161,7 @@ export type FileEditing = Pick<
   | 'open'
   | 'handle'
   | 'writable'
+  | 'noteWriters'
   | 'checkQuota'
   | 'sync'
   | 'saveCheckpoint'

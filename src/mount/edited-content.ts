@@ -32,6 +32,7 @@ import { isTransient } from './node-link.js'
 import { isHandleLost, RemoteFile, type RemoteFileOwner, type RemoteWork } from './remote-file.js'
 import type { RemoteFiles } from './remote-files.js'
 import type { UnsavedChanges } from './unsaved-files.js'
+import { WritingHandles } from './writing-handles.js'
 
 /**
  * Maximum size, in bytes, of the data in one call to the node. Matches the kernel's largest write.
@@ -140,7 +141,7 @@ export class EditedContent {
   /** Attributes to send to the node with the next commit. */
   #attributes: PendingAttributes = {}
   /** The FUSE handles that have made changes and have not been closed or synced since. */
-  readonly writing = new Set<number>()
+  readonly writing = new WritingHandles()
   /** Whether the file has uncommitted changes. */
   isChanged: boolean
   /** Whether a program has requested a lock on the file. */
@@ -551,7 +552,8 @@ export class EditedContent {
     const number = ++this.#syncs
     try {
       await this.#commit(
-        (given) => (edit, options, handle) => edit.syncFile({ handle, ...given }, options),
+        (given) => (edit, options, handle) =>
+          edit.syncFile({ handle, writers: this.writing.writers, ...given }, options),
       )
     } catch (error) {
       this.isChanged = true
@@ -653,7 +655,8 @@ export class EditedContent {
     const ranges = this.#takeRanges()
     try {
       await this.#commit(
-        (given) => (edit, options, handle) => edit.closeFile({ handle, ranges, ...given }, options),
+        (given) => (edit, options, handle) =>
+          edit.closeFile({ handle, ranges, writers: this.writing.writers, ...given }, options),
       )
     } catch (error) {
       this.#putBack(ranges)

@@ -2,6 +2,7 @@
  * Operations that change names and attributes. Each is committed before the kernel gets its reply,
  * except for attribute changes to files that are open for writing.
  */
+import { TEMPORARY_FILE_MS } from '../api-protocol/index.js'
 import { nowNs, toDpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import type { PendingAttributes } from './edited-content.js'
@@ -129,9 +130,12 @@ export class EntryEdits {
     const inode = tree.inodes.child(parent, name)
     if (inode !== undefined && hasNewFiles(inode)) throw new ErrnoError('ENOTEMPTY')
     files.newFiles.stopBatching(parent)
+    // The node sees a file that was saved late as younger than it is.
+    const isYoung = performance.now() - (inode?.createdMs ?? -Infinity) <= TEMPORARY_FILE_MS
+    const request = { path, client: isYoung ? files.newFiles.client : '' }
     await files.beforeRemoval(inode)
     await betweenSaves([inode], async () => {
-      await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath({ path }, options))
+      await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath(request, options))
       touch(parent)
       if (inode === undefined) return
       inode.facts = { ...inode.facts, ctimeNs: timeOf('now') }
@@ -226,6 +230,7 @@ export class EntryEdits {
       await files.resizeOpen({ node: inode.node, handle }, size)
     } else if (size !== undefined) {
       await files.editBriefly(inode, async (edited) => {
+        edited.writing.writers++
         await edited.resize(size)
         if (edited.writing.size === 0) await edited.sync()
       })

@@ -65,6 +65,8 @@ export interface Inode {
   facts: EntryMetadata
   /** The version of the most recent rename that this mount has seen. */
   movedVersion?: number
+  /** The `performance.now()` time at which this mount created the file, if it did. */
+  createdMs?: number
   /** ID of the thread that last modified the content. */
   writerPid?: number
   /** The access time, if a program has set one. It is kept only in this mount's memory. */

@@ -393,6 +393,7 @@ export class MountedFiles {
       throw new DpsError('INTERNAL', `the node returned no file state for ${path}`)
     const inode = this.#tree.inodes.put(parent, name, newFacts(file))
     if (opened.created) touch(parent)
+    if (opened.created) inode.createdMs = performance.now()
     if (opened.handle > 0) this.newFiles.created(parent, file.hasQuota)
     const edited = this.#attach(inode, { ...opened, truncates: truncate })
     const handle = this.#handles.add(inode, flags)

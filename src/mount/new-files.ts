@@ -42,7 +42,8 @@ interface ClosedFile {
 export class NewFiles {
   readonly #tree: Tree
   readonly #link: NodeLink
-  readonly #client: string
+  /** The ID under which the node knows this mount. */
+  readonly client: string
   /**
    * For each folder, the number of files created since the last removal or rename, and when the
    * node last created a file there.
@@ -57,7 +58,7 @@ export class NewFiles {
   constructor({ tree, link }: { tree: Tree; link: NodeLink }, client: string) {
     this.#tree = tree
     this.#link = link
-    this.#client = client
+    this.client = client
   }
 
   /**
@@ -188,7 +189,7 @@ export class NewFiles {
         // Someone else may have taken the name during an outage.
         ...(epoch !== options.epoch && { version: 0 }),
       }))
-      return edit.saveFiles({ client: this.#client, saved, replays: true }, options)
+      return edit.saveFiles({ client: this.client, saved, replays: true }, options)
     })
     return answer.files
   }

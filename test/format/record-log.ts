@@ -107,7 +107,8 @@ class Recorder {
 export async function runEveryCommand(): Promise<LogLine[]> {
   const log = new Recorder(await LoggedMachine.open())
   const parts = [members, files, folders, objects, extents, people, devices, locks, vaults]
-  for (const part of [...parts, readOnlyFolders, grants, history, accidents]) await part(log)
+  for (const part of [...parts, readOnlyFolders, grants, thinning, history, accidents])
+    await part(log)
   return log.lines
 }
 
@@ -216,6 +217,22 @@ async function folders(log: Recorder): Promise<void> {
   })
   await run({ type: 'remove', place: place('/scratch/below'), recursive: true })
   await run({ type: 'prune', directoryId: below, names: ['a'] })
+}
+
+async function thinning(log: Recorder): Promise<void> {
+  const { run } = log
+  const at = place('/database')
+  for (const text of ['db 1', 'db 2', 'db 3', 'db 4']) await log.put('/database', text)
+  const versions = [{ version: log.past - 1, next: log.past }]
+  expect(await run({ type: 'thinVersions', versions })).toEqual({ dropped: 1 })
+  const content = { kind: 'file' as const, fileId: fileId('db 5'), sizeBytes: 9, policy: 'default' }
+  const items = [{ place: at, content, attributes, amends: true }]
+  await run({ type: 'put', transactionId: await log.transaction(), items, closes: true, by })
+  const createdIndex = await log.put('/journal', 'journal 1')
+  await log.put('/other', 'other')
+  const version = await log.put('/journal', 'journal 2')
+  const temporary = { version, createdIndex, versions: [log.past] }
+  await run({ type: 'remove', place: place('/journal'), recursive: false, temporary, by })
 }
 
 async function objects(log: Recorder): Promise<void> {

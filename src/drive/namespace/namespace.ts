@@ -34,6 +34,7 @@ import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/in
 import {
   type Attributes,
   type ChangeFeed,
+  type CommandOf,
   contentOf,
   currentPathOf,
   type EntryFilter,
@@ -465,7 +466,8 @@ export class Namespace {
    */
   async remove(
     path: string,
-    options: { recursive?: boolean } & ExpectedVersion = {},
+    options: { recursive?: boolean } & Pick<CommandOf<'remove'>, 'temporary'> &
+      ExpectedVersion = {},
     call: CallOptions = {},
   ): Promise<{
     change: number
@@ -474,7 +476,7 @@ export class Namespace {
     mayStayPublic: boolean
   }> {
     const { metadata, peerId: by } = this.#components
-    const { recursive = false, version: expected } = options
+    const { recursive = false, version: expected, temporary } = options
     if (path.endsWith('/')) await this.#mustBeDirectory(path, call)
     let mayStayPublic = false
     if (recursive) {
@@ -484,7 +486,7 @@ export class Namespace {
       mayStayPublic = isLarge || (await hasPublicFiles(view, directoryId, abortOf(call.signal)))
       if (isLarge) await this.#components.history.sealBefore(call)
     }
-    const command = { type: 'remove' as const, place: placeOf(path), recursive, by }
+    const command = { type: 'remove' as const, place: placeOf(path), recursive, temporary, by }
     const { change } = await metadata.execute(
       { ...command, ...(expected !== undefined && { expected }) },
       call,

@@ -47,6 +47,7 @@ import {
   type View,
   versionsAt,
 } from '../../metadata/index.js'
+import { ThinnedGaps } from './thinned-gaps.js'
 
 /** Maximum number of steps in a plan. It bounds the memory used by one undo. */
 const STEPS_MAX = 1_000_000
@@ -160,14 +161,25 @@ export async function planUndo(
   })
 }
 
-/** Returns the steps that restore the namespace to its state at `timeMs`. */
+/**
+ * Returns the steps that restore the namespace to its state at `timeMs`. If a file's version of
+ * that time was thinned, the file goes back to the last one that was kept before it.
+ */
 export async function planRewind(
   view: View,
   { timeMs, below, mayChange, ...abort }: Options & { timeMs: number },
 ): Promise<UndoStep[]> {
   const plan = new Plan(view, below, { mayChange, caller: abort.caller })
-  for await (const { note, past } of newestEvents(view, abort)) {
-    if ((note?.timeMs ?? past!.endedAtMs) < timeMs) break
+  const gaps = new ThinnedGaps(view, timeMs)
+  for await (const { index, note, past } of newestEvents(view, abort)) {
+    const eventMs = note?.timeMs ?? past!.endedAtMs
+    if (eventMs < timeMs) {
+      if (!gaps.reaches(index, eventMs)) break
+      if (note !== undefined) for (const first of gaps.firstVersions(note)) plan.rewindEnd(first)
+      else if (gaps.precedesGap(past)) plan.rewindEnd(past)
+      continue
+    }
+    gaps.passLater(index, past)
     plan.pass(note)
     if (note !== undefined) plan.rewindNote(note)
     else if (beganAtMs(past.entry) < timeMs) plan.rewindEnd(past)

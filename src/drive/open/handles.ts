@@ -22,6 +22,10 @@ export interface Handle {
   readonly client: Client
   /** Whether the client has made changes through this handle since it last synced the file. */
   isWriting: boolean
+  /** Whether the client has ever made changes through this handle. */
+  hasWritten?: boolean
+  /** Number of programs that have written through this handle, as last reported by the client. */
+  writers?: number
 }
 
 export interface Client {
@@ -51,6 +55,11 @@ export interface HandleOwner {
   party?: Party
 }
 
+/** Returns the key of a client. It includes the owner, so that nobody can pose as another client. */
+export function clientKey(name: string, owner: string): string {
+  return `${owner} ${name}`
+}
+
 /**
  * The table of open file handles and their clients. The limits on handles and clients are shared
  * fairly among parties.
@@ -73,7 +82,7 @@ export class Handles {
    * @throws RESOURCE_EXHAUSTED if the party has too many clients
    */
   clientOf(name: string, { owner, party = { name: owner } }: HandleOwner): Client {
-    const key = `${owner} ${name}`
+    const key = clientKey(name, owner)
     let client = this.#clients.get(key)
     if (client === undefined) {
       if (!this.#clientsLimit.fits(party, 1)) {

@@ -2,6 +2,7 @@
 import { DpsError, type Party, type SerialQueue } from '../../base/index.js'
 import type { Attributes, Caller, DirectoryId, LockedFile } from '../../metadata/index.js'
 import type { OpenFile } from './open-file.js'
+import type { CommitSeries } from './series.js'
 
 /**
  * The location of an entry, as a parent directory ID and a name. Unlike a path, it does not change
@@ -42,6 +43,8 @@ export interface NamedFile {
   caller?: Caller | undefined
   /** Serializes all operations that modify this file's namespace entry. */
   readonly commits: SerialQueue
+  /** Tracks which of the file's commits may replace each other. */
+  readonly series: CommitSeries
   /** The locks acquired on the file through this node, by kind and owner. */
   readonly locks: Map<string, HeldLock>
   /** The nearest ancestor folder that had a quota when the file was last opened. */
@@ -85,4 +88,10 @@ export function checkNotLost({ lost }: NamedFile): void {
   const message =
     lost === 'lock' ? 'the lock on this file was lost' : 'some writes to this file were lost'
   throw new DpsError('FAILED_PRECONDITION', message, { hint: 'open the file again' })
+}
+
+/** Marks a file's changes so far as ready to commit. See {@link OpenFile.finish}. */
+export function finish({ file, series }: NamedFile): void {
+  if (file.isUnfinished) series.noteFinished()
+  file.finish()
 }

@@ -151,6 +151,7 @@ export function entryPlaceOf(view: View, path: string): EntryPlace {
   return { directoryId: directoryId ?? ROOT_DIRECTORY, name }
 }
 
-function keyOf({ directoryId, name }: EntryPlace): string {
+/** Returns a string that identifies a location, for use as a map key. */
+export function keyOf({ directoryId, name }: EntryPlace): string {
   return `${directoryId}/${name}`
 }

@@ -72,9 +72,15 @@ import type { Namespace } from '../namespace/namespace.js'
 import { allowanceAt, checkQuota, type GarbageBudget } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { contentOfCheckpoint, dropCheckpoint, saveCheckpoint } from './checkpoints.js'
-import { type Client, type Handle, type HandleOwner, Handles } from './handles.js'
+import { type Client, clientKey, type Handle, type HandleOwner, Handles } from './handles.js'
 import { MappingClaims } from './mapping-claims.js'
-import { checkNotLost, type EntryPlace, type HeldLock, type NamedFile } from './named-file.js'
+import {
+  checkNotLost,
+  type EntryPlace,
+  finish,
+  type HeldLock,
+  type NamedFile,
+} from './named-file.js'
 import { entryPlaceOf, NamedFiles } from './named-files.js'
 import {
   type LockOutcome,
@@ -83,8 +89,10 @@ import {
   type WantedLock,
 } from './node-locks.js'
 import { type CommittedFile, OpenFile, type OpenFileComponents } from './open-file.js'
+import { CommitSeries } from './series.js'
 import { SmallFiles } from './small-files.js'
 import { Staging, type StagingComponents } from './staging.js'
+import { Thinning } from './thinning.js'
 import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './write-back.js'
 
 /** Idle time after which a client's lease expires and its handles are closed. */
@@ -122,7 +130,7 @@ const UNAWAITED = AbortSignal.abort()
 
 export interface OpenFilesComponents
   extends Omit<OpenFileComponents, 'small' | 'memory' | 'staging'>,
-    WriteBackComponents {
+    Omit<WriteBackComponents, 'thinning'> {
   writes: OpenFileComponents['writes'] & WriteBackComponents['writes']
   store: OpenFileComponents['store'] & StagingComponents['store']
   metadata: WriteBackComponents['metadata'] & NodeLocksComponents['metadata']
@@ -162,6 +170,8 @@ export interface OpenOptions extends HandleOwner {
 /** Content to copy from: a checkpoint, or a current or earlier version of the file at a path. */
 export type StoredSource = { checkpoint: string } | { path: string; cid: CID }
 
+type Remover = Pick<OpenOptions, 'client' | 'owner'>
+
 interface RenameOptions {
   noReplace?: boolean
   versionFrom?: number
@@ -177,6 +187,7 @@ export class OpenFiles implements Part {
   readonly serviceId = 'open-files'
   readonly #components: OpenFilesComponents & OpenFileComponents
   readonly #writeBack: WriteBack
+  readonly #thinning: Thinning
   readonly #locks: NodeLocks
   readonly #mappings: MappingClaims
   readonly #lockedRanges = new FairLimit(LOCKED_RANGES_MAX)
@@ -202,7 +213,9 @@ export class OpenFiles implements Part {
     this.#components = { ...components, small, staging, memory: { usedBytes: 0 } }
     this.#locks = new NodeLocks(components, () => this.#fence())
     this.#mappings = new MappingClaims(this.#locks)
-    this.#writeBack = new WriteBack(this.#components, this.#locks, this.#files)
+    this.#thinning = new Thinning(components)
+    const committing = { ...this.#components, thinning: this.#thinning }
+    this.#writeBack = new WriteBack(committing, this.#locks, this.#files)
     this.#worker = new PacedWorker(
       { ...systemTime, log: components.log },
       (signal) => this.#tidy(signal),
@@ -219,6 +232,7 @@ export class OpenFiles implements Part {
    */
   async start(): Promise<void> {
     this.#worker.start()
+    this.#thinning.start()
     await this.#components.staging.measure().catch(() => {})
     const { signal } = this.#stopping
     this.#following = this.#files.follow(this.#components, { signal }).catch(() => {})
@@ -238,6 +252,7 @@ export class OpenFiles implements Part {
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
     await this.#following
+    await this.#thinning.stop()
     await this.#writeBack.stop()
     await tidied
     await this.#locks.stop()
@@ -271,7 +286,7 @@ export class OpenFiles implements Part {
     const { truncate = false, append: appends = false, wait = false } = options
     const isWriting = created || (truncate && canWrite)
     const handle = this.#handles.add({ named, canWrite, appends, client, isWriting })
-    if (isWriting) named.caller = call.caller
+    if (isWriting) noteChange(handle, call)
     if (canWrite) named.isReplayed = options.replays === true && named.isReplayed !== false
     if (truncate && canWrite) named.file.resize(0)
     if (created && wait) {
@@ -308,8 +323,17 @@ export class OpenFiles implements Part {
       throw new DpsError('FAILED_PRECONDITION', 'the file was opened read-only')
     }
     handle.isWriting = true
-    handle.named.caller = caller
+    noteChange(handle, { caller })
     return handle
+  }
+
+  /**
+   * Records how many programs have written through a handle that they share. If the number has
+   * changed, the version that the next commit replaces is never thinned.
+   */
+  noteWriters(handle: Handle, writers: number): void {
+    if (handle.canWrite && writers !== (handle.writers ?? 0)) handle.named.series.restart()
+    handle.writers = writers
   }
 
   /**
@@ -716,7 +740,7 @@ export class OpenFiles implements Part {
       return { version: 0 }
     }
     try {
-      if (isNew && !isChecked && moved.file.finished === undefined) moved.file.finish()
+      if (isNew && !isChecked && moved.file.finished === undefined) finish(moved)
       if (moved !== undefined) await this.#writeBack.commitNow(moved)
     } catch (error) {
       this.#failed(moved!, error)
@@ -760,19 +784,25 @@ export class OpenFiles implements Part {
    * Removes a file, symbolic link or empty folder. Open handles remain usable until they are
    * closed.
    *
+   * @param options.by the client that is removing the file. If it has just created the file, and
+   *   nobody else has changed it, the file skips the trash
    * @throws the same errors as `Namespace.remove`
    */
   async unlink(
     path: string,
-    { version, ...call }: CallOptions & ExpectedVersion = {},
+    { version, by, ...call }: CallOptions & ExpectedVersion & { by?: Remover | undefined } = {},
   ): Promise<void> {
     const view = await this.#components.metadata.read({ stale: true })
-    const named = this.#files.at(entryPlaceOf(view, path))
+    const place = entryPlaceOf(view, path)
+    const named = this.#files.at(place)
     const remove = async () => {
       // A file that has not been committed yet has no entry to remove.
       const isNew = named?.file.committed.version === 0 && named.place !== undefined
-      if (version !== undefined) await this.#components.namespace.remove(path, { version }, call)
-      else if (!isNew) await this.#components.namespace.remove(path, {}, call)
+      if (version !== undefined || !isNew) {
+        const temporary =
+          by && (await this.#thinning.temporaryAt(place, clientKey(by.client, by.owner)))
+        await this.#components.namespace.remove(path, { version, temporary }, call)
+      }
       if (named !== undefined) this.#files.forget(named)
     }
     // Run in the file's commit queue, because a concurrent commit would bring the file back.
@@ -871,6 +901,7 @@ export class OpenFiles implements Part {
       quotaFolder,
       isConditional,
       commits: new SerialQueue(),
+      series: new CommitSeries(this.#components.clock.now()),
       locks: new Map<string, HeldLock>(),
     }
     file.handles++
@@ -905,6 +936,7 @@ export class OpenFiles implements Part {
   async #tidy(signal: AbortSignal): Promise<number> {
     for (const client of this.#handles.takeIdle(LEASE_MS)) await this.#abandon(client)
     for (const named of this.#unsaved) await this.#release(named, UNAWAITED).catch(() => {})
+    this.#thinning.forgetOld()
     await this.#closeRevoked()
     await this.#components.staging.removeStrays({ signal }).catch(() => {})
     return RETRY_MS
@@ -951,6 +983,15 @@ async function versionWithCid(
       return { cid, sizeBytes: each.sizeBytes }
   }
   throw new DpsError('NOT_FOUND', `this version of ${path} is no longer kept`)
+}
+
+/** Records who is changing a file. The version that a handle first changes is never thinned. */
+function noteChange(handle: Handle, { caller }: CallOptions): void {
+  const { named, client, hasWritten } = handle
+  named.caller = caller
+  if (!hasWritten) named.series.restart()
+  handle.hasWritten = true
+  named.series.noteChange(client.key)
 }
 
 function rangesOf(view: View, { file, owner }: HeldLock): FileLock[] {

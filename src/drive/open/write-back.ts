@@ -17,11 +17,12 @@ import {
 } from '../../metadata/index.js'
 import { copiesOfPut, type Write, type Writes, type WrittenFile } from '../../write/index.js'
 import type { ContentHasher } from '../namespace/content-hasher.js'
-import type { EntryPlace, NamedFile } from './named-file.js'
+import { type EntryPlace, finish, type NamedFile } from './named-file.js'
 import type { NamedFiles } from './named-files.js'
 import type { NodeLocks } from './node-locks.js'
 import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
 import { SharedWrite } from './shared-write.js'
+import type { Thinning } from './thinning.js'
 
 /**
  * Time after which a shared write stops accepting more files. It is short because all changes in
@@ -40,6 +41,7 @@ export interface WriteBackComponents {
   writes: Pick<Writes, 'begin'>
   metadata: StateClient
   hasher: Pick<ContentHasher, 'add'>
+  thinning: Pick<Thinning, 'plan' | 'noteAttributes'>
 }
 
 export interface WriteBackOptions {
@@ -111,7 +113,7 @@ export class WriteBack {
   async commit(named: NamedFile, options: WriteBackOptions = {}): Promise<void> {
     // After lost locks or writes, the current content may be inconsistent. A state that was
     // finished earlier is still intact.
-    if (named.lost === undefined) named.file.finish()
+    if (named.lost === undefined) finish(named)
     // Align the delay, so that files closed in quick succession are committed together in one
     // command.
     if (!options.isUrgent) await delay(2 * REST_MS - (Date.now() % REST_MS))
@@ -137,20 +139,20 @@ export class WriteBack {
     for (const [name, value] of userAttributes) {
       const command = { type: 'setUserAttribute' as const, place: at, name, value }
       const { version } = await this.#components.metadata.execute(command, { caller })
+      this.#components.thinning.noteAttributes(named, version)
       file.committed = { ...file.committed, version }
     }
     named.userAttributes = undefined
   }
 
-  async #setAttributes(
-    { file, place, caller, isConditional }: NamedFile,
-    finished: FinishedState,
-  ): Promise<void> {
+  async #setAttributes(named: NamedFile, finished: FinishedState): Promise<void> {
+    const { file, place, caller, isConditional } = named
     const { directoryId, name } = place!
     const at = { directoryId, names: [name] }
     const expected = isConditional ? file.committed.version : undefined
     const command = { type: 'setAttributes' as const, place: at, expected, ...finished.attributes }
     const { version } = await this.#components.metadata.execute(command, { caller })
+    this.#components.thinning.noteAttributes(named, version)
     await file.committedAs({ ...file.committed, version }, finished)
   }
 
@@ -174,7 +176,8 @@ export class WriteBack {
       if (place === undefined) return
       const shared = await this.#sharedFor(view, { ...named, place }, entry)
       try {
-        const work = (write: Write) => this.#putWith(write, named, { ...options, place, entry })
+        const work = (write: Write) =>
+          this.#putWith(write, named, { ...options, place, entry, view })
         return await shared.use(work)
       } catch (error) {
         const { code, reason } = toDpsError(error)
@@ -194,10 +197,12 @@ export class WriteBack {
       isNew = false,
       place: { directoryId, name },
       entry,
-    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined },
+      view: planned,
+    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined; view: View },
   ): Promise<void> {
     const { file } = named
     const finished = file.finished!
+    const plan = this.#components.thinning.plan(named, { directoryId, name }, entry, planned)
     const flushed = await file.flush(finished.content)
     const { cid, sizeBytes, sha256 } = flushed
     // A new file replaces any existing entry and inherits nothing from it.
@@ -216,13 +221,15 @@ export class WriteBack {
         },
         attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
         expected: named.isConditional ? file.committed.version : isNew ? 0 : (entry?.version ?? 0),
+        ...(plan.amends && { amends: true }),
       },
       written,
     )
-    const { version } = await outcome
+    const { version, replaced } = await outcome
     const view = await this.#components.metadata.read({ stale: true })
     const id = entry?.kind === 'file' ? entry.id : entryIn(view, directoryId, name)?.id
     await file.committedAs({ version, id, cid, sizeBytes }, finished)
+    await plan.done({ version, replaced }, view)
   }
 
   async #send(write: Write, file: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {

@@ -261,8 +261,9 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       paths: noPaths,
       waitsForRoom: true,
       audit: 'continued',
-      async run({ handle: id, ...given }, call) {
+      async run({ handle: id, writers, ...given }, call) {
         const handle = reads(id, call)
+        editing.noteWriters(handle, writers)
         setAttributes(id, given, call)
         await waitFor(handle, editing.sync(handle, call.options))
         return stateOf(handle, call)
@@ -273,8 +274,9 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       paths: noPaths,
       waitsForRoom: true,
       size: WRITTEN_SIZE,
-      async run({ handle: id, discard, ...changes }, call) {
+      async run({ handle: id, discard, writers, ...changes }, call) {
         const handle = own(id, call)
+        editing.noteWriters(handle, writers)
         if (!discard) return await close(handle, changes, call)
         await editing.close(handle, { discard })
         return stateOf(handle, call)
@@ -363,8 +365,9 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       verb: 'write',
       paths: requestPath,
       waitsForRoom: true,
-      async run({ path, version }, call) {
-        await editing.unlink(path, { ...versionFromWire(version), ...call.options })
+      async run({ path, version, client }, call) {
+        const by = client === '' ? undefined : { client, owner: identityOf(call.principal) }
+        await editing.unlink(path, { ...versionFromWire(version), by, ...call.options })
         return {}
       },
     },

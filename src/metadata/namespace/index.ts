@@ -53,6 +53,7 @@ export { withdrawalOf } from './commands/public-access.js'
 export { lockedContent, PURGE_ITEMS_MAX } from './commands/purge.js'
 export { BUNDLES_LEVEL } from './commands/put.js'
 export { NAMESPACE_COMMANDS } from './commands/table.js'
+export { THINNING_LEVEL } from './commands/thinning.js'
 export { UsageTransaction } from './commands/usage-transaction.js'
 export { withUserAttribute } from './commands/user-attributes.js'
 export { ADDED_SEGMENTS_MAX } from './commands/written.js'
@@ -102,6 +103,7 @@ export {
   PUT_BYTES_MAX,
   PUT_ITEMS_MAX,
   TARGET_BYTES_MAX,
+  TEMPORARY_VERSIONS_MAX,
   TRANSACTION_TTL_MS_MAX,
   UNDO_AUTHOR,
 } from './limits.js'
@@ -160,6 +162,7 @@ export {
   idOf,
   lastChangeOf,
   pastVersionOf,
+  positionOf,
   readDirectory,
   readEntry,
   readTotals,

@@ -62,6 +62,8 @@ export const FOLDER_POLICIES_MAX = 4096
 export const PRUNE_NAMES_MAX = 512
 /** Maximum number of past versions that one command can restore or drop. */
 export const PAST_VERSIONS_MAX = 1024
+/** Maximum number of past versions that a temporary file can have and still skip the trash. */
+export const TEMPORARY_VERSIONS_MAX = 64
 /** Default undo window: how long past versions are kept. */
 export const UNDO_WINDOW_MS = 7 * 24 * 3600 * 1000
 export const UNDO_WINDOW_MS_MAX = 100 * 365 * 24 * 3600 * 1000

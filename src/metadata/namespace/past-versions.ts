@@ -19,6 +19,7 @@ import {
   numberOfPastName,
   PAST_VERSIONS_RANGE,
   pastIdRange,
+  pastNameKey,
   pastNameRange,
   pastNamesRange,
   pastVersionKey,
@@ -73,6 +74,18 @@ export async function versionsAt(
     found.push(...rows.flatMap(([key]) => pastVersionOf(view, numberOfPastName(key)) ?? []))
   }
   return found
+}
+
+/** Returns the number of the next newer past version with the same name in the same folder. */
+export async function nextVersion(
+  view: View,
+  { directoryId, name, number }: NumberedVersion,
+  options: AbortOptions = {},
+): Promise<number | undefined> {
+  const gte = bytesOfKey(pastNameKey(directoryId, name, number + 1))
+  const range = { ...pastNameRange(directoryId, name), gte, limit: 1 }
+  for await (const [row] of view.range(range, options)) return row && numberOfPastName(row[0])
+  return undefined
 }
 
 /**

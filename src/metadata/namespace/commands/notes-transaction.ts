@@ -1,6 +1,6 @@
 /** Writes the change notes of one command and prunes old ones. See `change-notes.ts`. Pure. */
 
-import type { ChangeNote, NotedEntry } from '../../../wire/state/types.js'
+import type { ChangeNote, EntryName, NotedEntry } from '../../../wire/state/types.js'
 import type { RecordTransaction } from '../../state-machine/index.js'
 import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../change-notes.js'
 
@@ -18,6 +18,8 @@ const NOTES_MAX = 20_000
  * added per command, so a backlog shrinks over time.
  */
 const DROPPED_MAX = 4
+/** Maximum number of recent change notes to search for an entry that is retracted. */
+const SEARCHED_MAX = 8
 
 /** Appends change notes to the state on behalf of one command. */
 export class NotesTransaction {
@@ -47,5 +49,31 @@ export class NotesTransaction {
       first++
     }
     this.#records.set(kept, { first, next })
+  }
+
+  /**
+   * Removes an entry from the note of the command at `index`, if that is one of the newest notes.
+   * An empty note gives up its number, because a database's journals would otherwise push the
+   * user's changes out of the notes within hours. `undo` ignores a note that is left behind.
+   */
+  retract({ directoryId, name }: EntryName, index: number): void {
+    const kept = this.#records.slot(NOTES_KEPT_KEY, NOTES_KEPT, { first: 1, next: 1 })
+    const { first, next } = kept.now!
+    const slotAt = (number: number) => this.#records.slot(noteKey(number), NOTES)
+    for (let number = next - 1; number >= Math.max(first, next - SEARCHED_MAX); number--) {
+      const note = slotAt(number).now
+      if (note === undefined || note.index < index) return
+      if (note.index > index) continue
+      const added = note.added.filter(
+        (each) => each.directoryId !== directoryId || each.name !== name,
+      )
+      if (added.length === note.added.length) continue
+      if (added.length > 0) this.#records.set(slotAt(number), { ...note, added })
+      else {
+        for (let at = number; at < next; at++) this.#records.set(slotAt(at), slotAt(at + 1).now)
+        this.#records.set(kept, { first, next: next - 1 })
+      }
+      return
+    }
   }
 }

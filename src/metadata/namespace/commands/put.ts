@@ -41,6 +41,7 @@ import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directo
 import { applyItems } from './items.js'
 import { checkAuthor, disposeEntry, originOf } from './past.js'
 import { checkNotWeaker } from './policies.js'
+import { amendedOrigin } from './thinning.js'
 import type { NamespaceTransaction } from './transaction.js'
 import { open } from './transactions.js'
 
@@ -57,8 +58,11 @@ export const put = namespaceCommand({
   tag: 50,
   request: wire.Put,
   result: wire.PutResult,
-  version: 2,
-  leastVersion: ({ bundles }) => (bundles === undefined ? 1 : 2),
+  version: 3,
+  leastVersion: ({ items, bundles }) => {
+    if (items.some(({ amends }) => amends)) return 3
+    return bundles === undefined ? 1 : 2
+  },
   audit: null,
   apply: applyPut,
 })
@@ -211,7 +215,9 @@ function putItem(
       isSameFile(entry.fileId, fileId) &&
       ACCESS.every((name) => entry.attributes[name] === attributes[name]) &&
       !isLockedEntry(entry, tx.confirmedMs)
-    const origin = isSame ? entry.origin : by === undefined ? by : originOf(tx, by)
+    const own = isSame ? entry.origin : by === undefined ? by : originOf(tx, by)
+    const amended = item.amends && own && !isSame ? amendedOrigin(tx, spot, own) : undefined
+    const origin = amended ?? own
     const file = { kind: 'file' as const, fileId, sizeBytes, ...carried, ...common }
     tx.setEntry(directoryId, name, origin === undefined ? file : { ...file, origin })
     if (isSame) {
@@ -223,6 +229,10 @@ function putItem(
         (entry.details ?? entry.expiresAtMs ?? item.ttlMs) !== undefined
       const outcome = isUpdated ? { updated: true } : { unchanged: true }
       return { version: common.version, replaced, ...outcome }
+    }
+    if (amended !== undefined) {
+      tx.unrefer(before!)
+      return { version: common.version, replaced }
     }
   } else {
     checkTarget(content.target)

@@ -13,6 +13,7 @@ import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import { removeImplicit } from './implicit-directories.js'
 import { checkAuthor, disposeEntry } from './past.js'
+import { discardTemporary } from './thinning.js'
 import type { NamespaceTransaction } from './transaction.js'
 
 export const remove = namespaceCommand({
@@ -20,6 +21,8 @@ export const remove = namespaceCommand({
   tag: 53,
   request: wire.Remove,
   result: wire.RemoveResult,
+  version: 2,
+  leastVersion: ({ temporary }) => (temporary === undefined ? 1 : 2),
   audit: null,
   apply: applyRemove,
 })
@@ -31,7 +34,7 @@ export const remove = namespaceCommand({
  */
 export function applyRemove(
   tx: NamespaceTransaction,
-  { place, recursive, expected, by, emptySinceNs, parents, change = tx.version }: Remove,
+  { place, recursive, expected, by, emptySinceNs, parents, temporary, change = tx.version }: Remove,
 ): RemoveResult {
   checkNames(tx, place)
   checkAuthor(by)
@@ -46,7 +49,8 @@ export function applyRemove(
   }
   const isEmptyBucket = folder?.entries === 0 && folder.ctimeNs === emptySinceNs
   tx.setEntry(directoryId, name, undefined)
-  disposeEntry(tx, spot, { by, isReplaced: false, isEmptyBucket, change })
+  if (temporary === undefined || !discardTemporary(tx, spot, temporary))
+    disposeEntry(tx, spot, { by, isReplaced: false, isEmptyBucket, change })
   if (parents) removeImplicit(tx, directoryId)
   return { change }
 }

@@ -22,6 +22,7 @@ import { removeVersion } from './remove-version.js'
 import { rename } from './rename.js'
 import { restore } from './restore.js'
 import { settleConflict } from './settle-conflict.js'
+import { thinVersions } from './thinning.js'
 import { closeTransactions, openTransaction, renewTransaction } from './transactions.js'
 import { setUserAttribute } from './user-attributes.js'
 import { addSegments, rewriteContent, rewriteExtent } from './written.js'
@@ -39,6 +40,7 @@ export const NAMESPACE_COMMANDS = [
   copy,
   restore,
   dropVersions,
+  thinVersions,
   setUndoWindow,
   setFolderWindow,
   applyPolicy,

@@ -836,6 +836,11 @@ export class NamespaceTransaction implements NamespaceTree {
     new NotesTransaction(this.#records).add(movedFrom ? { ...note, movedFrom } : note, keptSinceMs)
   }
 
+  /** Removes an entry that was added at a log index from the change notes, if it is recent. */
+  retractAddition(entry: EntryName, index: number): void {
+    new NotesTransaction(this.#records).retract(entry, index)
+  }
+
   /**
    * Records that a change by the author `by` cannot be undone, so that `undo` doesn't mistake an
    * older change for the most recent one.
