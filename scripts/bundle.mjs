@@ -62,6 +62,7 @@ const PARTS = {
     ],
   },
   device: { parent: 'cli', sources: indexesOf('paired-device') },
+  proxy: { parent: 'device', sources: ['src/paired-device/load-proxy.ts'] },
   sync: { parent: 'cli', sources: indexesOf('sync') },
   age: { parent: 'node', sources: ['src/vault/format/age.ts'] },
   's3-store': { parent: 'node', sources: ['src/vault/stores/s3-store.ts'] },

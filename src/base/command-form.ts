@@ -24,6 +24,8 @@ export interface CommandForm {
    * a single-file executable.
    */
   executable?: { path: string; system: string }
+  /** Set for the web app if the commands run on a device, which is then the one that serves it. */
+  isDevice?: true
 }
 
 /** The invocation of an installed program that uses the default data directory. */

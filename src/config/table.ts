@@ -191,7 +191,7 @@ const TABLE: Table = {
   api: {
     listen: {
       key: 'api.listen',
-      doc: 'HOST:PORT that the API listens on. Port 0 picks a free port. 0.0.0.0 accepts connections from any network, which require TLS and a login.',
+      doc: 'HOST:PORT that the API listens on. Port 0 picks a free port. 0.0.0.0 accepts connections from any network, which require TLS and a login. A device uses only the port, on 127.0.0.1, and by default picks one once.',
       fallback: '127.0.0.1:4180',
       shape: text.hostPort,
     },

@@ -1,18 +1,19 @@
 /**
  * The daemon of a device. It runs the connection to the cluster, the status reports, the services
- * that use them, and a loopback port for the `status` and `stop` commands.
+ * that use them, the listener for the web app and WebDAV, and a control port for commands.
  */
 import { createHash, randomBytes, randomUUID, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
-import { createServer } from 'node:http'
+import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { PairReport } from '../api-protocol/index.js'
-import { Lifecycle, type Part, writeFileDurably } from '../base/index.js'
+import { errorToJson, type PairReport } from '../api-protocol/index.js'
+import { Lifecycle, type Part, toDpsError, writeFileDurably } from '../base/index.js'
 import { type ApiClient, DeviceReporter, deviceFileOf } from '../client/index.js'
 import { createLog, type Log, type LogInit } from '../observability/index.js'
 import { DataDir } from '../store/index.js'
 import { DeviceLink, type DeviceLinkStatus } from './link.js'
+import { WebListener, type WebListenerInit, type WebStatus } from './web-listener.js'
 
 /** The dependencies passed to each service that runs in the device daemon. */
 export interface DevicePartInit {
@@ -37,6 +38,7 @@ export interface DeviceDaemonInit {
   mdns?: boolean
   /** The dps-node version to report, so that the drive can flag outdated devices. */
   version?: string
+  web: WebListenerInit
   /**
    * Creates the services, which start after the cluster connection and stop before it. They must be
    * able to start without a network.
@@ -47,6 +49,8 @@ export interface DeviceDaemonInit {
 export interface DeviceStatus extends DeviceLinkStatus {
   uptimeMs: number
   pairs: readonly PairReport[]
+  /** Undefined if the daemon is from release 0.4.0 or earlier. */
+  web?: WebStatus
 }
 
 /**
@@ -99,14 +103,17 @@ export class DeviceDaemon {
       const stopped = new Promise<void>((resolve) => {
         askToStop = resolve
       })
+      const web = new WebListener({ dataDir, link, log }, init.web)
       const status = (): DeviceStatus => {
-        return { ...link.status(), uptimeMs: Math.round(performance.now()), pairs: reporter.pairs }
+        const uptimeMs = Math.round(performance.now())
+        return { ...link.status(), uptimeMs, pairs: reporter.pairs, web: web.status() }
       }
-      const control = controlPort(dir.paths.api, instanceId, { status, askToStop })
+      const control = controlPort(dir.paths.api, instanceId, { status, askToStop, web })
       const lifecycle = new Lifecycle([
         { serviceId: 'device-link', stop: close },
         reporter,
         ...parts,
+        web,
         control,
       ])
       await lifecycle.start()
@@ -127,13 +134,14 @@ export class DeviceDaemon {
 }
 
 /**
- * Creates the loopback server for `GET /status` and `POST /stop`. Commands discover it through
- * `api.json`, in the same way that they discover a node.
+ * Creates the loopback server for `GET /status`, `POST /stop`, and the two requests of
+ * {@link answerForWeb}. Commands discover it through `api.json`, in the same way that they discover
+ * a node.
  */
 function controlPort(
   path: string,
   instanceId: string,
-  { status, askToStop }: { status(): DeviceStatus; askToStop(): void },
+  { status, askToStop, web }: { status(): DeviceStatus; askToStop(): void; web: WebListener },
 ): Part {
   const token = randomBytes(32).toString('base64url')
   const hash = (text: string) => createHash('sha256').update(text).digest()
@@ -142,6 +150,8 @@ function controlPort(
     const route = isOwner ? `${method} ${url}` : ''
     if (route === 'GET /status') response.end(JSON.stringify(status()))
     else if (route === 'POST /stop') response.end('{}', askToStop)
+    else if (route === 'POST /listen' || route === 'POST /login')
+      void answerForWeb(web, route, response)
     else response.writeHead(isOwner ? 404 : 401).end()
   })
   const close = () => server.close().closeAllConnections()
@@ -160,5 +170,23 @@ function controlPort(
       close()
       await rm(path, { force: true })
     },
+  }
+}
+
+/**
+ * Opens the web listener. `POST /listen` responds with its address. `POST /login` responds with a
+ * line that has a login link, and ends when a browser has used the link.
+ */
+async function answerForWeb(
+  web: WebListener,
+  route: string,
+  response: ServerResponse,
+): Promise<void> {
+  try {
+    const proxy = await web.open()
+    if (route === 'POST /listen') response.end(JSON.stringify({ url: proxy.url }))
+    else response.write(`${JSON.stringify(proxy.createLogin(() => response.end()))}\n`)
+  } catch (error) {
+    response.writeHead(500).end(JSON.stringify(errorToJson(toDpsError(error))))
   }
 }

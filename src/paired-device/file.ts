@@ -3,6 +3,7 @@
  * file's owner can read it.
  */
 
+import { join } from 'node:path'
 import type { KnownNode } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
 import { type DeviceFile, deviceFileOf } from '../client/index.js'
@@ -22,6 +23,14 @@ export function readDeviceFile(dataDir: string): DeviceFile {
   if (!isCorrupt)
     throw new DpsError('FAILED_PRECONDITION', 'this computer is not set up as a device')
   throw file.corruptError('to join again with a new code, first run: dps-node device leave --force')
+}
+
+/**
+ * Returns the folder with the port and logins of a device's listener. It is named after the
+ * device's id, so that they never apply to a later pairing. Without an id, returns its parent.
+ */
+export function loginsFolderOf(dataDir: string, deviceId = ''): string {
+  return join(dataDir, 'device-logins', deviceId)
 }
 
 /** Writes `device.json` and its mirror copy. */

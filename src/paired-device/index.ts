@@ -14,5 +14,6 @@
  * await link.close()
  */
 export { DeviceDaemon, type DevicePartInit, type DeviceStatus } from './daemon.js'
+export { type DavPassword, DavPasswords } from './dav-passwords.js'
 export { DeviceLink } from './link.js'
 export { checkCode, forgetCluster, joinCluster, leaveCluster } from './pairing.js'

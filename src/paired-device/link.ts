@@ -114,7 +114,7 @@ export class DeviceLink {
    */
   client(init: Pick<ApiClientInit, 'onStale' | 'onClose'> = {}): ApiClient {
     const { token } = this.#file
-    return new ApiClient({ ...init, url: 'http://localhost', token, connect: () => this.#socket() })
+    return new ApiClient({ ...init, url: 'http://localhost', token, connect: () => this.socket() })
   }
 
   /** Returns the device's identity and current connection state, without trying to connect. */
@@ -151,7 +151,11 @@ export class DeviceLink {
     await Promise.all([this.#saved, this.#dialer?.then((dialer) => dialer.close())])
   }
 
-  #socket(): StreamSocket {
+  /**
+   * Opens a connection to the node's API, for requests that carry a token themselves. It is
+   * destroyed with the errors that the calls of {@link client} fail with.
+   */
+  socket(): StreamSocket {
     const socket = new StreamSocket(this.#current().then((session) => session.openApi()))
     this.#sockets.add(socket)
     socket.once('close', () => {

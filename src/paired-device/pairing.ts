@@ -1,11 +1,12 @@
 /** Joins a cluster as a device, and leaves it again. */
 import { randomBytes } from 'node:crypto'
+import { rm } from 'node:fs/promises'
 import type { DeviceHello, KnownNode, NodeNotice } from '../api-protocol/index.js'
 import { type AbortOptions, DpsError, toDpsError, withDeadline } from '../base/index.js'
 import { deviceFileOf } from '../client/index.js'
 import { checkDeviceName, decodeDeviceCode, tokenFrom } from '../metadata/index.js'
 import { Dialer } from '../network/index.js'
-import { mergeNodes, nodesAt, readDeviceFile, writeDeviceFile } from './file.js'
+import { loginsFolderOf, mergeNodes, nodesAt, readDeviceFile, writeDeviceFile } from './file.js'
 import { withAddrs } from './link.js'
 import { findNode } from './search.js'
 import { ask, type NodeSession } from './session.js'
@@ -93,10 +94,11 @@ export async function leaveCluster(dataDir: string, options: PairingOptions = {}
 }
 
 /**
- * Deletes the locally stored token and node addresses, and leaves the rest of the directory
+ * Deletes the locally stored token, node addresses and logins, and leaves the rest of the directory
  * untouched.
  */
 export async function forgetCluster(dataDir: string): Promise<void> {
+  await rm(loginsFolderOf(dataDir), { recursive: true, force: true })
   deviceFileOf(dataDir).remove()
 }
 

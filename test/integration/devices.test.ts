@@ -38,8 +38,7 @@ test('a device uses the drive, keeps running while it is offline, and is notifie
   await laptop.ok(['put', path, '/film'])
   await laptop.ok(['get', '/film', '-o', `${path}.copy`])
   expect(readFileSync(`${path}.copy`).equals(bytes)).toBe(true)
-  for (const command of ['share /film', 'connect davfs2'])
-    expect((await laptop.run(command.split(' '))).stderr, command).toContain('has no web address')
+  expect((await laptop.run(['share', '/film'])).stderr).toContain('has no web address')
 
   await node.stop()
   const offline = await laptop.run(['ls', '--json'])

@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { expect, test, vi } from 'vitest'
 import { DEVICE_API_PROTOCOL } from '../../src/api-protocol/index.js'
+import { PLAIN_FORM } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { decodeDeviceCode, tokenFrom } from '../../src/metadata/index.js'
 import { Dialer, StreamSocket } from '../../src/network/index.js'
@@ -187,7 +188,13 @@ test('each member shows what a device reports', async () => {
   await (await DataDir.open(dataDir, { create: true })).close()
   await join((await a.client.devices.inviteDevice({})).code, dataDir)
   const parts = vi.fn((_: DevicePartInit) => [])
-  const device = await DeviceDaemon.start({ dataDir, log: { level: 'silent' }, addrs: [], parts })
+  const device = await DeviceDaemon.start({
+    dataDir,
+    log: { level: 'silent' },
+    addrs: [],
+    web: { port: 0, webDir: undefined, commandForm: PLAIN_FORM },
+    parts,
+  })
   cleanUp(() => device.stop())
   const listed = async (state: string) => {
     const [found] = (await b.client.devices.listDevices({})).devices

@@ -1,7 +1,8 @@
 // @module-tag full
 /** Devices and sync conflicts in the web app, with a real node behind it. */
 import { afterAll, expect, test } from 'vitest'
-import { DeviceLink, joinCluster } from '../../src/paired-device/index.js'
+import { DeviceLink } from '../../src/paired-device/link.js'
+import { joinCluster } from '../../src/paired-device/pairing.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { barriers, closeBrowser, hasBrowser, openDrive, openPage, putFiles } from './browser.js'
 

@@ -3,8 +3,22 @@
 import type { Token } from '../../api-protocol/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
+import { localPasswords, removeLocalPassword } from './dav-passwords.js'
 import { foldersText, withoutTrailingSlash } from './folders.js'
 import { noteCreated } from './users.js'
+
+type Listed = Pick<
+  Token,
+  | 'id'
+  | 'label'
+  | 'user'
+  | 'role'
+  | 'paths'
+  | 'readOnlyPaths'
+  | 'suspendedPaths'
+  | 'createdAtMs'
+  | 'expiresAtMs'
+>
 
 /**
  * Runs `token ls`: lists the API tokens, excluding share links (which are also stored as tokens).
@@ -12,7 +26,21 @@ import { noteCreated } from './users.js'
 export const tokenList: CliCommand = async (context) => {
   const { client } = await context.running()
   const answer = await client.access.listTokens({}, { signal: context.signal })
-  const tokens = answer.tokens.filter(({ share }) => share === '')
+  const tokens: Listed[] = answer.tokens.filter(({ share }) => share === '')
+  // A read-only device lists its own token, and keeps its WebDAV passwords itself.
+  const [own] = tokens
+  for (const { id, folder, createdAtMs } of await localPasswords(context)) {
+    const paths = folder === '/' ? (own?.paths ?? []) : [folder]
+    const rights = { role: 'reader' as const, paths, readOnlyPaths: [], suspendedPaths: [] }
+    tokens.push({
+      id,
+      label: 'WebDAV',
+      user: own?.user ?? '',
+      ...rights,
+      createdAtMs,
+      expiresAtMs: 0,
+    })
+  }
   if (context.json) for (const token of tokens) context.value(jsonOf(token))
   else if (tokens.length > 0) context.table(tokens.map(rowOf), 4)
   else context.note('there are no tokens; create one with: dps-node token create')
@@ -48,8 +76,10 @@ interface CreateOptions {
 
 /** Runs `token rm`: revokes an API token by its id. */
 export const tokenRemove: CliCommand = async (context, [id]) => {
-  const { client } = await context.running()
-  await client.access.removeToken({ id: String(id) }, { signal: context.signal })
+  if (!(await removeLocalPassword(context, String(id)))) {
+    const { client } = await context.running()
+    await client.access.removeToken({ id: String(id) }, { signal: context.signal })
+  }
   if (context.json) context.value({ event: 'removed', id })
   else context.line(`removed the token ${shown(String(id))}`)
 }
@@ -64,7 +94,7 @@ function jsonOf({
   suspendedPaths,
   createdAtMs,
   expiresAtMs,
-}: Token) {
+}: Listed) {
   const created = new Date(createdAtMs).toISOString()
   const expires = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
   return {
@@ -80,7 +110,7 @@ function jsonOf({
   }
 }
 
-function rowOf({ id, label, user, role, expiresAtMs, ...folders }: Token): string[] {
+function rowOf({ id, label, user, role, expiresAtMs, ...folders }: Listed): string[] {
   return [
     id,
     user === '' ? 'owner' : user,

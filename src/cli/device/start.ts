@@ -4,6 +4,7 @@
  */
 import { commandIn, raceSignal } from '../../base/index.js'
 import { packageVersion, type Settings } from '../../config/index.js'
+import { splitHostPort } from '../../node/index.js'
 import type { DevicePartInit } from '../../paired-device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
@@ -21,12 +22,15 @@ export async function startDevice(context: CommandContext, log: Settings['log'])
   const { DeviceDaemon } = await import('../../paired-device/index.js')
   const { level, format } = log
   const parts = async (init: DevicePartInit) => [await syncOfDevice(context, log, init)]
+  const isPortSet = (context.sources.get('api.listen') ?? 'default') !== 'default'
+  const port = isPortSet ? splitHostPort(settings.api.listen)!.port : 0
   const init = {
     dataDir,
     log: { level, format },
     addrs: network.bootstrap,
     mdns: network.mdns,
     version: packageVersion(),
+    web: { port, webDir: settings.webDir, commandForm: context.commandForm },
     parts,
   }
   const device = await DeviceDaemon.start(init)
@@ -52,6 +56,7 @@ function announceReady(context: CommandContext, name: string): void {
   }
   const next = [
     ['sync add ~/Documents /documents', 'keep a folder in sync with the drive'],
+    ['web', 'open the drive in a browser'],
     ['status', 'check the connection to the drive'],
     ['service install', 'start at every login (stop this process first)'],
   ].map(([words, what]) => [`  ${commandIn(context.commandForm, words!)}`, `# ${what}`])

@@ -25,12 +25,17 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
   // An offline daemon retries only occasionally, so try to connect from this command instead.
   const link = running?.node ? running : await linkStatus(context)
   const { name, id, clusterId, node, relay, hasQuorum, error } = link
-  const { uptimeMs = null, pairs = [] } = running ?? {}
+  const { uptimeMs = null, pairs = [], web } = running ?? {}
   const isRemoved = error?.code === 'UNAUTHENTICATED'
   const state = node !== null ? 'connected' : isRemoved ? 'removed' : 'offline'
   if (context.json) {
     const connection = { state, node, relay, hasQuorum, error }
-    const run = { running: running !== undefined, uptimeMs, pairs }
+    const run = {
+      running: running !== undefined,
+      uptimeMs,
+      pairs,
+      web: web ?? { url: null, error: null },
+    }
     context.value({ device: name, id, clusterId, ...connection, ...run })
   } else {
     const row = (label: string, text: string) => context.line(`${label.padEnd(11)}${text}`)
@@ -44,6 +49,8 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
       const quorum = hasQuorum ? '' : '; too few machines are online, so the drive is read-only'
       row('Node', `connected to ${shown(node)}${through}${quorum}`)
     }
+    if (web?.url) row('Web', `${web.url}, for the web app and WebDAV`)
+    else if (web?.error) row('Web', `${shown(web.error.message)}; ${context.hint(web.error.hint)}`)
     await showPairs(context)
   }
   return isRemoved ? 12 : 0

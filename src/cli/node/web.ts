@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { childController, delay } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { newDeviceLogin } from '../device/web-access.js'
+import { usageError } from '../output/errors.js'
 import { remoteAccessLines } from './remote-access.js'
 
 /**
@@ -17,11 +19,18 @@ const OPEN_MS = 20_000
 
 /**
  * Implements `web`: creates a single-use login link, and opens it in a browser or prints it.
- * `--lan` and `--no-lan` turn access from the local network on and off.
+ * `--lan` and `--no-lan` turn access from the local network on and off. On a device, the link leads
+ * to the device's own listener.
  */
 export const web: CliCommand = async (context, _args, options) => {
-  context.refuseDevice('web')
   const { lan, print = false } = options as { lan?: boolean; print?: boolean }
+  const { isDevice } = context
+  if (isDevice && lan !== undefined) {
+    throw usageError(
+      `--${lan ? '' : 'no-'}lan requires a node; a device serves the web app only to this computer`,
+      "run this command on one of the drive's machines, or use the web app here with: dps-node web",
+    )
+  }
   const { client } = await context.running()
   const { signal } = context
   const address = await (lan === undefined
@@ -34,7 +43,8 @@ export const web: CliCommand = async (context, _args, options) => {
   }
   const call = childController(signal)
   try {
-    const login = () => newLogin(client, call.signal)
+    const login = () =>
+      isDevice ? newDeviceLogin(context, call.signal) : newLogin(client, call.signal)
     const { url: own, expires, used } = await login()
     const url = lan ? `${address.url}/${new URL(own).hash}` : own
     if (context.json) {
@@ -43,7 +53,9 @@ export const web: CliCommand = async (context, _args, options) => {
       context.line(url)
     } else if (lan || !hasDesktop(context)) {
       if (!lan) context.line(url)
-      if (address.url === '') {
+      if (isDevice) {
+        context.note('note: this link works only on this computer')
+      } else if (address.url === '') {
         context.note(
           'note: this link works only on this machine; for other devices, run: dps-node web --lan',
         )

@@ -9,6 +9,12 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'Another peer on the same machine needs only its own --data-dir. If the default ports are in use at its first start, it picks free ones and saves them in config.toml. Its ports never change by themselves after that.',
     'With --background, the log is written to background.log in the data directory. If the node is already running and no settings are given, the command succeeds without doing anything. To start at boot, see "service install".',
   ],
+  web: [
+    'On a device, dps-node must be running. The web app then has the permissions of the device, and --lan is not available.',
+  ],
+  connect: [
+    'A device offers only WebDAV, at an address that works on that computer while dps-node is running.',
+  ],
   put: ['On a device, --ttl works only for single files.'],
   cp: [
     'The copy shares its stored data with the original, but counts towards quotas. Folders are never merged.',

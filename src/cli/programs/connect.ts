@@ -6,6 +6,7 @@ import { withoutTrailingSlash } from '../access/folders.js'
 import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
+import { newDavPassword } from '../device/web-access.js'
 import { usageError } from '../output/errors.js'
 import { createKey } from './s3-keys.js'
 
@@ -123,6 +124,8 @@ ${address} ${USER} ${token}
   },
 }
 
+const BASIC_WITHOUT_TLS = String.raw`Explorer sends passwords without TLS only if BasicAuthLevel is 2 in the registry key HKLM\SYSTEM\CurrentControlSet\Services\WebClient\Parameters, which applies to all servers; restart the WebClient service after changing it`
+
 interface ConnectOptions {
   path?: string
   readOnly?: boolean
@@ -130,11 +133,17 @@ interface ConnectOptions {
 
 /**
  * Runs `connect`: creates an S3 key or a WebDAV token for the given program, and prints a
- * ready-to-use configuration.
+ * ready-to-use configuration. On a device, it offers only WebDAV, at the device's own listener.
  */
 export const connect: CliCommand = async (context, [given], options) => {
   const program = String(given)
   const [s3, dav] = [S3_PROGRAMS, DAV_PROGRAMS].map((all) => Object.hasOwn(all, program))
+  if (context.isDevice && !dav) {
+    throw usageError(
+      `a device offers only WebDAV, and has no configuration for '${program}'; supported programs: ${Object.keys(DAV_PROGRAMS).join(', ')}`,
+      "for S3, run this command on one of the drive's machines; any WebDAV program can use the address and password from: dps-node connect finder",
+    )
+  }
   if (!s3 && !dav) {
     const names = Object.keys({ ...S3_PROGRAMS, ...DAV_PROGRAMS }).join(', ')
     throw usageError(`no configuration for '${program}'; supported programs: ${names}`)
@@ -178,13 +187,24 @@ async function connectS3(
 async function connectDav(
   context: CommandContext,
   program: string,
-  { path = '/', readOnly = false }: ConnectOptions,
+  { path, readOnly = false }: ConnectOptions,
 ): Promise<Connected> {
   const { config, trust, needsTls } = DAV_PROGRAMS[program]!
-  const folder = withoutTrailingSlash(clusterPath(path))
+  const folder = withoutTrailingSlash(clusterPath(path ?? '/'))
   if (folder.startsWith('s3:')) throw usageError('WebDAV can access folders, but not S3 buckets')
-  const { client } = await context.running()
-  const ownUrl = await reachableUrl(context)
+  const below = folder === '/' ? '' : folder.split('/').map(encodeURIComponent).join('/')
+  if (context.isDevice) {
+    const { origin, id, password } = await newDavPassword(
+      context,
+      folder === '/' ? undefined : folder,
+      readOnly,
+    )
+    context.note('note: this address works on this computer while dps-node is running')
+    if (needsTls) context.note(`note: ${BASIC_WITHOUT_TLS}`)
+    const access = { address: `${origin}/dav${below}/`, token: password }
+    return { config: config(access), trust: undefined, remove: `token rm ${id}` }
+  }
+  const { client, url: ownUrl } = await context.running()
   const { signal } = context
   // The program stores the token in a file, so the token must not have admin rights.
   const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' as const }
@@ -198,7 +218,6 @@ async function connectDav(
       { hint: HOW_TO_LET_OTHERS_IN },
     )
   }
-  const below = folder === '/' ? '' : folder.split('/').map(encodeURIComponent).join('/')
   return {
     config: config({ address: `${origin}/dav${below}/`, token: secret }),
     trust: ca === '' ? undefined : trust,

@@ -68,7 +68,7 @@ export function webAppRoute(
       access.checkHost(http.request)
       return access.principalOf(http)
     },
-    handler: (http) => serve(directory, form, http),
+    handler: (http) => serveWebApp(directory, form, http),
   }
 }
 
@@ -91,7 +91,7 @@ export function commandFormRoute(form = PLAIN_FORM): Route {
 }
 
 /** Removes local paths from a command form, because they may reveal the user's account name. */
-function withoutPaths({ program, nodeFlag, executable }: CommandForm): CommandForm {
+export function withoutPaths({ program, nodeFlag, executable }: CommandForm): CommandForm {
   const isGeneral = /^(npx dps-node|(node |\.\/)?bin[/\\]dps-node\.cjs)$/.test(program)
   return {
     program: isGeneral ? program : PLAIN_FORM.program,
@@ -105,7 +105,12 @@ function withoutPaths({ program, nodeFlag, executable }: CommandForm): CommandFo
   }
 }
 
-async function serve(
+/**
+ * Sends the web app's file for a request, or the app itself if the browser wants a page.
+ *
+ * @throws NOT_FOUND if there is no such file
+ */
+export async function serveWebApp(
   directory: string | undefined,
   form: CommandForm,
   http: HttpCall,
