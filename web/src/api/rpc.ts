@@ -120,7 +120,9 @@ export function errorOf(body: unknown, fallback: string): ApiError {
     hint = details?.[0]?.debug?.hint,
     reason = details?.[0]?.debug?.reason,
   } = (outer.error ?? outer) as ErrorBody
-  const own = reason === 'NODE_STOPPING' ? 'offline' : (code?.toLowerCase() ?? fallback)
+  // A device that serves the app reports NODE_UNREACHABLE while it can't reach the drive.
+  const isOffline = reason === 'NODE_STOPPING' || reason === 'NODE_UNREACHABLE'
+  const own = isOffline ? 'offline' : (code?.toLowerCase() ?? fallback)
   if (own !== 'unauthenticated')
     return new ApiError(own, message ?? 'The drive rejected the request.', hint)
   for (const listener of unauthenticatedListeners) listener()

@@ -5,7 +5,13 @@
 import { type Entry, parentOf } from '../api/drive'
 import type { Person } from '../api/people'
 import { clipboard } from '../state/clipboard'
-import { refusalToChange, refusalToChangeAll, refusalToUse } from '../state/person'
+import {
+  mayChangeOwn,
+  person,
+  refusalToChange,
+  refusalToChangeAll,
+  refusalToUse,
+} from '../state/person'
 import { changeStars, hasStar } from '../state/stars'
 
 export interface Command {
@@ -59,6 +65,7 @@ export function matchesKeys(event: KeyboardEvent, keys: string): boolean {
 const one = (chosen: readonly Entry[]) => chosen.length === 1
 const none = (chosen: readonly Entry[]) => chosen.length === 0
 const some = (chosen: readonly Entry[]) => chosen.length > 0
+const mayStar = (chosen: readonly Entry[]) => some(chosen) && mayChangeOwn(person.value)
 
 export interface CommandActions {
   open(entry: Entry): void
@@ -152,14 +159,14 @@ function allCommands(actions: CommandActions): Definition[] {
       needs: [refusalToUse],
       title: 'Add to Starred',
       icon: 'star',
-      isPossible: (chosen) => some(chosen) && !chosen.every(hasStar),
+      isPossible: (chosen) => mayStar(chosen) && !chosen.every(hasStar),
       run: (chosen) => changeStars(chosen, true),
     },
     {
       id: 'unstar',
       title: 'Remove from Starred',
       icon: 'star',
-      isPossible: (chosen) => some(chosen) && chosen.every(hasStar),
+      isPossible: (chosen) => mayStar(chosen) && chosen.every(hasStar),
       run: (chosen) => changeStars(chosen, false),
     },
     {

@@ -2,7 +2,7 @@
 import { closeSession } from '../api/session'
 import { report } from '../state/actions'
 import { isBusy, reloadWithoutAsking } from '../state/leaving'
-import { person } from '../state/person'
+import { person, useIsOwner } from '../state/person'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
 
@@ -15,17 +15,18 @@ export async function logOut(): Promise<void> {
 /** Renders a link to the account page and, for everyone except the owner, a logout button. */
 export function LogOut() {
   const { user, displayName } = useStore(person)
+  const isOwner = useIsOwner()
   return (
     <>
       <a className="btn icon tiny" href="#account" title="Account">
         <Icon name="key" />
         <span>Account</span>
       </a>
-      {user !== '' && (
+      {!isOwner && (
         <button
           type="button"
           className="btn icon tiny"
-          title={`Log out ${displayName || user}`}
+          title={`Log out ${displayName || user}`.trim()}
           onClick={() => void logOut()}
         >
           <Icon name="leave" />

@@ -2,7 +2,7 @@
 import { Button } from 'react-aria-components/Button'
 import { Menu, MenuItem, MenuTrigger } from 'react-aria-components/Menu'
 import { Popover } from 'react-aria-components/Popover'
-import { person, seesEverything } from '../state/person'
+import { person, seesEverything, useIsOwner } from '../state/person'
 import { historyOf } from '../state/place'
 import { useStore } from '../state/store'
 import { system } from '../state/system'
@@ -14,6 +14,7 @@ import { logOut } from './log-out'
 /** Renders the "More" menu, with the pages and actions that don't fit in a phone's bottom bar. */
 export function MoreMenu() {
   const who = useStore(person)
+  const isOwner = useIsOwner()
   const lacking = useStore(system)?.lacking ?? 0
   return (
     <MenuTrigger>
@@ -59,7 +60,7 @@ export function MoreMenu() {
             <Icon name="key" small />
             Account
           </MenuItem>
-          {who.user !== '' && (
+          {!isOwner && (
             <MenuItem onAction={() => void logOut()}>
               <Icon name="leave" small />
               Log out {who.displayName || who.user}

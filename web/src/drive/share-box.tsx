@@ -1,15 +1,17 @@
 /** The Share dialog, which shows and changes who has access to a file or folder. */
 import { Fragment, useEffect, useRef } from 'react'
 import { pathPrefix } from '../../../src/base/write-scope'
-import { type Link, listLinks, removeLink } from '../api/people'
+import { type Link, listLinks, readAddress, removeLink } from '../api/people'
 import { nameOf } from '../state/actions'
+import { useIsDevice } from '../state/commands'
 import { type SharedItem, sharedItem, shareLink, shownLink } from '../state/links'
-import { mayUse, person, useIsAdmin } from '../state/person'
+import { mayChangeOwn, mayUse, person, useIsAdmin } from '../state/person'
 import { page, place } from '../state/place'
 import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { Failure, useAttempt } from '../system/attempt'
+import { AddressNote } from '../ui/for-others'
 import { plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
@@ -37,6 +39,7 @@ export function ShareButton({ item }: { item?: SharedItem }) {
 export function ShareBox() {
   const item = useStore(sharedItem)
   const isAdmin = useIsAdmin()
+  const isDevice = useIsDevice()
   const title = `Share “${nameOf(item?.path ?? '/')}”`
   const close = () => {
     shownLink.set(undefined)
@@ -57,7 +60,7 @@ export function ShareBox() {
                 'People and links follow this folder when it is renamed or moved.'
               : 'Saving this file keeps its link. If the file is deleted or renamed, the link ends once its name has been vacant for 10 seconds.'}
             {!isAdmin &&
-              ' You see only your own links. To share with a person who has an account, ask an administrator.'}
+              ` You see only ${isDevice ? 'the links that this device created' : 'your own links'}. To share with a person who has an account, ask an administrator.`}
           </p>
         </div>
       )}
@@ -70,6 +73,14 @@ function ShareLinks({ item: { path } }: { item: SharedItem }) {
   const shown = useStore(shownLink)
   const all = useQuery((signal) => listLinks({ signal }), JSON.stringify([path, shown]))
   const { isBusy, error, run } = useAttempt()
+  const isDevice = useIsDevice()
+  const mayGrant = mayChangeOwn(useStore(person))
+  // A device serves no guests, so a link needs an address of the drive's own.
+  const { value: address } = useQuery(
+    async (signal) => (isDevice ? readAddress({ signal }) : undefined),
+    '',
+  )
+  const mayCreate = mayGrant && (!isDevice || address?.isForOthers === true)
   const contains = (folder: string) => pathPrefix(path).startsWith(pathPrefix(folder))
   const buckets = useStore(publicBuckets).filter((bucket) => contains(bucket.path))
   // The guests of an upload link can't see anything inside its folder.
@@ -89,19 +100,23 @@ function ShareLinks({ item: { path } }: { item: SharedItem }) {
     <section aria-label="Links">
       <header>
         <h3>Links</h3>
-        <button
-          type="button"
-          className="btn line"
-          aria-disabled={isBusy}
-          onClick={() => run(() => shareLink(path))}
-        >
-          <Icon name="plus" small />
-          Create a link
-        </button>
+        {mayCreate && (
+          <button
+            type="button"
+            className="btn line"
+            aria-disabled={isBusy}
+            onClick={() => run(() => shareLink(path))}
+          >
+            <Icon name="plus" small />
+            Create a link
+          </button>
+        )}
       </header>
+      {!mayGrant && <p className="note">This device is read-only, so it can’t create links.</p>}
+      {mayGrant && address?.isForOthers === false && <AddressNote address={address} />}
       <Failure error={error} />
       {all.error && <p className="note warn">{all.error}</p>}
-      {all.value && links.length + buckets.length === 0 && (
+      {mayCreate && all.value && links.length + buckets.length === 0 && (
         <p className="muted small">
           No links yet. Anyone who has a link can open it without an account.
         </p>

@@ -1,4 +1,5 @@
 /** The drive's sidebar. */
+import { shownSummary } from '../state/commands'
 import { mayChange, person, seesEverything } from '../state/person'
 import { addressOf, historyOf, page } from '../state/place'
 import { useStore } from '../state/store'
@@ -128,10 +129,10 @@ function State({ system: { status, lacking } }: { system: System }) {
       {health?.summary &&
         (hasNodes ? (
           <a href="#system" title="Show all machines">
-            {health.summary}
+            {shownSummary(health.summary)}
           </a>
         ) : (
-          <p>{health.summary}</p>
+          <p>{shownSummary(health.summary)}</p>
         ))}
       {problems.length > 0 && (
         <a className={`note problems ${isCritical(status) ? 'bad' : 'warn'}`} href="#system">

@@ -15,6 +15,7 @@ import { ApiError } from '../api/rpc'
 import { logOut } from '../drive/log-out'
 import { SuspendedPaths } from '../people/suspended-paths'
 import { report } from '../state/actions'
+import { useIsDevice } from '../state/commands'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
@@ -23,8 +24,45 @@ import { formatExactTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { CreateOwnerAccount } from './owner-account'
 
-/** Lets the logged-in user manage their password, passkeys, sessions and tokens. */
+/** Renders the account page. */
 export function Account() {
+  const isDevice = useIsDevice()
+  return (
+    <>
+      <header className="top">
+        <div className="crumbs">
+          <h1>Account</h1>
+        </div>
+      </header>
+      <div className="scroll">
+        <div className="account">{isDevice ? <DeviceAccount /> : <OwnAccount />}</div>
+      </div>
+    </>
+  )
+}
+
+/** Describes the permissions of the device that serves the app. A device has no account to manage. */
+function DeviceAccount() {
+  const { user, displayName, role, paths } = useStore(person)
+  return (
+    <>
+      <p className="muted">
+        You are logged in as <b>this device</b>
+        {user && `, which belongs to ${displayName || user}`}.
+      </p>
+      <section aria-label="Permissions">
+        <h2>Permissions</h2>
+        <p>{rightsOf({ share: '', role, paths: [...paths], isBroken: false })}</p>
+        <p className="muted">
+          To manage passwords, people or the drive itself, log in on one of the drive’s machines.
+        </p>
+      </section>
+    </>
+  )
+}
+
+/** Lets the logged-in user manage their password, passkeys, sessions and tokens. */
+function OwnAccount() {
   const { user, displayName } = useStore(person)
   const { value, error, read } = useQuery(
     (signal) => Promise.all([showAccount({ signal }), listTokensOf(user, { signal })]),
@@ -41,33 +79,24 @@ export function Account() {
   const [account, tokens = []] = value ?? []
   return (
     <>
-      <header className="top">
-        <div className="crumbs">
-          <h1>Account</h1>
-        </div>
-      </header>
-      <div className="scroll">
-        <div className="account">
+      <p className="muted">
+        You are logged in as <b>{displayName || user || 'the owner of this drive'}</b>
+        {displayName && ` (${user})`}.
+      </p>
+      {error && <p className="warn">{error}</p>}
+      {user === '' && (
+        <section aria-label="Your account">
+          <h2>Log in from other browsers</h2>
           <p className="muted">
-            You are logged in as <b>{displayName || user || 'the owner of this drive'}</b>
-            {displayName && ` (${user})`}.
+            The owner has no password. Create an account to log in without running a command.
           </p>
-          {error && <p className="warn">{error}</p>}
-          {user === '' && (
-            <section aria-label="Your account">
-              <h2>Log in from other browsers</h2>
-              <p className="muted">
-                The owner has no password. Create an account to log in without running a command.
-              </p>
-              <CreateOwnerAccount />
-            </section>
-          )}
-          {account?.hasPassword && <Password user={user} tokens={tokens.length} onChanged={read} />}
-          {account && user !== '' && <Passkeys user={user} account={account} after={after} />}
-          {account && <Logins account={account} after={after} />}
-          {account && <Tokens tokens={tokens} after={after} />}
-        </div>
-      </div>
+          <CreateOwnerAccount />
+        </section>
+      )}
+      {account?.hasPassword && <Password user={user} tokens={tokens.length} onChanged={read} />}
+      {account && user !== '' && <Passkeys user={user} account={account} after={after} />}
+      {account && <Logins account={account} after={after} />}
+      {account && <Tokens tokens={tokens} after={after} />}
     </>
   )
 }
@@ -252,7 +281,12 @@ function Tokens({ tokens, after }: { tokens: readonly Token[]; after: After }) {
   )
 }
 
-function rightsOf({ share, role, paths, isBroken }: Token): string {
+function rightsOf({
+  share,
+  role,
+  paths,
+  isBroken,
+}: Pick<Token, 'share' | 'role' | 'paths' | 'isBroken'>): string {
   if (isBroken) return 'This link doesn’t work; see Links'
   if (share !== '') return share === 'drop' ? 'Guests can upload' : 'Guests can view'
   if (paths.length === 0) return 'No access'

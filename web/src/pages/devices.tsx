@@ -13,8 +13,8 @@ import {
 import { type Address, readAddress } from '../api/people'
 import { SuspendedPaths } from '../people/suspended-paths'
 import { report } from '../state/actions'
-import { useCommandForm } from '../state/commands'
-import { person, useDisplayName } from '../state/person'
+import { useCommandForm, useIsDevice } from '../state/commands'
+import { mayChangeOwn, person, useDisplayName } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
@@ -47,20 +47,27 @@ export function Devices() {
   const ask = (signal: AbortSignal) => listDevices({ signal })
   const { value: devices, error, read } = useQuery(ask, '', READ_EVERY_MS)
   const [isAdding, setAdding] = useState(false)
+  const mayGrant = mayChangeOwn(useStore(person))
+  const isDevice = useIsDevice()
   return (
     <>
       <header className="top">
         <div className="crumbs">
           <h1>Devices</h1>
         </div>
-        <button type="button" className="btn line" onClick={() => setAdding(true)}>
-          <Icon name="plus" small />
-          Add a device
-        </button>
+        {mayGrant && (
+          <button type="button" className="btn line" onClick={() => setAdding(true)}>
+            <Icon name="plus" small />
+            Add a device
+          </button>
+        )}
       </header>
       {!isAdding && <LanLine />}
       <div className="scroll">
         {error && <p className="note warn">{error}</p>}
+        {isDevice && (
+          <p className="note">Only this device and those that it has added are shown here.</p>
+        )}
         {devices?.length === 0 && (
           <div className="empty">
             <Icon name="laptop" />
@@ -84,6 +91,7 @@ export function Devices() {
 function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
   const { id, user, state, pairs, paths, readOnly } = device
   const [isRemoving, setRemoving] = useState(false)
+  const mayGrant = mayChangeOwn(useStore(person))
   const isInvited = state === 'invited'
   const name = device.name || 'New device'
   const [text, icon] = STATES[state] ?? [state, 'info']
@@ -116,14 +124,16 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
         <Icon name={icon} small />
         {text}
       </span>
-      <button
-        type="button"
-        className="btn icon tiny"
-        aria-label={`Remove ${name}`}
-        onClick={isInvited ? remove : () => setRemoving(true)}
-      >
-        <Icon name="trash" small />
-      </button>
+      {mayGrant && (
+        <button
+          type="button"
+          className="btn icon tiny"
+          aria-label={`Remove ${name}`}
+          onClick={isInvited ? remove : () => setRemoving(true)}
+        >
+          <Icon name="trash" small />
+        </button>
+      )}
       <MessageBox title={`Remove ${name}`} isOpen={isRemoving} onClose={() => setRemoving(false)}>
         <div className="ask-first">
           <h2>Remove {name}?</h2>

@@ -3,6 +3,7 @@ import { type Link, listLinks, removeLink } from '../api/people'
 import { LinkLine } from '../drive/link-line'
 import { PublicLines } from '../drive/public-access'
 import { nameOf, report } from '../state/actions'
+import { useIsDevice } from '../state/commands'
 import { shownLink } from '../state/links'
 import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
@@ -24,6 +25,7 @@ export function Links() {
     read,
   } = useQuery((signal) => listLinks({ signal }), key, READ_EVERY_MS)
   const hasPublic = useStore(publicBuckets).length > 0
+  const isDevice = useIsDevice()
   const remove = ({ id, path }: Link) =>
     removeLink(id).then(() => {
       showToast(`The link to “${nameOf(path)}” was revoked`)
@@ -41,8 +43,12 @@ export function Links() {
         {links?.length === 0 && !hasPublic && (
           <div className="empty">
             <Icon name="share" />
-            <b>Nothing is shared with guests</b>
-            <p>Select a file or folder, and choose “Share”.</p>
+            <b>{isDevice ? 'This device has created no links' : 'Nothing is shared with guests'}</b>
+            <p>
+              {isDevice
+                ? 'Links that were created elsewhere are not shown here.'
+                : 'Select a file or folder, and choose “Share”.'}
+            </p>
           </div>
         )}
         <ul className="two-lines">

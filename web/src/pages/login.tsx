@@ -3,7 +3,7 @@ import { type FormEvent, useEffect, useState } from 'react'
 import { canUsePasskeys, openWithPasskey, PasskeyError } from '../api/passkeys'
 import { ApiError } from '../api/rpc'
 import { openWithPassword, readOpenIdProvider } from '../api/session'
-import { loadCommandForm } from '../state/commands'
+import { loadCommandForm, useIsDevice } from '../state/commands'
 import { isBusy as isUploading } from '../state/leaving'
 import { useQuery } from '../state/use-query'
 import { Command } from '../ui/command'
@@ -17,12 +17,43 @@ interface LoginProps {
   onLogin(): Promise<void>
 }
 
+/** Renders the login page of a node or of a device. */
+export function Login(props: LoginProps) {
+  const [isKnown, setKnown] = useState(props.endedFor !== undefined)
+  useEffect(() => void loadCommandForm().then(() => setKnown(true)), [])
+  const isDevice = useIsDevice()
+  if (!isKnown) return null
+  return isDevice ? <DeviceLogin {...props} /> : <LoginForm {...props} />
+}
+
+/** Explains how to log in on a device, which accepts only its own login links. */
+function DeviceLogin({ endedFor }: LoginProps) {
+  return (
+    <main className="center">
+      <Mark state="whole" />
+      <h1>Log in to the drive</h1>
+      <EndedNote endedFor={endedFor} />
+      <p>To log in, run this on this computer:</p>
+      <Command words="web" />
+    </main>
+  )
+}
+
+function EndedNote({ endedFor }: { endedFor: string | undefined }) {
+  if (endedFor === undefined) return null
+  return (
+    <p role="status">
+      Your session has ended.
+      {isUploading() && ' Your uploads will resume when you log in again.'}
+    </p>
+  )
+}
+
 /** Renders the login form, with password, passkey and OpenID options. */
-export function Login({ endedFor, onLogin }: LoginProps) {
+function LoginForm({ endedFor, onLogin }: LoginProps) {
   const [error, setError] = useState<string>()
   const [isBusy, setBusy] = useState(false)
   const other = useQuery(readOpenIdProvider, '')
-  useEffect(() => void loadCommandForm(), [])
   const logIn = async (open: () => Promise<void>, whenWrong: string) => {
     setBusy(true)
     try {
@@ -45,12 +76,7 @@ export function Login({ endedFor, onLogin }: LoginProps) {
     <main className="center">
       <Mark state="whole" />
       <h1>Log in to the drive</h1>
-      {endedFor !== undefined && (
-        <p role="status">
-          Your session has ended.
-          {isUploading() && ' Your uploads will resume when you log in again.'}
-        </p>
-      )}
+      <EndedNote endedFor={endedFor} />
       <form className="form" onSubmit={withPassword}>
         <label>
           Name
@@ -123,6 +149,10 @@ export function loginError(thrown: unknown, whenWrong: string): string {
 
 /** Renders the page shown when the node is not responding or, with `isCutOff`, has no quorum. */
 export function Unreachable({ isCutOff = false }) {
+  useEffect(() => void loadCommandForm(), [])
+  const why = useIsDevice()
+    ? 'This computer may be offline, or the drive may be stopped.'
+    : 'It may be stopped or still starting.'
   return (
     <main className="center">
       <Mark state="away" />
@@ -130,10 +160,8 @@ export function Unreachable({ isCutOff = false }) {
         {isCutOff ? 'The drive can’t reach its other machines.' : 'The drive is not responding.'}
       </h1>
       <p>
-        {isCutOff
-          ? 'It can’t verify your access until they are back online.'
-          : 'It may be stopped or still starting.'}{' '}
-        Nothing is lost.
+        {isCutOff ? 'It can’t verify your access until they are back online.' : why} Nothing is
+        lost.
       </p>
       <button type="button" className="btn line" onClick={() => location.reload()}>
         Try again

@@ -5,7 +5,7 @@
 import { useState } from 'react'
 import { listUsers, setUser } from '../api/people'
 import { ApiError } from '../api/rpc'
-import { person } from '../state/person'
+import { useIsOwner } from '../state/person'
 import { PersistentStore, useStore } from '../state/store'
 import { showToast } from '../state/toasts'
 import { useQuery } from '../state/use-query'
@@ -20,7 +20,7 @@ const isPostponed = new PersistentStore('account-postponed', false)
  * dismissed.
  */
 export function OwnerAccountNote() {
-  const isOwner = useStore(person).user === ''
+  const isOwner = useIsOwner()
   return !useStore(isPostponed) && isOwner ? <Offer /> : null
 }
 

@@ -23,3 +23,21 @@ export async function loadCommandForm(): Promise<void> {
 export function useCommandForm(): CommandForm {
   return useStore(form)
 }
+
+/** Returns whether a device serves the app, in which case the browser acts as that device. */
+export function useIsDevice(): boolean {
+  return useStore(form).isDevice === true
+}
+
+/** Like {@link useIsDevice}, for code that runs only after the login. */
+export function isDevice(): boolean {
+  return form.value.isDevice === true
+}
+
+/**
+ * Adapts the node's health summary to a device, where "this machine" would read as the device,
+ * although it means the node.
+ */
+export function shownSummary(summary: string): string {
+  return isDevice() ? summary.replace('this machine', 'the drive’s machine') : summary
+}

@@ -5,7 +5,7 @@
 import { accessAt, WriteScope } from '../../../src/base/write-scope'
 import { namesOf } from '../api/drive'
 import { listUsers, type Person, readPerson, type User } from '../api/people'
-import { loadCommandForm } from './commands'
+import { isDevice, loadCommandForm } from './commands'
 import { Store, useStore } from './store'
 
 export const person = new Store<Person>({ user: '', displayName: '', role: 'reader', paths: [] })
@@ -43,6 +43,19 @@ export function useDisplayName(name: string): string {
 /** Returns whether the logged-in user is an admin, who can manage users, nodes and policies. */
 export function useIsAdmin(): boolean {
   return useStore(person).role === 'admin'
+}
+
+/** Returns whether the node's owner is logged in. A device may have no user either. */
+export function useIsOwner(): boolean {
+  return useStore(person).user === '' && !isDevice()
+}
+
+/**
+ * Returns whether the user can change their own stars, links and devices. A read-only device can't,
+ * although a person who can only read can.
+ */
+export function mayChangeOwn({ role }: Person): boolean {
+  return role !== 'reader' || !isDevice()
 }
 
 /** Returns whether the user has access to the whole drive, which also lets them see its nodes. */

@@ -2,6 +2,7 @@
 
 import type { ClusterFiles, ClusterState, NodeState } from '../api/monitor'
 import type { Watched } from '../state/cluster'
+import { shownSummary } from '../state/commands'
 import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, overflowNote, plural } from '../ui/format'
@@ -75,7 +76,7 @@ export function Overview({ watched }: PageProps) {
 
 function Sentence({ files, spares }: Pick<ClusterState, 'files' | 'spares'>) {
   if (!files) return <h1 className="sentence">Checking the status of your files…</h1>
-  const [main, more] = sentenceParts(files.summary)
+  const [main, more] = sentenceParts(shownSummary(files.summary))
   const rest = [more, ...spares.map(({ message }) => `${message}.`)].filter(Boolean).join(' ')
   return (
     <h1 className="sentence">

@@ -1,7 +1,9 @@
 /** The sidebar of the settings pages. */
+
 import type { ClusterFiles } from '../api/monitor'
 import { LogOut } from '../drive/log-out'
 import { type Watched, watched } from '../state/cluster'
+import { shownSummary } from '../state/commands'
 import { useIsAdmin } from '../state/person'
 import { addressOf, place } from '../state/place'
 import { useStore } from '../state/store'
@@ -70,7 +72,7 @@ export function SystemSide({ page }: { page: string }) {
 
 /** Shows the health summary and the total disk usage of all nodes. */
 function Files({ watched: { nodes }, files }: { watched: Watched; files: ClusterFiles }) {
-  const [main, rest] = sentenceParts(files.summary)
+  const [main, rest] = sentenceParts(shownSummary(files.summary))
   const all = nodes.reduce((sum, { capacityBytes = 0 }) => sum + capacityBytes, 0)
   const used = nodes.reduce((sum, { usedBytes = 0 }) => sum + usedBytes, 0)
   const text = `${formatBytes(used)} of ${formatBytes(all)} used`

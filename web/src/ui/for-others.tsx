@@ -5,8 +5,8 @@
 import { lazy, type ReactNode, Suspense, useState } from 'react'
 import { type Address, isHere, readAddress, setLan } from '../api/people'
 import { report } from '../state/actions'
-import { person } from '../state/person'
-import { useStore } from '../state/store'
+import { useIsDevice } from '../state/commands'
+import { useIsOwner } from '../state/person'
 import { showToast } from '../state/toasts'
 import { useQuery } from '../state/use-query'
 import { Failure, useAttempt } from '../system/attempt'
@@ -51,9 +51,21 @@ interface AddressNoteProps {
  * owner turn on local network access.
  */
 export function AddressNote({ address, onChange }: AddressNoteProps) {
-  const isOwner = useStore(person).user === ''
+  const isOwner = useIsOwner()
+  const isDevice = useIsDevice()
   const { isBusy, error, run } = useAttempt()
   const open = () => run(() => setLan(true).then(onChange))
+  if (!address.isForOthers && isDevice) {
+    return (
+      <div className="note warn only-here">
+        <b>The drive has no address that other people or phones can open.</b>
+        <span>
+          Its owner can allow network access on the drive’s machine, with{' '}
+          <Command words="web --lan" isElsewhere />
+        </span>
+      </div>
+    )
+  }
   if (!address.isForOthers) {
     return (
       <div className="note warn only-here">
@@ -96,7 +108,7 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
 
 /** Tells the owner when local network access is on, and offers to turn it off. */
 export function LanLine() {
-  const isOwner = useStore(person).user === ''
+  const isOwner = useIsOwner()
   const { value: address, read } = useQuery((signal) => readAddress({ signal }), '')
   const [isAsking, setAsking] = useState(false)
   if (!isOwner || !address?.isLan) return null
