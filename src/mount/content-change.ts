@@ -25,6 +25,28 @@ export type ContentChange =
 /** A checkpoint, or a committed version of the file at a path. */
 export type CopySource = { checkpoint: string } | { path: string; cid: string }
 
+/** The committed content that the kept changes apply to. */
+export interface ChangeBase {
+  /** The file's last known path. */
+  path: string
+  /** CID of the content, or empty for a new file. */
+  cid: string
+  /** CIDs of the files that a new file was renamed over, which its first commit replaces. */
+  replaces: string[]
+  /**
+   * The mtimes, in nanoseconds, of commits whose outcome is unknown. An entry with one of them was
+   * written by this mount.
+   */
+  commits: string[]
+}
+
+/** The uncommitted changes to one file. */
+export interface UnsavedChanges {
+  base: ChangeBase
+  changes: ContentChange[]
+  attributes: { mode: number; uid: number; gid: number; mtimeNs: bigint }
+}
+
 export const TRUNCATE: ContentChange = { kind: 'resize', sizeBytes: 0 }
 
 /** Approximate memory, in bytes, that a change or one of its ranges needs besides its data. */

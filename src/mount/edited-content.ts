@@ -26,12 +26,16 @@
 
 import type { FileState, OpenedFile } from '../api-protocol/index.js'
 import { DpsError, delay, nowNs, toDpsError, withDeadline } from '../base/index.js'
-import { type ContentChange, type SentRange, TRUNCATE } from './content-change.js'
+import {
+  type ContentChange,
+  type SentRange,
+  TRUNCATE,
+  type UnsavedChanges,
+} from './content-change.js'
 import type { JournalWriting } from './journal.js'
 import { isTransient } from './node-link.js'
 import { isHandleLost, RemoteFile, type RemoteFileOwner, type RemoteWork } from './remote-file.js'
 import type { RemoteFiles } from './remote-files.js'
-import type { UnsavedChanges } from './unsaved-files.js'
 import { WritingHandles } from './writing-handles.js'
 
 /**

@@ -132,8 +132,10 @@ export class EntryEdits {
     files.newFiles.stopBatching(parent)
     // The node sees a file that was saved late as younger than it is.
     const isYoung = performance.now() - (inode?.createdMs ?? -Infinity) <= TEMPORARY_FILE_MS
-    const request = { path, client: isYoung ? files.newFiles.client : '' }
     await files.beforeRemoval(inode)
+    // A program that is still writing needs the content from the trash if the node restarts.
+    const isNeeded = inode !== undefined && inode.writers > 0 && inode.facts.sizeBytes > 0
+    const request = { path, client: isYoung && !isNeeded ? files.newFiles.client : '' }
     await betweenSaves([inode], async () => {
       await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath(request, options))
       touch(parent)

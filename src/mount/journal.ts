@@ -41,10 +41,9 @@ import {
   renamePathSync,
   unsupportedFormatError,
 } from '../base/index.js'
+import type { UnsavedChanges } from './content-change.js'
 import { replaceOwnedFile } from './owned-files.js'
 import { ROOT_NODE } from './protocol/numbers.js'
-import type { HeldRange } from './remote-file.js'
-import type { UnsavedChanges } from './unsaved-files.js'
 
 export interface JournalInode {
   node: number
@@ -145,6 +144,15 @@ export interface JournalCorruption {
   before: number
 }
 
+/** A locked range of a file. `end` is exclusive, or 0 for the end of the file. */
+export interface RangeLock {
+  owner: string
+  flock: boolean
+  exclusive: boolean
+  start: number
+  end: number
+}
+
 export interface JournalLock {
   node: number
   owner: string
@@ -153,7 +161,7 @@ export interface JournalLock {
   handle: number
   pid: number
   /** The locked ranges. Version 0.4.0 didn't record them. */
-  ranges?: HeldRange[]
+  ranges?: RangeLock[]
 }
 
 type Line =

@@ -17,6 +17,7 @@ import { randomUUID } from 'node:crypto'
 import type { FileState, OpenedFile, PathEntry } from '../api-protocol/index.js'
 import { DpsError, delay, SerialQueue, toDpsError } from '../base/index.js'
 import {
+  type ChangeBase,
   type ContentChange,
   type EditClient,
   isTruncation,
@@ -24,6 +25,7 @@ import {
   sendChange,
 } from './content-change.js'
 import { ErrnoError } from './errors.js'
+import type { RangeLock } from './journal.js'
 import { KeptChanges } from './kept-changes.js'
 import { type CallAttempt, entryAt, isTransient } from './node-link.js'
 import type { RemoteFiles } from './remote-files.js'
@@ -38,30 +40,6 @@ const RECLAIM_RETRY_MS = 500
 const MOVED_MS = 1_000
 /** Maximum number of times that one call reopens a file on the same connection. */
 const REOPENS_MAX = 3
-
-/** A locked range of a file. `end` is exclusive, or 0 for the end of the file. */
-export interface HeldRange {
-  owner: string
-  flock: boolean
-  exclusive: boolean
-  start: number
-  end: number
-}
-
-/** The committed content that the kept changes apply to. */
-export interface ChangeBase {
-  /** The file's last known path. */
-  path: string
-  /** CID of the content, or empty for a new file. */
-  cid: string
-  /** CIDs of the files that a new file was renamed over, which its first commit replaces. */
-  replaces: string[]
-  /**
-   * The mtimes, in nanoseconds, of commits whose outcome is unknown. An entry with one of them was
-   * written by this mount.
-   */
-  commits: string[]
-}
 
 /** The owner of a {@link RemoteFile}. */
 export interface RemoteFileOwner {
@@ -103,7 +81,7 @@ export class RemoteFile {
   /** Serializes reopening with renames and removals, because it could bring the old name back. */
   readonly naming = new SerialQueue()
   /** The locks that local programs hold. */
-  locks: HeldRange[] = []
+  locks: RangeLock[] = []
   /** Whether this mount holds the mapping claim, so that no other machine may memory-map the file. */
   mayMap = false
   /** Whether a local program has removed or replaced the file. */
@@ -115,6 +93,8 @@ export class RemoteFile {
   readonly #files: RemoteFiles
   readonly #owner: RemoteFileOwner
   #version: number
+  /** Whether the committed content is known to be empty, so that nothing needs it. */
+  #isBaseEmpty = false
   /** The connection on which the handle was last known to be valid, or -1. */
   #epoch: number
   #resuming: Promise<void> | undefined
@@ -124,7 +104,7 @@ export class RemoteFile {
   #checkpoint: string | undefined
   #checkpointing: Promise<void> | undefined
   /** Ranges that programs have unlocked, but that the node may still hold. */
-  #unreleased: HeldRange[] = []
+  #unreleased: RangeLock[] = []
 
   constructor(
     files: RemoteFiles,
@@ -226,9 +206,10 @@ export class RemoteFile {
   }
 
   /** Records the committed version that the node has reported, unless a later one is known. */
-  learn({ path, cid, version }: FileState): void {
+  learn({ path, cid, version, sizeBytes, isChanged }: FileState): void {
     if (path) this.base.path = path
     if (!(version >= this.#version) || version === 0) return
+    if (!isChanged || cid !== this.base.cid) this.#isBaseEmpty = !isChanged && sizeBytes === 0
     this.#version = version
     Object.assign(this.base, { cid, replaces: [] })
   }
@@ -300,7 +281,7 @@ export class RemoteFile {
   }
 
   /** Records that a lock owner has locked a range or, with `isHeld` false, unlocked it. */
-  setLock(range: HeldRange, isHeld: boolean): void {
+  setLock(range: RangeLock, isHeld: boolean): void {
     const end = range.end || Infinity
     const others = this.locks.flatMap((held) => {
       const heldEnd = held.end || Infinity
@@ -317,7 +298,7 @@ export class RemoteFile {
    * Unlocks a range, and returns the file's state. Returns undefined if the handle is gone, and the
    * lock with it.
    */
-  async unlock(range: HeldRange): Promise<FileState | undefined> {
+  async unlock(range: RangeLock): Promise<FileState | undefined> {
     this.setLock(range, false)
     try {
       return await this.call((edit, options, handle) =>
@@ -434,7 +415,7 @@ export class RemoteFile {
     // A new file has opened the one that it replaces.
     if (cid === '' && sizeBytes > 0) this.kept.startEmpty()
     const changes = this.kept.all()
-    if (cid === '' || isTruncation(changes[0])) return changes
+    if (cid === '' || this.#isBaseEmpty || isTruncation(changes[0])) return changes
     return this.isUnlinked ? [...replaceWith({ path, cid }), ...changes] : changes
   }
 

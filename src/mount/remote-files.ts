@@ -1,13 +1,21 @@
 /** The files that a mount has open for writing on the node, and the memory that they keep. */
 import type { EditClient } from './content-change.js'
 import type { CallAttempt, NodeLink } from './node-link.js'
-import type { RemoteFile } from './remote-file.js'
 
 /**
  * Maximum memory, in bytes, for changes that are not durable yet. Checkpoints start at half of it,
  * so that a writer rarely waits, and each of them fills an extent.
  */
 export const KEPT_BYTES_MAX = 128 * 1024 * 1024
+
+/** The part of a `RemoteFile` that keeps it alive. */
+interface ResumableFile {
+  handle: number
+  handles: number[]
+  holdsLocks: boolean
+  doubt(): void
+  resume(): Promise<void>
+}
 
 /** Keeps the node's handles of a mount alive, and resumes their files after a reconnection. */
 export class RemoteFiles {
@@ -16,7 +24,7 @@ export class RemoteFiles {
   readonly client: string
   /** Memory, in bytes, that the kept changes of all files use. */
   keptBytes = 0
-  readonly #files = new Set<RemoteFile>()
+  readonly #files = new Set<ResumableFile>()
   /** Calls that nobody waits for, except at an unmount. */
   readonly #running = new Set<Promise<unknown>>()
 
@@ -25,11 +33,13 @@ export class RemoteFiles {
     this.client = client
   }
 
-  add(file: RemoteFile): void {
+  /** Registers a file that has been opened. */
+  add(file: ResumableFile): void {
     this.#files.add(file)
   }
 
-  delete(file: RemoteFile): void {
+  /** Unregisters a file that has been closed. */
+  delete(file: ResumableFile): void {
     this.#files.delete(file)
   }
 

@@ -194,7 +194,7 @@ async function start(
 class OpenRequests {
   readonly #interruptWait: (id: number) => boolean
   /** Callbacks that complete a request early, keyed by request ID. */
-  readonly #open = new Map<number, { pid: number; end(): void }>()
+  readonly #open = new Map<number, { pid: number; isHarmless: boolean; end(): void }>()
 
   constructor(interruptWait: (id: number) => boolean) {
     this.#interruptWait = interruptWait
@@ -230,7 +230,7 @@ class OpenRequests {
       const { early } = parts
       const end = () =>
         early ? device.reply({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR')
-      this.#open.set(id, { pid: request.pid, end })
+      this.#open.set(id, { pid: request.pid, isHarmless: early !== undefined, end })
       parts
         .then(
           (late) => this.#open.delete(id) && device.reply({ id, isResent }, ...(late ?? [])),
@@ -246,12 +246,13 @@ class OpenRequests {
    * Handles the interrupt that the kernel sends when a program receives a signal. Programs don't
    * expect file operations to be interrupted, so a request only fails if it takes long and the
    * program is asked to stop. The kernel reports only the first signal, so later ones are polled.
+   * A request that has already taken effect succeeds instead, after any signal.
    */
   #interrupt(id: number): void {
     if (this.#interruptWait(id)) return
     const timer = setInterval(() => {
       const open = this.#open.get(id)
-      if (open !== undefined && !isAskedToStop(open.pid)) return
+      if (open?.isHarmless === false && !isAskedToStop(open.pid)) return
       clearInterval(timer)
       this.#open.delete(id)
       open?.end()

@@ -3,18 +3,16 @@
  * the folder was unmounted while the drive was unreachable.
  */
 import { toDpsError } from '../base/index.js'
-import { type ContentChange, isTruncation, replaceWith, sendChange } from './content-change.js'
-import type { JournalContent } from './journal.js'
+import {
+  type ContentChange,
+  isTruncation,
+  replaceWith,
+  sendChange,
+  type UnsavedChanges,
+} from './content-change.js'
 import { isTransient } from './node-link.js'
-import { type ChangeBase, RemoteFile } from './remote-file.js'
+import { RemoteFile } from './remote-file.js'
 import type { RemoteFiles } from './remote-files.js'
-
-/** The uncommitted changes to one file. */
-export interface UnsavedChanges {
-  base: ChangeBase
-  changes: ContentChange[]
-  attributes: JournalContent['attributes']
-}
 
 /**
  * Commits the changes at the file's path.
