@@ -4,7 +4,6 @@
  */
 import { toDpsError } from '../base/index.js'
 import {
-  type ContentChange,
   isTruncation,
   replaceWith,
   sendChange,
