@@ -71,6 +71,7 @@ test('a device uses the drive, keeps running while it is offline, and is notifie
     'config.toml.copy',
     'device.json',
     'device.json.copy',
+    'first-start',
     'sync',
     'version.json',
     'version.json.copy',
