@@ -254,7 +254,7 @@ test('an interrupted transfer through a device never looks complete', async () =
   const refused = begin(dav, 'PUT /dav/private/big').on('error', () => {})
   expect((await once(refused.end(big), 'response'))[0].statusCode).toBe(403)
   expect((await once(begin(dav, 'PUT /dav/docs/big').end(big), 'response'))[0].statusCode).toBe(201)
-  expect((await send(dav, 'GET /dav/docs/a')).body).toBe('content of /docs/a')
+  expect((await send(dav, 'GET /dav/docs/a')).body.slice(0, 100)).toBe('content of /docs/a')
 
   const download = begin(dav, 'GET /dav/docs/big').on('error', () => {})
   const [response] = await once(download.end(), 'response')
