@@ -85,7 +85,7 @@ export class EntryEdits {
     const { tree, linksAsCopies } = this.#components
     if (!linksAsCopies) throw new ErrnoError('EPERM')
     // The node copies only within the current state.
-    if (source.height > 0 || parent.height > 0) throw new ErrnoError('EXDEV')
+    if (source.height > 0) throw new ErrnoError('EXDEV')
     // The node copies what is committed.
     await source.edited?.sync()
     return await this.#create(parent, name, ({ namespace }, to, options) =>

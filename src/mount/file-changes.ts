@@ -46,9 +46,9 @@ export class FileChanges {
   ): Promise<number> {
     const { offset: fromOffset, toNode, toHandle, toOffset, length: wanted } = open
     const source = this.#files.inodeOf(open)
-    // The source was removed or replaced. EXDEV makes the kernel fall back to reading and writing
-    // the bytes.
-    if (isRemoved(source)) throw new ErrnoError('EXDEV')
+    // The source was removed or replaced, or is in the history, so its path leads to another file.
+    // EXDEV makes the kernel fall back to reading and writing the bytes.
+    if (isRemoved(source) || source.height > 0) throw new ErrnoError('EXDEV')
     // The byte count in the reply is a 32-bit field.
     const length = Math.min(wanted, source.facts.sizeBytes - fromOffset, 0x4000_0000)
     if (length <= 0) return 0

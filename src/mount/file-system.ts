@@ -8,7 +8,7 @@ import type { HistoryFolder } from './history-folder.js'
 import { type Inode, isRemoved, ownedIn } from './inodes.js'
 import type { MountLocks } from './locks.js'
 import type { MountedFiles } from './mounted-files.js'
-import { firstHandle } from './open-handles.js'
+import { firstHandle, writesWith } from './open-handles.js'
 import { OPEN_FLAG } from './protocol/numbers.js'
 import {
   encodeAttributes,
@@ -59,6 +59,20 @@ const done = () => DONE
  * `SEEK_DATA`.
  */
 const SEEK_HOLE = 4
+/** The operations that change an entry without a file handle. */
+const CHANGING: ReadonlySet<Operation['operation']> = new Set([
+  'create',
+  'mknod',
+  'mkdir',
+  'symlink',
+  'link',
+  'unlink',
+  'rmdir',
+  'rename',
+  'setattr',
+  'setxattr',
+  'removexattr',
+])
 
 /** Routes each FUSE operation to its handler and encodes the result. */
 export class FileSystem {
@@ -76,6 +90,7 @@ export class FileSystem {
    */
   answer(request: FuseRequest): ReplyParts | AsyncReply {
     const { tree, files, entries, changes, locks, attributes, space } = this.#components
+    if (this.#changesHistory(request)) throw new ErrnoError('EROFS')
     switch (request.operation) {
       case 'lookup':
         return this.#lookUp(tree.inode(request.node), request.name)
@@ -178,6 +193,18 @@ export class FileSystem {
       default:
         throw new ErrnoError('ENOSYS')
     }
+  }
+
+  /**
+   * Checks whether a request would change something in `.history`. Changes go to the node by path,
+   * so they would hit the current entry with that path instead.
+   */
+  #changesHistory(request: FuseRequest): boolean {
+    const isWriting = request.operation === 'open' && writesWith(request.flags)
+    if (!isWriting && !CHANGING.has(request.operation)) return false
+    const { tree, history } = this.#components
+    const nodes = request.operation === 'rename' ? [request.node, request.toNode] : [request.node]
+    return nodes.some((node) => tree.inode(node).height > 0 || node === history?.folder.node)
   }
 
   async #lookUp(parent: Inode, name: string): Promise<ReplyParts> {
