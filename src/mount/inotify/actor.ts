@@ -77,22 +77,22 @@ process.title = '${PROCESS_NAME}'
 console.log('')`
 
 /** A name in a folder. */
-export interface Place {
+export interface NameInFolder {
   folder: Inode
   name: string
 }
 
 /** A system call that the actor makes. */
-export interface Job {
+export interface ActorJob {
   call: 'create' | 'mkdir' | 'symlink' | 'open' | 'unlink' | 'rmdir' | 'rename'
   /** The place of the entry. For `rename`, its old and its new place. */
-  places: Place[]
+  places: NameInFolder[]
   kind: EntryMetadata['kind']
   /** The real entry, which the calls that create or open one return. */
   inode?: Inode
 }
 
-interface RunningJob extends Job {
+interface RunningJob extends ActorJob {
   tree: Tree
   phantom: number
   /** The indexes of the places for which the kernel has been given the state before the change. */
@@ -106,7 +106,7 @@ interface ActorProcess {
 }
 
 /** Runs the actor, and wraps the file system to answer the actor's requests in its place. */
-export class Actor {
+export class InotifyActor {
   readonly #root: string
   readonly #system: Pick<FileSystem, 'answer'>
   /** The actors that were running when this server started. */
@@ -131,7 +131,7 @@ export class Actor {
    * Has the actor make one call. Jobs must not overlap.
    * @returns the call's error code, EXDEV if the folder is not at its path, or '' for success
    */
-  async run(tree: Tree, job: Job): Promise<string> {
+  async run(tree: Tree, job: ActorJob): Promise<string> {
     clearTimeout(this.#idle)
     try {
       const { child, lines } = this.#process ?? (await this.#start())
@@ -228,7 +228,7 @@ export class Actor {
     return found(job.phantom)
   }
 
-  #attributesOf(job: Job, node: number) {
+  #attributesOf(job: ActorJob, node: number) {
     const kind = node === this.#probe.node ? 'file' : job.kind
     const owner = { uid: process.getuid!(), gid: process.getgid!() }
     const times = { atimeNs: 0n, mtimeNs: 0n, ctimeNs: 0n }

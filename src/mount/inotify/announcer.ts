@@ -11,7 +11,7 @@ import { errnoOf } from '../errors.js'
 import { folderLoader } from '../folder-listing.js'
 import { type EntryMetadata, type Inode, isRemoved } from '../inodes.js'
 import { HISTORY_NAME, type Tree } from '../tree.js'
-import type { Actor, Job, Place } from './actor.js'
+import type { ActorJob, InotifyActor, NameInFolder } from './actor.js'
 import { OwnChanges } from './own-changes.js'
 
 const ROUND_MS = 250
@@ -34,7 +34,7 @@ interface News {
   /** Whether that entry is gone. Another one may have taken its name. */
   isGone: boolean
   /** The old and the new place of a moved entry. Both have this until they change again. */
-  move?: [Place, Place]
+  move?: [NameInFolder, NameInFolder]
 }
 
 /** A folder whose changes after the version `since` must be found by listing it. */
@@ -46,10 +46,10 @@ interface Scan {
 }
 
 /** Turns the changes that others make into inotify events. */
-export class Announcer {
+export class ChangeAnnouncer {
   readonly own: OwnChanges
   readonly #tree: Tree
-  readonly #actor: Pick<Actor, 'run'>
+  readonly #actor: Pick<InotifyActor, 'run'>
   readonly #onFailure: (error: unknown) => void
   readonly #waiting = new Map<Inode, Map<string, News>>()
   #waitingCount = 0
@@ -58,7 +58,7 @@ export class Announcer {
   #isRunning = false
 
   /** @param onFailure called once for each reason why changes could not be announced */
-  constructor(tree: Tree, actor: Pick<Actor, 'run'>, onFailure: (error: unknown) => void) {
+  constructor(tree: Tree, actor: Pick<InotifyActor, 'run'>, onFailure: (error: unknown) => void) {
     this.own = new OwnChanges(tree)
     this.#tree = tree
     this.#actor = actor
@@ -93,21 +93,21 @@ export class Announcer {
     }
   }
 
-  #placeOf(path: string): Place | undefined {
+  #placeOf(path: string): NameInFolder | undefined {
     const names = this.#tree.namesBelow(path)
     const name = names?.pop()
     const folder = names && this.#tree.inodes.find(names)
     return folder && name !== undefined ? { folder, name } : undefined
   }
 
-  #removed(place: Place): News | undefined {
+  #removed(place: NameInFolder): News | undefined {
     const earlier = this.#take(place)
     if (this.own.takeRemoval(place)) return undefined
     const was = earlier?.was ?? this.#cached(place)?.facts.kind ?? 'file'
     return this.#put(place, { was, isGone: true })
   }
 
-  #appeared(place: Place, isNew: boolean, version: number): News | undefined {
+  #appeared(place: NameInFolder, isNew: boolean, version: number): News | undefined {
     const earlier = this.#newsOf(place)
     if (earlier !== undefined) return this.#put(place, { was: earlier.was, isGone: earlier.isGone })
     if (this.#waitingCount >= WAITING_MAX) return void this.#scanLater(place.folder, version - 1)
@@ -115,15 +115,15 @@ export class Announcer {
     return this.#put(place, { was, isGone: false })
   }
 
-  #cached({ folder, name }: Place): Inode | undefined {
+  #cached({ folder, name }: NameInFolder): Inode | undefined {
     return this.#tree.inodes.child(folder, name)
   }
 
-  #newsOf({ folder, name }: Place): News | undefined {
+  #newsOf({ folder, name }: NameInFolder): News | undefined {
     return this.#waiting.get(folder)?.get(name)
   }
 
-  #put({ folder, name }: Place, news: News): News {
+  #put({ folder, name }: NameInFolder, news: News): News {
     const names = this.#waiting.get(folder) ?? new Map<string, News>()
     if (!names.has(name)) this.#waitingCount++
     this.#waiting.set(folder, names.set(name, news))
@@ -131,7 +131,7 @@ export class Announcer {
     return news
   }
 
-  #take({ folder, name }: Place): News | undefined {
+  #take({ folder, name }: NameInFolder): News | undefined {
     const names = this.#waiting.get(folder)
     const news = names?.get(name)
     if (names?.delete(name)) this.#waitingCount--
@@ -226,7 +226,7 @@ export class Announcer {
     return isMoved === true
   }
 
-  async #announce(place: Place, { was, isGone }: News): Promise<void> {
+  async #announce(place: NameInFolder, { was, isGone }: News): Promise<void> {
     const places = [place]
     const remove = async () => {
       if (was === undefined) return
@@ -239,7 +239,7 @@ export class Announcer {
       this.own.forgetRemovals(place)
       const isSame = !isGone && was === kind
       if (isSame && kind === 'directory') return true
-      const open = () => this.#call({ call: 'open', places, kind, inode })
+      const open = () => this.#call({ call: 'open', places, kind, inode }, 'EACCES')
       // A user who can't write to the file may still be able to replace it.
       if (isSame && kind === 'file' && (await open()) !== 'EACCES') return true
       if (isGone || was !== kind) await remove()
@@ -250,7 +250,10 @@ export class Announcer {
   }
 
   /** Runs `work` with the current entry at a place. Returns undefined if there is none. */
-  async #withEntry<T>(place: Place, work: (inode: Inode) => Promise<T>): Promise<T | undefined> {
+  async #withEntry<T>(
+    place: NameInFolder,
+    work: (inode: Inode) => Promise<T>,
+  ): Promise<T | undefined> {
     const tree = this.#tree
     const cached = this.#cached(place)
     const inode = cached?.edited
@@ -267,10 +270,11 @@ export class Announcer {
     }
   }
 
-  async #call(job: Job): Promise<string> {
+  async #call(job: ActorJob, expected = ''): Promise<string> {
     const code = await this.#actor.run(this.#tree, job)
     if (code === 'EXDEV') this.#report('their folder is no longer visible at the mount point')
-    else if (!OVERTAKEN.has(code)) this.#report(`${job.call} failed with ${code}`)
+    else if (!OVERTAKEN.has(code) && code !== expected)
+      this.#report(`${job.call} failed with ${code}`)
     return code
   }
 

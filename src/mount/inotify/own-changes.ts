@@ -6,7 +6,7 @@ import { type Inode, isPlacedSince } from '../inodes.js'
 import { writesWith } from '../open-handles.js'
 import type { FuseRequest } from '../protocol/request.js'
 import type { Tree } from '../tree.js'
-import type { Place } from './actor.js'
+import type { NameInFolder } from './actor.js'
 
 /** Time, in milliseconds, for which the change feed is expected to report a removal. */
 const EXPECT_MS = 10_000
@@ -56,7 +56,7 @@ export class OwnChanges {
   }
 
   /** Checks whether this mount gave the entry its `version`, or has overwritten that since. */
-  hasModified({ folder, name }: Place, version: number): boolean {
+  hasModified({ folder, name }: NameInFolder, version: number): boolean {
     if (this.#running.has(keyOf(folder.node, name))) return true
     const inode = this.#tree.inodes.child(folder, name)
     if (inode === undefined || !this.#modified.has(inode)) return false
@@ -66,13 +66,13 @@ export class OwnChanges {
   }
 
   /** Checks whether this mount has removed or renamed the entry. Each removal counts once. */
-  takeRemoval({ folder, name }: Place): boolean {
+  takeRemoval({ folder, name }: NameInFolder): boolean {
     const key = keyOf(folder.node, name)
     return (this.#removed.get(key)?.untilMs ?? 0) > performance.now() && this.#uncount(key)
   }
 
   /** Stops expecting removals of a name that somebody else has created again. */
-  forgetRemovals({ folder, name }: Place): void {
+  forgetRemovals({ folder, name }: NameInFolder): void {
     this.#removed.delete(keyOf(folder.node, name))
   }
 

@@ -2,24 +2,24 @@
 import type { FileSystem } from '../file-system.js'
 import type { FuseRequest } from '../protocol/request.js'
 import type { Tree } from '../tree.js'
-import { Actor } from './actor.js'
-import { Announcer } from './announcer.js'
+import { InotifyActor } from './actor.js'
+import { ChangeAnnouncer } from './announcer.js'
 
 /** Wraps a file system, so that inotify watchers also learn of the changes that others make. */
 export class WatchedMount {
   readonly #system: Pick<FileSystem, 'answer'>
-  readonly #actor: Actor
-  #announcer: Announcer | undefined
+  readonly #actor: InotifyActor
+  #announcer: ChangeAnnouncer | undefined
 
   /** @param folder the mount point, without symlinks */
   constructor(folder: string, system: Pick<FileSystem, 'answer'>) {
     this.#system = system
-    this.#actor = new Actor(folder, system)
+    this.#actor = new InotifyActor(folder, system)
   }
 
   /** Returns the receiver for the change feed of `tree`. */
-  announce(tree: Tree, onFailure: (error: unknown) => void): Announcer {
-    this.#announcer = new Announcer(tree, this.#actor, onFailure)
+  announce(tree: Tree, onFailure: (error: unknown) => void): ChangeAnnouncer {
+    this.#announcer = new ChangeAnnouncer(tree, this.#actor, onFailure)
     return this.#announcer
   }
 
