@@ -55,6 +55,7 @@ const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
 const WHOLE_BYTES_MAX = 1024 * 1024
 /** Delay, in milliseconds, between attempts to commit a closed file while the drive is unreachable. */
 const CLOSE_RETRY_MS = 1_000
+const REFUSALS: ReadonlySet<string> = new Set(['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'])
 
 interface BufferedRange {
   offset: number
@@ -91,7 +92,7 @@ export interface EditedContentOwner extends Pick<RemoteFileOwner, 'path' | 'onFa
   ): void
   /**
    * Takes over the changes of a closed file that could not be committed.
-   * @param cause the conflict, or undefined if the folder was unmounted first
+   * @param cause the conflict, if the file could not be resumed
    */
   onUnsaved(unsaved: UnsavedChanges, cause: unknown): void
 }
@@ -534,7 +535,7 @@ export class EditedContent {
 
   /** Makes the writes that the node has received durable, so that their memory is released. */
   checkpoint(): Promise<void> {
-    return this.closing ?? this.remote.checkpoint(() => this.sync())
+    return this.closing ? this.closed() : this.remote.checkpoint(() => this.sync())
   }
 
   /** Commits all changes, and resolves once the commit is complete. */
@@ -584,13 +585,17 @@ export class EditedContent {
   async #closeOrKeep(onSent: () => void): Promise<void> {
     const { remote } = this
     const { signal } = this.#files.link
+    remote.beginClose()
     try {
       for (;;) {
         const error = await this.#close(onSent).catch((error: unknown) => error)
         if (error === undefined) return
         const isUnsaved = !this.isCommitted && !remote.isUnlinked && !this.isKept
-        if (!isUnsaved || !(isTransient(error) || remote.failure)) throw error
-        if (remote.failure || signal.aborted) {
+        // The node has refused the changes, and the program has been told.
+        const isRefused = !remote.failure && REFUSALS.has(toDpsError(error).code)
+        if (!isUnsaved || isRefused) throw error
+        const mayPass = !remote.failure && (isTransient(error) || isHandleLost(error))
+        if (!mayPass || signal.aborted) {
           this.#handOver()
           throw error
         }
@@ -609,15 +614,16 @@ export class EditedContent {
     while (this.#buffered.length > 0) changes.push({ kind: 'write', ranges: this.#takeRanges() })
     const { mode, uid, gid, mtimeNs } = { ...this.#owner.attributes(), ...this.#attributes }
     const attributes = { mode, uid, gid, mtimeNs }
-    this.#owner.onUnsaved({ base: remote.base, changes, attributes }, remote.failure)
+    const base = { ...remote.base, path: this.#owner.path() ?? remote.base.path }
+    this.#owner.onUnsaved({ base, changes, attributes }, remote.failure)
     remote.end({ keepsCheckpoint: true })
   }
 
   /** Saves a small file that does not exist on the node yet, in a batch with other new files. */
   async #save(unsent: UnsentFile): Promise<void> {
-    const [range] = this.#takeRanges()
-    this.#bufferedBytes = 0
-    const state = await unsent.save(range?.data ?? Buffer.alloc(0), this.#attributes)
+    const state = await this.#withLastRanges(([range]) =>
+      unsent.save(range?.data ?? Buffer.alloc(0), this.#attributes),
+    )
     this.isDiscarded = isDiscarded(state)
     this.#owner.onState(state)
     this.#end()
@@ -656,18 +662,27 @@ export class EditedContent {
       return this.#end()
     }
     if (hasAll) this.#report('closed')
+    const { writers } = this.writing
+    await this.#withLastRanges((ranges) =>
+      this.#commit(
+        (given) => (edit, options, handle) =>
+          edit.closeFile({ handle, ranges, writers, ...given }, options),
+      ),
+    )
+    this.#end()
+  }
+
+  /** Runs the call that closes the file with the remaining writes, which stay buffered if it fails. */
+  async #withLastRanges<T>(close: (ranges: SentRange[]) => Promise<T>): Promise<T> {
     const ranges = this.#takeRanges()
     try {
-      await this.#commit(
-        (given) => (edit, options, handle) =>
-          edit.closeFile({ handle, ranges, writers: this.writing.writers, ...given }, options),
-      )
+      const result = await close(ranges)
+      this.#bufferedBytes = 0
+      return result
     } catch (error) {
       this.#putBack(ranges)
       throw error
     }
-    this.#bufferedBytes = 0
-    this.#end()
   }
 
   /** Closes a handle that has nothing to commit, so it doesn't matter if the node has lost it. */

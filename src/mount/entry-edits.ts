@@ -133,8 +133,8 @@ export class EntryEdits {
     // The node sees a file that was saved late as younger than it is.
     const isYoung = performance.now() - (inode?.createdMs ?? -Infinity) <= TEMPORARY_FILE_MS
     await files.beforeRemoval(inode)
-    // A program that is still writing needs the content from the trash if the node restarts.
-    const isNeeded = inode !== undefined && inode.writers > 0 && inode.facts.sizeBytes > 0
+    // A program that has the file open needs its content from the trash if the node restarts.
+    const isNeeded = inode !== undefined && inode.opened > 0 && inode.facts.sizeBytes > 0
     const request = { path, client: isYoung && !isNeeded ? files.newFiles.client : '' }
     await betweenSaves([inode], async () => {
       await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath(request, options))

@@ -77,7 +77,8 @@ export class ExtendedAttributes {
       // The journal doesn't store extended attributes, so wait until a closed file is committed.
       if (inode.edited?.closing !== undefined) await inode.edited.closed()
       inode.edited?.forgetContent()
-      await inode.edited?.ensureCreated()
+      // Only the node's handle has a file that was never committed.
+      if (inode.facts.version === 0 && !inode.edited?.closing) await inode.edited?.remote.resume()
       const path = this.#tree.pathOf(inode)
       const change = value === undefined ? { remove: true } : { value }
       await this.#link.call(({ edit }, options) =>

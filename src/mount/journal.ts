@@ -458,7 +458,7 @@ export class MountJournal {
    *   then keeps an earlier state
    */
   flush(): boolean {
-    if (this.#pending.length === 0) return this.#failedAtMs === undefined
+    if (this.#pending.length === 0 && this.#failedAtMs === undefined) return true
     const text = this.#pending.join('')
     this.#pending = []
     const needed = this.#inodes.size + this.#opened.size + this.#writing.size + this.#locks.size

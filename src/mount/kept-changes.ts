@@ -19,12 +19,18 @@ export class KeptChanges {
   readonly #onResize: (addedBytes: number) => void
   #entries: { change: ContentChange; position: number; isShared: boolean }[] = []
   #end = 0
+  #copies = 0
   /** The checkpoint that holds the content before the first entry, and the position after it. */
   #start: { checkpoint: string; position: number } | undefined
 
   /** @param onResize called whenever `sizeBytes` changes, with the difference */
   constructor(onResize: (addedBytes: number) => void) {
     this.#onResize = onResize
+  }
+
+  /** The position of the oldest change. */
+  get start(): number {
+    return this.#entries[0]?.position ?? this.#end
   }
 
   /** The position after the latest change. */
@@ -34,6 +40,11 @@ export class KeptChanges {
 
   get isEmpty(): boolean {
     return this.#entries.length === 0 && this.#start === undefined
+  }
+
+  /** Whether a replay needs the content of other files. */
+  get hasCopies(): boolean {
+    return this.#copies > 0
   }
 
   /** Whether a replay needs a checkpoint. */
@@ -47,6 +58,7 @@ export class KeptChanges {
    */
   add(change: ContentChange, isShared = false): void {
     if (isTruncation(change)) this.dropBefore(this.#end)
+    if (change.kind === 'copy') this.#copies++
     this.#entries.push({ change, position: this.#end++, isShared })
     this.#resize(bytesOf(change))
   }
@@ -82,6 +94,7 @@ export class KeptChanges {
     let bytes = 0
     for (const { change, isShared } of this.#entries.splice(0, count)) {
       bytes += bytesOf(change)
+      if (change.kind === 'copy') this.#copies--
       if (change.kind === 'write' && !isShared) change.ranges.forEach(free)
     }
     if (bytes > 0) this.#resize(-bytes)

@@ -478,6 +478,7 @@ export class MountedFiles {
    * they need in order to lock the removed file.
    */
   async beforeRemoval(inode: Inode | undefined): Promise<void> {
+    await this.#saveCopies()
     await inode?.edited?.ensureCreated()
     if (inode === undefined || inode.opened === 0) return
     if (inode.edited !== undefined && inode.edited.closing === undefined) {
@@ -493,6 +494,15 @@ export class MountedFiles {
     edited.staysOpen = true
     edited.isIdle = !edited.isChanged && inode.writers === 0
     this.finish(inode)
+  }
+
+  /**
+   * Checkpoints the files whose replay depends on other files, before one of those is removed,
+   * renamed or saved again. A failure only matters if the node restarts, so it is ignored.
+   */
+  async #saveCopies(except?: EditedContent): Promise<void> {
+    const files = [...this.#edited].filter((each) => each !== except && each.remote.needsCheckpoint)
+    await Promise.allSettled(files.map((file) => file.checkpoint()))
   }
 
   /** Records that a local program has removed or replaced the file at `path`. */
@@ -634,16 +644,21 @@ export class MountedFiles {
     const files = [...this.#edited].filter(({ remote }) => remote.kept.sizeBytes > 0)
     const averageBytes = this.#components.remotes.keptBytes / files.length
     const largest = files.filter(({ remote }) => remote.kept.sizeBytes >= averageBytes / 2)
-    const releasing = Promise.allSettled(largest.map((file) => file.checkpoint())).then(
-      async (results) => {
-        const [first] = results
-        const isStuck = results.every(({ status }) => status === 'rejected')
-        // Don't try again for every write while the drive is full.
-        if (isStuck) await delay(RELEASE_RETRY_MS)
-        this.#releasing = undefined
-        if (isStuck && first?.status === 'rejected') throw first.reason
-      },
-    )
+    const release = async (file: EditedContent) => {
+      const { kept } = file.remote
+      const { start } = kept
+      await file.checkpoint()
+      if (kept.sizeBytes > 0 && kept.start === start)
+        throw new DpsError('UNAVAILABLE', 'the changes could not be saved')
+    }
+    const releasing = Promise.allSettled(largest.map(release)).then(async (results) => {
+      const [first] = results
+      const isStuck = results.every(({ status }) => status === 'rejected')
+      // Don't try again for every write while the drive is full.
+      if (isStuck) await delay(RELEASE_RETRY_MS)
+      this.#releasing = undefined
+      if (isStuck && first?.status === 'rejected') throw first.reason
+    })
     releasing.catch(() => {})
     this.#releasing = releasing
     return releasing
@@ -766,7 +781,9 @@ export class MountedFiles {
 
   /** Commits the changes to an open file, if there are any (`fsync`). */
   async sync(open: FileReference): Promise<void> {
-    await this.#handles.get(open).inode.edited?.sync()
+    const { inode } = this.#handles.get(open)
+    await this.#saveCopies(inode.edited)
+    await inode.edited?.sync()
   }
 
   /** Releases a handle after its last `close`. The commit continues in the background. */
@@ -866,6 +883,7 @@ export class MountedFiles {
   async sendKeepalive(): Promise<void> {
     const edited = [...this.#handles.edited()].flatMap((inode) => inode.edited ?? [])
     await this.#components.remotes.keepOpen()
+    this.inBackground(this.#saveCopies())
     for (const file of edited) {
       const isLog = file.isChanged && [...file.writing].every((each) => this.#handles.isLog(each))
       if (isLog) this.inBackground(file.sync())

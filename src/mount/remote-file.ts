@@ -15,7 +15,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { FileState, OpenedFile, PathEntry } from '../api-protocol/index.js'
-import { DpsError, delay, SerialQueue, toDpsError } from '../base/index.js'
+import { DAY_MS, DpsError, delay, SerialQueue, toDpsError } from '../base/index.js'
 import {
   type ChangeBase,
   type ContentChange,
@@ -94,15 +94,23 @@ export class RemoteFile {
   readonly #owner: RemoteFileOwner
   #version: number
   /** Whether the committed content is known to be empty, so that nothing needs it. */
-  #isBaseEmpty = false
+  #isBaseEmpty: boolean
   /** The connection on which the handle was last known to be valid, or -1. */
   #epoch: number
+  /** The connection on which the file was last opened or resumed. */
+  #resumedEpoch: number
   #resuming: Promise<void> | undefined
+  /** Whether closing has begun. The file then needs neither its locks nor a keepalive. */
+  isClosing = false
   /** The handle that is being prepared by a replay. */
   #nextHandle: number | undefined
+  /** The handle of a replay that has timed out. The node may still have it. */
+  #abandonedHandle: number | undefined
   /** Name of this file's checkpoint, once one may exist. */
   #checkpoint: string | undefined
   #checkpointing: Promise<void> | undefined
+  /** Wall-clock time of the last checkpoint, because the time that a laptop sleeps counts too. */
+  #checkpointedAtMs = 0
   /** Ranges that programs have unlocked, but that the node may still hold. */
   #unreleased: RangeLock[] = []
 
@@ -119,6 +127,8 @@ export class RemoteFile {
     this.#owner = owner
     this.#version = version
     this.#epoch = handle < 0 ? -1 : files.link.epoch
+    this.#resumedEpoch = this.#epoch
+    this.#isBaseEmpty = version > 0 && file?.sizeBytes === 0 && !file.isChanged
     files.add(this)
   }
 
@@ -153,6 +163,14 @@ export class RemoteFile {
         if (handle === this.handle) this.doubt()
       }
     }
+  }
+
+  /** Records that the last program has closed the file. */
+  beginClose(): void {
+    this.isClosing = true
+    this.mayMap = false
+    this.locks = []
+    this.#unreleased = []
   }
 
   /** Makes the next call check first that the handle is still valid. */
@@ -250,6 +268,7 @@ export class RemoteFile {
         edit.saveCheckpoint({ handle, checkpoint }, options),
       )
       this.kept.dropBefore(end, checkpoint)
+      this.#checkpointedAtMs = Date.now()
       this.isComplete = true
     } catch (error) {
       if (toDpsError(error).code !== 'UNIMPLEMENTED') throw error
@@ -258,6 +277,15 @@ export class RemoteFile {
       this.kept.dropBefore(end)
       this.isComplete = false
     }
+  }
+
+  /**
+   * Whether the file needs a checkpoint even though it keeps little memory: either because the
+   * source of a copy could disappear, or because its checkpoint must not expire.
+   */
+  get needsCheckpoint(): boolean {
+    const isOld = this.kept.hasCheckpoint && Date.now() - this.#checkpointedAtMs > DAY_MS
+    return !this.isClosing && (this.kept.hasCopies || isOld)
   }
 
   /** Resolves once no checkpoint is in progress. */
@@ -343,8 +371,10 @@ export class RemoteFile {
     for (let losses = 0; ; ) {
       const epoch = await link.call(async (_, attempt) => attempt.epoch)
       try {
-        if (await this.#isStillOpen()) await this.#catchUp()
-        else await this.#reopen(follows)
+        const state = await this.#stateIfOpen()
+        if (state === undefined) await this.#reopen(follows)
+        else await this.#catchUp(state, { wasDisconnected: epoch !== this.#resumedEpoch })
+        this.#resumedEpoch = epoch
         this.#unreleased = []
         // The node may have restarted again. If so, the next call finds out.
         this.#epoch = epoch
@@ -356,27 +386,34 @@ export class RemoteFile {
     }
   }
 
-  async #isStillOpen(): Promise<boolean> {
+  /** Returns the file's state on the node, or undefined if the handle is no longer usable. */
+  async #stateIfOpen(): Promise<FileState | undefined> {
     const { handle } = this
-    if (handle < 0) return false
+    if (handle < 0) return undefined
     try {
-      this.learn(await this.#send((edit, options) => edit.statFile({ handle }, options)))
-      return true
+      const state = await this.#send((edit, options) => edit.statFile({ handle }, options))
+      this.learn(state)
+      return state
     } catch (error) {
       if (!isHandleLost(error)) throw error
       // A handle that has lost its locks is still open.
       await this.#discard(handle)
-      return false
+      return undefined
     }
   }
 
-  /** Continues with a handle that has outlasted an outage, unless the file was replaced since. */
-  async #catchUp(): Promise<void> {
+  /** Continues with a handle that is still valid, unless the file was replaced during an outage. */
+  async #catchUp({ path }: FileState, { wasDisconnected = false }): Promise<void> {
     const { handle } = this
-    const path = this.#owner.path()
-    if (this.#owner.isChanged() && !this.isUnlinked && path !== undefined) {
-      const entry = await entryAt(this.#files.link, path)
+    if (wasDisconnected && this.#owner.isChanged() && !this.isUnlinked) {
+      const entry = path === '' ? undefined : await entryAt(this.#files.link, path)
       if (entry !== undefined && !this.isOwn(entry)) throw this.#conflict('changed')
+      if (entry === undefined && (path === '' || this.base.cid !== '')) {
+        // The file may have been moved just now.
+        await delay(MOVED_MS, { signal: this.#files.link.signal })
+        const later = await this.#send((edit, options) => edit.statFile({ handle }, options))
+        if (later.path === path || later.path === '') throw this.#conflict('removed')
+      }
     }
     for (const range of this.#unreleased) {
       await this.#send((edit, options) => edit.unlockFile({ handle, ...range }, options))
@@ -385,6 +422,7 @@ export class RemoteFile {
 
   async #reopen(follows: boolean): Promise<void> {
     if (!this.isComplete) throw new DpsError('DATA_LOSS', `writes to ${this.base.path} were lost`)
+    if (this.#abandonedHandle !== undefined) await this.#discard(this.#abandonedHandle)
     const { handle, file } = await this.#open()
     this.#nextHandle = handle
     try {
@@ -403,7 +441,8 @@ export class RemoteFile {
       this.#owner.onReopened(state, former)
       this.learn(state)
     } catch (error) {
-      if (!isTransient(error)) await this.#discard(handle)
+      if (isTransient(error)) this.#abandonedHandle = handle
+      else await this.#discard(handle)
       throw error
     } finally {
       this.#nextHandle = undefined
@@ -458,6 +497,10 @@ export class RemoteFile {
   }
 
   #checkContent(state: FileState, follows: boolean): void {
+    // Clients of one node share a file's uncommitted changes, so a replay would mix with theirs.
+    const isNew = state.version === 0 && state.sizeBytes === 0
+    const isInUse = state.isChanged && !isNew && !this.base.commits.includes(`${state.mtimeNs}`)
+    if (isInUse && this.#owner.isChanged()) throw this.#conflict('changed')
     if (state.version === 0 || this.isOwn(state)) return
     if (follows && !this.#isRelied) return
     throw this.#conflict('changed')

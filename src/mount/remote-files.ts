@@ -13,6 +13,7 @@ interface ResumableFile {
   handle: number
   handles: number[]
   holdsLocks: boolean
+  isClosing: boolean
   doubt(): void
   resume(): Promise<void>
 }
@@ -84,7 +85,8 @@ export class RemoteFiles {
     const { handles } = await this.link.call(({ edit }, options) =>
       edit.keepOpen({ client }, options),
     )
-    if (handles < files.length) for (const file of files) file.doubt()
+    const open = files.filter(({ isClosing }) => !isClosing)
+    if (handles < open.length) for (const file of open) file.doubt()
     this.reclaim()
   }
 }

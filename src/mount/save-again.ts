@@ -243,7 +243,7 @@ export function unsavedError(names: readonly string[]): DpsError {
   const what = `the changes to ${plural(names.length, 'file')} are not on the drive yet (${list})`
   return new DpsError(
     'UNAVAILABLE',
-    `${what}; they are kept on this machine, and are saved when you mount this folder again`,
+    `${what}; they are kept on this machine, and are saved when you mount this folder again (for large files, within six days)`,
   )
 }
 

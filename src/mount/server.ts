@@ -1,5 +1,5 @@
 /** Serves a mounted folder until it is unmounted. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { DpsError, delay } from '../base/index.js'
 import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
@@ -125,9 +125,12 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   link.stop()
   await files?.closeAll()
   await stranded.stop()
-  journal.flush()
   const names = journal.unsavedNames()
   if (names.length > 0) onFailure(unsavedError(names))
+  // If the disk is full, this process has the only copy of those changes.
+  while (!journal.flush() && names.length > 0 && existsSync(init.journalPath)) {
+    await delay(UNMOUNT_MS)
+  }
   await Promise.all(starting.started?.background ?? [])
 }
 

@@ -3,14 +3,9 @@
  * the folder was unmounted while the drive was unreachable.
  */
 import { toDpsError } from '../base/index.js'
-import {
-  isTruncation,
-  replaceWith,
-  sendChange,
-  type UnsavedChanges,
-} from './content-change.js'
+import { isTruncation, replaceWith, sendChange, type UnsavedChanges } from './content-change.js'
 import { isTransient } from './node-link.js'
-import { RemoteFile } from './remote-file.js'
+import { isHandleLost, RemoteFile } from './remote-file.js'
 import type { RemoteFiles } from './remote-files.js'
 
 /**
@@ -33,7 +28,8 @@ export async function saveInPlace(
     )
     return !state.isChanged
   } catch (error) {
-    if (isTransient(error) || toDpsError(error).code === 'RESOURCE_EXHAUSTED') throw error
+    const isFull = toDpsError(error).code === 'RESOURCE_EXHAUSTED'
+    if (isTransient(error) || isFull || (isHandleLost(error) && !file.failure)) throw error
     return false
   } finally {
     file.end()

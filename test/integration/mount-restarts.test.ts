@@ -182,6 +182,36 @@ for file in files.values(): os.write(file, b'new')`
     expect(readFileSync(join(folder, 'changed'), 'utf8')).toBe('theirs')
   })
 
+  test('a copied range survives a restart although its source is gone', async () => {
+    const node = await spawnNode()
+    const program = startProgram(await mountNode(node))
+    const join = `
+whole = os.open('whole', os.O_WRONLY | os.O_CREAT)
+for name in ('removed', 'renamed'):
+    with open(name, 'w') as part: part.write(name)
+    with open(name) as part: os.copy_file_range(part.fileno(), whole, 7)
+    os.unlink(name) if name == 'removed' else os.rename(name, 'other')`
+    expect(await program.run(join)).toBe('ok')
+    await crash(node)
+    expect(await program.run('os.close(whole)')).toBe('ok')
+    expect(await text(node, '/whole')).toBe('removedrenamed')
+  })
+
+  test("a replay doesn't mix with what another mount of the same node is writing", async () => {
+    const node = await spawnNode()
+    const [here, there] = [await mountNode(node), await mountNode(node)]
+    const [program, other] = [startProgram(here), startProgram(there)]
+    const write = (letter: string) =>
+      `file = os.open('a', os.O_WRONLY | os.O_CREAT); os.write(file, b'${letter}' * 5); os.ftruncate(file, 4)`
+    expect(await program.run(write('x'))).toBe('ok')
+    await crash(node)
+    expect(await other.run(write('y'))).toBe('ok')
+    expect(await program.run('os.fsync(file)')).toBe('EIO')
+    expect(await other.run('os.close(file)')).toBe('ok')
+    expect(await text(node, '/a')).toBe('yyyy')
+    await eventually('it is saved', () => rescued(here).a === 'xxxx')
+  })
+
   test('calls fail after the timeout, but their writes are kept', async () => {
     const node = await spawnNode()
     const program = startProgram(await mountNode(node, '--timeout', '2s'))

@@ -64,7 +64,8 @@ function fakeNode(answers: Record<string, object> = {}) {
     signal: new AbortController().signal,
     epoch: 0,
     maxWaitMs: 120_000,
-    call: async (work: (...args: unknown[]) => unknown) => await work(client, { epoch: 0 }),
+    call: async (work: (...args: unknown[]) => unknown): Promise<unknown> =>
+      await work(client, { epoch: link.epoch }),
   }
   return { calls, requests, link: link as never }
 }
@@ -540,4 +541,45 @@ test('journal: when the next mount has taken it over, close waits for the commit
   const { file } = await first.create('a', WRITE_ONLY)
   await nextMount(first)
   await expect(first.files.flush(file)).rejects.toBe(AWAY)
+})
+
+test('mount: a batched file that is not in the journal keeps its content through an outage', async () => {
+  const node = storingNode(AWAY)
+  const { files, create } = await filledFolder({ saveFiles: node.answers.saveFiles })
+  files.release((await create('late', WRITE_ONLY)).file.handle)
+  await new Promise(setImmediate)
+  node.refusal = undefined
+  await files.settled()
+  expect(node.stored).toEqual(['/late: new'])
+})
+
+test('mount: a file that was removed while its handle outlasted an outage is rescued', async () => {
+  const { answers, stored } = storingNode()
+  const file = { ...COMMITTED, path: '/a' }
+  const changed = { ...file, isChanged: true }
+  const opened = { openWrite: { handle: 1, file }, statFile: changed, writeFile: changed }
+  const { files, create, link, journal } = mountOf({ ...answers, ...opened, mkdir: FULL })
+  const { file: open } = await create('a', WRITE_ONLY)
+  Object.assign(link, { epoch: 1 })
+  await expect(files.sync(open)).rejects.toThrow('someone else removed /a')
+  await expect.poll(() => [...journal.unsaved()]).toMatchObject([{ changes: [{ kind: 'write' }] }])
+  expect(stored).toEqual([])
+})
+
+test('mount: a file that is being closed is not reopened for its mapping claim', async () => {
+  let commit = (_: object) => {}
+  const closing = new Promise((resolve) => {
+    commit = resolve
+  })
+  const answers = { openWrite: { handle: 1, file: COMMITTED }, claimMapping: { isGranted: true } }
+  const closed = { closeFile: () => closing, statFile: UNKNOWN_HANDLE }
+  const { files, tree, calls } = mountOf({ ...answers, ...closed, keepOpen: { handles: 0 } })
+  const entry = { name: 'a', flags: READ_WRITE, mode: 0o644, uid: 0, gid: 0, exclusive: false }
+  const [, { handle }] = await files.create(tree.inodes.root, entry)
+  files.release(handle)
+  await files.sendKeepalive()
+  await new Promise(setImmediate)
+  commit(COMMITTED)
+  await files.settled()
+  expect(calls).not.toContain('statFile')
 })

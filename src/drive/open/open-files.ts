@@ -63,12 +63,12 @@ import {
   UPLOADS_BUDGET,
   unsetAttributes,
   type View,
-  versionsAt,
   withUserAttribute,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
+import { type PathRights, versionsOfPath } from '../namespace/placed-versions.js'
 import { allowanceAt, checkQuota, type GarbageBudget } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { contentOfCheckpoint, dropCheckpoint, saveCheckpoint } from './checkpoints.js'
@@ -123,8 +123,6 @@ const OPEN_FILES_BUDGET = {
   factor: 2,
   name: 'openFiles',
 }
-/** Maximum number of a path's earlier versions to search for a CID. */
-const VERSIONS_MAX = 1000
 /** Marks a commit that no client waits for. */
 const UNAWAITED = AbortSignal.abort()
 
@@ -446,7 +444,7 @@ export class OpenFiles implements Part {
     handle: Handle,
     source: StoredSource,
     { from, offset, length: wanted }: { from: number; offset: number; length: number },
-    call: CallOptions,
+    call: CallOptions & PathRights,
   ): Promise<void> {
     const view = await this.#components.metadata.read(call)
     const isOwn = 'checkpoint' in source
@@ -973,15 +971,20 @@ export class OpenFiles implements Part {
 async function versionWithCid(
   view: View,
   { path, cid }: { path: string; cid: CID },
-  call: CallOptions,
+  { caller, ...call }: CallOptions & PathRights,
 ): Promise<{ cid: CID; sizeBytes: number }> {
-  const { directoryId, name } = entryPlaceOf(view, path)
-  const all = await versionsAt(view, placeOf(path), { ...call, limit: VERSIONS_MAX })
-  const past = all.filter(({ isHistoryOnly }) => !isHistoryOnly)
-  for (const each of [entryIn(view, directoryId, name), ...past.map(({ entry }) => entry)]) {
-    if (each?.kind === 'file' && each.fileId && cid.equals(cidOfBytes(each.fileId)))
-      return { cid, sizeBytes: each.sizeBytes }
+  const reader = caller && { ...caller, needs: 'read' as const }
+  const past = await versionsOfPath(view, path, { ...call, caller: reader })
+  const entries: Pick<EntryInfo, 'fileId' | 'sizeBytes'>[] = past.flatMap(
+    ({ version: { entry } }) => (entry.kind === 'file' ? entry : []),
+  )
+  try {
+    entries.push(statEntry(view, placeOf(path)))
+  } catch (error) {
+    if (toDpsError(error).code !== 'NOT_FOUND') throw error
   }
+  const found = entries.find(({ fileId }) => fileId && cid.equals(cidOfBytes(fileId)))
+  if (found !== undefined) return { cid, sizeBytes: found.sizeBytes }
   throw new DpsError('NOT_FOUND', `this version of ${path} is no longer kept`)
 }
 

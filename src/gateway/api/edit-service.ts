@@ -213,7 +213,8 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
         const handle = writes(id, call)
         if (checkpoint === '') call.usePaths([lastPathOf(handle)], { sources: [path] })
         const source = checkpoint === '' ? { path, cid: parseCid(cid) } : { checkpoint }
-        await waitFor(handle, editing.copyStored(handle, source, { from, ...range }, call.options))
+        const options = { ...call.options, mayUse: (each: string) => mayUse(call.principal, each) }
+        await waitFor(handle, editing.copyStored(handle, source, { from, ...range }, options))
         return stateOf(handle, call)
       },
     },
