@@ -264,7 +264,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       audit: 'continued',
       async run({ handle: id, writers, ...given }, call) {
         const handle = reads(id, call)
-        editing.noteWriters(handle, writers)
+        if (writers > 0) editing.noteWriters(handle, writers)
         setAttributes(id, given, call)
         await waitFor(handle, editing.sync(handle, call.options))
         return stateOf(handle, call)
@@ -277,7 +277,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       size: WRITTEN_SIZE,
       async run({ handle: id, discard, writers, ...changes }, call) {
         const handle = own(id, call)
-        editing.noteWriters(handle, writers)
+        if (writers > 0) editing.noteWriters(handle, writers)
         if (!discard) return await close(handle, changes, call)
         await editing.close(handle, { discard })
         return stateOf(handle, call)
