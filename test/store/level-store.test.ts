@@ -233,6 +233,19 @@ async function flipInTables(path: string, bytes: Uint8Array): Promise<void> {
   throw new Error('no table has these bytes')
 }
 
+test('level store: only a thorough reclaim clears a region that is mostly live', async () => {
+  const store = await openStore(tempDir())
+  cleanUp(() => store.stop())
+  const chunks = Array.from({ length: 40 }, () => randomChunk(300_000))
+  await store.put(chunks)
+  await store.barrier()
+  const dead = chunks.slice(0, 10).map(({ digest }) => digest)
+  await store.collect(each(dead), { isGarbage: () => true })
+  expect(await store.reclaim()).toEqual({ reclaimedBytes: 0 })
+  expect((await store.reclaim({ isThorough: true })).reclaimedBytes).toBeGreaterThan(2_999_999)
+  expect(await store.get(chunks.at(-1)!.digest)).toBeDefined()
+})
+
 test('level store: puts and gets continue while space is reclaimed', async () => {
   const path = tempDir()
   const store = await openStore(path)

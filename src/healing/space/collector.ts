@@ -450,7 +450,8 @@ export class Collector implements Part {
     return this.#sweep(async (sweep) => {
       const search = this.#search({ signal, onChecked, keepsCache: dryRun, sortsAll: dryRun })
       if (!dryRun) {
-        const freed = await this.#free(search, sweep, { signal, erases, mustReclaim: true })
+        const options = { signal, erases, mustReclaim: true, isThorough: true }
+        const freed = await this.#free(search, sweep, options)
         return { ...freed, leased: leasedSpaces(await search.space()) }
       }
       await search.sort()
@@ -512,17 +513,19 @@ export class Collector implements Part {
       cacheBytes?: number
       enoughBytes?: number
       erases?: boolean
+      isThorough?: boolean
     },
   ): Promise<Freed> {
     if (this.#halted !== undefined) throw this.#halted
     const { store, references, onFreed, isPurging } = this.#components
-    const { signal, cacheBytes = 0, enoughBytes, erases = false } = options
+    const { signal, cacheBytes = 0, enoughBytes, erases = false, isThorough } = options
     const freed = { chunks: 0, bytes: 0, reclaimedBytes: 0 }
     let hasSkippedDisk = false
     const onSkippedDisk = () => {
       hasSkippedDisk = true
     }
-    const reclaim = async () => (await store.reclaim({ signal, enoughBytes })).reclaimedBytes
+    const reclaim = async () =>
+      (await store.reclaim({ signal, enoughBytes, isThorough })).reclaimedBytes
     let intact: Promise<void> | undefined
     const free = async (nominated: readonly ChunkInfo[], reason: string) => {
       if (nominated.length === 0) return

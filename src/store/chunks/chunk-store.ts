@@ -103,6 +103,11 @@ export interface ReclaimOptions extends AbortOptions {
    * @default unlimited
    */
   enoughBytes?: number | undefined
+  /**
+   * Also reclaims a few regions that are mostly live, which is otherwise worth the copying only on
+   * a nearly full disk.
+   */
+  isThorough?: boolean | undefined
 }
 
 export interface SkipOptions extends AbortOptions {

@@ -30,6 +30,11 @@ const OPEN_REGION_DEAD_BYTES_MIN = 1024 * 1024
  * have no live records.
  */
 const REGIONS_AT_ONCE = 16
+/**
+ * Maximum number of mostly live regions that a thorough run clears. It is enough for a small store,
+ * where the holes are noticeable, and adds only seconds on a large one.
+ */
+const THOROUGH_REGIONS = 4
 const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
 /**
  * Amount of live data, in bytes, up to which a range is cheap enough to reclaim even after the
@@ -73,10 +78,10 @@ export interface ReclaimComponents {
  */
 export async function reclaim(
   components: ReclaimComponents,
-  { enoughBytes = Number.POSITIVE_INFINITY, ...options }: ReclaimOptions,
+  { enoughBytes = Number.POSITIVE_INFINITY, isThorough = false, ...options }: ReclaimOptions,
 ): Promise<{ reclaimedBytes: number; noRoom?: DpsError }> {
   let reclaimedBytes = 0
-  const ranges = await sparseRanges(components, Number.isFinite(enoughBytes))
+  const ranges = await sparseRanges(components, Number.isFinite(enoughBytes), isThorough)
   // Process the emptiest ranges first, and among those the longest, because they free up space for
   // the other ranges' copies.
   ranges.sort((a, b) => a.liveBytes - b.liveBytes || b.regions.length - a.regions.length)
@@ -157,16 +162,24 @@ interface CopyOptions extends AbortOptions {
  *
  * @param isSparing merges only regions that are cheap to clear, so that the expensive ones can be
  *   skipped
+ * @param isThorough adds the mostly live regions that have the most dead bytes
  */
 async function sparseRanges(
   components: ReclaimComponents,
   isSparing: boolean,
+  isThorough: boolean,
 ): Promise<SparseRange[]> {
   const { databases, indexedBelow, freeBytes, isAlmostFull } = components
   const { log, index } = databases
   const erasable = index.toErase.filter((place) => log.volumes.of(place)?.corruption === undefined)
   const erased = new Set(erasable.map(regionOf))
   const sparse = await index.reclaimCandidates(isAlmostFull ? GRADE.holey : GRADE.sparse)
+  if (isThorough) {
+    const holey = [...(await index.reclaimCandidates(GRADE.holey))]
+      .filter(([region, use]) => !sparse.has(region) && use.deadBytes > OPEN_REGION_DEAD_BYTES_MIN)
+      .sort(([, a], [, b]) => b.deadBytes - a.deadBytes)
+    for (const [region, use] of holey.slice(0, THOROUGH_REGIONS)) sparse.set(region, use)
+  }
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
   for (const region of sparse.keys()) if (isCorrupt(log, region)) sparse.delete(region)
   const uses = await index.regionUsage([...erased])
