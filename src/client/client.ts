@@ -124,6 +124,11 @@ export interface DownloadOptions extends AbortOptions {
    * `['docs', 'a.txt']`.
    */
   path?: readonly string[]
+  /**
+   * Overrides the client's {@link ApiClientInit.requestId}. Use one id for consecutive ranges of a
+   * file, so that a node that fetches it from other machines treats them as one transfer.
+   */
+  requestId?: string | undefined
 }
 
 /**
@@ -588,6 +593,7 @@ export class ApiClient {
         )
     }
     const headers: Record<string, string> = { [ACCEPT_ERROR_HEADER]: 'accept' }
+    if (options.requestId !== undefined) headers[REQUEST_ID_HEADER] = options.requestId
     if (cid !== undefined) headers['if-match'] = `"${cid}"`
     const ranged = offset > 0 || length !== undefined
     // HTTP can't express an empty range, so request one byte. The response still reports the size.

@@ -16,9 +16,14 @@ const WINDOW_MAX_BYTES = 16 * 1024 * 1024
 // sent together and share a packet, a turn of the peer's event loop and an index lookup. This saves
 // the peer a third of its thread wake-ups.
 const WINDOW_REFILL = 0.75
+// A window that holds fewer requests than this is refilled immediately.
+const WINDOW_SMALL_REQUESTS = 8
 // The minimum window of a slow peer covers only this many seconds of transfer, because a larger one
 // would only delay its chunks.
 const WINDOW_FLOOR_SECONDS = 0.25
+// No other peer could take the chunks of the only source, so its window may cover more. Responses
+// arrive in bursts of about 1 MiB, and a smaller window leaves a long line idle between them.
+const ONLY_SOURCE_FLOOR_SECONDS = 2
 
 const RATE_WEIGHT = 0.25
 // Lets the minimum measured round-trip time grow slowly, because network paths change.
@@ -63,7 +68,11 @@ export class SessionPeer {
   isPartial = false
   /** True once the peer has sent a verified block or a referral to a helper. */
   hasServed = false
+  /** True while the session can't get its chunks from any other peer. */
+  isOnlySource = false
   #full = false
+  /** Whether the window has ever been full. Until then, the measured speed is only a lower bound. */
+  #wasFull = false
   #failures = 0
   #pausedUntilMs = 0
   #bytesPerMs = 0
@@ -83,9 +92,11 @@ export class SessionPeer {
   get windowBytes(): number {
     if (this.suspect) return 1
     if (this.#bytesPerMs === 0) return WINDOW_START_BYTES
-    const floor = Math.min(WINDOW_FLOOR_BYTES, this.#bytesPerMs * 1000 * WINDOW_FLOOR_SECONDS)
+    const seconds = this.isOnlySource ? ONLY_SOURCE_FLOOR_SECONDS : WINDOW_FLOOR_SECONDS
+    const floor = Math.min(WINDOW_FLOOR_BYTES, this.#bytesPerMs * 1000 * seconds)
     const wanted = 2 * this.#bytesPerMs * this.#latencyMs
-    return Math.min(WINDOW_MAX_BYTES, Math.max(floor, wanted))
+    const initial = this.#wasFull ? 0 : WINDOW_START_BYTES
+    return Math.min(WINDOW_MAX_BYTES, Math.max(floor, wanted, initial))
   }
 
   /**
@@ -94,8 +105,14 @@ export class SessionPeer {
    */
   fitsWindow(bytes: number): boolean {
     if (this.inFlight === 0) return true
-    const windowBytes = this.#full ? WINDOW_REFILL * this.windowBytes : this.windowBytes
-    this.#full = this.inFlightBytes + bytes > windowBytes
+    const { windowBytes, inFlightBytes } = this
+    // A small window is rounded up to whole requests. Rounding down would cancel its growth, and
+    // keep a distant peer at one request per round trip.
+    this.#full =
+      windowBytes < WINDOW_SMALL_REQUESTS * bytes
+        ? inFlightBytes >= windowBytes
+        : inFlightBytes + bytes > (this.#full ? WINDOW_REFILL : 1) * windowBytes
+    this.#wasFull ||= this.#full
     return !this.#full
   }
 

@@ -294,7 +294,9 @@ export class FetchSession {
   #begin(job: Job): void {
     if (this.#jobs.size === 0) this.#progressMs = job.startedMs
     this.#jobs.add(job)
-    this.#queue.push(job)
+    // A reader that joins a shared session can't request any chunk before it has the root.
+    if (job.cid.equals(this.#init.root)) this.#queue.unshift(job)
+    else this.#queue.push(job)
     if (this.#searchedMs === 0) this.#search(job.startedMs)
     if (this.#timer === undefined) {
       this.#timer = setInterval(() => this.#tick(), TICK_MS)
@@ -338,8 +340,11 @@ export class FetchSession {
     let bestMs = Number.POSITIVE_INFINITY
     let free: SessionPeer | undefined
     let freeMs = Number.POSITIVE_INFINITY
-    for (const peer of this.#candidates(job, nowMs)) {
+    const candidates = this.#candidates(job, nowMs)
+    for (const peer of candidates) {
       if (job.attempts.has(peer)) continue
+      // A provider of shared chunks may refer to other fetchers.
+      peer.isOnlySource = candidates.length === 1 && !this.#isOffered(job, peer)
       const expected = peer.expectedMs(job.countedBytes)
       if (expected < bestMs || (expected === bestMs && peer.inFlight < best!.inFlight)) {
         best = peer

@@ -1,4 +1,5 @@
 /** Reads file content from the node, with readahead for programs that read sequentially. */
+import { randomUUID } from 'node:crypto'
 import { DpsError } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import { ContentSource, type ReadContent } from './content-source.js'
@@ -14,6 +15,11 @@ export interface ReadPosition {
   next: number
   /** Number of spans to read ahead. Doubles with each sequential read. */
   ahead: number
+  /**
+   * The request id of the current sequential run. A node shares one fetch session among requests
+   * with the same id, whereas each new session has to find the holders and their speed again.
+   */
+  requestId?: string | undefined
 }
 
 /**
@@ -47,6 +53,7 @@ export class ContentReader {
     const isInOrder = offset === position.next || Math.abs(offset - position.next) <= SPAN_BYTES
     position.ahead = isInOrder ? Math.min(this.#aheadMax, position.ahead * 2) : 1
     position.next = end
+    if (!isInOrder) position.requestId = undefined
     const first = Math.floor(offset / SPAN_BYTES)
     const last = Math.floor((end - 1) / SPAN_BYTES)
     const wanted: (SpanPieces | Promise<SpanPieces>)[] = []
@@ -72,8 +79,9 @@ export class ContentReader {
   /** Prefetches spans so that at least half of the readahead window is cached or in flight. */
   #readAhead(content: ReadContent, next: number, position: ReadPosition): void {
     if (position.ahead < 4) return
-    const half = next + Math.floor(position.ahead / 2)
-    if (half * SPAN_BYTES >= content.sizeBytes || this.#cache.has(content.cid, half)) return
+    const last = Math.ceil(content.sizeBytes / SPAN_BYTES) - 1
+    const half = Math.min(last, next + Math.floor(position.ahead / 2))
+    if (half < next || this.#cache.has(content.cid, half)) return
     let index = next
     while (this.#cache.has(content.cid, index)) index++
     if (index * SPAN_BYTES < content.sizeBytes) this.#fetch(content, index, index, position)
@@ -96,10 +104,12 @@ export class ContentReader {
     for (const [i, { promise }] of arriving.entries()) this.#cache.put(cid, index + i, promise)
     const offset = index * SPAN_BYTES
     const length = Math.min(arriving.length * SPAN_BYTES, sizeBytes - offset)
+    position.requestId ??= randomUUID()
+    const { requestId } = position
     let done = 0
     const load = async (client: ApiClient, { signal }: { signal: AbortSignal }) => {
       const from = done * SPAN_BYTES
-      const range = { offset: offset + from, length: length - from, signal }
+      const range = { offset: offset + from, length: length - from, requestId, signal }
       const { body } = await this.#source.download(client, content, range)
       let span: Buffer[] = []
       let missing = Math.min(SPAN_BYTES, length - from)

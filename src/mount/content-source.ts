@@ -7,7 +7,7 @@
  */
 import { LRUCache } from 'lru-cache'
 import { type AbortOptions, toDpsError } from '../base/index.js'
-import type { ApiClient, Download } from '../client/index.js'
+import type { ApiClient, Download, DownloadOptions } from '../client/index.js'
 import { ErrnoError } from './errors.js'
 
 /** Number of moved or replaced files whose new locations are remembered. */
@@ -49,7 +49,7 @@ export class ContentSource {
   async download(
     client: ApiClient,
     content: ReadContent,
-    range: { offset: number; length: number } & AbortOptions,
+    range: Omit<DownloadOptions, 'path'>,
   ): Promise<Download> {
     const { cid } = content
     if (client !== this.#limited) {
