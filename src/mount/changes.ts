@@ -4,7 +4,8 @@
 
 import type { EntryChange, FeedPosition } from '../api-protocol/index.js'
 import { delay } from '../base/index.js'
-import { type Inode, isPlacedSince } from './inodes.js'
+import { type Inode, invalidateListing, isPlacedSince, limitFreshness } from './inodes.js'
+import { invalidateName, invalidateTree } from './metadata-cache.js'
 import { isNodeAway, type NodeLink } from './node-link.js'
 import type { KernelNotice } from './protocol/replies.js'
 import type { Tree } from './tree.js'
@@ -40,15 +41,18 @@ export class ChangeFollower {
    */
   async run(): Promise<void> {
     const { signal } = this.#link
+    const { feed } = this.#tree
     let since: FeedPosition | undefined
     while (!signal.aborted) {
       const client = await this.#link.client()
       try {
+        const rights = await client?.access.whoAmI({}, { signal })
+        // A feed that resumes is silent until something changes, so don't wait for its first page.
+        if (rights !== undefined) feed.connect(this.#tree.topFolders(rights.paths))
         const request = since === undefined ? {} : { since }
         const pages = client?.namespace.followChanges(request, { signal }) ?? []
         for await (const { position, isReset, changes } of pages) {
           if (isReset) this.#forgetAll()
-          this.#tree.isFollowed = true
           if (isReset && since !== undefined) this.observer?.missed(since.index)
           for (const change of changes) {
             if (change.kind === 'moved') await this.#lookUpTarget(change)
@@ -56,12 +60,13 @@ export class ChangeFollower {
             this.apply(change)
           }
           since = position
+          feed.reached(position?.index ?? 0, isReset)
         }
       } catch (error) {
         // The next attempt reports the changes that were missed.
         if (client !== undefined && isNodeAway(error)) this.#link.drop(client)
       }
-      this.#tree.isFollowed = false
+      feed.disconnect()
       await delay(RETRY_MS, { signal }).catch(() => {})
     }
   }
@@ -89,6 +94,8 @@ export class ChangeFollower {
    * entry and its folder.
    */
   apply({ kind, path, from, version }: EntryChange): void {
+    if (kind === 'moved') this.#invalidate(from, kind, version)
+    this.#invalidate(path, kind, version)
     if (kind === 'moved') {
       this.#moved(from, path, version)
       return
@@ -98,27 +105,57 @@ export class ChangeFollower {
       if (inode !== undefined) this.#changed(inode)
       return
     }
-    // This mount made the change itself, or is making a newer one.
-    const isOwn =
-      inode !== undefined && (inode.edited !== undefined || inode.facts.version >= version)
-    if (kind !== 'removed' && isOwn) return
+    if (this.#isKnown({ kind, path, version }, inode)) return
     // The name was reused before this notification arrived.
     if (inode !== undefined && isPlacedSince(inode, version + 1)) return
     if (kind === 'changed') {
       if (inode !== undefined) this.#changed(inode)
-      // If programs have the file open, the path gets a new inode.
-      if (inode?.opened === 0) return
+      // If programs have the file open, the path gets a new inode. Also, the kernel ignores a notice
+      // about an inode whose lookup it is still processing, but not one about the name.
+      if (inode?.facts.kind === 'directory') return
       this.#notify({ kind: 'entry', parent: parent.node, name, expireOnly: true })
       return
     }
     this.#changed(parent)
     if (inode === undefined) {
-      if (kind === 'added' && !this.#tree.creating.has(path)) parent.isComplete = false
+      if (kind === 'added') parent.isComplete = false
       return
     }
     if (kind === 'added') this.#changed(inode)
     else this.#remove(inode)
     this.#notify({ kind: 'entry', parent: parent.node, name, expireOnly: kind === 'added' })
+  }
+
+  /** Invalidates the server's own cache of a path, and of the folder that contains it. */
+  #invalidate(path: string, kind: EntryChange['kind'], version: number): void {
+    const tree = this.#tree
+    if (kind !== 'changed' && tree.leadsToRoot(path)) this.#forgetAll()
+    const names = tree.namesBelow(path)
+    if (names === undefined) return
+    const { inodes } = tree
+    const inode = inodes.find(names)
+    const isKnown = this.#isKnown({ kind, path, version }, inode)
+    if (inode !== undefined && !isKnown && kind !== 'changed') invalidateTree(inode)
+    const parentNames = names.slice(0, -1)
+    const parent = inodes.find(parentNames)
+    if (parent !== undefined) invalidateListing(parent)
+    for (const each of [inode, parent]) if (each !== undefined) limitFreshness(each)
+    if (isKnown) return
+    if (parent !== undefined)
+      invalidateName(parent, names.at(-1) ?? '', { version, isRemoval: kind === 'removed' })
+    // The folder's mtime may have changed too.
+    const above = inodes.find(names.slice(0, -2))
+    if (above !== undefined) invalidateName(above, parentNames.at(-1) ?? '', { version })
+  }
+
+  /**
+   * Checks whether this mount added or changed an entry itself, has already loaded the change, or
+   * is making a newer one.
+   */
+  #isKnown({ kind, path, version }: Omit<EntryChange, 'from'>, inode: Inode | undefined): boolean {
+    if (kind !== 'added' && kind !== 'changed') return false
+    if (inode === undefined) return kind === 'added' && this.#tree.creating.has(path)
+    return inode.edited !== undefined || inode.facts.version >= version
   }
 
   #moved(from: string, to: string, version: number): void {
@@ -182,6 +219,7 @@ export class ChangeFollower {
    * after a gap in the change feed. Inodes from the history are left alone.
    */
   #forgetAll(): void {
+    this.#tree.feed.distrust()
     for (const inode of this.#tree.inodes.values()) {
       if (inode.height > 0) continue
       inode.isComplete = false

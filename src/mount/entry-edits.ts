@@ -103,21 +103,13 @@ export class EntryEdits {
     ) => Promise<unknown>,
   ): Promise<Inode> {
     const { tree, link } = this.#components
-    const path = tree.childPath(parent, name)
-    tree.creating.add(path)
-    try {
+    return await tree.whileCreating(parent, name, async (path) => {
       await link.call((client, { isRepeated, ...options }) =>
         work(client, path, options).catch(acceptIf(isRepeated, 'ALREADY_EXISTS')),
       )
       touch(parent)
       return await tree.load(parent, name)
-    } catch (error) {
-      // The entry may exist anyway, for example because another machine created it first.
-      parent.isComplete = false
-      throw error
-    } finally {
-      tree.creating.delete(path)
-    }
+    })
   }
 
   /**
@@ -137,12 +129,14 @@ export class EntryEdits {
     const isNeeded = inode !== undefined && inode.opened > 0 && inode.facts.sizeBytes > 0
     const request = { path, client: isYoung && !isNeeded ? files.newFiles.client : '' }
     await betweenSaves([inode], async () => {
+      const requestedMs = performance.now()
       await this.#changeName(inode, ({ edit }, options) => edit.unlinkPath(request, options))
       touch(parent)
       if (inode === undefined) return
       inode.facts = { ...inode.facts, ctimeNs: timeOf('now') }
       files.removed(inode, path)
       tree.inodes.detach(inode)
+      tree.cache.addMissing(parent, name, requestedMs)
     })
   }
 

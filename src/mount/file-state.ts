@@ -1,7 +1,7 @@
 /** Converts the state that the node reports for a file open for writing into inode metadata. */
 
 import type { FileState } from '../api-protocol/index.js'
-import type { EntryMetadata, Inode } from './inodes.js'
+import { type EntryMetadata, type Inode, limitFreshness } from './inodes.js'
 
 /** Builds the metadata for a new inode from the file state that the node reported. */
 export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): EntryMetadata {
@@ -17,6 +17,7 @@ export function newFacts({ mode, uid, gid, mtimeNs, ...state }: FileState): Entr
 export function takeState(inode: Inode, state: FileState): void {
   const { id, ctimeNs, userAttributes } = inode.facts
   const { mtimeNs } = state
+  limitFreshness(inode)
   inode.facts = {
     ...newFacts(state),
     id,

@@ -93,7 +93,7 @@ export class FileSystem {
     if (this.#changesHistory(request)) throw new ErrnoError('EROFS')
     switch (request.operation) {
       case 'lookup':
-        return this.#lookUp(tree.inode(request.node), request.name)
+        return this.#lookUp(tree.inode(request.node), request.name, request.pid)
       case 'forget':
         tree.inodes.forget(request.node, request.count)
         return undefined
@@ -101,7 +101,7 @@ export class FileSystem {
         for (const { node, count } of request.forgotten) tree.inodes.forget(node, count)
         return undefined
       case 'getattr':
-        return this.#attributes(tree.inode(request.node))
+        return this.#attributes(tree.inode(request.node), request.pid)
       case 'readlink':
         return this.#target(tree.inode(request.node))
       case 'statfs': {
@@ -207,13 +207,13 @@ export class FileSystem {
     return nodes.some((node) => tree.inode(node).height > 0 || node === history?.folder.node)
   }
 
-  async #lookUp(parent: Inode, name: string): Promise<ReplyParts> {
+  async #lookUp(parent: Inode, name: string, thread: number): Promise<ReplyParts> {
     const { tree, history } = this.#components
     if (history !== undefined && name === HISTORY_NAME && parent === tree.inodes.root) {
       return [tree.encodeLookup(history.folder)]
     }
     if (parent === history?.folder) return [tree.encodeLookup(await history.lookUp(name))]
-    return [tree.encodeLookup(await tree.lookUp(parent, name))]
+    return [tree.encodeLookup(await tree.lookUp(parent, name, thread))]
   }
 
   async #created(creating: Promise<Inode>): Promise<ReplyParts> {
@@ -225,7 +225,9 @@ export class FileSystem {
     const exclusive = (request.flags & OPEN_FLAG.exclusive) !== 0
     const parent = tree.inode(request.node)
     const file = { ...ownedIn(parent, request), mode: request.mode & 0o7777, exclusive }
-    const [inode, { handle, flags }] = await files.create(parent, file)
+    const [inode, { handle, flags }] = await tree.whileCreating(parent, file.name, () =>
+      files.create(parent, file),
+    )
     inode.writerPid = request.pid
     return [tree.encodeLookup(inode), encodeOpened(handle, flags)]
   }
@@ -297,10 +299,10 @@ export class FileSystem {
     return [encodeAttributes(tree.attributesOf(inode), tree.ttlMs(inode))]
   }
 
-  async #attributes(inode: Inode): Promise<ReplyParts> {
+  async #attributes(inode: Inode, thread: number): Promise<ReplyParts> {
     const { tree, history } = this.#components
     const isVirtual = inode === history?.folder
-    const current = isVirtual ? inode : await tree.current(inode)
+    const current = isVirtual ? inode : await tree.current(inode, thread)
     return [encodeAttributes(tree.attributesOf(current), tree.ttlMs(current))]
   }
 
@@ -309,10 +311,10 @@ export class FileSystem {
     return [Buffer.from(facts.target)]
   }
 
-  #startListing(handle: number, folder: Inode): void {
+  #startListing(handle: number, folder: Inode, thread: number): void {
     const { tree, history } = this.#components
     const isHistory = folder === history?.folder
-    const load = isHistory ? history.load : folderLoader(tree, folder)
+    const load = isHistory ? history.load : folderLoader(tree, folder, thread)
     this.#listings.set(handle, new FolderListing({ tree, folder, load, onlyNames: isHistory }))
   }
 
@@ -321,7 +323,7 @@ export class FileSystem {
     // A program that rewinds gets a fresh listing. After a crash, the new server starts a fresh
     // listing too.
     if (request.offset === 0 || !this.#listings.has(handle))
-      this.#startListing(handle, this.#components.tree.inode(node))
+      this.#startListing(handle, this.#components.tree.inode(node), request.pid)
     return this.#listings
       .get(handle)!
       .read(request.offset, request.size, request.operation === 'readdirplus')

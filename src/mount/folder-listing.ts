@@ -1,5 +1,6 @@
 /** Lists an open folder page by page, so that even very large folders need little memory. */
-import { type EntryMetadata, type Inode, ROOT_INO } from './inodes.js'
+import { hasNewFiles, type Inode, isRemoved, ROOT_INO } from './inodes.js'
+import type { ListedEntry, ListedPage } from './metadata-cache.js'
 import { FILE_TYPE } from './protocol/numbers.js'
 import { encodeDirent } from './protocol/replies.js'
 import { factsOf, modeOf, type Tree } from './tree.js'
@@ -11,16 +12,11 @@ const PAGE_ENTRIES = 2000
  */
 const INODES_MAX = 200_000
 
-export interface ListedEntry {
-  name: string
-  facts: EntryMetadata
-}
-
 export interface FolderListingInit {
   tree: Tree
   folder: Inode
   /** Returns the next `limit` entries after the name `after`, or fewer at the end of the folder. */
-  load(after: string, limit: number): Promise<ListedEntry[]>
+  load(after: string, limit: number): Promise<readonly ListedEntry[]>
   /** If true, only names are returned, and the kernel looks up attributes as needed. */
   onlyNames?: boolean
 }
@@ -35,7 +31,7 @@ export class FolderListing {
   readonly #pages = [{ start: 0, after: '' }]
   #page = 0
   #entries: readonly ListedEntry[] | undefined
-  #ahead: { after: string; page: Promise<ListedEntry[]> } | undefined
+  #ahead: { after: string; page: Promise<readonly ListedEntry[]> } | undefined
 
   constructor(init: FolderListingInit) {
     this.#init = init
@@ -70,13 +66,13 @@ export class FolderListing {
   }
 
   #encode(
-    { name, facts }: ListedEntry,
+    { name, facts, requestedMs = 0 }: ListedEntry,
     { offset, room, plus }: { offset: number; room: number; plus: boolean },
   ): Buffer | undefined {
     const { tree, folder, onlyNames = false } = this.#init
     const { inodes } = tree
     const isGiven = plus && !onlyNames && inodes.size < INODES_MAX
-    const known = isGiven ? inodes.put(folder, name, facts) : inodes.child(folder, name)
+    const known = isGiven ? tree.put(folder, name, facts, requestedMs) : inodes.child(folder, name)
     const plain = { name, ino: known?.ino ?? offset, mode: modeOf(facts), offset }
     const given = known !== undefined && isGiven ? tree.entryAnswer(known) : NOTHING
     const bytes = encodeDirent(plain, plus ? given : undefined, room)
@@ -88,7 +84,7 @@ export class FolderListing {
    * Loads the page after the name `after`, and prefetches the next page while the kernel reads this
    * one.
    */
-  async #load(after: string): Promise<ListedEntry[]> {
+  async #load(after: string): Promise<readonly ListedEntry[]> {
     const { load } = this.#init
     const ahead = this.#ahead?.after === after ? this.#ahead.page : load(after, PAGE_ENTRIES)
     const entries = await ahead
@@ -131,8 +127,10 @@ export class FolderListing {
 /**
  * Returns a function that loads a folder's entries page by page, including new files that are not
  * committed yet.
+ *
+ * @param thread the ID of the thread that lists the folder
  */
-export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load'] {
+export function folderLoader(tree: Tree, folder: Inode, thread = 0): FolderListingInit['load'] {
   const isNew = ({ edited, facts }: Inode) => edited !== undefined && facts.version === 0
   const uncommitted = new Map([...(folder.children ?? [])].filter(([, inode]) => isNew(inode)))
   /**
@@ -142,15 +140,15 @@ export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load
   let lastNew: string | undefined
   return async (after, limit) => {
     if (after === lastNew) return []
-    const request = { path: tree.pathOf(folder), after, limit, at: folder.height }
-    const listed = await tree.link.call(async (client, options) => {
-      const entries: ListedEntry[] = []
-      const reading = { ...request, stale: folder.height > 0 }
-      for await (const page of client.namespace.listPath(reading, options)) {
-        for (const entry of page.entries) entries.push({ name: entry.name, facts: factsOf(entry) })
-      }
-      return entries
-    })
+    const cached = () => (isRemoved(folder) ? undefined : tree.cache.page(folder, after))
+    let page = await tree.fromCache(cached, thread, { isOwnCheck: true })
+    if (page === undefined) {
+      // The commit of a new file adds it to the node's listing before the feed says so.
+      const isSettled = !hasNewFiles(folder)
+      page = await loadPage(tree, folder, after, limit)
+      if (isSettled) tree.cache.addPage(folder, after, page)
+    }
+    const listed = [...page.entries]
     for (const { name } of listed) uncommitted.delete(name)
     if (listed.length === limit) return listed
     for (const [name, { facts }] of uncommitted) {
@@ -160,6 +158,25 @@ export function folderLoader(tree: Tree, folder: Inode): FolderListingInit['load
     }
     return listed
   }
+}
+
+async function loadPage(
+  tree: Tree,
+  folder: Inode,
+  after: string,
+  limit: number,
+): Promise<ListedPage> {
+  const at = folder.height
+  const request = { path: tree.pathOf(folder), after, limit, at, stale: at > 0 }
+  return await tree.link.call(async ({ namespace }, options) => {
+    const requestedMs = performance.now()
+    const entries: ListedEntry[] = []
+    for await (const page of namespace.listPath(request, options)) {
+      for (const entry of page.entries)
+        entries.push({ name: entry.name, facts: factsOf(entry), requestedMs })
+    }
+    return { entries, requestedMs }
+  })
 }
 
 /** An empty `readdirplus` entry, which tells the kernel to look the name up itself. */

@@ -5,8 +5,8 @@
 
 import type { Block } from '../api-protocol/index.js'
 import { ErrnoError } from './errors.js'
-import type { ListedEntry } from './folder-listing.js'
 import type { Inode } from './inodes.js'
+import type { ListedEntry } from './metadata-cache.js'
 import type { NodeLink } from './node-link.js'
 import { factsOf, HISTORY_NAME, type Tree } from './tree.js'
 

@@ -3,7 +3,7 @@
  *
  * FUSE requests refer to files by node ID, while the node's API uses paths. The table bridges the
  * two by linking each inode to its parent and name, so that renaming a folder only updates one
- * inode. Each inode also caches its entry's metadata for a limited time.
+ * inode. Each inode also caches its entry's metadata (see metadata-cache.ts).
  *
  * An inode has two numbers. The node ID (`node`) is the kernel's reference, and is allocated from a
  * counter. The inode number (`ino`) is what programs see, and is a hash, so that it is the same on
@@ -46,6 +46,25 @@ export interface EntryMetadata {
   userAttributes?: ReadonlyMap<string, Uint8Array>
 }
 
+/** A change to one name in a folder. */
+export interface NameChange {
+  /** The version of the change. A response that already has it stays valid. */
+  version: number
+  isRemoval?: boolean
+}
+
+/** What a folder remembers about its names. */
+export interface FolderHistory {
+  /** When any entry of the folder last changed. */
+  changedMs: number
+  /** When all names were last invalidated at once. */
+  clearedMs: number
+  /** The latest change of each name, unless this mount already knew about it. */
+  changes?: Map<string, NameChange & { atMs: number }>
+  /** The names that don't exist, each with the time at which it was requested. */
+  missing?: Map<string, number>
+}
+
 /** The inode number that programs see for the root of the mount. */
 export const ROOT_INO = 1
 
@@ -83,9 +102,13 @@ export interface Inode {
   lookups: number
   /**
    * The `performance.now()` time until which `facts` may be used without asking the node. 0 means
-   * that they are stale.
+   * that they are stale, and infinity that only the change feed can invalidate them.
    */
   freshUntil: number
+  /** The `performance.now()` time at which `facts` were requested or created. */
+  requestedMs: number
+  /** For a folder, its recently changed and missing names. */
+  history?: FolderHistory
   /** Number of open handles for this inode. `writers` counts those that are open for writing. */
   opened: number
   writers: number
@@ -110,11 +133,18 @@ export interface Inode {
 }
 
 /**
- * Time, in milliseconds, for which cached metadata is trusted. Remote changes are reported
- * immediately, but a notification can arrive before the response that it invalidates. This timeout
- * limits how long such a stale response is used.
+ * Time, in milliseconds, for which metadata is trusted without proof. It applies to the kernel's
+ * cache, to attributes that this mount has changed itself, and to a quiet change feed.
  */
 export const FRESH_MS = 10_000
+
+/**
+ * Lets an inode's attributes expire after {@link FRESH_MS}. Call this when this mount changes them,
+ * because the feed's report of that change is ignored, although the node's values may differ.
+ */
+export function limitFreshness(inode: Inode): void {
+  inode.freshUntil = Math.min(inode.freshUntil, performance.now() + FRESH_MS)
+}
 
 function setFacts(inode: Inode, facts: EntryMetadata): void {
   // Keep the local ctime. The node commits a change slightly after it was made here, and programs
@@ -122,7 +152,19 @@ function setFacts(inode: Inode, facts: EntryMetadata): void {
   const { kind, ctimeNs, version } = inode.facts
   const isSame = version === facts.version && kind === 'file'
   inode.facts = isSame ? { ...facts, ctimeNs } : facts
-  inode.freshUntil = performance.now() + FRESH_MS
+  inode.requestedMs = performance.now()
+  inode.freshUntil = inode.requestedMs + FRESH_MS
+}
+
+/** Returns a folder's record of changed and missing names, creating it if necessary. */
+export function historyOf(folder: Inode): FolderHistory {
+  folder.history ??= { changedMs: 0, clearedMs: 0 }
+  return folder.history
+}
+
+/** Invalidates a folder's cached listing. */
+export function invalidateListing(folder: Inode): void {
+  historyOf(folder).changedMs = performance.now()
 }
 
 /**
@@ -152,8 +194,13 @@ export function ownedIn<T extends { gid: number; mode?: number }>({ facts }: Ino
   return { ...entry, gid: facts.gid, ...(isFolder && { mode: mode | SET_GROUP }) }
 }
 
-/** Sets a folder's cached mtime and ctime to now. Call this after changing the folder's entries. */
+/**
+ * Sets a folder's cached mtime and ctime to now, and invalidates its listing. Call this after
+ * changing the folder's entries.
+ */
 export function touch(folder: Inode): void {
+  invalidateListing(folder)
+  limitFreshness(folder)
   const mtimeNs = nowNs()
   folder.facts = { ...folder.facts, mtimeNs, ctimeNs: mtimeNs }
   folder.givenMtimeNs = undefined
@@ -236,6 +283,7 @@ export class Inodes {
       edited: undefined,
       children: undefined,
       isComplete: false,
+      requestedMs: 0,
     }
     const lookups = Number.POSITIVE_INFINITY
     this.#byNode.set(node, { node, ino, name, facts, height, lookups, freshUntil: 0, ...rest })
@@ -281,6 +329,7 @@ export class Inodes {
     const inode = this.#create(parent, name, facts, height)
     parent.children ??= new Map()
     parent.children.set(name, inode)
+    parent.history?.missing?.delete(name)
     return inode
   }
 
@@ -295,7 +344,7 @@ export class Inodes {
     const { id = facts.id, kind, version, cid, sizeBytes } = inode.facts
     if (facts.version < version || inode.edited !== undefined) return true
     if ((facts.id !== id || facts.kind !== kind) && inode.parent?.height === inode.height) {
-      this.detach(inode)
+      this.#detachReplaced(inode)
       return false
     }
     if (inode.opened === 0 || facts.cid === cid || version < 0) {
@@ -304,8 +353,14 @@ export class Inodes {
     }
     inode.facts = { ...facts, version, cid, sizeBytes }
     inode.isReplaced = true
-    this.detach(inode)
+    this.#detachReplaced(inode)
     return false
+  }
+
+  /** Detaches an inode whose name still exists, so that the name doesn't count as missing. */
+  #detachReplaced(inode: Inode): void {
+    if (inode.parent !== undefined) inode.parent.isComplete = false
+    this.detach(inode)
   }
 
   /** Removes an inode from its folder. The kernel may continue to use the inode. */
@@ -330,6 +385,7 @@ export class Inodes {
     inode.name = name
     parent.children ??= new Map()
     parent.children.set(name, inode)
+    parent.history?.missing?.delete(name)
     this.#record(inode)
   }
 
@@ -382,6 +438,8 @@ export class Inodes {
       if (parent?.children?.get(name) === at) {
         parent.children.delete(name)
         parent.isComplete = false
+        // The inode may have had newer attributes than the listing.
+        invalidateListing(parent)
       }
       at = parent
     }
@@ -400,6 +458,7 @@ export class Inodes {
       isReplaced: false,
       edited: undefined,
       freshUntil: performance.now() + FRESH_MS,
+      requestedMs: performance.now(),
       height,
       children: undefined,
       isComplete: false,

@@ -121,7 +121,7 @@ export class NewFiles {
   #isFilling(folder: Inode): boolean {
     const { files = 0, askedMs = 0 } = this.#filling.get(folder) ?? {}
     const isRecent = performance.now() - askedMs < FRESH_MS
-    return files >= FILLING && isRecent && this.#tree.isFollowed && !this.#tree.isStrict
+    return files >= FILLING && isRecent && this.#tree.feed.isConnected && !this.#tree.isStrict
   }
 
   #save(file: Omit<ClosedFile, 'done' | 'failed'>): Promise<FileState> {

@@ -4,8 +4,10 @@ import type { PathEntry } from '../api-protocol/index.js'
 import { DpsError } from '../base/index.js'
 import type { ReadContent } from './content-source.js'
 import { ErrnoError } from './errors.js'
+import { FeedWatch } from './feed-watch.js'
 import { type EntryMetadata, FRESH_MS, type Inode, Inodes, isRemoved } from './inodes.js'
 import type { MountJournal } from './journal.js'
+import { invalidateName, MetadataCache } from './metadata-cache.js'
 import type { NodeLink } from './node-link.js'
 import { FILE_TYPE } from './protocol/numbers.js'
 import { type EntryReply, encodeEntry, type InodeAttributes } from './protocol/replies.js'
@@ -43,11 +45,8 @@ export class Tree {
   readonly #init: TreeInit
   readonly isStrict: boolean
   readonly link: NodeLink
-  /**
-   * Whether the change feed is connected. If it isn't, cached metadata can't be trusted and every
-   * access queries the node.
-   */
-  isFollowed = false
+  readonly feed: FeedWatch
+  readonly cache: MetadataCache
   /**
    * Paths that this mount is currently creating. The change feed may report them before the call
    * returns.
@@ -64,6 +63,10 @@ export class Tree {
     this.isStrict = init.isStrict
     this.link = init.link
     this.inodes = new Inodes(factsOf(init.root), init.height, init.journal)
+    this.feed = new FeedWatch(init.link, () => {
+      for (const inode of this.inodes.values()) inode.isComplete = false
+    })
+    this.cache = new MetadataCache(this.feed)
   }
 
   /**
@@ -119,31 +122,120 @@ export class Tree {
   }
 
   /**
-   * Looks up a name in a folder, querying the node unless the result is known locally.
+   * Returns the top folders of the mount whose changes a caller sees.
+   * @param granted the folders that the caller can access
+   */
+  topFolders(granted: readonly string[]): string[] {
+    const { path } = this.#init
+    if (granted.some((folder) => isWithin(path, folder))) return [path]
+    return granted.filter((folder) => isWithin(folder, path))
+  }
+
+  /** Checks whether a cluster path is the mounted folder or one of its ancestors. */
+  leadsToRoot(path: string): boolean {
+    return isWithin(this.#init.path, path)
+  }
+
+  /**
+   * Returns the result of `cached`, or undefined if the cache can't be trusted.
+   * @param thread the ID of the requesting thread
+   * @param options.isOwnCheck whether the result must include everything that happened before that
+   *   thread was started
+   */
+  async fromCache<T>(
+    cached: () => T | undefined,
+    thread: number,
+    { isOwnCheck = false } = {},
+  ): Promise<T | undefined> {
+    if (this.isStrict || !this.feed.isConnected) return undefined
+    const found = cached()
+    if (found === undefined || this.feed.isLive(isOwnCheck ? thread : undefined)) return found
+    await this.feed.confirm(thread)
+    return this.feed.isConnected ? cached() : undefined
+  }
+
+  /**
+   * Looks up a name in a folder, querying the node unless the result is cached.
+   * @param thread the ID of the requesting thread
    * @throws ENOENT if there is no such entry
    */
-  async lookUp(parent: Inode, name: string): Promise<Inode> {
+  async lookUp(parent: Inode, name: string, thread = 0): Promise<Inode> {
     checkName(name)
-    const known = this.inodes.child(parent, name)
+    const { inodes, cache } = this
+    const known = inodes.child(parent, name)
     if (known?.edited !== undefined) return known
-    const isKnownMissing = known === undefined && parent.isComplete && this.isFollowed
-    if (isKnownMissing && !this.isStrict) throw new ErrnoError('ENOENT')
-    return await this.load(parent, name)
+    const cached = () => {
+      if (isRemoved(parent)) return undefined
+      const inode = inodes.child(parent, name)
+      if (inode !== undefined) return cache.isFresh(inode) ? inode : undefined
+      return parent.isComplete || cache.isMissing(parent, name) ? 'missing' : undefined
+    }
+    // The lookup may be for an `open`. If the name exists, that checks with the node by itself.
+    const isOwnCheck = known === undefined && !parent.isComplete
+    const found = await this.fromCache(cached, thread, { isOwnCheck })
+    if (found === 'missing') throw new ErrnoError('ENOENT')
+    return found ?? (await this.load(parent, name))
   }
 
   /** Looks up a name in a folder. Unlike {@link lookUp}, this always queries the node. */
   async load(parent: Inode, name: string): Promise<Inode> {
-    const entry = await this.#stat(this.childPath(parent, name), parent.height)
-    return this.inodes.put(parent, name, factsOf(entry))
+    const requestedMs = performance.now()
+    try {
+      const entry = await this.#stat(this.childPath(parent, name), parent.height)
+      return this.put(parent, name, factsOf(entry), requestedMs)
+    } catch (error) {
+      if (isNotFound(error)) this.cache.addMissing(parent, name, requestedMs)
+      throw error
+    }
+  }
+
+  /**
+   * Updates or creates the inode for an entry in a response, and returns it.
+   * @param requestedMs the `performance.now()` time at which the request was sent
+   */
+  put(parent: Inode, name: string, facts: EntryMetadata, requestedMs: number): Inode {
+    const known = this.inodes.child(parent, name)
+    // A cached listing must not overwrite what was learned after it.
+    const isNewer = known !== undefined && known.requestedMs >= requestedMs
+    if (isNewer && facts.version <= known.facts.version) return known
+    const inode = this.inodes.put(parent, name, facts)
+    this.#loaded(inode, facts, requestedMs)
+    return inode
+  }
+
+  /** Runs `create`, which creates the entry `name`, so that the feed's report counts as known. */
+  async whileCreating<T>(
+    parent: Inode,
+    name: string,
+    create: (path: string) => Promise<T>,
+  ): Promise<T> {
+    const path = this.childPath(parent, name)
+    this.creating.add(path)
+    try {
+      return await create(path)
+    } catch (error) {
+      // The entry may exist anyway, for example because another machine created it first.
+      parent.isComplete = false
+      invalidateName(parent, name, { version: Number.POSITIVE_INFINITY })
+      throw error
+    } finally {
+      this.creating.delete(path)
+    }
+  }
+
+  #loaded(inode: Inode, facts: EntryMetadata, requestedMs: number): void {
+    const isTaken = inode.facts.version === facts.version && inode.edited === undefined
+    if (isTaken) this.cache.loaded(inode, requestedMs)
   }
 
   /** Returns the inode, refreshing its metadata first if that may be stale. */
-  current(inode: Inode): Inode | Promise<Inode> {
-    const isFresh = this.isFollowed && performance.now() < inode.freshUntil
-    const isKnown = isFresh && !this.isStrict
+  async current(inode: Inode, thread = 0): Promise<Inode> {
     const isPast = inode.height > 0 && inode.facts.version >= 0
     // An inode that was removed while open keeps its last known metadata.
-    return isKnown || isPast || inode.edited || isRemoved(inode) ? inode : this.refresh(inode)
+    const isFinal = () => isPast || inode.edited !== undefined || isRemoved(inode)
+    if (isFinal()) return inode
+    const isCached = await this.fromCache(() => this.cache.isFresh(inode) || undefined, thread)
+    return isCached || isFinal() ? inode : await this.refresh(inode)
   }
 
   /**
@@ -152,9 +244,14 @@ export class Tree {
    *   again
    */
   async refresh(inode: Inode): Promise<Inode> {
-    const entry = await this.#stat(this.pathOf(inode), inode.height)
-    if (!this.inodes.update(inode, factsOf(entry)) && inode.opened === 0)
-      throw new ErrnoError('ESTALE')
+    const requestedMs = performance.now()
+    const entry = await this.#stat(this.pathOf(inode), inode.height).catch((error) => {
+      if (isNotFound(error)) inode.freshUntil = 0
+      throw error
+    })
+    const facts = factsOf(entry)
+    if (this.inodes.update(inode, facts)) this.#loaded(inode, facts, requestedMs)
+    else if (inode.opened === 0) throw new ErrnoError('ESTALE')
     return inode
   }
 
@@ -179,10 +276,14 @@ export class Tree {
     return encodeEntry(this.entryAnswer(inode))
   }
 
-  /** Returns how long the kernel may cache an inode's name and attributes, in milliseconds. */
+  /**
+   * Returns how long the kernel may cache an inode's name and attributes, in milliseconds. The time
+   * is short because the kernel can't know whether the feed is live, and asking again is cheap.
+   */
   ttlMs(inode: Inode): number {
     if (inode.height > 0) return PAST_TTL_MS
-    return this.isFollowed && !this.isStrict ? FRESH_MS : 0
+    const isValid = inode.edited !== undefined || this.cache.isFresh(inode)
+    return isValid && this.feed.isConnected && !this.isStrict ? FRESH_MS : 0
   }
 
   #stat(path: string, height: number): Promise<PathEntry> {
@@ -194,6 +295,14 @@ export class Tree {
       return entry
     })
   }
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof DpsError && error.code === 'NOT_FOUND'
+}
+
+function isWithin(path: string, folder: string): boolean {
+  return path === folder || path.startsWith(folder === '/' ? '/' : `${folder}/`)
 }
 
 function checkName(name: string): void {

@@ -273,7 +273,7 @@ test('mount: the node is not queried for missing names in a folder where only th
   const follower = new ChangeFollower(tree, link, () => {})
   const entries = new EntryEdits({ tree, link, files })
   const { root } = tree.inodes
-  tree.isFollowed = true
+  tree.feed.connect(['/'])
   root.isComplete = true
   await entries.mkdir(root, { name: 'own', mode: 0o755, uid: 0, gid: 0 })
   calls.length = 0
@@ -357,7 +357,7 @@ async function filledFolder(
   const saveFiles = ({ saved }: { saved: unknown[] }) => ({ files: saved.map(() => COMMITTED) })
   const known = { openWrite: NEW, closeFile: COMMITTED, saveFiles }
   const mount = mountOf({ ...known, ...answers }, successorOf)
-  mount.tree.isFollowed = true
+  mount.tree.feed.connect(['/'])
   for (let i = 0; i < 4; i++) mount.files.release((await mount.create(`first${i}`, 1)).file.handle)
   await mount.files.settled()
   mount.calls.length = 0
