@@ -137,7 +137,7 @@ async function secondStatus(line: FarLine, folder: string): Promise<number> {
   const nearMs = await status()
   line.reshape(FAR)
   await sleep(PAUSE_MS)
-  return ((await status()) - nearMs) / (FAR.roundTripMs - NEAR.roundTripMs)
+  return Math.round(((await status()) - nearMs) / (FAR.roundTripMs - NEAR.roundTripMs))
 }
 
 async function timed(command: string, ...args: string[]): Promise<number> {

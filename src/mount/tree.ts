@@ -57,6 +57,8 @@ export class Tree {
    * the call returns.
    */
   readonly moving = new Set<string>()
+  /** The folder in which this mount last created an entry, until its attributes are reloaded. */
+  #lastWritten: Inode | undefined
 
   constructor(init: TreeInit) {
     this.#init = init
@@ -150,8 +152,19 @@ export class Tree {
     if (this.isStrict || !this.feed.isConnected) return undefined
     const found = cached()
     if (found === undefined || this.feed.isLive(isOwnCheck ? thread : undefined)) return found
-    await this.feed.confirm(thread)
+    await Promise.all([this.feed.confirm(thread), this.#refreshLastWritten()])
     return this.feed.isConnected ? cached() : undefined
+  }
+
+  /**
+   * Reloads the folder that was last written to, if that has made its attributes stale. Programs
+   * such as git return to the folder of their lock file, and this saves them a round trip.
+   */
+  async #refreshLastWritten(): Promise<void> {
+    const folder = this.#lastWritten
+    if (folder === undefined || this.cache.isFresh(folder)) return
+    this.#lastWritten = undefined
+    await this.refresh(folder).catch(() => {})
   }
 
   /**
@@ -211,6 +224,7 @@ export class Tree {
   ): Promise<T> {
     const path = this.childPath(parent, name)
     this.creating.add(path)
+    this.#lastWritten = parent
     try {
       return await create(path)
     } catch (error) {
