@@ -2,7 +2,6 @@
  * Determines whether a data directory belongs to a node or a device, and finds the process that is
  * running on it.
  */
-import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import type { KnownNode } from '../api-protocol/index.js'
@@ -11,6 +10,7 @@ import {
   FEATURE_LEVEL,
   isAlive,
   MirroredFile,
+  readOwnedFile,
   versionFileOf,
 } from '../base/index.js'
 
@@ -45,7 +45,7 @@ export async function findRunningNode(dataDir: string): Promise<RunningNode | un
  */
 export function readApiFile(dataDir: string): RunningNode | undefined {
   try {
-    const parsed: unknown = JSON.parse(readFileSync(join(dataDir, 'api.json'), 'utf8'))
+    const parsed: unknown = JSON.parse(readOwnedFile(join(dataDir, 'api.json')))
     if (typeof parsed !== 'object' || parsed === null) return undefined
     const { url, token, pid, instanceId, isDevice } = parsed as Record<string, unknown>
     if (typeof url !== 'string' || typeof token !== 'string') return undefined
@@ -55,7 +55,7 @@ export function readApiFile(dataDir: string): RunningNode | undefined {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     // The node belongs to another user, so reporting "no node is running" would be wrong.
-    if (code === 'EACCES' || code === 'EPERM') throw error
+    if (code === 'EACCES' || code === 'EPERM' || code === 'PERMISSION_DENIED') throw error
     return undefined
   }
 }

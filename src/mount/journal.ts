@@ -22,27 +22,21 @@
  * because the mount doesn't survive that either.
  */
 import { randomUUID } from 'node:crypto'
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  fsyncSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, existsSync, fstatSync, fsyncSync, rmSync, writeFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
 import {
   DpsError,
   FORMAT,
+  inRealFolder,
   OWN_STAMP,
   parseStamp,
+  readOwnedFile,
   renamePathSync,
+  replaceOwnedFile,
   unsupportedFormatError,
 } from '../base/index.js'
 import type { UnsavedChanges } from './content-change.js'
-import { replaceOwnedFile } from './owned-files.js'
 import { ROOT_NODE } from './protocol/numbers.js'
 
 export interface JournalInode {
@@ -527,7 +521,7 @@ export class MountJournal {
 
   #read(): void {
     // The last line is empty or incomplete, and no reply depends on it.
-    const texts = readFileSync(this.#path, 'utf8').split('\n').slice(0, -1)
+    const texts = inRealFolder(this.#path, readOwnedFile).split('\n').slice(0, -1)
     checkFormat(this.#path, texts[0] ?? '')
     for (const text of texts) {
       try {

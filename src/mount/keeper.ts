@@ -6,9 +6,8 @@
  * It never reads or polls the descriptor, and mounts it before passing it to any other process.
  */
 import { spawn } from 'node:child_process'
-import { closeSync, readFileSync } from 'node:fs'
-import { DpsError } from '../base/index.js'
-import { replaceOwnedFile } from './owned-files.js'
+import { closeSync } from 'node:fs'
+import { DpsError, readOwnedFile, replaceOwnedFile } from '../base/index.js'
 
 export interface KeeperInit {
   /** The mount point, which must be an empty folder. */
@@ -117,14 +116,15 @@ export async function startKeeper(init: KeeperInit): Promise<number> {
     stdio: ['ignore', log, log, 'ignore', 'pipe', 'ignore', init.lockFd],
   })
   for (const fd of [log, init.lockFd]) closeSync(fd)
-  const failure = await new Promise<string | undefined>((resolve) => {
-    child.once('error', (error) => resolve(error.message))
-    child.once('exit', () => resolve(readFileSync(init.logPath, 'utf8').trim()))
+  const ended = await new Promise<Error | 'exit' | undefined>((resolve) => {
+    child.once('error', resolve)
+    child.once('exit', () => resolve('exit'))
     child.stdio[READY_FD]?.once('data', () => resolve(undefined))
   })
   child.unref()
   ;(child.stdio[READY_FD] as { destroy?(): void } | null)?.destroy?.()
-  if (failure === undefined) return child.pid!
+  if (ended === undefined) return child.pid!
+  const failure = ended === 'exit' ? readOwnedFile(init.logPath).trim() : ended.message
   throw new DpsError('INTERNAL', `mounting ${init.folder} failed: ${failure}`, hintFor(failure))
 }
 

@@ -8,9 +8,16 @@ import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { type AbortOptions, DpsError, delay, isAlive } from '../base/index.js'
+import {
+  type AbortOptions,
+  createOwnedFile,
+  DpsError,
+  delay,
+  ensureOwnedFolder,
+  isAlive,
+  isOthersFolder,
+} from '../base/index.js'
 import { MountJournal } from './journal.js'
-import { createOwnedFile, ensureOwnedFolder } from './owned-files.js'
 import { openPathOf, processIds, serversOf } from './processes.js'
 import { StrandedFiles, type StrandedFilesComponents, unsavedError } from './save-again.js'
 
@@ -34,13 +41,19 @@ export interface MountSlot {
 /** Takes the first free slot for the mount point `folder`, among the files in `stateFolder`. */
 export async function claimSlot(stateFolder: string, folder: string): Promise<MountSlot> {
   ensureOwnedFolder(stateFolder)
-  const first = join(fs.realpathSync(stateFolder), encodeURIComponent(folder))
+  const first = join(realStateFolder(stateFolder), encodeURIComponent(folder))
   for (let number = 1; number <= SLOTS_MAX; number++) {
     const slot = number === 1 ? first : `${first}@${number}`
     const lockFd = await lock(slot)
     if (lockFd !== undefined) return { logPath: `${slot}.log`, journalPath: slot + JOURNAL, lockFd }
   }
   throw new DpsError('RESOURCE_EXHAUSTED', `${folder} has too many mounts that are still in use`)
+}
+
+/** Resolves symlinks, except for one that root finds in place of another user's state folder. */
+function realStateFolder(path: string): string {
+  const dataDir = fs.realpathSync(dirname(path))
+  return isOthersFolder(dataDir) ? join(dataDir, basename(path)) : fs.realpathSync(path)
 }
 
 /** Locks a slot and returns the lock's descriptor, or undefined if the slot is not available. */

@@ -2,11 +2,11 @@
 
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { closeSync, readdirSync, readFileSync, realpathSync, statSync, writeSync } from 'node:fs'
+import { closeSync, readdirSync, realpathSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, delay, isAlive, toDpsError } from '../../base/index.js'
+import { DpsError, delay, isAlive, readOwnedFile, toDpsError } from '../../base/index.js'
 import { ApiClient, checkDataFormat, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
@@ -100,7 +100,7 @@ export const mount: CliCommand = async (context, [given], options) => {
   })
   await awaitRootAttributes(folder)
   // Show the log so far, which reports what happened to files left over from the previous mount.
-  for (const line of readFileSync(logPath, 'utf8').match(/.+/g) ?? []) context.note(shown(line))
+  for (const line of readOwnedFile(logPath).match(/.+/g) ?? []) context.note(shown(line))
   if (context.json) context.value({ event: 'mounted', folder, path: entry.path, isReadOnly })
   else context.line(`mounted ${shown(entry.path)} at ${shown(tilde(folder))}`)
 }
