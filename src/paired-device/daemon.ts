@@ -79,7 +79,7 @@ export class DeviceDaemon {
     const { dataDir, addrs, mdns = false } = init
     const instanceId = randomUUID()
     const log = await createLog({ ...init.log, bindings: { instance_id: instanceId } })
-    const link = DeviceLink.open(dataDir, { addrs, mdns, log })
+    const link = DeviceLink.open(dataDir, { addrs, mdns, log, holdsLock: true })
     let dir: DataDir | undefined
     const client = link.client()
     const close = async () => {

@@ -4,7 +4,7 @@
  */
 
 import type { KnownNode } from '../api-protocol/index.js'
-import { DpsError, PacedWorker, systemTime, toDpsError } from '../base/index.js'
+import { DpsError, isOthersFolder, PacedWorker, systemTime, toDpsError } from '../base/index.js'
 import { ApiClient, type ApiClientInit } from '../client/index.js'
 import { Dialer, StreamSocket } from '../network/index.js'
 import type { Log } from '../observability/index.js'
@@ -29,6 +29,12 @@ export interface DeviceLinkInit {
    * @default nothing is logged
    */
   log?: Log
+  /**
+   * Whether this process holds the data directory's lock. Otherwise, root doesn't write to another
+   * user's directory, because that user could no longer read the device file.
+   * @default false
+   */
+  holdsLock?: boolean
 }
 
 export interface DeviceLinkStatus {
@@ -232,6 +238,7 @@ export class DeviceLink {
     this.#file = file
     this.#saved = this.#saved
       .then(async () => {
+        if (!this.#init.holdsLock && isOthersFolder(this.#dataDir)) return
         // Another process may have made the device leave the cluster in the meantime.
         if (readDeviceFile(this.#dataDir).id === file.id) await writeDeviceFile(this.#dataDir, file)
       })

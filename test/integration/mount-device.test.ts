@@ -1,6 +1,6 @@
 // @module-tag full
 /** A mount on a paired device, which has only that device's permissions. */
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { open, readdir, readFile, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -120,6 +120,21 @@ describe.skipIf(noMountReason !== undefined)(
       process.kill(mountServerOf(folder), 'SIGKILL')
       await stat(join(folder, 'note'))
       expect(await isIntact(3)).toBe(true)
+    })
+
+    test("root's mount doesn't take files away from the owner of the device", async () => {
+      const device = await pairDevice(await driveOf())
+      // Both files are out of date, so the owner's own commands would rewrite them.
+      await shell(
+        device.dataDir,
+        `rm device.json.copy version.json.copy
+        sed -i 's/"laptop"/"former"/' device.json
+        sed -i -E 's/("[a-zA-Z]*[lL]evel": ?)[0-9]+/\\11/' version.json
+        chown -R nobody .`,
+      )
+      await device.ok(['umount', await mountNode(device)])
+      const found = execFileSync('find', [device.dataDir, '-user', 'root'], { encoding: 'utf8' })
+      expect(found).toBe('')
     })
   },
 )

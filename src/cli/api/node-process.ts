@@ -8,6 +8,7 @@ import {
   DpsError,
   delay,
   FEATURE_LEVEL,
+  isOthersFolder,
   refuseNewerData,
 } from '../../base/index.js'
 import {
@@ -101,6 +102,8 @@ export async function admitCommand(command: string, dataDir: string): Promise<vo
   const ofDevice = isDevice(dataDir)
   if (ofDevice || CHANGES_DATA_DIR.test(command)) refuseNewerData(dataDir, level)
   if (!ofDevice || level >= FEATURE_LEVEL) return
+  // The owner could not read a version file that root has written.
+  if (isOthersFolder(dataDir) && command !== 'start') return
   const { DataDir } = await import('../../store/index.js')
   // Ignore a failure, because commands that free space must still run on a full disk. The next
   // command retries.
