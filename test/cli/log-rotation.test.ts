@@ -36,7 +36,7 @@ test.each([
   onTestFinished(() => void vi.useRealTimers())
   const path = join(tempDir(), 'log')
   fs.writeFileSync(path, Buffer.alloc(10e6))
-  const copy = vi.spyOn(fs, 'copyFileSync').mockImplementation(() => {
+  const copy = vi.spyOn(fs, 'writeFileSync').mockImplementation(() => {
     throw Object.assign(new Error(code), { code })
   })
   syncBuiltinESMExports()

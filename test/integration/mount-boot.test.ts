@@ -155,4 +155,35 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     await node.ok(['mount', folder])
     expect(fs.readFileSync(join(folder, 'left'), 'utf8')).toBe('text')
   })
+
+  test('rotates its own log, whatever has taken its name', async () => {
+    const node = await spawnNode()
+    const folder = mountPoint()
+    await node.ok(['mount', folder])
+    const log = join(node.dataDir, 'mounts', `${encodeURIComponent(folder)}.log`)
+    const [moved, other] = [`${log}.moved`, join(tempDir(), 'other')]
+    fs.renameSync(log, moved)
+    fs.truncateSync(moved, 11e6)
+    fs.writeFileSync(other, Buffer.alloc(12e6))
+    for (const name of [log, `${moved}.1`]) fs.symlinkSync(other, name)
+    await node.ok(['mount', '--reload', folder])
+    const sizes = [other, moved, `${moved}.1`].map((path) => fs.lstatSync(path).size)
+    expect(sizes).toEqual([12e6, 0, 11e6])
+  })
+
+  test.each(['api.json', 'mounts', 'journal'])(
+    "root doesn't follow a user's symlink in place of %s",
+    async (name) => {
+      const node = await spawnNode()
+      const [folder, elsewhere] = [mountPoint(), join(tempDir(), 'elsewhere')]
+      const journal = `mounts/${encodeURIComponent(folder)}.journal`
+      const path = join(node.dataDir, name === 'journal' ? journal : name)
+      fs.mkdirSync(join(node.dataDir, 'mounts'), { recursive: true })
+      fs.writeFileSync(join(node.dataDir, journal), '')
+      fs.renameSync(path, elsewhere)
+      fs.symlinkSync(elsewhere, path)
+      fs.chownSync(node.dataDir, NOBODY.uid, NOBODY.gid)
+      expect((await node.run(['mount', folder])).stderr).toContain("root doesn't")
+    },
+  )
 })

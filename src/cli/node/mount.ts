@@ -13,7 +13,7 @@ import { ownCommand } from '../api/own-command.js'
 import { entryAt, readStateOf } from '../api/paths.js'
 import { EXIT_PARTIAL, pathWord, tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
-import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
+import { LOG_FILE_VARIABLE, OWN_STDERR } from '../output/log-rotation.js'
 import { awaitDrive, deviceConnector } from './mount-device.js'
 import { kernelOptionsOf, ownerOf } from './mount-options.js'
 
@@ -81,7 +81,7 @@ export const mount: CliCommand = async (context, [given], options) => {
     kernelOptions,
     logPath,
     lockFd,
-    env: { [LOG_FILE_VARIABLE]: logPath },
+    env: { [LOG_FILE_VARIABLE]: OWN_STDERR },
     server: [
       ...ownCommand(),
       'mount',

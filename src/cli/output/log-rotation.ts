@@ -1,13 +1,29 @@
 /** Log rotation for the files to which a service or a mount writes its output. */
-import { copyFileSync, statSync, truncateSync } from 'node:fs'
-import { MINUTE_MS } from '../../base/index.js'
+import {
+  closeSync,
+  openSync,
+  readlinkSync,
+  readSync,
+  realpathSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { MINUTE_MS, replaceOwnedFile } from '../../base/index.js'
 
 /**
  * The environment variable that holds the path of the log file to which this process's output is
  * appended.
  */
 export const LOG_FILE_VARIABLE = 'DPS_ROTATE_LOG'
+/**
+ * A value for {@link LOG_FILE_VARIABLE} on Linux that refers to the open log itself, so that the
+ * owner of its folder can't put another file in its place.
+ */
+export const OWN_STDERR = '/proc/self/fd/2'
 export const LOG_BYTES_MAX = 10_000_000
+const COPY_BYTES = 1024 * 1024
 
 /**
  * Starts rotating the log file given by {@link LOG_FILE_VARIABLE}, checking it now and then once a
@@ -26,7 +42,7 @@ export function rotateLog(env: NodeJS.ProcessEnv): void {
     try {
       if (statSync(path).size < LOG_BYTES_MAX) return
       try {
-        copyFileSync(path, `${path}.1`)
+        copy(path, `${nameOf(path)}.1`)
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException
         if (code !== 'ENOSPC' && code !== 'EDQUOT') return
@@ -38,4 +54,25 @@ export function rotateLog(env: NodeJS.ProcessEnv): void {
   }
   rotateIfLarge()
   setInterval(rotateIfLarge, MINUTE_MS).unref()
+}
+
+/** Returns the path of the log, without symlinks in its folders. */
+function nameOf(path: string): string {
+  if (path === OWN_STDERR) return readlinkSync(path)
+  return join(realpathSync(dirname(path)), basename(path))
+}
+
+function copy(from: string, to: string): void {
+  const source = openSync(from, 'r')
+  let target: number | undefined
+  try {
+    target = replaceOwnedFile(to)
+    const buffer = Buffer.allocUnsafe(COPY_BYTES)
+    for (let size = readSync(source, buffer); size > 0; size = readSync(source, buffer)) {
+      writeFileSync(target, buffer.subarray(0, size))
+    }
+  } finally {
+    closeSync(source)
+    if (target !== undefined) closeSync(target)
+  }
 }
