@@ -10,7 +10,7 @@ import { closeSync } from 'node:fs'
 import { DpsError, readOwnedFile, replaceOwnedFile } from '../base/index.js'
 
 export interface KeeperInit {
-  /** The mount point, which must be an empty folder. */
+  /** The mount point, which must be an empty folder, without symlinks. */
   folder: string
   /** The name of the mount's source, which `df` shows in its first column. */
   source: string
@@ -37,15 +37,36 @@ export const FUSE_FD = 3
 export const FUSE_READ_FD = 5
 /** The environment variable that tells a server that it is taking over from one that crashed. */
 export const SUCCESSOR_VARIABLE = 'DPS_MOUNT_SUCCESSOR'
+/** The environment variable that gives a server the device number of its mount, as `0:52`. */
+export const DEVICE_VARIABLE = 'DPS_MOUNT_DEVICE'
 /** The exit code with which a server asks for a successor. It doesn't count as a crash. */
 export const RELOAD_EXIT_CODE = 75
 
 /**
  * Shell script that runs the server and restarts it after a crash. On SIGTERM or SIGINT it unmounts
  * the folder, and the server then exits once the last open file is closed.
+ *
+ * After a lazy unmount, the path may lead to a newer mount, so it compares device numbers before it
+ * unmounts. The kernel reuses the number of a mount that has ended, and a server that is still
+ * saving files shows that by having closed its descriptor for reading.
  */
 const KEEP = `
-trap '$unmount "$dir" || $unmount $lazy "$dir"' TERM INT
+device() {
+  found=
+  while read -r _ _ number _ point _; do
+    [ "$point" = "$DPS_MOUNT_POINT" ] && found=$number
+  done </proc/self/mountinfo
+  echo "$found"
+}
+has_ended() {
+  fds=/proc/$pid/fd
+  [ -e "$fds/${FUSE_FD}" ] && ! [ "$fds/${FUSE_FD}" -ef "$fds/${FUSE_READ_FD}" ]
+}
+unmount_own() {
+  has_ended || [ "$(device)" != "$${DEVICE_VARIABLE}" ] || $unmount "$@" "$dir"
+}
+export ${DEVICE_VARIABLE}="$(device)"
+trap 'unmount_own || unmount_own $lazy' TERM INT
 tries=0
 while [ "$tries" -lt 10 ]; do
   started=$(date +%s)
@@ -59,7 +80,7 @@ while [ "$tries" -lt 10 ]; do
   sleep 0.1
 done
 echo "the mount server for $dir has failed $tries times" >&2
-$unmount $lazy "$dir"
+unmount_own $lazy
 exit 1
 `
 
@@ -111,7 +132,7 @@ export async function startKeeper(init: KeeperInit): Promise<number> {
   const [command, ...args] = process.getuid?.() === 0 ? rootCommand(init) : userCommand(init)
   const child = spawn(command!, args, {
     cwd: '/',
-    env: { ...process.env, ...init.env },
+    env: { ...process.env, ...init.env, DPS_MOUNT_POINT: escapedAsInTable(init.folder) },
     detached: true,
     stdio: ['ignore', log, log, 'ignore', 'pipe', 'ignore', init.lockFd],
   })
@@ -126,6 +147,11 @@ export async function startKeeper(init: KeeperInit): Promise<number> {
   if (ended === undefined) return child.pid!
   const failure = ended === 'exit' ? readOwnedFile(init.logPath).trim() : ended.message
   throw new DpsError('INTERNAL', `mounting ${init.folder} failed: ${failure}`, hintFor(failure))
+}
+
+/** Escapes a path as `/proc/self/mountinfo` does. */
+function escapedAsInTable(path: string): string {
+  return path.replace(/[ \t\n\\]/g, (char) => `\\${char.charCodeAt(0).toString(8).padStart(3, '0')}`)
 }
 
 function commonOptions({ isReadOnly, allowOther, kernelOptions }: KeeperInit): string[] {

@@ -5,7 +5,9 @@ import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { isAlive } from '../../src/base/index.js'
 import { unitText } from '../../src/cli/service/systemd.js'
+import { listMounts } from '../../src/mount/index.js'
 import { MountJournal } from '../../src/mount/journal.js'
 import { mountServerOf, noMountReason } from '../support/mounts.js'
 import { BIN, ROOT, spawnNode } from '../support/processes.js'
@@ -18,13 +20,15 @@ const GUIDE = fs.readFileSync(join(ROOT, 'docs/how-to/mount.md'), 'utf8')
 const FSTAB_LINE = /^dps:\/photos .*\n/m.exec(GUIDE)![0]
 
 /** Creates an empty folder that everybody can reach, and unmounts it at the end of the test. */
-function mountPoint(): string {
-  const folder = join(tempDir(), 'mnt')
+function mountPoint(name = 'mnt'): string {
+  const folder = join(tempDir(), name)
   fs.mkdirSync(folder)
   fs.chmodSync(dirname(folder), 0o755)
   cleanUp(() => void spawnSync('umount', ['-l', folder]))
   return folder
 }
+
+const isMounted = (path: string) => listMounts().some(({ folder }) => folder === path)
 
 describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
   test.skipIf(!fs.existsSync(GENERATOR))('starts between the node and the service', () => {
@@ -186,4 +190,24 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
       expect((await node.run(['mount', folder])).stderr).toContain("root doesn't")
     },
   )
+
+  test('a keeper unmounts only its own mount', async () => {
+    const node = await spawnNode()
+    const [folder, container] = [mountPoint('a b\\c'), mountPoint()]
+    const keeper = () => {
+      const status = fs.readFileSync(`/proc/${mountServerOf(folder)}/status`, 'utf8')
+      return Number(/^PPid:\s(\d+)/m.exec(status)![1])
+    }
+    await node.ok(['mount', folder])
+    const [old, oldServer] = [keeper(), mountServerOf(folder)]
+    execFileSync('mount', ['--bind', folder, container])
+    await node.ok(['umount', '--lazy', folder])
+    await node.ok(['mount', folder])
+    process.kill(old, 'SIGTERM')
+    await node.ok(['umount', container])
+    await eventually('the old mount ends', () => !isAlive(old) && !isAlive(oldServer))
+    expect(isMounted(folder)).toBe(true)
+    process.kill(keeper(), 'SIGTERM')
+    await eventually('the new mount ends', () => !isMounted(folder))
+  })
 })
