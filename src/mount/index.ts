@@ -16,7 +16,7 @@ export {
   SUCCESSOR_VARIABLE,
   startKeeper,
 } from './keeper.js'
-export { listMounts, SOURCE_PREFIX, unmount } from './mounts.js'
+export { listMounts, mountPointOf, SOURCE_PREFIX, unmount } from './mounts.js'
 export { reloadMount } from './reload.js'
 export { serveMount } from './server.js'
 export { claimSlot, unmountAndSave } from './slots.js'

@@ -1,11 +1,14 @@
 /** Lists and unmounts the mounts on this machine. */
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, readlinkSync, realpathSync } from 'node:fs'
+import { basename, dirname, isAbsolute, join } from 'node:path'
 import { DpsError, delay, parseMountTable } from '../base/index.js'
 
 /** A mount that raises inotify events is briefly in use by its own helper. */
 const BUSY_RETRIES = 10
 const BUSY_RETRY_MS = 100
+/** Maximum number of symlinks that Linux follows in a path. */
+const SYMLINKS_MAX = 40
 
 export interface MountedFolder {
   folder: string
@@ -32,6 +35,24 @@ export function listMounts(table = readFileSync('/proc/self/mountinfo', 'utf8'))
       path: source.slice(SOURCE_PREFIX.length),
       isReadOnly,
     }))
+}
+
+/**
+ * Resolves the symlinks in the absolute path of a mount point, as far as it exists. Unlike
+ * `realpath`, it sends no request to a mount at that path, which may hang or be dead.
+ */
+export function mountPointOf(folder: string): string {
+  let path = folder
+  try {
+    for (let i = 0; i < SYMLINKS_MAX; i++) {
+      path = join(realpathSync.native(dirname(path)), basename(path))
+      const target = readlinkSync(path)
+      path = isAbsolute(target) ? target : `${dirname(path)}/${target}`
+    }
+  } catch {
+    // The path is not a symlink, or doesn't exist.
+  }
+  return path
 }
 
 export interface UnmountOptions {

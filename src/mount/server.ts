@@ -61,6 +61,8 @@ export interface MountServerInit {
   onFailure(error: unknown): void
   /** Path of the journal, from which the next server recovers after a crash. */
   journalPath: string
+  /** The mount point as the user spelled it, which may contain symlinks. */
+  givenFolder?: string
   /** The name that identifies this mount among the node's clients and in the journal. */
   client: string
   /** Whether this server is taking over from one that crashed. */
@@ -85,7 +87,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const stranded = new StrandedFiles({ link, remotes, journal, onFailure })
   // Save the files left over from the previous mount first, so that programs can find them.
   if (!isSuccessor) await stranded.settled()
-  const otherSlots = new OtherSlots(init.journalPath, { link, remotes, onFailure })
+  const otherSlots = new OtherSlots(init.journalPath, { link, remotes, onFailure }, init.givenFolder)
   if (!isSuccessor) await otherSlots.check()
   void otherSlots.run()
   const notifier = new Notifier(fd)

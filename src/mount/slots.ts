@@ -105,12 +105,20 @@ export class OtherSlots {
   /** The slots that were in use, or still had stranded files, at the last check. */
   readonly #waiting: Set<string>
 
-  /** @param journalPath the journal of this mount */
-  constructor(journalPath: string, components: Omit<StrandedFilesComponents, 'journal'>) {
+  /**
+   * @param journalPath the journal of this mount
+   * @param givenFolder the mount point with its symlinks, after which 0.4.0 named its journal
+   */
+  constructor(
+    journalPath: string,
+    components: Omit<StrandedFilesComponents, 'journal'>,
+    givenFolder = '',
+  ) {
     this.#components = components
     const [folder, own] = [dirname(journalPath), basename(journalPath)]
     const pointOf = (name: string) => /^(.*?)(@\d+)?\.journal$/.exec(name)?.[1]
-    const names = fs.readdirSync(folder).filter((name) => pointOf(name) === pointOf(own))
+    const points = [pointOf(own), encodeURIComponent(givenFolder)]
+    const names = fs.readdirSync(folder).filter((name) => points.includes(pointOf(name)))
     const others = names.filter((name) => name !== own)
     this.#waiting = new Set(others.map((name) => join(folder, basename(name, JOURNAL))))
   }

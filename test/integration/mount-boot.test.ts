@@ -210,4 +210,22 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     process.kill(keeper(), 'SIGTERM')
     await eventually('the new mount ends', () => !isMounted(folder))
   })
+
+  test('is found by every spelling of its path', async () => {
+    const node = await spawnNode()
+    const [folder, links] = [mountPoint(), tempDir()]
+    fs.symlinkSync(dirname(folder), join(links, 'parent'))
+    fs.symlinkSync('parent/mnt', join(links, 'last'))
+    await node.ok(['mount', join(links, 'parent/mnt')])
+    await node.ok(['mount', '--reload', join(links, 'last')])
+    expect((await node.run(['mount', join(links, 'last')])).stderr).toContain('already mounted')
+    const fd = fs.openSync(join(folder, 'file'), 'w')
+    await node.kill()
+    fs.writeSync(fd, 'text')
+    fs.closeSync(fd)
+    expect((await node.run(['umount', join(links, 'last')])).code).toBe(3)
+    await node.start()
+    await node.ok(['mount', folder])
+    expect(fs.readFileSync(join(folder, 'file'), 'utf8')).toBe('text')
+  })
 })

@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { closeSync, readdirSync, realpathSync, statSync, writeSync } from 'node:fs'
+import { closeSync, readdirSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -49,7 +49,8 @@ export const mount: CliCommand = async (context, [given], options) => {
     )
   }
   const mounts = await import('../../mount/index.js')
-  const folder = resolve(String(given))
+  const givenFolder = resolve(String(given))
+  const folder = mounts.mountPointOf(givenFolder)
   const kernelOptions = kernelOptionsOf(options)
   const owner = ownerOf(options)
   if (options.inotify === true && (options.readOnly === true || options.at !== undefined)) {
@@ -60,7 +61,6 @@ export const mount: CliCommand = async (context, [given], options) => {
   }
   await removeDeadMount(folder)
   checkFolder(folder)
-  const realFolder = realpathSync(folder)
   const path = String(options.path ?? '/')
   if (options.wait === true) await nodeOf(context)
   const { client } = await context.running()
@@ -91,7 +91,8 @@ export const mount: CliCommand = async (context, [given], options) => {
       JSON.stringify({
         ...serverOptions(entry.path, at, options),
         folder,
-        ...(options.inotify === true && { watchedAt: realFolder }),
+        givenFolder,
+        ...(options.inotify === true && { watchedAt: folder }),
         owner,
         client: randomUUID(),
         journalPath,
@@ -132,8 +133,8 @@ async function nodeOf(context: CommandContext): Promise<void> {
 
 /** Implements `umount`: unmounts a folder that was mounted with `mount`. */
 export const umount: CliCommand = async (context, [given], options) => {
-  const { listMounts, unmount, unmountAndSave } = await import('../../mount/index.js')
-  const folder = resolve(String(given))
+  const { listMounts, mountPointOf, unmount, unmountAndSave } = await import('../../mount/index.js')
+  const folder = mountPointOf(resolve(String(given)))
   if (!listMounts().some((one) => one.folder === folder)) {
     throw new DpsError('NOT_FOUND', `no drive is mounted at ${shown(tilde(folder))}`, {
       hint: 'list the mounts with: dps-node mount ls',
@@ -152,11 +153,12 @@ export const umount: CliCommand = async (context, [given], options) => {
 }
 
 /** Implements `mount --reload`. */
-async function reload(context: CommandContext, folder: string, options: Options): Promise<void> {
+async function reload(context: CommandContext, given: string, options: Options): Promise<void> {
   if (Object.keys(options).length > 1) {
     throw usageError("--reload can't change options", 'unmount the folder and mount it again')
   }
-  const { reloadMount } = await import('../../mount/index.js')
+  const { mountPointOf, reloadMount } = await import('../../mount/index.js')
+  const folder = mountPointOf(given)
   await reloadMount(folder)
   if (context.json) context.value({ event: 'reloaded', folder })
   else context.line(`reloaded ${shown(tilde(folder))}`)
@@ -177,6 +179,7 @@ async function list(context: CommandContext): Promise<void> {
 
 interface ServerOptions {
   folder: string
+  givenFolder?: string
   path: string
   height: number
   isStrict: boolean
