@@ -3,6 +3,8 @@
 export interface MountEntry {
   /** The absolute path of the mount point. */
   point: string
+  /** The device number of the file system, as `MAJOR:MINOR`. */
+  device: string
   /** The file system type, for example `ext4` or `fuse.dps`. */
   type: string
   /** The mount source: a device path or a string specific to the file system. */
@@ -21,12 +23,13 @@ export interface MountEntry {
 export function parseMountTable(table: string): MountEntry[] {
   return table.split('\n').flatMap((line) => {
     const [own = '', others = ''] = line.split(' - ')
-    const [, , , , point, options = ''] = own.split(' ')
+    const [, , device = '', , point, options = ''] = own.split(' ')
     const [type = '', source = '', superOptions = ''] = others.split(' ')
     if (point === undefined) return []
     const isReadOnly = options.split(',').includes('ro')
     return {
       point: unescaped(point),
+      device,
       type,
       source: unescaped(source),
       isReadOnly,

@@ -1,6 +1,7 @@
 /** Finds the processes of mounts in `/proc`. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
-import { FUSE_READ_FD } from './keeper.js'
+import { parseMountTable } from '../base/index.js'
+import { DEVICE_VARIABLE, FUSE_READ_FD } from './keeper.js'
 
 /** Returns the IDs of all visible processes. */
 export function processIds(): number[] {
@@ -19,15 +20,40 @@ export function openPathOf(pid: number, fd: number): string | undefined {
   }
 }
 
-/** Finds the servers whose `--serve` options have this `folder`. Those of 0.4.0 have none. */
-export function serversOf(folder: string): number[] {
+/** Returns the arguments of a process, starting with its program. Empty if it has ended. */
+export function commandLineOf(pid: number): string[] {
+  return readProc(pid, 'cmdline').split('\0').slice(0, -1)
+}
+
+/**
+ * Finds the servers whose `--serve` options have this `folder`. Those of 0.4.0 have none. Anyone
+ * can start a process with such arguments, so it must belong to the caller or the mount's owner.
+ *
+ * @param options.onlyVisible skips the servers of other mounts than the one that is now at `folder`
+ */
+export function serversOf(folder: string, { onlyVisible = false } = {}): number[] {
+  const table = parseMountTable(readProc('self', 'mountinfo'))
+  const mount = table.findLast(({ point, type }) => point === folder && type === 'fuse.dps')
   return processIds().filter((pid) => {
     if (openPathOf(pid, FUSE_READ_FD) !== '/dev/fuse') return false
+    const uid = Number(/^Uid:\s(\d+)/m.exec(readProc(pid, 'status'))?.[1])
+    if (uid !== process.getuid!() && !mount?.superOptions.includes(`user_id=${uid}`)) return false
+    const isVisible = () =>
+      readProc(pid, 'environ').split('\0').includes(`${DEVICE_VARIABLE}=${mount?.device}`)
+    if (onlyVisible && !isVisible()) return false
     try {
-      const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+      const args = commandLineOf(pid)
       return JSON.parse(args[args.indexOf('--serve') + 1]!).folder === folder
     } catch {
       return false
     }
   })
+}
+
+function readProc(pid: number | 'self', name: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/${name}`, 'utf8')
+  } catch {
+    return ''
+  }
 }

@@ -156,8 +156,8 @@ export class OtherSlots {
 }
 
 /**
- * Runs `unmount`, and then waits until the folder's servers have saved their remaining changes or
- * have given up.
+ * Runs `unmount`, and then waits until that mount's server has saved its remaining changes or has
+ * given up.
  *
  * @param onWait called if there are changes to wait for
  * @returns the error that lists the files whose changes only a journal has, if there are any
@@ -167,7 +167,7 @@ export async function unmountAndSave(
   unmount: () => Promise<void>,
   { onWait, signal }: AbortOptions & { onWait(): void },
 ): Promise<DpsError | undefined> {
-  const servers = serversOf(folder)
+  const servers = serversOf(folder, { onlyVisible: true })
   const journals = servers.flatMap((pid) => openPathOf(pid, 2)?.replace(/\.log$/, JOURNAL) ?? [])
   const unsaved = () => journals.flatMap((path) => new MountJournal(path).unsavedNames())
   await unmount()

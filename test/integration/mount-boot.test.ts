@@ -1,6 +1,6 @@
 // @module-tag full
 /** Mounts that serve services: the set-up at boot, updates, and several mounts of one folder. */
-import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { execFileSync, type StdioOptions, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -9,6 +9,7 @@ import { isAlive } from '../../src/base/index.js'
 import { unitText } from '../../src/cli/service/systemd.js'
 import { listMounts } from '../../src/mount/index.js'
 import { MountJournal } from '../../src/mount/journal.js'
+import { serversOf } from '../../src/mount/processes.js'
 import { mountServerOf, noMountReason } from '../support/mounts.js'
 import { BIN, ROOT, spawnNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -227,5 +228,31 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     await node.start()
     await node.ok(['mount', folder])
     expect(fs.readFileSync(join(folder, 'file'), 'utf8')).toBe('text')
+  })
+
+  test("umount doesn't wait for an earlier mount of its folder that is still in use", async () => {
+    const node = await spawnNode()
+    const folder = mountPoint()
+    await node.ok(['mount', folder])
+    const writer = spawn('sh', ['-c', 'exec 3>log; printf text >&3; echo; read _'], { cwd: folder })
+    cleanUp(() => void writer.kill('SIGKILL'))
+    await once(writer.stdout, 'data')
+    await node.ok(['umount', '--lazy', folder])
+    await node.ok(['mount', folder])
+    expect(serversOf(folder)).toHaveLength(2)
+    expect(serversOf(folder, { onlyVisible: true })).toHaveLength(1)
+    expect(await node.run(['umount', folder])).toMatchObject({ code: 0, stderr: '' })
+  })
+
+  test("another user's process is not taken for a server", async () => {
+    const folder = mountPoint()
+    const fuse = fs.openSync('/dev/fuse', 'r')
+    const args = ['-c', 'echo; read _', '--serve', JSON.stringify({ folder })]
+    const stdio: StdioOptions = ['pipe', 'pipe', 'ignore', 'ignore', 'ignore', fuse]
+    const [own, other] = [spawn('sh', args, { stdio }), spawn('sh', args, { stdio, ...NOBODY })]
+    fs.closeSync(fuse)
+    for (const child of [own, other]) cleanUp(() => void child.kill('SIGKILL'))
+    await Promise.all([own, other].map((child) => once(child.stdout!, 'data')))
+    expect(serversOf(folder)).toEqual([own.pid])
   })
 })
