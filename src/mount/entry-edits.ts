@@ -9,7 +9,7 @@ import type { PendingAttributes } from './edited-content.js'
 import { ErrnoError } from './errors.js'
 import { hasNewFiles, type Inode, isUnlinked, touch } from './inodes.js'
 import type { MountedFiles } from './mounted-files.js'
-import type { CallAttempt, NodeLink } from './node-link.js'
+import { type CallAttempt, entryAt, type NodeLink } from './node-link.js'
 import { FILE_TYPE, GROUP_EXECUTE, OPEN_FLAG, SET_GROUP, SET_USER } from './protocol/numbers.js'
 import type { AttributeChange } from './protocol/request.js'
 import type { Tree } from './tree.js'
@@ -88,9 +88,22 @@ export class EntryEdits {
     if (source.height > 0) throw new ErrnoError('EXDEV')
     // The node copies what is committed.
     await source.edited?.sync()
-    return await this.#create(parent, name, ({ namespace }, to, options) =>
-      namespace.copy({ from: tree.pathOf(source), to, exactly: true, versionTo: 0 }, options),
-    )
+    return await this.#create(parent, name, async ({ namespace }, to, options) => {
+      const from = tree.pathOf(source)
+      try {
+        await namespace.copy({ from, to, exactly: true, versionTo: 0 }, options)
+      } catch (error) {
+        // Programs take locks with `link`, so a retry must not accept another machine's file.
+        const isTaken = toDpsError(error).code === 'ALREADY_EXISTS'
+        throw isTaken && !(await this.#isCopy(from, to)) ? new ErrnoError('EEXIST') : error
+      }
+    })
+  }
+
+  async #isCopy(...paths: [string, string]): Promise<boolean> {
+    const [a, b] = await Promise.all(paths.map((path) => entryAt(this.#components.link, path)))
+    if (a === undefined || b === undefined) return false
+    return a.cid === b.cid && a.target === b.target && a.mtimeNs === b.mtimeNs
   }
 
   async #create(

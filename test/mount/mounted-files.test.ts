@@ -583,3 +583,29 @@ test('mount: a file that is being closed is not reopened for its mapping claim',
   await files.settled()
   expect(calls).not.toContain('statFile')
 })
+
+test.each([
+  [{}, 'linked'],
+  [{ cid: 'other' }, 'EEXIST'],
+  [{ mtimeNs: 1n }, 'EEXIST'],
+])('mount: a repeated link accepts only its own copy (%#)', async (difference, wanted) => {
+  const entry = { ...ROOT, kind: 'file', cid: 'own' }
+  const { tree, link, files } = mountOf({
+    copy: new DpsError('ALREADY_EXISTS', 'the name is taken'),
+    statPath: ({ path }: { path: string }) => ({
+      entry: path === '/lock' ? { ...entry, ...difference } : entry,
+    }),
+  })
+  const { call } = link as { call(work: (client: unknown) => unknown): unknown }
+  const repeating = {
+    call: (work: (...args: unknown[]) => unknown) =>
+      call((client) => work(client, { isRepeated: true })),
+  }
+  const entries = new EntryEdits({ tree, link: repeating as never, files, linksAsCopies: true })
+  const { root } = tree.inodes
+  const outcome = await entries.link(await tree.lookUp(root, 'own'), root, 'lock').then(
+    () => 'linked',
+    ({ error }) => error,
+  )
+  expect(outcome).toBe(wanted)
+})
