@@ -17,6 +17,6 @@ export {
   startKeeper,
 } from './keeper.js'
 export { listMounts, mountPointOf, SOURCE_PREFIX, unmount } from './mounts.js'
-export { reloadMount } from './reload.js'
-export { serveMount } from './server.js'
+export { checkSuccessor, reloadMount } from './reload.js'
+export { checkTakeover, serveMount } from './server.js'
 export { claimSlot, unmountAndSave } from './slots.js'

@@ -3,13 +3,15 @@
  * exits at a moment when the journal describes all of its state, and the keeper starts a successor
  * just as it does after a crash.
  */
-import { statfs } from 'node:fs/promises'
+import { execFile } from 'node:child_process'
+import { realpath, statfs } from 'node:fs/promises'
+import { promisify } from 'node:util'
 import { DpsError, delay, isAlive, withDeadline } from '../base/index.js'
 import type { FuseDevice } from './device.js'
 import type { FileSystem } from './file-system.js'
 import type { MountJournal } from './journal.js'
 import type { Notifier } from './notifier.js'
-import { openPathOf, serversOf } from './processes.js'
+import { commandLineOf, openPathOf, serversOf } from './processes.js'
 import type { FuseRequest } from './protocol/request.js'
 
 /** The signal that asks a server to make way for a successor. */
@@ -20,14 +22,25 @@ export const RELOAD_SIGNAL = 'SIGUSR2'
  */
 const PAUSES_MS = [1_000, 2_000, 4_000, 8_000, 16_000]
 const RELOAD_MS = 40_000
+const CHECK_MS = 20_000
 const POLL_MS = 20
 
 /** The program that the keeper starts when this server exits. */
 export interface Successor {
-  /** Rejects unless the program runs. Without a successor, the keeper would have to unmount. */
+  /** Rejects unless the program can take over. Otherwise, the keeper would have to unmount. */
   check(): Promise<unknown>
   /** Ends this process with the code that makes the keeper start the program. */
   start(): void
+}
+
+/** Implements {@link Successor.check}: runs the keeper's command line with `--check`. */
+export async function checkSuccessor(): Promise<void> {
+  const [program, ...args] = commandLineOf(process.pid)
+  const options = { timeout: CHECK_MS, killSignal: 'SIGKILL' } as const
+  await promisify(execFile)(program!, [...args, '--check'], options).catch((error) => {
+    const reason = error.stderr?.trim() || error.message
+    throw new DpsError('FAILED_PRECONDITION', `the installed program can't take over: ${reason}`)
+  })
 }
 
 export interface ReloaderComponents {
@@ -101,10 +114,11 @@ export class Reloader {
  * Reloads the servers of all mounts at `folder`, including those that only a container still uses,
  * and resolves once their successors have started.
  *
- * @throws FAILED_PRECONDITION if there is no such server
+ * @param program the real path of the executable or script that the successors must run
+ * @throws FAILED_PRECONDITION if there is no such server, or its keeper would start another program
  * @throws DEADLINE_EXCEEDED if a server has not been replaced
  */
-export async function reloadMount(folder: string): Promise<void> {
+export async function reloadMount(folder: string, program: string): Promise<void> {
   const servers = serversOf(folder)
   if (servers.length === 0) {
     const message = `no mount of yours at ${folder} can be reloaded`
@@ -112,6 +126,7 @@ export async function reloadMount(folder: string): Promise<void> {
       hint: "use sudo for root's mounts. A mount made by version 0.4.0 must be unmounted and mounted again",
     })
   }
+  for (const pid of servers) await checkProgram(pid, program)
   for (const pid of servers) process.kill(pid, RELOAD_SIGNAL)
   const untilMs = performance.now() + RELOAD_MS
   while (servers.some(isAlive) || serversOf(folder).length === 0) {
@@ -125,4 +140,14 @@ export async function reloadMount(folder: string): Promise<void> {
   }
   // The kernel never caches this call, so it returns once the successor handles requests.
   await statfs(folder)
+}
+
+/** A keeper always starts the same path, even if an update has pointed a symlink elsewhere. */
+async function checkProgram(server: number, program: string): Promise<void> {
+  const args = commandLineOf(server)
+  const started = args[args.indexOf('mount') - 1]
+  if (started === undefined || (await realpath(started).catch(() => '')) === program) return
+  throw new DpsError('FAILED_PRECONDITION', `the mount runs ${started}, not ${program}`, {
+    hint: 'install the new version at that path, or unmount the folder and mount it again',
+  })
 }

@@ -35,6 +35,8 @@ const STOP_SIGNALS = 0b100_0001_0000_0111
 /** Time, in milliseconds, for which an unmounted folder waits for a node that is unreachable. */
 const UNMOUNT_MS = 5_000
 const UNMOUNT_POLL_MS = 100
+/** Time, in milliseconds, for which the check before a reload waits for the drive. */
+const CHECK_MS = 10_000
 
 export interface MountServerInit {
   /** File descriptor of the mounted `/dev/fuse`. */
@@ -134,6 +136,21 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
     await delay(UNMOUNT_MS)
   }
   await Promise.all(starting.started?.background ?? [])
+}
+
+/**
+ * Checks that this program could take over a running mount, without changing anything.
+ * @throws if it can't read the journal, or can't find the mounted folder on the drive
+ */
+export async function checkTakeover(
+  init: Pick<MountServerInit, 'connect' | 'path' | 'height' | 'journalPath' | 'client'>,
+): Promise<void> {
+  const journal = new MountJournal(init.journalPath)
+  if (journal.client !== init.client || journal.corruptLines > 0) {
+    throw new DpsError('FAILED_PRECONDITION', `${init.journalPath} doesn't describe this mount`)
+  }
+  const link = new NodeLink({ connect: init.connect, maxWaitMs: CHECK_MS })
+  await rootOf(link, init).finally(() => link.stop())
 }
 
 /** Waits for `work`, but only briefly while the node is unreachable, and never beyond the timeout. */
@@ -287,7 +304,7 @@ function agreeOn({ minor, maxReadahead, features }: Extract<Operation, { operati
   })
 }
 
-async function rootOf(link: NodeLink, { path, height }: MountServerInit) {
+async function rootOf(link: NodeLink, { path, height }: Pick<MountServerInit, 'path' | 'height'>) {
   const { entry } = await link.call((client, options) =>
     client.namespace.statPath({ path, at: height, stale: height > 0 }, options),
   )

@@ -120,7 +120,9 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
       fs.writeFileSync(program, `${mark}; require('${BIN}')`)
     }
     install('old')
-    execFileSync(process.execPath, [program, '--data-dir', node.dataDir, 'mount', folder])
+    const run = (...args: string[]) =>
+      execFileSync(process.execPath, [program, '--data-dir', node.dataDir, ...args])
+    run('mount', folder)
     execFileSync('mount', ['--bind', folder, container])
     const script =
       'exec 3>log; flock 3; i=0; until [ -e stop ]; do echo $((i+=1)) >&3; done; echo $i'
@@ -130,13 +132,14 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     const exited = once(writer, 'exit')
     const log = join(folder, 'log')
     await eventually('the first lines', () => fs.statSync(log).size > 0)
-    fs.rmSync(program)
+    expect((await node.run(['mount', '--reload', folder])).stderr).toContain(`runs ${program}, not`)
+    fs.writeFileSync(program, "process.exit(process.argv.includes('--version') ? 0 : 1)")
     process.kill(mountServerOf(folder), 'SIGUSR2')
     const mountLog = join(node.dataDir, 'mounts', `${encodeURIComponent(folder)}.log`)
-    await eventually('a refusal', () => fs.readFileSync(mountLog, 'utf8').includes('--version'))
+    await eventually('a refusal', () => fs.readFileSync(mountLog, 'utf8').includes("can't take"))
     install('new')
     // The keeper gives up after ten crashes.
-    for (let i = 0; i < 11; i++) await node.ok(['mount', '--reload', folder])
+    for (let i = 0; i < 11; i++) run('mount', '--reload', folder)
     expect(fs.readFileSync(`${program}.${mountServerOf(folder)}`, 'utf8')).toBe('new')
     expect(spawnSync('flock', ['-n', log, 'true']).status).toBe(1)
     fs.writeFileSync(join(folder, 'stop'), '')

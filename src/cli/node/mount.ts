@@ -1,11 +1,9 @@
 /** The `mount` and `umount` commands, which make the drive available as a local folder. */
 
-import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { closeSync, readdirSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { promisify } from 'node:util'
 import { DpsError, delay, isAlive, readOwnedFile, toDpsError } from '../../base/index.js'
 import { ApiClient, checkDataFormat, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -37,6 +35,7 @@ export const mount: CliCommand = async (context, [given], options) => {
     })
   }
   if (options.serve !== undefined) return await serve(context, options)
+  if (options.check === true) throw usageError("unknown option '--check'", 'omit it')
   if (given === undefined && options.reload === true) {
     throw usageError('--reload requires a folder', 'list the mounts with: dps-node mount ls')
   }
@@ -159,7 +158,7 @@ async function reload(context: CommandContext, given: string, options: Options):
   }
   const { mountPointOf, reloadMount } = await import('../../mount/index.js')
   const folder = mountPointOf(given)
-  await reloadMount(folder)
+  await reloadMount(folder, ownCommand().at(-1)!)
   if (context.json) context.value({ event: 'reloaded', folder })
   else context.line(`reloaded ${shown(tilde(folder))}`)
 }
@@ -209,8 +208,9 @@ function serverOptions(path: string, height: number, options: Options) {
  */
 async function serve(context: CommandContext, options: Options): Promise<void> {
   const { settings, io, err } = context
+  const mounts = await import('../../mount/index.js')
   const { serveMount, FUSE_FD, FUSE_READ_FD, READY_FD, RELOAD_EXIT_CODE, SUCCESSOR_VARIABLE } =
-    await import('../../mount/index.js')
+    mounts
   const given = JSON.parse(String(options.serve)) as ServerOptions
   let loggedSince: string | undefined
   const connectDevice = context.isDevice
@@ -238,11 +238,8 @@ async function serve(context: CommandContext, options: Options): Promise<void> {
     err.line(`${new Date().toISOString()} ${message}${why}`)
   }
   const descriptors = { fd: FUSE_FD, readFd: FUSE_READ_FD }
-  const [program, ...args] = ownCommand()
-  const successor = {
-    check: () => promisify(execFile)(program, [...args, '--version']),
-    start: () => io.exit(RELOAD_EXIT_CODE),
-  }
+  if (options.check === true) return await mounts.checkTakeover({ ...given, connect })
+  const successor = { check: mounts.checkSuccessor, start: () => io.exit(RELOAD_EXIT_CODE) }
   await serveMount({ ...given, ...descriptors, successor, connect, isSuccessor, onFailure }, () => {
     try {
       writeSync(READY_FD, 'ready\n')

@@ -70,7 +70,8 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
         '--reload',
         'after an update, switch this mount to the new version without unmounting',
       )
-      .addOption(new Option('--serve <options>').hideHelp()),
+      .addOption(new Option('--serve <options>').hideHelp())
+      .addOption(new Option('--check').hideHelp()),
     async () => (await mounts()).mount,
   )
   act(
