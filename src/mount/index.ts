@@ -19,4 +19,4 @@ export {
 export { listMounts, mountPointOf, SOURCE_PREFIX, unmount } from './mounts.js'
 export { checkSuccessor, reloadMount } from './reload.js'
 export { checkTakeover, serveMount } from './server.js'
-export { claimSlot, unmountAndSave } from './slots.js'
+export { claimSlot, pendingJournals, unmountAndSave } from './slots.js'

@@ -116,7 +116,6 @@ export class OtherSlots {
   ) {
     this.#components = components
     const [folder, own] = [dirname(journalPath), basename(journalPath)]
-    const pointOf = (name: string) => /^(.*?)(@\d+)?\.journal$/.exec(name)?.[1]
     const points = [pointOf(own), encodeURIComponent(givenFolder)]
     const names = fs.readdirSync(folder).filter((name) => points.includes(pointOf(name)))
     const others = names.filter((name) => name !== own)
@@ -179,6 +178,42 @@ export async function unmountAndSave(
   }
   const names = unsaved()
   return names.length === 0 ? undefined : unsavedError(names)
+}
+
+/** The journal of a mount that is still running, or that has left unsaved changes. */
+export interface PendingJournal {
+  path: string
+  /** The mount point. */
+  folder: string
+  isInUse: boolean
+}
+
+/** Lists the journals in `stateFolder` that may still write to a drive. */
+export async function pendingJournals(stateFolder: string): Promise<PendingJournal[]> {
+  const real = realStateFolder(stateFolder)
+  const pending: PendingJournal[] = []
+  for (const name of fs.readdirSync(real)) {
+    const [path, point] = [join(real, name), pointOf(name)]
+    if (point === undefined || isForbidden(path)) continue
+    const lockFd = await lock(join(real, basename(name, JOURNAL)))
+    const isInUse = lockFd === undefined
+    if (!isInUse) fs.closeSync(lockFd)
+    if (isInUse || hasUnsaved(path)) pending.push({ path, folder: decodeURIComponent(point), isInUse })
+  }
+  return pending
+}
+
+function hasUnsaved(path: string): boolean {
+  try {
+    return new MountJournal(path).unsavedNames().length > 0
+  } catch {
+    return true
+  }
+}
+
+/** Returns the encoded mount point in the name of a journal, or undefined for other files. */
+function pointOf(name: string): string | undefined {
+  return /^(.*?)(@\d+)?\.journal$/.exec(name)?.[1]
 }
 
 /** Reports that the journal at `path` had corrupt lines, if it did. */

@@ -136,5 +136,23 @@ describe.skipIf(noMountReason !== undefined)(
       const found = execFileSync('find', [device.dataDir, '-user', 'root'], { encoding: 'utf8' })
       expect(found).toBe('')
     })
+
+    test("one drive's unsaved changes never reach another drive", async () => {
+      const [first, second] = await Promise.all([spawnNode(), spawnNode()])
+      const device = await pairDevice(first)
+      const folder = await mountNode(device)
+      expect((await device.run(['device', 'leave', '--force'])).stderr).toContain('still using')
+      const file = await open(join(folder, 'private'), 'w')
+      await first.kill()
+      await file.write('text')
+      await file.close()
+      expect((await device.run(['umount', folder])).code).toBe(3)
+      expect((await device.run(['device', 'leave'])).stderr).toContain('not saved yet')
+      const { stderr } = await device.ok(['device', 'leave', '--force'])
+      expect(await readdir(/moved to (\S+);/.exec(stderr)![1]!)).toHaveLength(1)
+      await pairDevice(second, { dataDir: device.dataDir })
+      await device.ok(['mount', folder])
+      expect(await readdir(folder)).toEqual([])
+    })
   },
 )

@@ -18,6 +18,7 @@
  */
 
 import type { ClusterStatusResponse, MemberOutcome } from '../../api-protocol/index.js'
+import { setJournalsAside } from '../node/mount-journals.js'
 import { DpsError, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -199,6 +200,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   const prefersSpare = given === undefined && isPartTime === undefined
   const request = { token, importUnder, kind, capacityBytes, prefersSpare } as const
   const answer = await client.cluster.join(request, longCall(context))
+  await setJournalsAside(context)
   const { clusterId, caughtUp, imported, keptAside, usableBytes } = answer
   if (context.json) {
     const space = { usableBytes: usableBytes ?? null }
@@ -343,6 +345,7 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
     })
     answer = await leave(true)
   }
+  await setJournalsAside(context)
   const { clusterId, leftClusterId, keptAside, onlyCopies } = answer
   printCredentials(context, 'revoke', answer.revoked)
   if (context.json) {

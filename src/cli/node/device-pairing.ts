@@ -10,6 +10,7 @@ import { tilde, usageError } from '../output/errors.js'
 import { count, shown } from '../output/format.js'
 import { confirmLoss, firstLine } from '../questions.js'
 import { ensureDataDir } from './init.js'
+import { checkMountsEnded, setJournalsAside } from './mount-journals.js'
 import { stopNode } from './status.js'
 
 /**
@@ -30,10 +31,12 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
   const { checkCode, joinCluster } = await import('../../paired-device/index.js')
   const name = options.name as string | undefined
   checkCode(code, name)
+  await checkMountsEnded(context, options.force === true)
   if (hasNodeData(dataDir)) await checkOwnNode(context, options.force === true)
   await ensureDataDir(settings)
   const how = { name, defaultName: hostNameAsName(), addrs: settings.network.bootstrap, signal }
   const device = await joinCluster(dataDir, code, how)
+  await setJournalsAside(context)
   // Stop the node only after joining, so that an invalid code leaves it running.
   const wasRunning = await stopNode(context)
   if (context.json) {
@@ -60,6 +63,7 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
       hint: 'to remove a different device, run: dps-node device rm NAME',
     })
   }
+  await checkMountsEnded(context, options.force === true)
   const name = deviceNameOf(dataDir) ?? ''
   const { forgetCluster, leaveCluster } = await import('../../paired-device/index.js')
   let isRevoked = true
@@ -75,6 +79,7 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
     isRevoked = false
   }
   const wasRunning = await stopNode(context)
+  await setJournalsAside(context)
   await forgetCluster(dataDir)
   if (context.json) context.value({ event: 'left', name, revoked: isRevoked })
   else context.line('left the drive; the files on this computer were kept')

@@ -7,6 +7,7 @@ import { type CliCommand, type CommandContext, noDataDirError } from '../api/con
 import { tilde } from '../output/errors.js'
 import { count, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
+import { checkMountsEnded, setJournalsAside } from './mount-journals.js'
 import { stopNode } from './status.js'
 
 /** Maximum number of pins that are listed by name in the warning. */
@@ -21,6 +22,7 @@ export const reset: CliCommand = async (context, _, options) => {
   const { dataDir } = context.settings
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
   const identity = options.identity === true
+  await checkMountsEnded(context, options.force === true)
   const losses = await dataLossWarnings(context)
   for (const loss of losses) context.note(`warning: ${loss}`)
   const place = tilde(dataDir)
@@ -30,6 +32,7 @@ export const reset: CliCommand = async (context, _, options) => {
     force: options.force === true,
     hint: 'continue with: --force',
   })
+  await setJournalsAside(context)
   await stopNode(context)
   // Close any node running inside this process, because it also holds the data directory.
   await context.close()
