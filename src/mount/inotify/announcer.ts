@@ -19,6 +19,8 @@ const ROUND_MS = 250
 const ROUND_NAMES = 50
 /** Number of waiting names above which their folders are listed later instead. */
 const WAITING_MAX = 50_000
+/** Number of waiting names above which removals are dropped. A listing can't find them later. */
+const REMOVALS_MAX = 4 * WAITING_MAX
 const PAGE_ENTRIES = 1000
 /** Maximum number of pages that are listed per round. */
 const ROUND_PAGES = 10
@@ -104,13 +106,21 @@ export class ChangeAnnouncer {
     const earlier = this.#take(place)
     if (this.own.takeRemoval(place)) return undefined
     const was = earlier?.was ?? this.#cached(place)?.facts.kind ?? 'file'
-    return this.#put(place, { was, isGone: true })
+    const news = { was, isGone: true }
+    if (!this.#isFull(place.folder, REMOVALS_MAX)) return this.#put(place, news)
+    this.#report('too many entries were removed at once')
+    return news
+  }
+
+  /** Each folder may always queue one round, so that a backlog elsewhere doesn't hold it up. */
+  #isFull(folder: Inode, limit: number): boolean {
+    return this.#waitingCount >= limit && (this.#waiting.get(folder)?.size ?? 0) >= ROUND_NAMES
   }
 
   #appeared(place: NameInFolder, isNew: boolean, version: number): News | undefined {
     const earlier = this.#newsOf(place)
     if (earlier !== undefined) return this.#put(place, { was: earlier.was, isGone: earlier.isGone })
-    if (this.#waitingCount >= WAITING_MAX) return void this.#scanLater(place.folder, version - 1)
+    if (this.#isFull(place.folder, WAITING_MAX)) return void this.#scanLater(place.folder, version - 1)
     const was = isNew ? undefined : (this.#cached(place)?.facts.kind ?? 'file')
     return this.#put(place, { was, isGone: false })
   }
