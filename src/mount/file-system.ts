@@ -270,6 +270,11 @@ export class FileSystem {
       // space. If the program retried the write, the data would be appended twice.
       const isTaken = tree.inode(request.node).edited !== undefined && !request.dropsPrivileges
       const answer = this.#accept(request)
+      if (request.syncs) {
+        // The kernel sends no `fsync` after a write that bypasses the page cache.
+        const synced = Promise.resolve(answer).then((parts) => files.sync(request).then(() => parts))
+        return synced.catch(refuse)
+      }
       if (!(answer instanceof Promise)) return answer
       const early = isTaken ? [encodeWritten(request.data.byteLength)] : undefined
       return Object.assign(answer.catch(refuse), { early })

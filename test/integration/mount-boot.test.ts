@@ -10,7 +10,7 @@ import { unitText } from '../../src/cli/service/systemd.js'
 import { listMounts } from '../../src/mount/index.js'
 import { MountJournal } from '../../src/mount/journal.js'
 import { serversOf } from '../../src/mount/processes.js'
-import { mountServerOf, noMountReason } from '../support/mounts.js'
+import { mountNode, mountServerOf, noMountReason } from '../support/mounts.js'
 import { BIN, ROOT, spawnNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
@@ -257,5 +257,28 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     for (const child of [own, other]) cleanUp(() => void child.kill('SIGKILL'))
     await Promise.all([own, other].map((child) => once(child.stdout!, 'data')))
     expect(serversOf(folder)).toEqual([own.pid])
+  })
+
+  test('commits each synchronous write, even one that bypasses the page cache', async () => {
+    const node = await spawnNode()
+    const [plain, synced] = [mountPoint(), mountPoint()]
+    const refused = await node.run(['mount', plain, '--options', 'dirsync'])
+    expect(refused.stderr).toContain('dirsync is not supported')
+    await node.ok(['mount', plain])
+    await node.ok(['mount', synced, '--options', 'sync'])
+    const { O_RDWR, O_DSYNC } = fs.constants
+    // Only the first mount that opens a file for reading and writing may use the page cache.
+    for (const [first, second, flags, text] of [
+      [plain, synced, O_RDWR, '1'],
+      [await mountNode(node), plain, O_RDWR | O_DSYNC, '2'],
+    ] as const) {
+      await node.ok(['put', '-', `/${text}`], { input: '0' })
+      const fds = [fs.openSync(join(first, text), O_RDWR), fs.openSync(join(second, text), flags)]
+      fs.writeSync(fds[1]!, text)
+      const { cid } = JSON.parse((await node.ok(['stat', '--json', `/${text}`])).stdout)
+      const stored = (await node.ok(['cat', cid])).stdout
+      for (const fd of fds) fs.closeSync(fd)
+      expect(stored).toBe(text)
+    }
   })
 })

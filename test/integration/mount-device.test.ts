@@ -94,6 +94,8 @@ describe.skipIf(noMountReason !== undefined)(
       const other = join(tempDir(), 'other')
       mkdirSync(other)
       expect((await device.run(['mount', other, '--path', '/home/secret'])).code).not.toBe(0)
+      const watched = await device.run(['mount', other, '--path', '/home/anna', '--inotify'])
+      expect(watched.stderr).toContain('--inotify requires a writable mount')
     })
 
     test('on a limited device, an open file keeps its version for as long as the device may read it', async () => {

@@ -4,7 +4,7 @@ import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
 /** The options that the kernel enforces. */
-const FOR_KERNEL = /^(exec|noexec|sync|async|dirsync|noatime|nodiratime|nosymfollow)$/
+const FOR_KERNEL = /^(exec|noexec|sync|async|noatime|nodiratime|nosymfollow)$/
 /** The options that describe what every mount does. `ro` is a flag, and overrides `rw`. */
 const ALWAYS_TRUE = /^(|defaults|rw|nosuid|nodev|default_permissions|relatime|nomand|nolazytime)$/
 /** The options that mount(8) and systemd act on. */

@@ -52,12 +52,6 @@ export const mount: CliCommand = async (context, [given], options) => {
   const folder = mounts.mountPointOf(givenFolder)
   const kernelOptions = kernelOptionsOf(options)
   const owner = ownerOf(options)
-  if (options.inotify === true && (options.readOnly === true || options.at !== undefined)) {
-    throw usageError(
-      '--inotify requires a writable mount',
-      'give the watching program a read-only bind mount of a writable one',
-    )
-  }
   await removeDeadMount(folder)
   checkFolder(folder)
   const path = String(options.path ?? '/')
@@ -70,6 +64,14 @@ export const mount: CliCommand = async (context, [given], options) => {
   }
   const isReader = context.isDevice && (await client.access.whoAmI({})).role === 'reader'
   const isReadOnly = options.readOnly === true || at > 0 || isReader
+  if (options.inotify === true && isReadOnly) {
+    throw usageError(
+      '--inotify requires a writable mount',
+      isReader
+        ? 'this device is read-only, so omit --inotify'
+        : 'give the watching program a read-only bind mount of a writable one',
+    )
+  }
   const { dataDir } = context.settings
   const { logPath, journalPath, lockFd } = await mounts.claimSlot(join(dataDir, 'mounts'), folder)
   await mounts.startKeeper({

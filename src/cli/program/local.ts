@@ -44,7 +44,7 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
       )
       .option(
         '--options <list>',
-        'options of mount(8), separated by commas: noexec, noatime, nodiratime, nosymfollow, sync, dirsync',
+        'options of mount(8), separated by commas: noexec, noatime, nodiratime, nosymfollow, sync',
       )
       .option('--inotify', 'let programs that watch folders see changes made outside this mount')
       .option(

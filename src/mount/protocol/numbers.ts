@@ -90,6 +90,8 @@ export const OPEN_FLAG = {
   exclusive: 0o200,
   truncate: 0o1000,
   append: 0o2000,
+  /** `O_DSYNC`, which is also part of `O_SYNC`. */
+  dataSync: 0o10000,
 } as const
 
 /**

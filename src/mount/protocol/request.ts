@@ -71,6 +71,8 @@ export type Operation =
        * file size that the kernel has cached.
        */
       appends: boolean
+      /** Whether the data must be durable before the reply, as with `O_SYNC` or a `sync` mount. */
+      syncs: boolean
       dropsPrivileges: boolean
     }
   | { operation: 'flush'; handle: number; owner: bigint }
@@ -262,6 +264,7 @@ const DECODERS: Readonly<Record<string, Decoder>> = {
     data: body.bytes.subarray(40, 40 + body.u32(16)),
     // Writeback of memory-mapped pages uses explicit offsets, even in append mode.
     appends: (body.u32(32) & OPEN_FLAG.append) !== 0 && (body.u32(20) & 1) === 0,
+    syncs: (body.u32(32) & OPEN_FLAG.dataSync) !== 0 && (body.u32(20) & 1) === 0,
     dropsPrivileges: (body.u32(20) & 4) !== 0,
   }),
   release: handled,
