@@ -54,6 +54,8 @@ export class MountLocks {
     { id, wait }: { id: number; wait: boolean },
   ): Promise<void> {
     const { link, files, forget } = this.#components
+    // A file in the history never changes, and its path would lead to the current file.
+    if (inode.height > 0) return
     if (request.type === 'unlock') return await this.#unlock(inode, request)
     await this.#releasing.get(inode.node)
     const { cid, sizeBytes } = inode.facts
@@ -109,6 +111,7 @@ export class MountLocks {
 
   /** Returns a lock that conflicts with `request`, or undefined if there is none (`getlk`). */
   async test(inode: Inode, request: LockRequest): Promise<LockRequest | undefined> {
+    if (inode.height > 0) return undefined
     await this.#releasing.get(inode.node)
     const { files } = this.#components
     const edited = await files.editLocked(inode).catch(unlessReadOnly(true))

@@ -1,5 +1,6 @@
 // @module-tag full
 /** Changes in a mount's `.history` folder must not reach the current files. */
+import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -27,6 +28,8 @@ test.skipIf(noMountReason !== undefined)('.history is read-only', async () => {
     expect(change, String(change)).toThrow('EROFS')
   }
   expect(fs.readFileSync(current, 'utf8')).toBe('current')
+  const locked = ['-n', current, 'flock', '-sn', old, 'cat', old]
+  expect(execFileSync('flock', locked, { encoding: 'utf8' })).toBe('old')
   fs.copyFileSync(old, join(mount, 'restored'))
   expect(fs.readFileSync(join(mount, 'restored'), 'utf8')).toBe('old')
 })
