@@ -272,7 +272,9 @@ export class FileSystem {
       const answer = this.#accept(request)
       if (request.syncs) {
         // The kernel sends no `fsync` after a write that bypasses the page cache.
-        const synced = Promise.resolve(answer).then((parts) => files.sync(request).then(() => parts))
+        const synced = Promise.resolve(answer).then((parts) =>
+          files.sync(request).then(() => parts),
+        )
         return synced.catch(refuse)
       }
       if (!(answer instanceof Promise)) return answer

@@ -151,7 +151,10 @@ export async function startKeeper(init: KeeperInit): Promise<number> {
 
 /** Escapes a path as `/proc/self/mountinfo` does. */
 function escapedAsInTable(path: string): string {
-  return path.replace(/[ \t\n\\]/g, (char) => `\\${char.charCodeAt(0).toString(8).padStart(3, '0')}`)
+  return path.replace(
+    /[ \t\n\\]/g,
+    (char) => `\\${char.charCodeAt(0).toString(8).padStart(3, '0')}`,
+  )
 }
 
 function commonOptions({ isReadOnly, allowOther, kernelOptions }: KeeperInit): string[] {

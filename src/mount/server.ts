@@ -89,7 +89,11 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   const stranded = new StrandedFiles({ link, remotes, journal, onFailure })
   // Save the files left over from the previous mount first, so that programs can find them.
   if (!isSuccessor) await stranded.settled()
-  const otherSlots = new OtherSlots(init.journalPath, { link, remotes, onFailure }, init.givenFolder)
+  const otherSlots = new OtherSlots(
+    init.journalPath,
+    { link, remotes, onFailure },
+    init.givenFolder,
+  )
   if (!isSuccessor) await otherSlots.check()
   void otherSlots.run()
   const notifier = new Notifier(fd)

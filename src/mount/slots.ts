@@ -198,7 +198,8 @@ export async function pendingJournals(stateFolder: string): Promise<PendingJourn
     const lockFd = await lock(join(real, basename(name, JOURNAL)))
     const isInUse = lockFd === undefined
     if (!isInUse) fs.closeSync(lockFd)
-    if (isInUse || hasUnsaved(path)) pending.push({ path, folder: decodeURIComponent(point), isInUse })
+    if (isInUse || hasUnsaved(path))
+      pending.push({ path, folder: decodeURIComponent(point), isInUse })
   }
   return pending
 }

@@ -18,12 +18,12 @@
  */
 
 import type { ClusterStatusResponse, MemberOutcome } from '../../api-protocol/index.js'
-import { setJournalsAside } from '../node/mount-journals.js'
 import { DpsError, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
 import { displayName, memberNames } from '../api/node-names.js'
+import { setJournalsAside } from '../node/mount-journals.js'
 import { tilde, usageError } from '../output/errors.js'
 import {
   count,

@@ -120,7 +120,8 @@ export class ChangeAnnouncer {
   #appeared(place: NameInFolder, isNew: boolean, version: number): News | undefined {
     const earlier = this.#newsOf(place)
     if (earlier !== undefined) return this.#put(place, { was: earlier.was, isGone: earlier.isGone })
-    if (this.#isFull(place.folder, WAITING_MAX)) return void this.#scanLater(place.folder, version - 1)
+    if (this.#isFull(place.folder, WAITING_MAX))
+      return void this.#scanLater(place.folder, version - 1)
     const was = isNew ? undefined : (this.#cached(place)?.facts.kind ?? 'file')
     return this.#put(place, { was, isGone: false })
   }
