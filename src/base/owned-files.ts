@@ -2,25 +2,13 @@
  * Lets root use files in another user's folder. New files belong to that user, and symlinks that
  * the user may have put there are not followed.
  */
-import {
-  closeSync,
-  constants,
-  fchownSync,
-  fstatSync,
-  lchownSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  statSync,
-} from 'node:fs'
+import fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { DpsError } from './errors.js'
 
 /** Checks whether this process runs as root, and the folder belongs to another user. */
 export function isOthersFolder(folder: string): boolean {
-  return process.geteuid?.() === 0 && statSync(folder).uid !== 0
+  return process.geteuid?.() === 0 && fs.statSync(folder).uid !== 0
 }
 
 /**
@@ -29,17 +17,20 @@ export function isOthersFolder(folder: string): boolean {
  *   that belongs to that user or to root
  */
 export function readOwnedFile(path: string): string {
-  if (!isOthersFolder(dirname(path))) return readFileSync(path, 'utf8')
+  if (!isOthersFolder(dirname(path))) return fs.readFileSync(path, 'utf8')
   let fd: number | undefined
   try {
-    fd = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
-    const stats = fstatSync(fd)
-    const isOwned = stats.uid === 0 || stats.uid === statSync(dirname(path)).uid
-    if (stats.isFile() && isOwned) return readFileSync(fd, 'utf8')
+    fd = fs.openSync(
+      path,
+      fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK,
+    )
+    const stats = fs.fstatSync(fd)
+    const isOwned = stats.uid === 0 || stats.uid === fs.statSync(dirname(path)).uid
+    if (stats.isFile() && isOwned) return fs.readFileSync(fd, 'utf8')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ELOOP') throw error
   } finally {
-    if (fd !== undefined) closeSync(fd)
+    if (fd !== undefined) fs.closeSync(fd)
   }
   const message = `root doesn't read ${basename(path)}, because it is not a regular file of its folder's owner`
   throw new DpsError('PERMISSION_DENIED', message)
@@ -54,15 +45,15 @@ export function readOwnedFile(path: string): string {
  */
 export function inRealFolder<T>(path: string, work: (path: string) => T): T {
   if (process.platform !== 'linux' || process.geteuid!() !== 0) return work(path)
-  const fd = openSync(dirname(path), constants.O_RDONLY | constants.O_DIRECTORY)
+  const fd = fs.openSync(dirname(path), fs.constants.O_RDONLY | fs.constants.O_DIRECTORY)
   try {
     const folder = `/proc/self/fd/${fd}`
-    if (readlinkSync(folder) === dirname(path)) return work(`${folder}/${basename(path)}`)
+    if (fs.readlinkSync(folder) === dirname(path)) return work(`${folder}/${basename(path)}`)
     throw new DpsError('PERMISSION_DENIED', `root doesn't follow the symlink to ${dirname(path)}`, {
       hint: 'replace the symlink with a folder',
     })
   } finally {
-    closeSync(fd)
+    fs.closeSync(fd)
   }
 }
 
@@ -71,7 +62,7 @@ export function inRealFolder<T>(path: string, work: (path: string) => T): T {
  * appending. It never follows a symlink at `path`. See {@link inRealFolder} for its folders.
  */
 export function replaceOwnedFile(path: string): number {
-  inRealFolder(path, (real) => rmSync(real, { force: true }))
+  inRealFolder(path, (real) => fs.rmSync(real, { force: true }))
   return createOwnedFile(path)
 }
 
@@ -81,22 +72,22 @@ export function replaceOwnedFile(path: string): number {
  */
 export function createOwnedFile(path: string): number {
   return inRealFolder(path, (real) => {
-    const fd = openSync(real, 'ax', 0o600)
-    giveToOwner(real, (uid, gid) => fchownSync(fd, uid, gid))
+    const fd = fs.openSync(real, 'ax', 0o600)
+    giveToOwner(real, (uid, gid) => fs.fchownSync(fd, uid, gid))
     return fd
   })
 }
 
 /** Creates a folder if it is missing. Root also hands over a folder that it created earlier. */
 export function ensureOwnedFolder(path: string): void {
-  mkdirSync(path, { recursive: true })
-  giveToOwner(path, (uid, gid) => lchownSync(path, uid, gid))
+  fs.mkdirSync(path, { recursive: true })
+  giveToOwner(path, (uid, gid) => fs.lchownSync(path, uid, gid))
 }
 
 function giveToOwner(path: string, chown: (uid: number, gid: number) => void): void {
   if (process.getuid?.() !== 0) return
   try {
-    const { uid, gid } = statSync(dirname(path))
+    const { uid, gid } = fs.statSync(dirname(path))
     if (uid !== 0) chown(uid, gid)
   } catch {
     // Some file systems have no owners, and the mount works without this.
