@@ -1,14 +1,17 @@
 /**
- * The mounted folder beside the commands that do the same, and beside the local disk. Each cold
- * measure begins with a new mount, so that the kernel has nothing in its cache.
+ * The mounted folder beside the commands that do the same, beside the local disk, and beside the
+ * mount of 0.4.0. Each cold measure begins with a new mount, so that the kernel has nothing in its
+ * cache.
  */
 import { spawnSync } from 'node:child_process'
 import { randomFillSync } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
+import { buildEarlier } from './earlier-build.js'
 import {
   type BenchNode,
   BIN,
+  type Measure,
   MIB,
   median,
   note,
@@ -27,33 +30,57 @@ const SMALL_FILES = 10_000
 const LISTED_FILES = 10_000
 
 export async function run(): Promise<void> {
-  const node = await startNode()
-  const folder = tempPath('mnt')
-  fs.mkdirSync(folder)
-  const bench = new MountBench(node, folder)
+  const benches: MountBench[] = []
   try {
-    bench.sequential()
-    bench.random()
-    bench.smallFiles()
-    bench.listing()
-    bench.project()
+    for (const bin of [BIN, buildEarlier('be77a004') ?? []].flat())
+      benches.push(new MountBench(await startNode({ bin }), bin))
+    // The two builds take turns, so that a change in the machine's speed affects both.
+    for (let round = 0; round < ROUNDS; round++) for (const each of benches) each.sequential(round)
+    for (const job of ['speeds', 'random', 'smallFiles', 'listing', 'project'] as const)
+      for (const each of benches) each[job]()
   } finally {
-    bench.unmount()
-    await node.destroy()
+    for (const each of benches) await each.destroy()
+  }
+  const [own, earlier] = benches
+  for (const [at, measure] of own!.measures.entries()) {
+    report(measure)
+    if (earlier !== undefined) reportBeside(measure, earlier.measures[at]!.value)
   }
 }
 
-class MountBench {
-  readonly #node: BenchNode
-  readonly #folder: string
+/** Reports a measure as a share of the rate of 0.4.0. */
+function reportBeside({ bench, unit, value, target }: Measure, baseline: number): void {
+  const ratio = target.startsWith('<') ? baseline / value : value / baseline
+  const verdict = { ratio, target: '>= 0.9', reached: ratio >= 0.9 }
+  report({ bench: `${bench} beside 0.4.0`, unit, value, baseline, against: '0.4.0', ...verdict })
+}
 
-  constructor(node: BenchNode, folder: string) {
+class MountBench {
+  readonly measures: Measure[] = []
+  readonly #node: BenchNode
+  readonly #bin: string
+  readonly #folder = tempPath('mnt')
+  /** Megabytes per second in each round. */
+  readonly #speeds: Record<'read' | 'got' | 'written' | 'published', number[]> = {
+    read: [],
+    got: [],
+    written: [],
+    published: [],
+  }
+
+  constructor(node: BenchNode, bin: string) {
     this.#node = node
-    this.#folder = folder
+    this.#bin = bin
+    fs.mkdirSync(this.#folder)
+  }
+
+  async destroy(): Promise<void> {
+    this.unmount()
+    await this.#node.destroy()
   }
 
   #command(...args: string[]): void {
-    must(process.execPath, BIN, ...args, '--data-dir', this.#node.dataDir)
+    must(process.execPath, this.#bin, ...args, '--data-dir', this.#node.dataDir)
   }
 
   unmount(): void {
@@ -69,9 +96,9 @@ class MountBench {
     return path.join(this.#folder, ...names)
   }
 
-  sequential(): void {
+  sequential(round: number): void {
     const buffer = Buffer.allocUnsafe(MIB)
-    const [read, got, written, published]: number[][] = [[], [], [], []]
+    const { read, got, written, published } = this.#speeds
     const other = Buffer.allocUnsafe(FILE_BYTES)
     const write = () => {
       const file = fs.openSync(this.#at('big'), 'w')
@@ -79,30 +106,34 @@ class MountBench {
       fs.fsyncSync(file)
       fs.closeSync(file)
     }
-    for (let round = 0; round < ROUNDS; round++) {
-      const source = randomFile(FILE_BYTES)
-      randomFillSync(other)
-      this.#remount()
-      // The second measurement finds the disk busy, so the order alternates.
-      const works = [
-        () => published!.push(speed(() => this.#command('publish', '-Q', source))),
-        () => written!.push(speed(write)),
-      ]
-      for (const work of round % 2 === 0 ? works : works.reverse()) work()
-      note(`write ${written!.at(-1)}, publish ${published!.at(-1)}`)
-      got!.push(speed(() => this.#command('get', '/big', '-o', tempPath('got'))))
-      this.#remount()
-      read!.push(
-        speed(() => {
-          const file = fs.openSync(this.#at('big'), 'r')
-          while (fs.readSync(file, buffer) > 0);
-          fs.closeSync(file)
-        }),
-      )
-      fs.rmSync(source)
-    }
-    compare('mount-read', 'MB/s', median(read!), median(got!), 'get -o')
-    compare('mount-write', 'MB/s, with fsync', median(written!), median(published!), 'publish')
+    const source = randomFile(FILE_BYTES)
+    randomFillSync(other)
+    this.#remount()
+    // The second measurement finds the disk busy, so the order alternates.
+    const works = [
+      () => published.push(speed(() => this.#command('publish', '-Q', source))),
+      () => written.push(speed(write)),
+    ]
+    for (const work of round % 2 === 0 ? works : works.reverse()) work()
+    note(`write ${written.at(-1)}, publish ${published.at(-1)}`)
+    got.push(speed(() => this.#command('get', '/big', '-o', tempPath('got'))))
+    this.#remount()
+    read.push(
+      speed(() => {
+        const file = fs.openSync(this.#at('big'), 'r')
+        while (fs.readSync(file, buffer) > 0);
+        fs.closeSync(file)
+      }),
+    )
+    fs.rmSync(source)
+  }
+
+  speeds(): void {
+    const { read, got, written, published } = this.#speeds
+    this.measures.push(compare('mount-read', 'MB/s', median(read), median(got), 'get -o'))
+    this.measures.push(
+      compare('mount-write', 'MB/s, with fsync', median(written), median(published), 'publish'),
+    )
   }
 
   /** Past the kernel's cache, from the memory of the mount. */
@@ -120,7 +151,13 @@ class MountBench {
     fs.closeSync(file)
     const value = count / ((performance.now() - startedAt) / 1000)
     const unit = 'random reads of 4 KiB a second'
-    report({ bench: 'mount-random', unit, value, target: '>= 15000', reached: value >= 15_000 })
+    this.measures.push({
+      bench: 'mount-random',
+      unit,
+      value,
+      target: '>= 15000',
+      reached: value >= 15_000,
+    })
   }
 
   smallFiles(): void {
@@ -131,7 +168,13 @@ class MountBench {
     const seconds = timed(() => must('tar', 'xf', archive, '-C', this.#at('small')))
     const value = SMALL_FILES / seconds
     const unit = 'files a second by tar'
-    report({ bench: 'mount-small', unit, value, target: '>= 500', reached: value >= 500 })
+    this.measures.push({
+      bench: 'mount-small',
+      unit,
+      value,
+      target: '>= 500',
+      reached: value >= 500,
+    })
   }
 
   listing(): void {
@@ -142,7 +185,13 @@ class MountBench {
     })
     const value = median(seconds)
     const unit = `s for ls -l of ${LISTED_FILES} files, cold`
-    report({ bench: 'mount-list', unit, value, target: '<= 0.5', reached: value <= 0.5 })
+    this.measures.push({
+      bench: 'mount-list',
+      unit,
+      value,
+      target: '<= 0.5',
+      reached: value <= 0.5,
+    })
   }
 
   /** Clones this project and builds it. Its packages stay on the local disk in both cases. */
@@ -152,7 +201,7 @@ class MountBench {
     const mounted = cloneAndBuild(this.#at('project'))
     const [value, baseline] = [mounted.clone + mounted.build, local.clone + local.build]
     const ratio = value / baseline
-    report({
+    this.measures.push({
       bench: 'mount-project',
       unit: 's for git clone and build',
       value,
@@ -177,7 +226,7 @@ function cloneAndBuild(folder: string): { clone: number; build: number } {
 
 function compare(bench: string, unit: string, value: number, baseline: number, against: string) {
   const ratio = value / baseline
-  report({ bench, unit, value, baseline, against, ratio, target: '>= 0.7', reached: ratio >= 0.7 })
+  return { bench, unit, value, baseline, against, ratio, target: '>= 0.7', reached: ratio >= 0.7 }
 }
 
 function smallFiles(count: number): string {
