@@ -57,7 +57,7 @@ export interface DiskListContent {
   restore?: { force: boolean; from?: string | undefined } | undefined
 }
 
-type Places = Pick<DiskListContent, 'disks' | 'displaced'>
+type Places = Pick<DiskListContent, 'disks' | 'displaced' | 'needsLayout'>
 
 /**
  * Records that the disk with the identity `peerId` is in the folder `path`. No disk is ever dropped.
@@ -85,7 +85,9 @@ export function withDiskAt(list: Places, path: string, peerId: string): Places {
   })
   if (known === undefined && occupant === undefined) disks.push(placed)
   if (known === undefined && isOther) displaced.push({ peerId: occupant.peerId!, path })
-  return { disks, displaced }
+  // A replaced disk may have been drained, and the layout has not counted it.
+  const wasReplaced = list.displaced?.some((disk) => disk.peerId === peerId && disk.isReplaced)
+  return { disks, displaced, ...((wasReplaced || list.needsLayout) && { needsLayout: true }) }
 }
 
 function newDisk(disks: readonly ProtectedDisk[]) {

@@ -17,7 +17,8 @@
  * - The default policy is set to match the disks, unless the user has chosen another policy or
  *   other machines share it.
  * - The drained host releases those folders and is given its role.
- * - Members whose disks were replaced are removed, unless they hold the only copy of a file.
+ * - Members whose disks were replaced are removed. One that holds the only copy of a file is drained
+ *   instead.
  *
  * A disk is identified by the peer id of its member. Its folder is only where it was last seen, and
  * nothing but a person's command removes it from the list.
@@ -870,7 +871,9 @@ export class ProtectedDisks {
       await this.#applyPolicy(options)
       if (legacy.length > 0 && !(await this.#convert(legacy, options))) return CONVERT_MS
       await this.#applyRole(options)
-      for (const { peerId } of this.#records()) await this.#setDraining(peerId, false, options)
+      const replaced = this.#unlisted().flatMap((each) => (each.isReplaced ? each.peerId : []))
+      for (const { peerId } of this.#records())
+        if (!replaced.includes(peerId)) await this.#setDraining(peerId, false, options)
       if (disks === this.#list.disks) await this.#save({ needsLayout: false })
     }
     for (const each of joins) if (each.status === 'rejected') throw each.reason
@@ -1165,7 +1168,8 @@ export class ProtectedDisks {
 
   /**
    * Removes the disks that a person has replaced, once the new disk in their folder has joined. A
-   * disk is kept if removing it would make some files unreadable.
+   * disk is kept if removing it would make some files unreadable. It is then drained, so that the
+   * other files regain their redundancy without waiting for it to return.
    */
   async #removeReplaced(options: AbortOptions): Promise<void> {
     const { cluster } = this.#components
@@ -1177,7 +1181,10 @@ export class ProtectedDisks {
       if (record !== undefined) {
         const removal = { ...options, revocation: 'invitations' as const }
         const { onlyCopies } = await cluster.remove(peerId, { ...removal, dryRun: true })
-        if (onlyCopies > 0) continue
+        if (onlyCopies > 0) {
+          await this.#setDraining(peerId, true, options)
+          continue
+        }
         await cluster.remove(peerId, removal)
       }
       await this.#forget({ peerId })

@@ -14,6 +14,7 @@ import { jsonLines, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const TIMEOUT_MS = 600_000
+const PROTECTED = /^The drive can tolerate the loss of 1 disk\n[\s\S]*Health +ok/
 /** Under 2+1, a file of this size is exactly one stripe. */
 const STRIPE_BYTES = 2 * CHUNK_BYTES
 const photos = Array.from({ length: 12 }, (_, at) => randomBytes(STRIPE_BYTES, 100 + at))
@@ -73,30 +74,42 @@ async function startCluster(): Promise<[TestNode, TestNode, TestNode]> {
   return [a, b, c]
 }
 
+/** Returns a stopped server whose first photo has a bad sector on a disk other than `b`. */
+async function serverWithBadSector() {
+  const server = await startMachine('nas', { env: { DPS_STORE_CAPACITY: '64MiB' } })
+  const files = new Files()
+  const [a, b, c] = [0, 1, 2].map(() => new LoopDisk(500 * MIB)) as [LoopDisk, LoopDisk, LoopDisk]
+  await server.ok(['disk', 'protect', a.folder, b.folder, c.folder])
+  await untilStatus(server, PROTECTED)
+  await importPhotos(server, files)
+  await server.stop()
+  const stores = [a, c].map(({ folder }) => join(folder, 'member', 'disk'))
+  await corrupt(stores, photos[0]!)
+  return { server, files, b, c }
+}
+
 const except = (files: Files, ...paths: string[]) =>
   [...files.acknowledged.keys()].filter((path) => !paths.includes(path))
 
 describe('readable files regain their redundancy', { timeout: TIMEOUT_MS }, () => {
-  test.skipIf(!hasLoopDisks())('after a disk has died and another has a bad sector', async () => {
-    const server = await startMachine('nas', { env: { DPS_STORE_CAPACITY: '64MiB' } })
-    const files = new Files()
-    const [a, b, c] = [0, 1, 2].map(() => new LoopDisk(500 * MIB)) as [LoopDisk, LoopDisk, LoopDisk]
-    const isProtected = /^The drive can tolerate the loss of 1 disk\n[\s\S]*Health +ok/
-    await server.ok(['disk', 'protect', a.folder, b.folder, c.folder])
-    await untilStatus(server, isProtected)
-    await importPhotos(server, files)
-    await server.stop()
-    const stores = [a, c].map(({ folder }) => join(folder, 'member', 'disk'))
-    await corrupt(stores, photos[0]!)
+  const onDisks = test.skipIf(!hasLoopDisks())
+
+  onDisks('after a disk has died and another has a bad sector', async () => {
+    const { server, files, b, c } = await serverWithBadSector()
     b.replace()
     await server.start()
     await eventually('the new disk is added', () => server.ok(['disk', 'add', b.folder]))
+    // Once the bad sector is known, the old disk is kept, as in the next test.
+    await eventually('the old disk is removed', async () => {
+      expect((await server.ok(['disk', 'ls'])).stdout).not.toContain('missing')
+      return true
+    })
     await server.run(['verify', '--repair'])
 
     await untilListed(server, ['lost /photos/0'])
     const { stdout } = await server.ok(['repair', 'give-up', '--force'])
     expect(stdout).toBe('moved to the trash: /photos/0\n')
-    await untilStatus(server, isProtected)
+    await untilStatus(server, PROTECTED)
     await eventually('only a warning about the trash is left', async () => {
       const { problems } = JSON.parse((await server.ok(['status', '--json'])).stdout).health
       expect(problems).toMatchObject([{ code: 'versions-unreadable' }])
@@ -106,6 +119,30 @@ describe('readable files regain their redundancy', { timeout: TIMEOUT_MS }, () =
     await untilStatus(server, /Health +ok\n/)
     c.unplug()
     await files.check(server, except(files, '/photos/0'))
+  })
+
+  onDisks('while a replaced disk is kept, which can still save the others', async () => {
+    const { server, files, b, c } = await serverWithBadSector()
+    const { folder } = b
+    b.unplug()
+    new LoopDisk(500 * MIB, b.mountPoint)
+    await server.start()
+    await server.run(['verify', '--repair'])
+    await eventually('the bad sector is known', async () =>
+      (await listed(server)).includes('unavailable /photos/0'),
+    )
+    await eventually('the new disk is added', () => server.ok(['disk', 'add', folder]))
+    await untilListed(server, ['unavailable /photos/0'])
+
+    b.mount(tempDir())
+    await server.ok(['disk', 'add', b.folder])
+    await untilStatus(server, PROTECTED)
+    await eventually('the old disk is in use again', async () => {
+      expect((await server.ok(['node', 'ls', '--json'])).stdout).not.toMatch(/draining|retiring/)
+      return true
+    })
+    c.unplug()
+    await files.check(server)
   })
 
   test('and a machine that returns still saves the others', async () => {
