@@ -294,7 +294,7 @@ export interface DiskControl {
   /** Moves all chunks off a disk, yielding progress until the disk is empty. */
   retire(
     disk: string,
-    call?: CallOptions,
+    call?: CallOptions & { mustBeOpen?: boolean },
   ): AsyncIterable<{
     path: string
     movedBytes: number

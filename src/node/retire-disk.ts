@@ -2,11 +2,10 @@
  * Retires a disk of this node. If the node's other disks don't have enough free space, some of the
  * cluster's files are moved to other nodes first.
  */
-import type { AbortOptions } from '../base/index.js'
 import type { Balancer, Collector } from '../healing/index.js'
 import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
 import type { CapacityChange, ProtectedDisks } from '../protected-disks/index.js'
-import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
+import { type Disks, isOnDriveOf, type RetireOptions, type RetireProgress } from '../store/index.js'
 
 /**
  * Safety factor applied to the number of bytes to move to other nodes, because not all chunks are
@@ -33,7 +32,7 @@ export interface RetireDiskParts {
 export async function* retireDisk(
   parts: RetireDiskParts,
   name: string,
-  options: AbortOptions = {},
+  options: RetireOptions = {},
 ): AsyncGenerator<RetireProgress & { folderVaults?: string[]; change?: CapacityChange }> {
   const { protectedDisks, state, peerId } = parts
   const steps = protectedDisks.has(name)
@@ -50,7 +49,7 @@ export async function* retireDisk(
 async function* retireOwnDisk(
   { disks, balancer, collector, peerId }: RetireDiskParts,
   name: string,
-  options: AbortOptions,
+  options: RetireOptions,
 ): AsyncGenerator<RetireProgress> {
   const lackingBytes = await disks.spaceShortfallBytes(name, options)
   let relievedBytes = 0
@@ -63,7 +62,7 @@ async function* retireOwnDisk(
   }
   // The move may have taken hours, and the user has not agreed to give up a disk that went missing
   // in the meantime.
-  const mustBeOpen = lackingBytes > 0
+  const mustBeOpen = options.mustBeOpen || lackingBytes > 0
   for await (const progress of disks.retire(name, { ...options, mustBeOpen })) {
     yield { ...progress, movedBytes: relievedBytes + progress.movedBytes }
   }

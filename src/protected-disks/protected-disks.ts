@@ -68,9 +68,11 @@ import { type Log, silentLog } from '../observability/index.js'
 import {
   type DiskInfo,
   type Disks,
+  goneMeanwhile,
   isOnDriveOf,
   keptBack,
   locationOf,
+  type RetireOptions,
   type RetireProgress,
   unknownSizeError,
 } from '../store/index.js'
@@ -355,7 +357,8 @@ export class ProtectedDisks {
   /** Lists all disks of the machine, starting with the host's own disks. */
   async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
     const own = await this.#components.disks.list(options)
-    const listed = this.listed().map((info) => {
+    const current = await Promise.all(this.#list.disks.map((disk) => this.#check(disk, options)))
+    const listed = current.map((info) => {
       const usedBytes = own.find(({ path }) => path === info.path)?.usedBytes ?? 0
       return { ...info, usedBytes: info.usedBytes + usedBytes }
     })
@@ -470,6 +473,28 @@ export class ProtectedDisks {
     const state =
       disk === this.#retiring ? 'retiring' : ((reported?.state ?? 'ok') as DiskInfo['state'])
     return { ...NO_SPACE, ...reported, freeBytes: reported?.leftBytes ?? 0, id, path, state }
+  }
+
+  /**
+   * Returns the current state of a disk. If its last report says that it is failing, the member is
+   * asked, because reports also say so for a single corrupt volume, and for seconds after its repair.
+   */
+  async #check(disk: ProtectedDisk, options: AbortOptions): Promise<DiskInfo> {
+    const info = this.#infoOf(disk)
+    const member = this.#runningOn(disk)
+    const { diskTroubleMs = 0 } = this.#components.reports.of(disk.peerId ?? '') ?? {}
+    const isOnlyReported =
+      this.#problemOf(disk)?.code === 'disk-unresponsive' &&
+      !this.#isOffline(disk) &&
+      diskTroubleMs < AWAITED_MS
+    if (member === undefined || !isOnlyReported) return info
+    const call = { ...(options.signal && { signal: options.signal }), timeoutMs: CALL_MS }
+    const response = await member.client.disks.listDisks({}, call).catch(() => undefined)
+    const now = response?.disks[0]
+    if (now?.state !== 'ok' && now?.state !== 'full') return info
+    const { usedBytes, leftBytes, capacityBytes } = now
+    const state = disk === this.#retiring ? 'retiring' : now.state
+    return { ...info, usedBytes, freeBytes: leftBytes, leftBytes, capacityBytes, state }
   }
 
   #problemOf(disk: ProtectedDisk): Fact | undefined {
@@ -766,18 +791,21 @@ export class ProtectedDisks {
    *
    * @param name a path or id that {@link has} accepts
    * @throws RESOURCE_EXHAUSTED if the other disks do not have enough free space
-   * @throws FAILED_PRECONDITION during a conversion or another retirement
+   * @throws FAILED_PRECONDITION during a conversion or another retirement, or if `mustBeOpen` is set
+   *   and the disk is not working
    * @throws UNAVAILABLE without a quorum
    */
   async *retire(
     name: string,
-    options: AbortOptions = {},
+    { mustBeOpen, ...options }: RetireOptions = {},
   ): AsyncGenerator<RetireProgress & { change?: CapacityChange }> {
     const { cluster, runtime } = this.#components
     const { disk, peerId, path } = this.#find(name)!
     if (runtime === undefined) await this.#checkNode(options)
     await cluster.metadata.read(options)
-    const isWorking = disk !== undefined && this.#problemOf(disk) === undefined
+    const { state } = disk ? await this.#check(disk, options) : { state: 'missing' }
+    const isWorking = state !== 'missing' && state !== 'failing'
+    if (mustBeOpen && !isWorking) throw goneMeanwhile(path, path)
     const isMember = this.#records().some((record) => record.peerId === peerId)
     // Only for a cluster member can we verify that the other disks have all of its files.
     const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)

@@ -31,7 +31,14 @@ export { PROBE_FOLDER, probeFileSystem } from './data-dir/file-system-probe.js'
 export type { Lease } from './lease.js'
 export { type CorruptTables, watchCorruptTables } from './multi-disk/corrupt-tables.js'
 export { DiskErrors } from './multi-disk/disk-errors.js'
-export { type CheckedDisk, type DiskInfo, Disks, type RetireProgress } from './multi-disk/disks.js'
+export {
+  type CheckedDisk,
+  type DiskInfo,
+  Disks,
+  goneMeanwhile,
+  type RetireOptions,
+  type RetireProgress,
+} from './multi-disk/disks.js'
 export type { FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'
 export { type DriveLocation, isOnDriveOf, locationOf } from './multi-disk/physical-drives.js'
 export { type MetaDb, openMeta } from './references/meta.js'

@@ -1,13 +1,15 @@
 // @module-tag full
 /** A protected disk develops bad sectors, twice, and is replaced as the warning suggests. */
-import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { ApiClient } from '../../src/client/index.js'
+import { all } from '../support/chunk-store-suite.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { Files, startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
 import { recordingWebhook } from '../support/problems.js'
-import { eventually } from '../support/temp.js'
+import { cleanUp, eventually } from '../support/temp.js'
 
 const PROTECTED = /^The drive can tolerate the loss of 1 disk\n[\s\S]*Health +ok\n/
 const FILE_BYTES = 6 * MIB
@@ -77,6 +79,37 @@ test.skipIf(!hasLoopDisks())(
     await server.ok(['disk', 'add', new LoopDisk(500 * MIB).folder])
     await server.ok(['disk', 'retire', rotting])
     await untilStatus(server, PROTECTED)
+    await files.check(server)
+  },
+)
+
+test.skipIf(!hasLoopDisks())(
+  'a disk that is reported as failing is emptied if it works, and never dropped without consent',
+  { timeout: 600_000 },
+  async () => {
+    const server = await startMachine('nas', { env: { DPS_STORE_CAPACITY: '64MiB' } })
+    const disks = [0, 1, 2].map(() => new LoopDisk(500 * MIB))
+    const [rotting = '', dying = ''] = disks.map(({ folder }) => folder)
+    await server.ok(['disk', 'protect', ...disks.map(({ folder }) => folder)])
+    const files = new Files()
+    for (let at = 0; at < 3; at++) await files.put(server, FILE_BYTES)
+    await untilStatus(server, PROTECTED)
+    await server.stop()
+    // Unlike a corrupt volume, a missing one is not repaired within seconds.
+    rmSync(join(rotting, 'member/disk/chunks/0000000000000000'), { recursive: true })
+    await server.start()
+    await untilStatus(server, /0000000000000000 is missing/)
+    await server.ok(['disk', 'add', new LoopDisk(500 * MIB).folder])
+    expect((await server.ok(['disk', 'retire', rotting])).stdout).toContain('nothing is left')
+    await untilStatus(server, PROTECTED)
+
+    disks[1]!.unplug()
+    await untilStatus(server, new RegExp(`the disk holding ${dying} is missing`))
+    const client = new ApiClient({ url: server.api, token: server.token })
+    cleanUp(() => client.close())
+    await expect(all(client.disks.retireDisk({ disk: dying, mustBeOpen: true }))).rejects.toThrow(
+      'it is missing or has failed',
+    )
     await files.check(server)
   },
 )

@@ -150,7 +150,9 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
   }
   let change: CapacityChange | undefined
   context.progress.start('moving')
-  for await (const event of client.disks.retireDisk({ disk }, { signal })) {
+  // The disk may fail at any moment, and the user has not agreed to lose its files.
+  const mustBeOpen = unread === undefined
+  for await (const event of client.disks.retireDisk({ disk, mustBeOpen }, { signal })) {
     const { path, movedBytes, isEmpty, folderVaults } = event
     change ??= event.change
     if (event.change !== undefined && !context.json)

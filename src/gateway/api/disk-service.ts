@@ -24,6 +24,9 @@ export function diskService(
       verb: 'owner',
       run: ({ paths }, { options }) => disks.preview(paths, options),
     },
-    retireDisk: { verb: 'manage', run: ({ disk }, { options }) => disks.retire(disk, options) },
+    retireDisk: {
+      verb: 'manage',
+      run: ({ disk, mustBeOpen }, { options }) => disks.retire(disk, { ...options, mustBeOpen }),
+    },
   }
 }

@@ -1079,7 +1079,8 @@ export class Disks implements Part {
   }
 }
 
-interface RetireOptions extends AbortOptions {
+/** Options for retiring a disk. */
+export interface RetireOptions extends AbortOptions {
   /**
    * If true, the call fails if the disk is missing or has failed. Otherwise, the disk is removed
    * from the list and its chunks count as lost.
@@ -1108,7 +1109,8 @@ function addWithCapacity(path: string): string {
   return `add it with an explicit capacity, for example: dps-node disk add ${shellWord(path)} --capacity 500GB`
 }
 
-function goneMeanwhile(retiring: string, gone: string): DpsError {
+/** Returns the error for a retirement that has stopped because the disk at `gone` is not working. */
+export function goneMeanwhile(retiring: string, gone: string): DpsError {
   const why = `${gone === retiring ? 'it' : gone} is missing or has failed`
   return new DpsError('FAILED_PRECONDITION', `${retiring} was not erased: ${why}`, {
     hint: 'mount the disk, then retry once it shows as ok in: dps-node disk ls',
