@@ -4,6 +4,8 @@ import { type Disk, grouped, limitsOf, type Scheme, sum } from './limits.js'
 const BISECTIONS = 60
 /** Free space, in bytes, below which a disk is full: a single chunk may not fit. */
 const FULL_BYTES = 4 * 2 ** 20
+/** Free space, in bytes, below which not even the small files that still fit are counted. */
+const NEGLIGIBLE_BYTES = 2 ** 20
 
 /** Checks whether a disk has enough free space to be worth choosing. */
 export function hasSpace({ freeBytes }: Pick<Disk, 'freeBytes'>): boolean {
@@ -21,7 +23,12 @@ export function writableBytes(
   scheme: Scheme,
   fallback: { copies: number; copiesMin: number },
 ): number {
-  const able = disks.filter(hasSpace)
+  const preferred = disks.filter(hasSpace)
+  // A put turns to the nearly full disks if there are too few others.
+  const able =
+    grouped(preferred, 'node').length >= Math.max(1, fallback.copiesMin)
+      ? preferred
+      : disks.filter(({ freeBytes }) => freeBytes >= NEGLIGIBLE_BYTES)
   const nodes = grouped(able, 'node').length
   if (nodes < fallback.copiesMin) return 0
   return usableBytes(able, nodes >= scheme.shards ? scheme : { needed: 1, shards: fallback.copies })

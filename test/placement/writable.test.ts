@@ -8,6 +8,7 @@ test.for([
   ['a missing disk, as full copies', [GB, GB], GB],
   ['a full disk, as full copies', [GB, GB, 1e6], GB],
   ['only one disk with space', [GB, 1e6, 0], 0],
+  ['the rest of a nearly full disk, if it is needed', [GB, 3e6, 0], 3e6],
 ] as const)('writable space under 2+1: %s', ([, free, expected]) => {
   const disks = free.map((freeBytes, at) => {
     return { id: `${at}`, node: `${at}`, zone: '', freeBytes, capacityBytes: GB }
