@@ -115,24 +115,23 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   store.room = room
 
   const advice = async (use: SpaceUse | undefined, otherwise: string) => {
-    if (use === undefined) return { holds: '', hint: otherwise }
-    const { parts, hint } = explainSpace(use)
+    const { parts, hint } = use === undefined ? {} : explainSpace(use)
+    const holds = parts ? `; this node holds ${parts}` : ''
     const { freeBytes = 0 } = await store.stats().catch(() => ({ freeBytes: undefined }))
     // Deleting data requires writes first, so with this little space none of the node's commands
     // can help.
-    if (freeBytes + use.ballastBytes < 2 * TIGHT_BYTES)
-      return { holds: `; this node holds ${parts}`, hint: NO_BALLAST }
-    const isNeeded = use.filesBytes + use.uploadsBytes > use.garbageBytes + use.cacheBytes
-    const overflow = isNeeded ? await outlook().catch(() => undefined) : undefined
+    if (use !== undefined && freeBytes + use.ballastBytes < 2 * TIGHT_BYTES)
+      return { holds, hint: NO_BALLAST }
+    // This doesn't depend on the measurement, which may be missing or old. The write has already
+    // waited for a collection, so any garbage that it shows is probably that of the write itself.
+    const overflow = await outlook().catch(() => undefined)
     if (overflow?.canMove === false)
       return {
-        holds: `; this node holds ${parts}, and none of that can move to the vault '${overflow.name}'`,
+        holds: `${holds || '; this node holds files or uploads'}, and none of that can move to the vault '${overflow.name}'`,
         hint: `files that are kept local, pinned or public can't move; keep fewer of those, or ${MORE_SPACE}`,
       }
-    return {
-      holds: `; this node holds ${parts}`,
-      hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE,
-    }
+    if (use === undefined) return { holds, hint: otherwise }
+    return { holds, hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE }
   }
   /**
    * The most recent disk usage measurement. It is cached because a full node rejects many writes in

@@ -1,6 +1,7 @@
 // @module-tag full
 /** Writes that are larger than the disks, and how they fail when no space can be freed. */
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { SpaceMeter } from '../../src/healing/index.js'
 import { FailedContents } from '../../src/vault/tasks/tiering.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
@@ -49,6 +50,24 @@ test('a file that must stay on a disk that is too small fails permanently', asyn
   const message = expect.stringContaining("none of that can move to the vault 'v'")
   await expect(failing).rejects.toMatchObject({ reason: 'DISK_FULL', message })
 })
+
+test.for(['missing', 'all garbage'])(
+  'the error says that nothing can move to the vault, even if the measurement is %s',
+  async (state) => {
+    const home = new Home(await startPeer('home', { 'store.capacity': 8 * MIB }))
+    await home.add('--overflow')
+    await home.ok('policy set default --replicas 1 --keep-local')
+    const empty = { filesBytes: 0, versionsBytes: 0, historyBytes: 0, uploadsBytes: 0 }
+    const use = { ...empty, cacheBytes: 0, metadataBytes: 0, ballastBytes: 64 * MIB }
+    const measured = state === 'missing' ? undefined : { ...use, garbageBytes: 8 * MIB }
+    vi.spyOn(SpaceMeter.prototype, 'current').mockResolvedValue(measured)
+    vi.spyOn(SpaceMeter.prototype, 'latest').mockReturnValue(measured)
+    onTestFinished(() => void vi.restoreAllMocks())
+    await expect(put(home.peer.client, '/large', 10, 1)).rejects.toThrow(
+      "none of that can move to the vault 'v'",
+    )
+  },
+)
 
 test('the cluster detects that the store went offline in the middle of a task, and that it is back', async () => {
   const provider = await Provider.start()
