@@ -82,6 +82,7 @@ export type SectionName = Exclude<
   | 'reportsDamage'
   | 'reportsPeers'
   | 'isRecovering'
+  | 'vaultTables'
   | 'commandForm'
 >
 

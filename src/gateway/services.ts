@@ -232,7 +232,7 @@ export type ClusterControl = Pick<
 
 export type RecoveryControl = Pick<
   RunningRecovery,
-  'inspect' | 'kept' | 'importNewer' | 'restoreFiles' | 'noteRecovery'
+  'inspect' | 'kept' | 'importNewer' | 'restoreFiles' | 'noteRecovery' | 'notice'
 >
 
 export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>

@@ -6,6 +6,7 @@
  *
  * Non-goals: listing folders, which the `ingest` module does.
  */
+export { KeptScratch } from './kept-scratch.js'
 export * from './local-writer.js'
 export { openFiles } from './procfs.js'
 export { readConsistently } from './read-steadily.js'

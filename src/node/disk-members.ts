@@ -94,7 +94,7 @@ function memberSettings(
   const [listen = '/ip4/127.0.0.1/tcp/0'] = network.listen.filter((addr) =>
     /\/tcp\/\d+$/.test(addr),
   )
-  const { save: _save, spawnDiskMember: _spawn, ...shared } = settings
+  const { save: _save, spawnDiskMember: _spawn, vaultTables: _tables, ...shared } = settings
   return {
     ...shared,
     // A running node restarts its members, which would then accept later losses too.

@@ -1,5 +1,6 @@
 import type { Table, WorkerRegistry } from '../base/index.js'
 import type { AuditLog } from '../gateway/index.js'
+import type { KeptScratch } from '../localfs/index.js'
 import type { ClusterClock } from '../metadata/index.js'
 import type { Identity } from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
@@ -27,6 +28,8 @@ export interface Environment {
   readonly metrics: Metrics
   readonly workers: WorkerRegistry
   readonly userDelays: UserDelays
+  /** The pack tables of the vault that a recovery has read last, by its location. */
+  readonly vaultTables: KeptScratch
 }
 
 /** Returns the named table of the `meta/` database, with string keys and binary values. */

@@ -121,6 +121,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         metadata: metadataParts.metadata,
         keptBranches: paths.keptBranches,
         problems: durability.problems,
+        vaultTables: environment.vaultTables,
         noteRecovery: durability.noteRecovery,
       },
       { dataDir: settings.dataDir },

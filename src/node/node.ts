@@ -20,6 +20,7 @@ import {
 } from '../base/index.js'
 import { SlabPool } from '../content/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
+import { KeptScratch } from '../localfs/index.js'
 import {
   ClusterClock,
   ClusterMembers,
@@ -57,6 +58,9 @@ import { watchPool } from './pool-watch.js'
 import { registerProblemSources } from './problems.js'
 import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
+
+/** How long a vault's pack tables are kept after a recovery, for a person to approve its plan. */
+const VAULT_TABLES_MS = 60 * 60_000
 
 /** A snapshot of a node's connections. */
 export interface SwarmState {
@@ -285,6 +289,8 @@ async function startParts(
     })
     undo.push(() => meta.close())
     const userDelays = new UserDelays(systemTime)
+    const vaultTables = settings.vaultTables ?? new KeptScratch({ idleMs: VAULT_TABLES_MS })
+    if (settings.vaultTables === undefined) undo.push(() => vaultTables.close())
     const shared = {
       settings,
       instanceId,
@@ -297,6 +303,7 @@ async function startParts(
       metrics,
       workers,
       userDelays,
+      vaultTables,
     }
     if (!existsSync(dir.paths.raft) && (await wasInCluster(meta))) {
       log.error(

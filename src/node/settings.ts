@@ -3,6 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { type CommandForm, HIDDEN } from '../base/index.js'
+import type { KeptScratch } from '../localfs/index.js'
 import type { LogLevel } from '../observability/index.js'
 
 export type Mode = 'local_only' | 'cluster_only' | 'hybrid' | 'cloud'
@@ -45,6 +46,8 @@ export interface NodeSettings {
    * `recover`.
    */
   isRecovering?: boolean
+  /** The pack tables that `recover` has read from a vault before it started this node. */
+  vaultTables?: KeptScratch
   /**
    * How the user invoked the program, so that the web app can show commands in the same form. Set
    * by `start`.
@@ -264,7 +267,7 @@ export function isMailServer(value: string): boolean {
 
 /** Returns a copy of the settings with all secrets masked, for use in reports. */
 export function withoutSecretSettings(settings: NodeSettings): unknown {
-  const { secrets, save: _save, spawnDiskMember: _spawn, ...rest } = settings
+  const { secrets, save: _save, spawnDiskMember: _spawn, vaultTables: _tables, ...rest } = settings
   const copy = structuredClone(rest) as unknown as Record<string, Record<string, unknown>>
   for (const secret of secrets) {
     const [section, property] = secret.split('.') as [string, string]

@@ -99,6 +99,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
   const setup = new VaultSetup({
     ...shared,
     cluster,
+    vaultTables: environment.vaultTables,
     dataDir: settings.dataDir,
     usableBytes: async (options) => {
       const policy = await policies.show(DEFAULT_POLICY, options)

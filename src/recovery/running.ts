@@ -2,6 +2,7 @@
 import { type AbortOptions, RunningOperations, streamEvents } from '../base/index.js'
 import type { CopiesService, Policies, ProblemList } from '../healing/index.js'
 import { isListed } from '../health/index.js'
+import type { KeptScratch } from '../localfs/index.js'
 import {
   type Cluster,
   copiesCount,
@@ -40,6 +41,7 @@ export interface RunningRecoveryComponents extends ImportComponents {
   store: DamagedDrive['store']
   network: DamagedDrive['network']
   writes: Pick<Writes, 'begin'>
+  vaultTables: KeptScratch
   /** Measures this node's disks again. */
   renewReport(): Promise<unknown>
   noteRecovery(options: AbortOptions): Promise<void>
@@ -61,6 +63,8 @@ const PROBES = { idleMs: 10_000, probeMs: 10_000, attempts: 1 }
 export class RunningRecovery {
   readonly #components: RunningRecoveryComponents
   readonly #dataDir: string
+  /** Why a recovery is waiting for a vault's store, or empty if none is. */
+  notice = ''
 
   constructor(components: RunningRecoveryComponents, { dataDir }: { dataDir: string }) {
     this.#components = components
@@ -69,6 +73,7 @@ export class RunningRecovery {
 
   /** Says that a recovery is taking its steps, so that they cause no notifications. */
   noteRecovery(options: AbortOptions = {}): Promise<void> {
+    this.#components.vaultTables.renew()
     return this.#components.noteRecovery(options)
   }
 
@@ -85,7 +90,7 @@ export class RunningRecovery {
       ...{ branch: { view }, facts: own, inUse: await addedDisksInUse(this.#dataDir) },
       data: async (sources: readonly SourceFacts[]) => this.#dataOf(view, membership, sources),
     }
-    const { sources, unreadable } = await inspectSources(this.#unused(given), drive, options)
+    const { sources, unreadable } = await inspectSources(this.#prepared(given), drive, options)
     const hasLeader = cluster.brief().leader !== undefined
     const { own: kept, members } = await fanOut(
       await protectedDisks.connections(options),
@@ -205,18 +210,22 @@ export class RunningRecovery {
 
   /** Omits all folders whose chunks this node or its disk members have open. */
   async #notInUse(sources: Sources): Promise<Sources> {
-    const { folders, ...others } = this.#unused(sources)
+    const { folders, ...others } = this.#prepared(sources)
     const added = await addedDisksInUse(this.#dataDir)
     return { ...others, folders: folders.filter((path) => !added.includes(path)) }
   }
 
-  /** Omits the folders that this node is running on. */
-  #unused(sources: Sources): Sources {
+  /** Omits the folders that this node is running on, and prepares the vault for a long job. */
+  #prepared(sources: Sources): Sources {
     const inUse = this.#components.protectedDisks
       .identities()
       .flatMap(({ path, failure }) => (failure === undefined ? path : []))
     const folders = sources.folders.filter((path) => ![this.#dataDir, ...inUse].includes(path))
-    return { ...sources, folders }
+    const onWait = (notice: string) => {
+      this.notice = notice
+    }
+    const tables = this.#components.vaultTables
+    return { folders, vault: sources.vault && { ...sources.vault, onWait, tables } }
   }
 }
 

@@ -2,7 +2,7 @@
 import { access, constants, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, isInVaultScope, toDpsError } from '../base/index.js'
-import { withScratchFolder } from '../localfs/index.js'
+import { type KeptScratch, withScratchFolder } from '../localfs/index.js'
 import {
   areRelated,
   type Branch,
@@ -39,7 +39,11 @@ export interface Sources {
   /** Absolute paths of protected disks, data directories and other disks. */
   folders: readonly string[]
   vault?:
-    | (Pick<UnlockInit, 'address' | 'login' | 'words'> & { choice?: SnapshotChoice })
+    | (Pick<UnlockInit, 'address' | 'login' | 'words' | 'onWait'> & {
+        choice?: SnapshotChoice
+        /** Keeps the vault's pack tables for the next inspection or step, by its location. */
+        tables?: KeptScratch
+      })
     | undefined
 }
 
@@ -84,7 +88,7 @@ export function inspectSources(
   own: OwnDrive | undefined,
   options: AbortOptions = {},
 ): Promise<{ sources: SourceFacts[]; unreadable?: UnreadableFacts }> {
-  return withResources(async (scratch, onClose) => {
+  return withVaultResources(vault, async (scratch, onClose, keptPath) => {
     const histories: OpenHistory[] = own === undefined ? [] : [{ ...own, location: HERE }]
     const sources: SourceFacts[] = []
     const data: SourceData[] = []
@@ -96,7 +100,7 @@ export function inspectSources(
       histories.push({ location, branch: state, facts: source.history! })
     }
     if (vault !== undefined) {
-      const unlocked = await unlock(vault, scratch, onClose, options)
+      const unlocked = await unlock({ ...vault, keptPath }, scratch, onClose, options)
       const snapshot = unlocked.choose(vault.choice ?? {})
       const { branches, history } = await branchesOf(unlocked, snapshot, options)
       const { location } = vault.address
@@ -162,13 +166,13 @@ export function withSourceData<T>(
   use: (sources: readonly SourceData[], described: readonly SourceFacts[]) => Promise<T>,
   options: AbortOptions,
 ): Promise<T> {
-  return withResources(async (scratch, onClose) => {
+  return withVaultResources(vault, async (scratch, onClose, keptPath) => {
     const open = folderOpener(scratch, onClose)
     const { sources } = await inspectSources({ folders }, undefined, options)
     const data: SourceData[] = []
     for (const location of folders) data.push(await open(location))
     if (vault !== undefined) {
-      const unlocked = await unlock(vault, scratch, onClose, options)
+      const unlocked = await unlock({ ...vault, keptPath }, scratch, onClose, options)
       data.push({ location: vault.address.location, stores: [], views: [], vault: unlocked })
     }
     return await use(data, sources)
@@ -249,14 +253,24 @@ export async function* branchesIn(
 
 type OnClose = (close: () => Promise<unknown>) => void
 
+/** Like {@link withResources}, but also passes the folder for the vault's pack tables, if any. */
+function withVaultResources<T>(
+  vault: Sources['vault'],
+  use: (scratch: string, onClose: OnClose, keptPath: string | undefined) => Promise<T>,
+): Promise<T> {
+  const run = (keptPath?: string) =>
+    withResources((scratch, onClose) => use(scratch, onClose, keptPath))
+  return vault?.tables ? vault.tables.use(vault.address.location, run) : run()
+}
+
 async function unlock(
-  { address, login, words }: NonNullable<Sources['vault']>,
+  init: Omit<UnlockInit, 'indexPath'>,
   scratch: string,
   onClose: OnClose,
   options: AbortOptions,
 ): Promise<UnlockedVault> {
   const indexPath = join(scratch, 'vault')
-  const vault = await UnlockedVault.open({ address, login, words, indexPath }, options)
+  const vault = await UnlockedVault.open({ ...init, indexPath }, options)
   onClose(() => vault.close())
   // Nothing can be read before the packs are indexed, not even the older blocks of the history.
   await vault.repository.refresh(options)

@@ -77,7 +77,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   },
   RecoveryService: {
     // `integration/recover` covers the disks.
-    host: 'inspectRecovery importNewer restoreFiles noteRecovery',
+    host: 'inspectRecovery importNewer restoreFiles noteRecovery watchRecovery',
   },
   S3Service: {
     drive: 'createKey listKeys removeKey listPublic withdrawPublic',

@@ -14,6 +14,7 @@ import { expect, test, vi } from 'vitest'
 import * as abort from '../../src/base/abort.js'
 import { DpsError, MINUTE_MS, systemClock } from '../../src/base/index.js'
 import { UnlockedVault } from '../../src/vault/index.js'
+import { BlobIndex } from '../../src/vault/repository/blob-index.js'
 import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import { openStore } from '../../src/vault/stores/open-store.js'
 import { withDeletion } from '../../src/vault/stores/store.js'
@@ -185,6 +186,33 @@ test('all long-running commands wait out a busy store, and report it', async () 
   await expectPatient(next, `vault rebuild ${location}`, readsPack)
   expect((await next.run('cat /files/large')).bytes.equals(LARGE)).toBe(true)
 })
+
+test.for(['running', 'stopped'])(
+  'recover waits out a busy store, and reads each table once, if the node is %s',
+  async (state) => {
+    const provider = await Provider.start()
+    const home = await Home.with({ small: 'fine' }, provider)
+    await home.peer.node.stop()
+    const next = new Home(await startPeer('next'), home)
+    if (state === 'stopped') await next.peer.node.stop()
+    shortenPauses(10)
+    const indexed = vi.spyOn(BlobIndex.prototype, 'add')
+    cleanUp(() => indexed.mockRestore())
+    let isOver = false
+    provider.answer = (request) => readsPack(request) && !isOver && BUSY
+    const onStderr = (text: string) => {
+      isOver ||= NOTICE.test(text)
+    }
+    const command = `recover ${home.place.location} --rehearse --force`
+    const { code, stdout, stderr } = await next.run(command, { onStderr })
+    expect(stderr).toMatch(NOTICE)
+    expect(code, stderr).toBe(0)
+    expect(stdout).toContain('rebuilt the cluster')
+    const tables = indexed.mock.calls.map(([{ name }]) => name)
+    expect(tables).not.toEqual([])
+    expect(tables).toEqual([...new Set(tables)])
+  },
+)
 
 test('a restore waits for a briefly offline disk, and treats nothing as lost', async () => {
   const home = await Home.with({ large: LARGE })

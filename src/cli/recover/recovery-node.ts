@@ -1,12 +1,14 @@
 /** The node that a recovery works through: the running one, or a temporary one in this process. */
-import { withDeadline } from '../../base/index.js'
+import { childController, withDeadline } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
+import { KeptScratch } from '../../localfs/index.js'
 import type { DpsNode } from '../../node/index.js'
 import type { RecoveryFacts, Sources } from '../../recovery/index.js'
 import type { CommandContext } from '../api/context.js'
 import { diskMemberSpawner } from '../api/disk-member-spawner.js'
 import { stopNode } from '../node/status.js'
 import { shown } from '../output/format.js'
+import { waitNotices } from '../vault/tasks.js'
 
 /** Timeout for the calls of a recovery, which may compare or copy a large state. */
 const CALL_MS = 60 * 60_000
@@ -22,13 +24,15 @@ export class RecoveryNode {
   /** True if a node was running, and the recovery has stopped it. */
   hasStoppedNode = false
   readonly #context: CommandContext
+  /** The pack tables that this process has read from a vault. */
+  readonly #vaultTables = new KeptScratch()
   #client: ApiClient | undefined
   #temporary: DpsNode | undefined
   #noting: NodeJS.Timeout | undefined
 
   constructor(context: CommandContext) {
     this.#context = context
-    context.onClose(() => this.#release())
+    context.onClose(() => this.#release().finally(() => this.#vaultTables.close()))
   }
 
   /** Whether the node runs only for this command. */
@@ -61,6 +65,27 @@ export class RecoveryNode {
     return await work.finally(() => clearInterval(timer))
   }
 
+  /** Waits for a call to the node, and meanwhile reports when the vault's store makes it wait. */
+  async withVaultNotices<T>({ vault }: Sources, call: Promise<T>): Promise<T> {
+    const client = this.#client
+    if (vault === undefined || client === undefined) return await call
+    const watching = childController(this.#context.signal)
+    const onWait = waitNotices(this.#context)
+    const watch = async () => {
+      const { signal } = watching
+      for await (const { notice } of client.recovery.watchRecovery({}, { signal })) onWait(notice)
+    }
+    // Version 0.4.0 doesn't have this call, and `call` itself reports any other failure.
+    const watched = watch().catch(() => {})
+    try {
+      return await call
+    } finally {
+      watching.abort()
+      watching.dispose()
+      await watched
+    }
+  }
+
   /** Gathers the facts without changing anything. A stopped node is not started for this. */
   async inspect(sources: Sources): Promise<RecoveryFacts> {
     const { settings, signal } = this.#context
@@ -71,10 +96,12 @@ export class RecoveryNode {
         '../../recovery/index.js'
       )
       const client = await this.#running()
-      const request = { sources: sourcesMessage(sources) }
-      const facts: RecoveryFacts = client
-        ? JSON.parse((await client.recovery.inspectRecovery(request, this.call)).json)
-        : await inspectStopped(settings, sources, connectAsStopped(settings), { signal })
+      const call = client?.recovery.inspectRecovery({ sources: sourcesMessage(sources) }, this.call)
+      const facts: RecoveryFacts = call
+        ? JSON.parse((await this.withVaultNotices(sources, call)).json)
+        : await inspectStopped(settings, this.#prepared(sources), connectAsStopped(settings), {
+            signal,
+          })
       const connect = (dataDir: string) => connectAsStopped({ ...settings, dataDir })
       if (facts.own?.isEmpty !== false) await askOtherMachines(facts.sources, connect, { signal })
       return facts
@@ -108,6 +135,7 @@ export class RecoveryNode {
       s3: { ...settings.s3, listen: '' },
       log: { ...settings.log, level: 'fatal' },
       isRecovering: true,
+      vaultTables: this.#vaultTables,
       spawnDiskMember: diskMemberSpawner(context),
     })
     await this.waitFor('the node and its disks to start', this.#temporary.start())
@@ -121,6 +149,12 @@ export class RecoveryNode {
     if (running !== undefined) await this.#holdAlerts(running)
     await this.#release()
     this.hasStoppedNode ||= await this.waitFor('the node to stop', stopNode(this.#context))
+  }
+
+  /** Prepares the vault for a long job in this process. */
+  #prepared({ folders, vault }: Sources): Sources {
+    const onWait = waitNotices(this.#context)
+    return { folders, vault: vault && { ...vault, onWait, tables: this.#vaultTables } }
   }
 
   /** Keeps a running node and the other machines from reporting the steps as failures. */

@@ -94,7 +94,7 @@ function requestFor(locations: readonly string[], { folders, vault }: Sources) {
  * @returns the reason for each path that could not be copied
  */
 async function followCopies<T extends { path: string; sizeBytes: number; failure: string }>(
-  { context, node }: StepInput,
+  { context, node, sources }: StepInput,
   label: string,
   files: AsyncIterable<T>,
   onCopied: (file: T) => void,
@@ -115,7 +115,8 @@ async function followCopies<T extends { path: string; sizeBytes: number; failure
   }
   context.progress.start(label)
   const what = () => `the node, which is ${label} files (${humanBytes(doneBytes)} so far)`
-  await (context.progress.enabled ? follow() : node.waitFor(what, follow()))
+  const following = node.withVaultNotices(sources, follow())
+  await (context.progress.enabled ? following : node.waitFor(what, following))
   return failures
 }
 

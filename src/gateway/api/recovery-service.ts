@@ -1,9 +1,12 @@
 /** API methods that inspect this machine for a recovery, and import what the drive is missing. */
 
 import type { RecoveryService, RecoverySources } from '../../api-protocol/index.js'
+import { delay } from '../../base/index.js'
 import type { Sources } from '../../recovery/index.js'
 import type { RecoveryControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
+
+const NOTICE_EVERY_MS = 500
 
 /** Implements the `RecoveryService` by delegating to `recovery`. */
 export function recoveryService(recovery: RecoveryControl): ServiceMethods<typeof RecoveryService> {
@@ -19,6 +22,15 @@ export function recoveryService(recovery: RecoveryControl): ServiceMethods<typeo
       run: async (_, { options }) => {
         await recovery.noteRecovery(options)
         return {}
+      },
+    },
+    watchRecovery: {
+      verb: 'local',
+      async *run(_, { options }) {
+        for (;;) {
+          yield { notice: recovery.notice }
+          await delay(NOTICE_EVERY_MS, options)
+        }
       },
     },
     restoreFiles: {

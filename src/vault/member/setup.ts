@@ -35,6 +35,7 @@ import {
   type WallClock,
   wireBytes,
 } from '../../base/index.js'
+import type { KeptScratch } from '../../localfs/index.js'
 import {
   applyRetentionSettings,
   blockAt,
@@ -105,6 +106,8 @@ export interface VaultSetupComponents {
   cluster: Pick<Cluster, 'rebuild'>
   memberKeys: Pick<MemberKeys, 'add' | 'createSecret' | 'find'>
   repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath' | 'moveIndex'>
+  /** The pack tables that the inspection before a rebuild has read, by the vault's location. */
+  vaultTables: Pick<KeptScratch, 'copy'>
   /** The cluster-wide clock. */
   clock: WallClock
   /** Returns how many more bytes of files the nodes can store. */
@@ -558,7 +561,8 @@ export class VaultSetup {
       const warnings = [...vault.warnings(), ...refused]
       return { ...outcome, vault: snapshot.vault, warnings, excludedPaths }
     }
-    return this.#unlocked({ settings, login }, words, { ...options, onWait }, rebuild)
+    const unlocking = { ...options, onWait, needsTables: true }
+    return this.#unlocked({ settings, login }, words, unlocking, rebuild)
   }
 
   async #put(
@@ -598,7 +602,7 @@ export class VaultSetup {
   async #unlocked<T>(
     { settings, login }: Access,
     words: string,
-    { onWait, ...options }: WaitOptions,
+    { onWait, needsTables, ...options }: WaitOptions & { needsTables?: boolean },
     use: (vault: UnlockedVault, indexId: string) => Promise<T>,
   ): Promise<T> {
     // If the node crashes, this temporary index is later cleaned up like the index of a removed
@@ -606,6 +610,7 @@ export class VaultSetup {
     const indexId = `unlocked-${randomBytes(4).toString('hex')}`
     const indexPath = this.#components.repositories.indexPath(indexId)
     try {
+      if (needsTables) await this.#components.vaultTables.copy(settings.location, indexPath)
       const vault = await UnlockedVault.open(
         { address: settings, login, words, indexPath, onWait },
         options,
