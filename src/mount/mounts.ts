@@ -61,7 +61,7 @@ export interface UnmountOptions {
 }
 
 /**
- * Unmounts a folder, using `umount` as root and `fusermount3` otherwise.
+ * Unmounts a folder, given without symlinks, using `umount` as root and `fusermount3` otherwise.
  * @throws FAILED_PRECONDITION if a program is using the folder
  * @throws INTERNAL for any other failure
  */
@@ -69,9 +69,10 @@ export async function unmount(
   folder: string,
   { isLazy = false }: UnmountOptions = {},
 ): Promise<void> {
+  // Without `-c`, `umount` first queries the mount, which waits if the drive is unreachable.
   const [command, ...args] =
     process.getuid?.() === 0
-      ? ['umount', ...(isLazy ? ['-l'] : []), folder]
+      ? ['umount', '-c', ...(isLazy ? ['-l'] : []), folder]
       : ['fusermount3', isLazy ? '-uz' : '-u', '--', folder]
   const attempt = () =>
     new Promise<string | undefined>((resolve) => {
