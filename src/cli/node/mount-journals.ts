@@ -13,9 +13,9 @@ import { shown } from '../output/format.js'
 const END_ATTEMPTS = 12
 const END_RETRY_MS = 250
 
-async function pendingJournalsOf({ settings, isRemote }: CommandContext) {
+async function pendingJournalsOf({ settings, remote }: CommandContext) {
   const stateFolder = join(settings.dataDir, 'mounts')
-  if (isRemote || process.platform !== 'linux' || !existsSync(stateFolder)) return []
+  if (remote || process.platform !== 'linux' || !existsSync(stateFolder)) return []
   return await (await import('../../mount/index.js')).pendingJournals(stateFolder)
 }
 
