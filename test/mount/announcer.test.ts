@@ -4,8 +4,8 @@ import { ChangeAnnouncer } from '../../src/mount/inotify/announcer.js'
 import { cleanUp, eventually } from '../support/temp.js'
 
 test('a flood of removals is bounded, and an upload elsewhere is still announced', async () => {
-  const root = { node: 0, facts: { kind: 'directory' } }
-  const folders = ['old', 'new'].map((name, node) => ({ ...root, node, name, parent: root }))
+  const root = { node: 1, ino: 1, facts: { kind: 'directory' } }
+  const folders = ['old', 'new'].map((name, i) => ({ ...root, node: i + 2, name, parent: root }))
   const stopped = new AbortController()
   cleanUp(() => stopped.abort())
   const tree = {
@@ -14,7 +14,7 @@ test('a flood of removals is bounded, and an upload elsewhere is still announced
     load: async () => ({ facts: { kind: 'file' } }),
     inodes: {
       find: ([name]: string[]) => folders.find((folder) => folder.name === name),
-      get: (node: number) => folders[node],
+      get: (node: number) => folders[node - 2],
       child() {},
       forget() {},
     },
