@@ -93,7 +93,7 @@ export class NodeLink {
    * quorum.
    *
    * @param options.needsData true if the call reads file data. It then isn't retried on a running
-   *   node, because the data may be lost for good
+   *   node, because the data may be lost permanently
    * @throws UNAVAILABLE or DEADLINE_EXCEEDED after {@link maxWaitMs}
    */
   async call<T>(
