@@ -374,6 +374,10 @@ export class RemoteFile {
         const state = await this.#stateIfOpen()
         if (state === undefined) await this.#reopen(follows)
         else await this.#catchUp(state, { wasDisconnected: epoch !== this.#resumedEpoch })
+        const { handle } = this
+        for (const range of this.#unreleased) {
+          await this.#send((edit, options) => edit.unlockFile({ handle, ...range }, options))
+        }
         this.#resumedEpoch = epoch
         this.#unreleased = []
         // The node may have restarted again. If so, the next call finds out.
@@ -414,9 +418,6 @@ export class RemoteFile {
         const later = await this.#send((edit, options) => edit.statFile({ handle }, options))
         if (later.path === path || later.path === '') throw this.#conflict('removed')
       }
-    }
-    for (const range of this.#unreleased) {
-      await this.#send((edit, options) => edit.unlockFile({ handle, ...range }, options))
     }
   }
 

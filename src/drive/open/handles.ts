@@ -30,8 +30,6 @@ export interface Handle {
 
 export interface Client {
   readonly key: string
-  /** Number that identifies the client uniquely within this process. */
-  readonly number: number
   /** Name of the principal that may use the client's handles. */
   readonly owner: string
   readonly party: Party
@@ -69,7 +67,6 @@ export class Handles {
   readonly #handlesLimit = new FairLimit(HANDLES_MAX)
   readonly #clients = new Map<string, Client>()
   readonly #handles = new Map<number, Handle>()
-  #nextClient = 0
   /**
    * The next handle ID. It starts at a random value, so that a handle from before a restart is not
    * mistaken for a current one.
@@ -92,8 +89,7 @@ export class Handles {
         )
       }
       this.#clientsLimit.add(party, 1)
-      const number = this.#nextClient++
-      client = { key, number, owner, party, usedMs: 0, waits: 0, handles: new Set() }
+      client = { key, owner, party, usedMs: 0, waits: 0, handles: new Set() }
       this.#clients.set(key, client)
     }
     client.usedMs = performance.now()

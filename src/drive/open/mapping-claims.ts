@@ -5,6 +5,7 @@
  */
 import { SerialQueue } from '../../base/index.js'
 import { END_OF_FILE, fileLocksKey, type LockedFile } from '../../metadata/index.js'
+import { hashedId } from '../namespace/part-folders.js'
 import type { Handle } from './handles.js'
 import type { NodeLocks } from './node-locks.js'
 
@@ -42,7 +43,8 @@ export class MappingClaims {
    * @returns false if another client, on any node, holds the claim
    */
   claim(handle: Handle, file: LockedFile): Promise<boolean> {
-    const owner = `client ${handle.client.number}`
+    // The name must be the same after a restart, so that the client can retake the claim.
+    const owner = `client ${hashedId(handle.client.key)}`
     const key = `${fileLocksKey(file)} ${owner}`
     const claim = this.#claims.get(key) ?? {
       key,

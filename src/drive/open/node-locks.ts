@@ -9,14 +9,18 @@ import {
 } from '../../base/index.js'
 import {
   conflictOf,
+  END_OF_FILE,
   type FileLock,
   fileLocksKey,
   type LockAction,
   type LockedFile,
+  type LockKind,
   type LockRange,
+  lockedFiles,
   lockSessionOf,
   locksOf,
   type MetadataClient,
+  type View,
 } from '../../metadata/index.js'
 
 /** Time to live of a lock session. If this node crashes, its locks are released after this time. */
@@ -28,6 +32,10 @@ const IDLE_MS = 2_000
 const REVIEW_MS = 2_000
 /** Timeout for the command that closes a session. */
 const END_MS = 2_000
+/** Time for which a restarted node holds its former locks, so that their owners can retake them. */
+const GRACE_MS = 20_000
+/** Time for which a node that stops keeps its locks. A mount waits this long for it by default. */
+const RESTART_MS = 120_000
 
 export interface NodeLocksComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'onApplied'>
@@ -53,6 +61,8 @@ interface OwnLockSession {
   readonly transactions: Set<number>
   /** Keys of the locks in this session, each made up of a file and an owner. */
   readonly locks: Set<string>
+  /** The locks from the previous process that no owner has retaken yet, by key. */
+  readonly unclaimed: Map<string, { file: LockedFile; owner: string }>
   timer: NodeJS.Timeout
   idleMs: number
   isOver: boolean
@@ -61,19 +71,28 @@ interface OwnLockSession {
 /**
  * Acquires and releases byte-range locks in the replicated state. All locks of this node belong to
  * one lock session, which is opened on demand and renewed periodically. If the session expires, all
- * of its locks are lost.
+ * of its locks are lost. After a restart, the node adopts its former session for a grace period, as
+ * an NFS server does, so that waiting programs can't take the locks first.
  */
 export class NodeLocks {
   readonly #components: NodeLocksComponents
   readonly #onLost: () => void
+  /** The kinds of locks to adopt from the previous process. Empty once that has been done. */
+  #inherited: readonly LockKind[]
   #session: Promise<OwnLockSession> | undefined
 
   /**
    * Creates the lock manager without opening a session.
    *
    * @param onLost called when the cluster may have granted this node's locks to others
+   * @param inherited the kinds of locks that outlast a restart
    */
-  constructor(components: NodeLocksComponents, onLost: () => void) {
+  constructor(
+    components: NodeLocksComponents,
+    onLost: () => void,
+    inherited: readonly LockKind[] = [],
+  ) {
+    this.#inherited = inherited
     this.#components = components
     this.#onLost = onLost
   }
@@ -81,10 +100,13 @@ export class NodeLocks {
   /**
    * Closes the lock session, which releases all of this node's locks. Errors are ignored, because
    * the session expires anyway.
+   *
+   * @param keepsLocks leaves a session that still has locks to the next process
    */
-  async stop(): Promise<void> {
+  async stop({ keepsLocks = false } = {}): Promise<void> {
     const session = await this.#session?.catch(() => undefined)
-    if (session !== undefined) await this.#end(session).catch(() => {})
+    if (session === undefined) return
+    await this.#end(session, keepsLocks && session.locks.size > 0).catch(() => {})
   }
 
   /**
@@ -101,6 +123,7 @@ export class NodeLocks {
     const key = keyOf(file, wanted)
     const isNew = !session.locks.has(key)
     session.locks.add(key)
+    session.unclaimed.delete(key)
     let state: LockOutcome['state'] = 'refused'
     try {
       const outcome = await this.#lock(session, file, wanted, { waits, ...options })
@@ -118,8 +141,6 @@ export class NodeLocks {
     { waits, signal }: AbortOptions & { waits: boolean },
   ): Promise<LockOutcome> {
     const { state, id, conflict } = await this.#set(session, waits ? 'wait' : 'lock', file, wanted)
-    const isFormer = conflict !== undefined && (await this.#endFormer(session, conflict))
-    if (isFormer && state !== 'waiting') return this.#lock(session, file, wanted, { waits, signal })
     if (state !== 'waiting') return conflict === undefined ? { state } : { state, conflict }
     try {
       await this.#granted(session, file, id, signal)
@@ -135,13 +156,21 @@ export class NodeLocks {
   /**
    * Releases an owner's locks on a byte range of a file. Does nothing if the owner has no locks on
    * that file.
+   *
+   * @param options.onlyUnclaimed releases them only if they were adopted and not retaken since
    */
-  async unlock(file: LockedFile, range: LockRange & { owner: string }): Promise<void> {
+  async unlock(
+    file: LockedFile,
+    range: LockRange & { owner: string },
+    { onlyUnclaimed = false } = {},
+  ): Promise<void> {
     const session = await this.#session?.catch(() => undefined)
     const key = keyOf(file, range)
-    if (!session?.locks.has(key)) return
+    if (!session?.locks.has(key) || (onlyUnclaimed && !session.unclaimed.has(key))) return
     await this.#set(session, 'unlock', file, { ...range, isExclusive: false })
-    if (range.start === 0 && range.end === Number.MAX_SAFE_INTEGER) session.locks.delete(key)
+    if (range.start !== 0 || range.end !== END_OF_FILE) return
+    // The owner may have locked the file again in the meantime.
+    if (session.unclaimed.delete(key) || !onlyUnclaimed) session.locks.delete(key)
   }
 
   /**
@@ -184,30 +213,72 @@ export class NodeLocks {
     return this.#session
   }
 
-  /**
-   * Closes the session that holds a conflicting lock, if an earlier process of this node opened it.
-   * Otherwise, clients that retake their locks after a crash would have to wait until it expires.
-   *
-   * @returns false if the lock belongs to another node or to the current session
-   */
-  async #endFormer(own: OwnLockSession, { session }: FileLock): Promise<boolean> {
-    const { metadata, peerId } = this.#components
-    if (session >= own.id) return false
-    const view = await metadata.read({ stale: true })
-    if (lockSessionOf(view, session)?.holder !== peerId) return false
-    await metadata.execute({ type: 'endLockSessions', sessions: [session] })
-    return true
-  }
-
   async #open(): Promise<OwnLockSession> {
     const { metadata, peerId: holder } = this.#components
     const expiresMs = performance.now() + TTL_MS
+    const former = await this.#adoptFormer()
     const command = { type: 'openLockSession' as const, holder, ttlMs: TTL_MS }
-    const { session: id } = await metadata.execute(command)
+    const id = former?.id ?? (await metadata.execute(command)).session
     const timer = setInterval(() => this.#tick(session), IDLE_MS / 2).unref()
-    const shared = { transactions: new Set<number>(), locks: new Set<string>() }
+    const unclaimed = former?.owners ?? new Map()
+    const shared = { transactions: new Set<number>(), locks: new Set(unclaimed.keys()), unclaimed }
     const session: OwnLockSession = { id, expiresMs, ...shared, timer, idleMs: 0, isOver: false }
+    if (former !== undefined) setTimeout(() => this.#endGrace(session), GRACE_MS).unref()
     return session
+  }
+
+  /**
+   * Continues the session of this node's previous process, if it has one, so that its locks are
+   * held without a gap until their owners retake them.
+   */
+  async adopt(): Promise<void> {
+    if (this.#inherited.length === 0) return
+    const former = await this.#findFormer(await this.#components.metadata.read())
+    if (former === undefined) this.#inherited = []
+    else await this.#opened()
+  }
+
+  async #adoptFormer() {
+    if (this.#inherited.length === 0) return undefined
+    const { metadata } = this.#components
+    let former = await this.#findFormer(await metadata.read())
+    if (former !== undefined) {
+      const renewed = { session: former.id, ttlMs: TTL_MS, transactions: [] }
+      await metadata.execute({ type: 'renewLockSession', ...renewed }).catch((error) => {
+        if (toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
+        former = undefined
+      })
+    }
+    this.#inherited = []
+    return former
+  }
+
+  /** Finds an unexpired session of this node with locks of the inherited kinds, and their owners. */
+  async #findFormer(view: View) {
+    const { peerId, clock } = this.#components
+    let id: number | undefined
+    const owners: OwnLockSession['unclaimed'] = new Map()
+    for await (const { held, waiting, ...file } of lockedFiles(view)) {
+      if (!this.#inherited.includes(file.kind)) continue
+      for (const { session, owner } of [...held, ...waiting]) {
+        const { holder, expiresAtMs = 0 } = lockSessionOf(view, session) ?? {}
+        if (holder !== peerId || expiresAtMs <= clock.now()) continue
+        id ??= session
+        if (session === id) owners.set(keyOf(file, { owner }), { file, owner })
+      }
+    }
+    return id === undefined ? undefined : { id, owners }
+  }
+
+  /** Releases the adopted locks that nobody has retaken, and retries if that fails. */
+  #endGrace(session: OwnLockSession): void {
+    if (session.isOver || session.unclaimed.size === 0) return
+    for (const { file, owner } of session.unclaimed.values()) {
+      this.unlock(file, { owner, start: 0, end: END_OF_FILE }, { onlyUnclaimed: true }).catch(
+        () => {},
+      )
+    }
+    setTimeout(() => this.#endGrace(session), RENEW_MS).unref()
   }
 
   #tick(session: OwnLockSession): void {
@@ -232,9 +303,12 @@ export class NodeLocks {
     }
   }
 
-  async #end(session: OwnLockSession): Promise<void> {
+  async #end(session: OwnLockSession, keepsLocks = false): Promise<void> {
     this.#forget(session)
-    const command = { type: 'endLockSessions' as const, sessions: [session.id] }
+    const { id } = session
+    const command = keepsLocks
+      ? { type: 'renewLockSession' as const, session: id, ttlMs: RESTART_MS, transactions: [] }
+      : { type: 'endLockSessions' as const, sessions: [id] }
     // If there is no response, the session expires on its own.
     const { metadata } = this.#components
     await withDeadline(END_MS, 'the lock session', (signal) =>

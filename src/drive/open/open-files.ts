@@ -202,6 +202,7 @@ export class OpenFiles implements Part {
   /** Commits of closed files that are still in progress. */
   readonly #releases = new Set<Promise<void>>()
   #nextId = 0
+  #isStopping = false
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
 
@@ -209,7 +210,7 @@ export class OpenFiles implements Part {
     const small = new SmallFiles(components)
     const staging = new Staging(components, this.#stopping)
     this.#components = { ...components, small, staging, memory: { usedBytes: 0 } }
-    this.#locks = new NodeLocks(components, () => this.#fence())
+    this.#locks = new NodeLocks(components, () => this.#fence(), FILE_LOCK_KINDS)
     this.#mappings = new MappingClaims(this.#locks)
     this.#thinning = new Thinning(components)
     const committing = { ...this.#components, thinning: this.#thinning }
@@ -238,9 +239,10 @@ export class OpenFiles implements Part {
 
   /**
    * Closes all handles, discarding unfinished writes, and waits briefly for the closed files to be
-   * committed. Then releases this node's locks.
+   * committed. Then releases this node's locks, except those that their clients will retake.
    */
   async stop(): Promise<void> {
+    this.#isStopping = true
     // Don't wait for the worker yet, because it may be in a commit that is waiting for free space.
     const tidied = this.#worker.stop()
     const ended = this.#handles.takeIdle(0).map((client) => this.#abandon(client))
@@ -253,7 +255,7 @@ export class OpenFiles implements Part {
     await this.#thinning.stop()
     await this.#writeBack.stop()
     await tidied
-    await this.#locks.stop()
+    await this.#locks.stop({ keepsLocks: true })
   }
 
   /**
@@ -479,7 +481,9 @@ export class OpenFiles implements Part {
       if (named.claim?.handle === handle.id) named.claim = undefined
       // A failure here means that the cluster is unreachable, in which case the locks expire on
       // their own.
-      await Promise.allSettled([this.#unlockAll(handle), this.#mappings.release(handle.id)])
+      const willRetake = this.#isStopping && named.isReplayed && signal === UNAWAITED
+      if (!willRetake)
+        await Promise.allSettled([this.#unlockAll(handle), this.#mappings.release(handle.id)])
     }
   }
 
@@ -617,7 +621,13 @@ export class OpenFiles implements Part {
   ): Promise<void> {
     const key = `${kind} ${range.owner}`
     const held = named.locks.get(key)
-    if (held === undefined) return
+    const { id } = named.file.committed
+    if (held === undefined) {
+      // The owner may have held the lock before this node restarted.
+      if (id !== undefined)
+        await this.#locks.unlock({ kind, id, name: '' }, range, { onlyUnclaimed: true })
+      return
+    }
     const { metadata } = this.#components
     const splits = rangesOf(await metadata.read({ stale: true }), held).some(
       ({ start, end }) => start < range.start && range.end < end,
@@ -932,6 +942,8 @@ export class OpenFiles implements Part {
   }
 
   async #tidy(signal: AbortSignal): Promise<number> {
+    // Not awaited, because it takes long without a quorum.
+    this.#locks.adopt().catch(() => {})
     for (const client of this.#handles.takeIdle(LEASE_MS)) await this.#abandon(client)
     for (const named of this.#unsaved) await this.#release(named, UNAWAITED).catch(() => {})
     this.#thinning.forgetOld()
