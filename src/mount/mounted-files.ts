@@ -4,7 +4,7 @@
  * Opening a file checks with the node for the latest committed version, and changes are committed
  * when the file is closed or synced, so that other machines don't see partial changes. Append-only
  * logs are the exception: they are committed periodically, because they are never closed. If
- * another machine replaces an open file, its handles keep the old content and the path gets a new
+ * another machine replaces a file that is open for reading, its handles keep the old content and the path gets a new
  * inode.
  *
  * Committed content is read by CID through `ContentReader`, without a handle on the node. A file
@@ -35,7 +35,7 @@ import { newFacts, takeState } from './file-state.js'
 import { type Inode, isRemoved, isUnlinked, touch } from './inodes.js'
 import type { JournalContent, JournalWriting, MountJournal } from './journal.js'
 import { NewFiles } from './new-files.js'
-import type { CallAttempt, NodeLink } from './node-link.js'
+import { type CallAttempt, entryAt, type NodeLink } from './node-link.js'
 import { type FileReference, OpenHandles, writesWith } from './open-handles.js'
 import { OPEN, OPEN_FLAG } from './protocol/numbers.js'
 import type { RemoteWork } from './remote-file.js'
@@ -304,6 +304,7 @@ export class MountedFiles {
   async open(inode: Inode, flags: number): Promise<OpenedHandle> {
     if (inode.edited?.hasFailed) this.discardChanges(inode, inode.edited)
     await this.#forgotten
+    await this.#revalidate(inode)
     const { sizeBytes } = inode.facts
     const isEdited = inode.edited !== undefined && inode.edited.closing === undefined
     if (!writesWith(flags)) {
@@ -329,6 +330,43 @@ export class MountedFiles {
     }
     if (!isEdited && !truncates) await this.#forgetOlder(inode, sizeBytes)
     return this.#opened(inode, handle, isDirect)
+  }
+
+  /**
+   * Switches a file that is open for writing, but unchanged, to what others have committed since.
+   * Otherwise an idle program would keep every later `open` on the old content.
+   *
+   * @throws ESTALE if the name now belongs to another file. The kernel then looks it up again
+   */
+  async #revalidate(inode: Inode): Promise<void> {
+    const { edited } = inode
+    const path = this.#pathOf(inode)
+    if (edited === undefined || path === undefined) return
+    const { remote } = edited
+    const isIdle = () => edited.isCommitted && !edited.closing && remote.locks.length === 0
+    if (!isIdle()) return
+    const entry = await entryAt(this.#link, path)
+    if (entry?.cid === remote.base.cid || !isIdle() || path !== this.#pathOf(inode)) return
+    // Opening the file makes the node update it for all of its handles.
+    const request = { client: this.#journal.client, path }
+    const opened =
+      entry?.kind === 'file' &&
+      (await this.#link.call(({ edit }, options) => edit.openRead(request, options)))
+    if (opened) this.#closeHandle(opened.handle)
+    const state =
+      opened &&
+      (await remote.call((edit, options, handle) => edit.statFile({ handle }, options), {
+        follows: true,
+      }))
+    if (!isIdle()) return
+    if (!state || state.path === '') {
+      inode.isReplaced = true
+      this.#tree.inodes.detach(inode)
+      throw new ErrnoError('ESTALE')
+    }
+    edited.forgetContent()
+    edited.take(state)
+    await this.#forget(inode)
   }
 
   /**

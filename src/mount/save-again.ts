@@ -193,12 +193,15 @@ export class StrandedFiles {
 
   async #storeChanges(file: UnsavedFile): Promise<void> {
     const { remotes } = this.#components
-    const { path, name, conflict } = file
+    const { path, conflict } = file
     if (conflict !== undefined || path === undefined || !(await saveInPlace(remotes, path, file))) {
       const copy = await this.#rescuePath(file, file.base.path)
       const isComplete = await saveAsCopy(remotes, copy, file)
-      const why = conflict ?? `${path ?? name} has changed since it was written here`
-      const gaps = isComplete ? '' : ', with zeros in place of data that the drive no longer has'
+      const why =
+        conflict ?? `${path ?? file.base.path} was changed or removed since it was written here`
+      const gaps = isComplete
+        ? ''
+        : ', with zeros in place of earlier content that was not found (if its folder was deleted, see the trash)'
       this.#report(`${why}, so the version from this mount was saved as ${copy}${gaps}`)
     }
     dropCheckpointOf(remotes, file)

@@ -5,7 +5,7 @@ import { ChangeFollower } from './changes.js'
 import { ContentReader } from './content-reader.js'
 import { FuseDevice, WRITE_BYTES_MAX } from './device.js'
 import { EntryEdits } from './entry-edits.js'
-import { errnoOf } from './errors.js'
+import { ErrnoError, errnoOf } from './errors.js'
 import { ExtendedAttributes } from './extended-attributes.js'
 import { FileChanges } from './file-changes.js'
 import { FileSystem } from './file-system.js'
@@ -243,7 +243,8 @@ class OpenRequests {
     const { id, isResent } = request
     const fail = (thrown: unknown) => {
       const error = errnoOf(thrown)
-      if (error === 'EIO') onFailure(thrown)
+      // The cause of an ErrnoError was logged when it happened.
+      if (error === 'EIO' && !(thrown instanceof ErrnoError)) onFailure(thrown)
       device.fail({ id, isResent }, error)
     }
     try {

@@ -142,6 +142,58 @@ os.close(file)`
     expect(await text(node, '/log')).toBe('xxxx')
   })
 
+  test('a waiting program does not get a held lock through a restart', async () => {
+    const node = await spawnNode()
+    const [holder, waiter] = [
+      startProgram(await mountNode(node)),
+      startProgram(await mountNode(node)),
+    ]
+    const open = `file = os.open('a', os.O_WRONLY | os.O_CREAT)`
+    expect(await holder.run(`${open}; fcntl.flock(file, fcntl.LOCK_EX)`)).toBe('ok')
+    const wait = `${open}; thread = threading.Thread(target=fcntl.flock, args=(file, fcntl.LOCK_EX)); thread.start()`
+    expect(await waiter.run(wait)).toBe('ok')
+    for (const round of [0, 1, 2, 3]) {
+      await (round % 2 === 0 ? node.restart() : crash(node))
+      expect(await holder.run(`os.write(file, b'x'); os.fsync(file)`)).toBe('ok')
+      expect(await waiter.run('result = thread.is_alive()')).toBe('True')
+    }
+    // The lock is released while the node is down.
+    await node.kill()
+    const unlocked = holder.run('fcntl.flock(file, fcntl.LOCK_UN)')
+    await node.start()
+    expect(await unlocked).toBe('ok')
+    expect(await waiter.run('thread.join(); result = os.fstat(file).st_size')).toBe('4')
+  })
+
+  test('a lock that nobody retakes after a restart is released', async () => {
+    const node = await spawnNode()
+    const [here, there] = [await mountNode(node), await mountNode(node)]
+    const lock = `file = open('a', 'a'); fcntl.flock(file, fcntl.LOCK_EX)`
+    expect(await startProgram(here).run(lock)).toBe('ok')
+    const server = mountServerOf(here)
+    process.kill(server, 'SIGSTOP')
+    try {
+      await node.restart()
+      expect(await startProgram(there).run(lock)).toBe('ok')
+    } finally {
+      process.kill(server, 'SIGCONT')
+    }
+  })
+
+  test('an idle writer does not keep later opens on the old content', async () => {
+    const node = await spawnNode()
+    const program = startProgram(await mountNode(node))
+    await put(node, '/a', 'one')
+    expect(await program.run(`idle = open('a', 'r+'); idle.read()`)).toBe('ok')
+    await put(node, '/a', 'one two')
+    expect(await program.run(`with open('a', 'a') as file: file.write(' three')`)).toBe('ok')
+    await eventually('it is appended', async () => (await text(node, '/a')) === 'one two three')
+    await put(node, '/b', 'another file')
+    await node.ok(['rm', '/a'])
+    await node.ok(['mv', '/b', '/a'])
+    expect(await program.run(`result = open('a').read()`)).toBe('another file')
+  })
+
   test('what others did during an outage stays, and the unsaved bytes are kept', async () => {
     const cluster = await TestCluster.start(3)
     const [node, peer] = cluster.nodes as [TestNode, TestNode]
@@ -155,7 +207,7 @@ fcntl.flock(files['locked'], fcntl.LOCK_EX)
 idle = files.pop('idle')
 for file in files.values(): os.write(file, b'new')`
     expect(await program.run(change)).toBe('ok')
-    await node.stop()
+    await node.kill()
     await cluster.leader()
     for (const name of ['changed', 'taken', 'idle']) await put(peer, `/${name}`, 'theirs')
     await peer.ok(['rm', '/removed'])
