@@ -114,13 +114,13 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   })
   store.room = room
 
+  const freeBytes = async () => (await store.stats().catch(() => undefined))?.freeBytes ?? 0
   const advice = async (use: SpaceUse | undefined, otherwise: string) => {
     const { parts, hint } = use === undefined ? {} : explainSpace(use)
     const holds = parts ? `; this node holds ${parts}` : ''
-    const { freeBytes = 0 } = await store.stats().catch(() => ({ freeBytes: undefined }))
     // Deleting data requires writes first, so with this little space none of the node's commands
     // can help.
-    if (use !== undefined && freeBytes + use.ballastBytes < 2 * TIGHT_BYTES)
+    if (use !== undefined && (await freeBytes()) + use.ballastBytes < 2 * TIGHT_BYTES)
       return { holds, hint: NO_BALLAST }
     // This doesn't depend on the measurement, which may be missing or old. The write has already
     // waited for a collection, so any garbage that it shows is probably that of the write itself.
