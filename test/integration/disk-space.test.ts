@@ -79,6 +79,13 @@ describe.skipIf(!hasLoopDisks())('the space of protected disks', { timeout: 900_
     const { change } = JSON.parse((await server.ok(['disk', 'protect', '--json'])).stdout)
     expect(change.afterBytes).toBeLessThan(change.beforeBytes / 5)
     await untilStatus(server, PROTECTED)
+    // During the conversion, the host had a ballast file on the disk too. The space that it has
+    // released counts only from the disk's next report.
+    await eventually('the disk reports the released space', async () => {
+      const { stdout } = await server.ok(['disk', 'ls', '--json'])
+      const disks = jsonLines<{ path: string; freeBytes: number }>(stdout)
+      return disks.some(({ path, freeBytes }) => path === a && freeBytes > 650 * MIB)
+    })
     await server.ok(['disk', 'add', b])
     expect((await server.ok(['disk', 'add', c])).stdout).toMatch(
       /2\+1 erasure coding.*\nCapacity for files: \d+ MiB before, about 1\.3 GiB after/,
