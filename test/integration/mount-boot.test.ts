@@ -75,6 +75,22 @@ describe.skipIf(noMountReason !== undefined)('a mount for services', () => {
     expect(fs.statSync(folder)).toMatchObject(NOBODY)
   })
 
+  test('--uid and --gid take names, as /etc/fstab does', async () => {
+    const node = await spawnNode()
+    const folder = mountPoint()
+    const mount = ['mount', folder, '--allow-other']
+    for (const [flag, error] of [
+      ['--uid=no-such-name', 'there is no user no-such-name'],
+      ['--gid=no-such-name', 'there is no group no-such-name'],
+      ['--uid=-1', 'invalid value for --uid'],
+      ['--gid=4294967295', 'invalid value for --gid'],
+    ] as const)
+      expect((await node.run([...mount, flag])).stderr).toContain(error)
+    const group = execFileSync('id', ['-gn', 'nobody'], { encoding: 'utf8' }).trim()
+    await node.ok([...mount, '--uid', 'nobody', '--gid', group])
+    expect(fs.statSync(folder)).toMatchObject(NOBODY)
+  })
+
   test("leaves nothing of root's in the data directory of a user", async () => {
     const node = await spawnNode()
     fs.chownSync(node.dataDir, NOBODY.uid, NOBODY.gid)

@@ -1,5 +1,7 @@
 /** Checks the options of `mount` that come from mount(8), so that none is silently ignored. */
+import { spawnSync } from 'node:child_process'
 import type { Options } from '../api/context.js'
+import { wholeNumber } from '../options.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
@@ -14,6 +16,8 @@ const FOR_CALLER = /^((no)?(auto|user|users|owner|group)|nofail|_netdev|(user|co
  * never applied, because whoever can write to the drive could then become root on this machine.
  */
 const ADDED_BY_HELPER = /^(suid|dev)$/
+/** The largest user or group ID on Linux. */
+const ID_MAX = 2 ** 32 - 2
 
 /**
  * Returns those of the comma-separated `--options` that must be passed to the kernel.
@@ -36,14 +40,16 @@ export function kernelOptionsOf({ options = '' }: Options): string[] {
  * Returns the user and group that all entries appear to belong to. Where one is missing, entries
  * show their stored owner.
  *
- * @throws a usage error if that user could not access the mount
+ * @throws a usage error if a name is unknown, or if that user could not access the mount
  */
 export function ownerOf(options: Options): { uid?: number; gid?: number } {
   const own = { uid: process.getuid!(), gid: process.getgid!() }
-  const { uid, gid, allowOther } = options as { uid?: number; gid?: number; allowOther?: true }
+  const { allowOther, ...given } = options as { uid?: string; gid?: string; allowOther?: true }
+  const uid = given.uid === undefined ? undefined : idOf('user', given.uid)
+  const gid = given.gid === undefined ? undefined : idOf('group', given.gid)
   if (uid !== undefined && uid !== own.uid && !allowOther) {
     throw usageError(
-      `user ${uid} would own the files, but could not access the mount`,
+      `user ${given.uid} would own the files, but could not access the mount`,
       'add --allow-other, or allow_other in /etc/fstab',
     )
   }
@@ -55,4 +61,22 @@ export function ownerOf(options: Options): { uid?: number; gid?: number } {
     ...(uid !== undefined && { uid }),
     ...(gid !== undefined && { gid }),
   }
+}
+
+/**
+ * Returns the ID of a user or group that is given by its ID or name. Names are looked up with
+ * `getent`, which also knows those from a directory such as LDAP.
+ */
+function idOf(kind: 'user' | 'group', text: string): number {
+  const [flag, database] = kind === 'user' ? ['--uid', 'passwd'] : ['--gid', 'group']
+  if (/^([-+]|\s|\d*$)/.test(text)) return wholeNumber(flag, 0, ID_MAX)(text)
+  const { stdout, error } = spawnSync('getent', [database, text], { encoding: 'utf8' })
+  const id = stdout?.split(':')[2]
+  if (id) return Number(id)
+  throw usageError(
+    error
+      ? `can't look up the ${kind} ${shown(text)}: ${error.message}`
+      : `there is no ${kind} ${shown(text)} on this machine`,
+    `give ${flag} the name of a ${kind}, or a numeric ID`,
+  )
 }

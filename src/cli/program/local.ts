@@ -3,9 +3,6 @@ import { Option } from 'commander'
 import { durationArgument, momentArgument, sizeArgument, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
-/** The largest user or group ID on Linux. */
-const ID_MAX = 2 ** 32 - 2
-
 /**
  * Registers the commands that act on this machine: `web`, `mount`, `umount`, `service` and `demo`.
  */
@@ -36,12 +33,8 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
         '--allow-other',
         'let other users of this machine access the mount, subject to file permissions',
       )
-      .option('--uid <id>', 'show all files as owned by this user', wholeNumber('--uid', 0, ID_MAX))
-      .option(
-        '--gid <id>',
-        'show all files as owned by this group',
-        wholeNumber('--gid', 0, ID_MAX),
-      )
+      .option('--uid <user>', 'show all files as owned by this user (name or ID)')
+      .option('--gid <group>', 'show all files as owned by this group (name or ID)')
       .option(
         '--options <list>',
         'options of mount(8), separated by commas: noexec, noatime, nodiratime, nosymfollow, sync',
