@@ -149,6 +149,13 @@ export class EditedContent {
   readonly writing = new WritingHandles()
   /** Whether the file has uncommitted changes. */
   isChanged: boolean
+  /**
+   * Whether a response has reported content that someone else committed, so that the kernel's pages
+   * must be invalidated before a program relies on them.
+   */
+  hasStalePages = false
+  /** CID of the committed content, according to the latest response. */
+  #cid: string
   /** Whether a program has requested a lock on the file. */
   isLocked = false
   /**
@@ -181,6 +188,7 @@ export class EditedContent {
   ) {
     this.#unsent = opened.unsent
     this.#files = files
+    this.#cid = opened.file?.cid ?? ''
     this.#owner = owner
     this.remote = new RemoteFile(files, opened, {
       ...owner,
@@ -519,7 +527,7 @@ export class EditedContent {
     this.#attributes = {}
     this.#committing++
     try {
-      this.take(await this.remote.commit(given.mtimeNs, work(given)))
+      this.take(await this.remote.commit(given.mtimeNs, work(given)), { isOwnCommit: true })
     } catch (error) {
       this.#attributes = { ...given, ...this.#attributes }
       throw error
@@ -702,7 +710,9 @@ export class EditedContent {
    * Passes the node's state of the file to `onState`, merged with the size and attributes that have
    * not been sent yet.
    */
-  take(state: FileState): void {
+  take(state: FileState, { isOwnCommit = false } = {}): void {
+    if (state.cid !== this.#cid && !isOwnCommit) this.hasStalePages = true
+    this.#cid = state.cid
     this.isDiscarded = isDiscarded(state)
     const sizeBytes = Math.max(state.sizeBytes, this.#unsentEnd)
     this.remote.learn(state)

@@ -106,7 +106,10 @@ export class MountLocks {
     remote.setLock(range, true)
     this.#record(held, remote)
     // The previous lock owner may have changed the file on another machine.
-    if (inode.facts.cid !== cid || inode.facts.sizeBytes !== sizeBytes) await forget(inode)
+    const isChanged = inode.facts.cid !== cid || inode.facts.sizeBytes !== sizeBytes
+    if (!isChanged && !edited.hasStalePages) return
+    edited.hasStalePages = false
+    await forget(inode)
   }
 
   /** Returns a lock that conflicts with `request`, or undefined if there is none (`getlk`). */

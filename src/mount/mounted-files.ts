@@ -346,7 +346,8 @@ export class MountedFiles {
     const isIdle = () => edited.isCommitted && !edited.closing && remote.locks.length === 0
     if (!isIdle()) return
     const entry = await entryAt(this.#link, path)
-    if (entry?.cid === remote.base.cid || !isIdle() || path !== this.#pathOf(inode)) return
+    const isCurrent = entry?.cid === inode.facts.cid && !edited.hasStalePages
+    if (isCurrent || !isIdle() || path !== this.#pathOf(inode)) return
     // Opening the file makes the node update it for all of its handles.
     const request = { client: this.#journal.client, path }
     const opened =
@@ -366,6 +367,7 @@ export class MountedFiles {
     }
     edited.forgetContent()
     edited.take(state)
+    edited.hasStalePages = false
     await this.#forget(inode)
   }
 
