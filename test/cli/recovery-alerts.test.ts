@@ -12,6 +12,9 @@ function recoveryNode(context: object): RecoveryNode {
   const { signal } = new AbortController()
   return new RecoveryNode({
     signal,
+    progress: { enabled: false, waiting() {}, clear() {} },
+    noteAsIs() {},
+    note() {},
     onClose: onTestFinished,
     ...context,
   } as unknown as CommandContext)

@@ -168,14 +168,19 @@ os.close(file)`
   test('a lock shows what others wrote, even if a refused attempt has reopened the file', async () => {
     const node = await spawnNode()
     await put(node, '/a', 'old')
-    const [reader, writer] = [startProgram(await mountNode(node)), startProgram(await mountNode(node))]
+    const [reader, writer] = [
+      startProgram(await mountNode(node)),
+      startProgram(await mountNode(node)),
+    ]
     const open = `file = os.open('a', os.O_RDWR)`
     const read = 'result = os.pread(file, 3, 0).decode()'
     expect(await reader.run(`${open}; ${read}`)).toBe('old')
     const write = `fcntl.flock(file, fcntl.LOCK_EX); os.pwrite(file, b'new', 0); os.fsync(file)`
     expect(await writer.run(`${open}; ${write}`)).toBe('ok')
     await crash(node)
-    expect(await reader.run('fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)')).toMatch(/EAGAIN|EWOULD/)
+    expect(await reader.run('fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)')).toMatch(
+      /EAGAIN|EWOULD/,
+    )
     expect(await writer.run('fcntl.flock(file, fcntl.LOCK_UN)')).toBe('ok')
     expect(await reader.run(`fcntl.flock(file, fcntl.LOCK_EX); ${read}`)).toBe('new')
   })

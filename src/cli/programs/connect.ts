@@ -155,7 +155,7 @@ export const connect: CliCommand = async (context, [given], options) => {
     const url = await reachableUrl(context)
     context.note(`note: first save the cluster's certificate from ${url}/ca.crt, and ${trust}`)
   }
-  context.note(`note: to revoke this access, run: dps-node ${remove}`)
+  context.note(`note: to revoke this access, ${remove}`)
 }
 
 interface Connected {
@@ -165,7 +165,7 @@ interface Connected {
    * it.
    */
   trust: string | undefined
-  /** The command that revokes the access. */
+  /** Says how to revoke the access. */
   remove: string
 }
 
@@ -180,7 +180,7 @@ async function connectS3(
   return {
     config: config({ ...key, prefix, readOnly }),
     trust: key.needsCa ? trust : undefined,
-    remove: `s3 key rm ${key.id}`,
+    remove: `run: dps-node s3 key rm ${key.id}`,
   }
 }
 
@@ -202,7 +202,7 @@ async function connectDav(
     context.note('note: this address works on this computer while dps-node is running')
     if (needsTls) context.note(`note: ${BASIC_WITHOUT_TLS}`)
     const access = { address: `${origin}/dav${below}/`, token: password }
-    return { config: config(access), trust: undefined, remove: `token rm ${id}` }
+    return { config: config(access), trust: undefined, remove: `run: dps-node token rm ${id}` }
   }
   const { client, url: ownUrl } = await context.running()
   const { signal } = context
@@ -221,6 +221,6 @@ async function connectDav(
   return {
     config: config({ address: `${origin}/dav${below}/`, token: secret }),
     trust: ca === '' ? undefined : trust,
-    remove: `token rm ${token!.id}`,
+    remove: `run: dps-node token rm ${token!.id}`,
   }
 }

@@ -315,6 +315,7 @@ export class SimNode {
         metrics: { gauge: () => ({ set: () => {}, remove: () => {} }) },
         audit: { announce: async () => {}, change: () => {} },
         dir: { wasUnclean: this.#wasUnclean },
+        vaultTables: { copy: async () => {} },
         settings: {
           offline: false,
           alerts: { webhook: '' },
@@ -328,7 +329,8 @@ export class SimNode {
         storage: {
           store,
           references,
-          disks: { list: async () => [], unerased: () => [] },
+          disks: { list: async () => [], checked: () => [], unerased: () => [] },
+          errors: {},
           freeUpSpace: async () => false,
         } as never,
         // Only used to tell who is there without a leader.
