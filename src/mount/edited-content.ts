@@ -26,6 +26,7 @@
 
 import type { FileState, OpenedFile } from '../api-protocol/index.js'
 import { DpsError, delay, nowNs, toDpsError, withDeadline } from '../base/index.js'
+import { pooledCopy } from './buffer-pool.js'
 import {
   type ContentChange,
   type SentRange,
@@ -329,7 +330,10 @@ export class EditedContent {
       this.#whole = undefined
     this.#unsentEnd = Math.max(this.#unsentEnd, offset + data.byteLength)
     for (let at = 0; at < data.byteLength; at += CALL_BYTES_MAX) {
-      const piece = Buffer.from(data.subarray(at, at + CALL_BYTES_MAX))
+      const part = data.subarray(at, at + CALL_BYTES_MAX)
+      // Pieces that are smaller, or that `#whole` shares, would never return to the pool.
+      const isPooled = part.byteLength === CALL_BYTES_MAX && this.#whole === undefined
+      const piece = isPooled ? pooledCopy([part], CALL_BYTES_MAX) : Buffer.from(part)
       this.#add(offset + at, piece)
       this.#whole?.pieces.push(piece)
     }
@@ -442,7 +446,8 @@ export class EditedContent {
       this.#buffered.shift()
       bytes += length
       end = offset + length
-      ranges.push({ offset, data: pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces) })
+      const join = this.#whole === undefined ? pooledCopy : Buffer.concat
+      ranges.push({ offset, data: pieces.length === 1 ? pieces[0]! : join(pieces, length) })
     }
     return ranges
   }

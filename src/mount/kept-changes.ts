@@ -1,5 +1,5 @@
 /** The changes to an open file that the node has accepted, but that are not durable yet. */
-import { freeMemory } from '../base/index.js'
+import { recycle } from './buffer-pool.js'
 import {
   bytesOf,
   type ContentChange,
@@ -107,5 +107,5 @@ export class KeptChanges {
 }
 
 function free({ data }: SentRange): void {
-  freeMemory(data)
+  recycle(data)
 }

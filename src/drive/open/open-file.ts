@@ -200,6 +200,8 @@ export class OpenFile {
   readonly #flushed = new Map<string, number>()
   /** CID of the most recent state that was moved into the cluster since the last commit, if any. */
   #moved: CID | undefined
+  /** The latest hidden file that {@link stage} has made, and the revision that it contains. */
+  #staged: { cid: CID; lease: SharedLease; revision: number } | undefined
   /** Buffers that only the layout references, and that can therefore be freed after a flush. */
   readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
   /**
@@ -475,12 +477,26 @@ export class OpenFile {
   }
 
   /**
-   * Moves the current state into the cluster as a hidden file, which makes it durable.
+   * Copies the current state into the cluster as a hidden file, which makes it durable. Writes and
+   * flushes continue meanwhile, and the next hidden file or commit shares its segments.
    *
-   * @param onMoved called with the location of the hidden file, before another move can replace it
+   * @param onMoved called with the location of the hidden file
    */
   async stage(onMoved: StagedState['onMoved']): Promise<void> {
-    await this.#flushes.run(() => this.#flush(undefined, onMoved))
+    const revision = this.#revision
+    const { cid, sizeBytes, base } = await this.flush()
+    const state = { cid, sizeBytes, sources: this.sourcesWith(base ? [base] : []), onMoved }
+    const lease = await this.#components.staging.move({ ...state, place: this.#placeOf() })
+    if (this.isClosed || revision <= this.#committedRevision) return await lease.release()
+    const former = this.#staged
+    this.#staged = { cid, lease, revision }
+    await former?.lease.release()
+  }
+
+  async #dropStaged(): Promise<void> {
+    const staged = this.#staged
+    this.#staged = undefined
+    await staged?.lease.release()
   }
 
   /** Updates the given attributes. They become visible to other nodes with the next commit. */
@@ -556,10 +572,7 @@ export class OpenFile {
     }
   }
 
-  async #flush(
-    finished: Snapshot | undefined,
-    onMoved?: StagedState['onMoved'],
-  ): Promise<FlushedFile> {
+  async #flush(finished: Snapshot | undefined): Promise<FlushedFile> {
     const state = finished ?? this.#snapshot()
     const { id, sizeBytes, pieces } = state
     this.#touched = { borders: new Set(), sizeBytes: 0 }
@@ -568,8 +581,8 @@ export class OpenFile {
     // A stored object can have only one base, so a state with several must be moved into the
     // cluster. A finished state is not moved to free space, because it is about to be committed.
     const moved =
-      bases.length > 1 || onMoved !== undefined
-        ? await this.#move(cid, state, bases, onMoved)
+      bases.length > 1
+        ? await this.#move(cid, state, bases)
         : finished === undefined
           ? await this.#moveIfFull(cid, state, bases)
           : undefined
@@ -594,7 +607,7 @@ export class OpenFile {
     this.#countMemory()
     const used = [...this.#layout.pieces, ...(this.#finished?.content?.pieces ?? [])]
     this.#contents.retain(used.flatMap((piece) => piece.cid ?? []))
-    if (moved) await this.#replaceLeases(moved, id)
+    if (moved) await Promise.all([this.#replaceLeases(moved, id), this.#dropStaged()])
     return { ...stored, ...content, sizeBytes }
   }
 
@@ -613,7 +626,9 @@ export class OpenFile {
     try {
       await staging.measure()
       if (staging.usedBytes < staging.limitBytes) return undefined
-      return await this.#move(cid, state, bases)
+      const moved = await this.#move(cid, state, bases)
+      this.isOwnBase ||= bases.length === 0
+      return moved
     } catch (err) {
       log.warn(
         { err },
@@ -623,28 +638,22 @@ export class OpenFile {
     }
   }
 
-  async #move(
-    cid: CID,
-    { sizeBytes }: Snapshot,
-    bases: readonly CID[],
-    onMoved?: StagedState['onMoved'],
-  ): Promise<SharedLease> {
-    const state = { cid, sizeBytes, sources: this.sourcesWith(bases), onMoved }
-    const lease = await this.#components.staging.move({ ...state, place: this.#placeOf() })
-    this.isOwnBase ||= bases.length === 0
-    return lease
+  #move(cid: CID, { sizeBytes }: Snapshot, bases: readonly CID[]): Promise<SharedLease> {
+    const sources = this.sourcesWith(bases)
+    return this.#components.staging.move({ cid, sizeBytes, sources, place: this.#placeOf() })
   }
 
   /**
    * Returns the files in the cluster that can supply the blocks missing from the local disk: the
-   * given bases, and the committed file unless a base already covers it.
+   * given bases, the staged copy, and the committed file unless a base already covers it.
    */
   sourcesWith(bases: readonly CID[]): CID[] {
     const { cid } = this.committed
     // Omit the committed file if a base already covers it, because comparing against it loads its
     // manifests, possibly from a vault.
     const isCovered = bases.some((base) => base.equals(cid) || base.equals(this.#moved))
-    return cid === undefined || isCovered ? [...bases] : [...bases, cid]
+    const others = [this.#staged?.cid, isCovered ? undefined : cid]
+    return [...bases, ...others.flatMap((each) => each ?? [])]
   }
 
   /**
@@ -744,6 +753,7 @@ export class OpenFile {
     this.#stored.delete(String(committed.cid))
     this.isOwnBase = false
     this.#moved = undefined
+    if (revision >= (this.#staged?.revision ?? 0)) await this.#dropStaged()
     await this.#release(({ snapshot }) => snapshot <= id)
   }
 
@@ -776,6 +786,7 @@ export class OpenFile {
     this.#components.memory.usedBytes -= this.#countedBytes
     this.#countedBytes = 0
     this.#contents.retain([])
+    await this.#dropStaged()
     await this.#release(() => true)
   }
 }
