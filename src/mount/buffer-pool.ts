@@ -10,7 +10,7 @@ import { freeMemory } from '../base/index.js'
 /** Buffers are pooled if their size, in bytes, is a multiple of this, as in sequential writes. */
 const STEP_BYTES = 512 * 1024
 
-/** The unused buffers, by size. They never exceed what the mount has kept at one time. */
+/** The unused buffers, by size. Each list holds at most what the mount has kept at one time. */
 const unused = new Map<number, Buffer[]>()
 
 /** Concatenates pieces into a new buffer of `sizeBytes`, which {@link recycle} may take back. */

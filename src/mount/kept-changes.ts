@@ -5,7 +5,6 @@ import {
   type ContentChange,
   isTruncation,
   replaceWith,
-  type SentRange,
   TRUNCATE,
 } from './content-change.js'
 
@@ -95,7 +94,7 @@ export class KeptChanges {
     for (const { change, isShared } of this.#entries.splice(0, count)) {
       bytes += bytesOf(change)
       if (change.kind === 'copy') this.#copies--
-      if (change.kind === 'write' && !isShared) change.ranges.forEach(free)
+      if (change.kind === 'write' && !isShared) for (const { data } of change.ranges) recycle(data)
     }
     if (bytes > 0) this.#resize(-bytes)
   }
@@ -104,8 +103,4 @@ export class KeptChanges {
     this.sizeBytes += addedBytes
     this.#onResize(addedBytes)
   }
-}
-
-function free({ data }: SentRange): void {
-  recycle(data)
 }
