@@ -318,6 +318,14 @@ result = sync(), stop.finished.wait(0.5)`
     expect(await program.run('result = sync()')).toBe('synced')
   })
 
+  test('umount does not wait for a node that is down', async () => {
+    const node = await spawnNode()
+    // A strict mount has no cached attributes, and this timeout outlasts the command's.
+    const folder = await mountNode(node, '--consistency', 'strict', '--timeout', '1h')
+    await node.kill()
+    expect((await node.run(['umount', folder], { ownProcess: true })).code).toBe(0)
+  })
+
   test('umount reports unsaved changes, and the next mount saves them without overwriting', async () => {
     const node = await spawnNode()
     for (const name of ['same', 'changed']) await put(node, `/${name}`, 'old content')
