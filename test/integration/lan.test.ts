@@ -52,8 +52,9 @@ test.skipIf(!canMakeHosts() || !hasCurl)(
       curl(laptop, '--cacert', trusted, ...flags, `${at}/ca.crt`) !== ''
     expect([isServed(url), isServed(url, '--interface', '203.0.113.9')]).toEqual([true, false])
     const device = await pairDevice(node, { prefix: server })
-    const connected = await device.ok(['connect', 'davfs2'])
-    expect(connected.stderr).toContain(`https://${hosts.control(0)}:4180/ca.crt`)
+    await device.ok(['mkdir', '/album'])
+    const shared = await device.ok(['share', '/album'])
+    expect(shared.stdout).toContain(`https://${hosts.control(0)}:4180/#share=`)
 
     // Without the flag, as a service starts it, and with a new address from DHCP.
     await node.restart()
