@@ -395,9 +395,7 @@ export class RemoteFile {
     const { handle } = this
     if (handle < 0) return undefined
     try {
-      const state = await this.#send((edit, options) => edit.statFile({ handle }, options))
-      this.learn(state)
-      return state
+      return await this.#send((edit, options) => edit.statFile({ handle }, options))
     } catch (error) {
       if (!isHandleLost(error)) throw error
       // A handle that has lost its locks is still open.
@@ -407,8 +405,13 @@ export class RemoteFile {
   }
 
   /** Continues with a handle that is still valid, unless the file was replaced during an outage. */
-  async #catchUp({ path }: FileState, { wasDisconnected = false }): Promise<void> {
+  async #catchUp(state: FileState, { wasDisconnected = false }): Promise<void> {
     const { handle } = this
+    const { path } = state
+    if (path) this.base.path = path
+    // Locking or renaming a new file commits it, and the response may have been lost. Any other
+    // version in `state` may be that of another client of the node, so it is checked first.
+    if (this.base.cid === '') this.learn(state)
     if (wasDisconnected && this.#owner.isChanged() && !this.isUnlinked) {
       const entry = path === '' ? undefined : await entryAt(this.#files.link, path)
       if (entry !== undefined && !this.isOwn(entry)) throw this.#conflict('changed')
@@ -419,6 +422,7 @@ export class RemoteFile {
         if (later.path === path || later.path === '') throw this.#conflict('removed')
       }
     }
+    this.learn(state)
   }
 
   async #reopen(follows: boolean): Promise<void> {

@@ -566,6 +566,18 @@ test('mount: a file that was removed while its handle outlasted an outage is res
   expect(stored).toEqual([])
 })
 
+test('mount: a handle that outlasted an outage does not write over what its node committed for another client', async () => {
+  const ours = { ...COMMITTED, path: '/a' }
+  const theirs = { ...ours, version: 6, cid: 'theirs', mtimeNs: 7n }
+  const opened = { openWrite: { handle: 1, file: ours }, writeFile: { ...ours, isChanged: true } }
+  const later = { statFile: theirs, statPath: { entry: theirs }, syncFile: theirs, mkdir: FULL }
+  const { files, create, link, calls } = mountOf({ ...opened, ...later })
+  const { file } = await create('a', WRITE_ONLY)
+  Object.assign(link, { epoch: 1 })
+  await expect(files.sync(file)).rejects.toThrow('someone else changed /a')
+  expect(calls).not.toContain('writeFile')
+})
+
 test('mount: a file that is being closed is not reopened for its mapping claim', async () => {
   let commit = (_: object) => {}
   const closing = new Promise((resolve) => {
