@@ -226,8 +226,10 @@ test('after a rollback, a warning lists files that only the vault has, until the
   const warning = '103 files (/files/new/100, /files/new/101, /files/new/102 and 100 more);'
   const surveys = vi.spyOn(Survey, 'of')
   onTestFinished(() => surveys.mockRestore())
+  // A scheduled backup may follow the prune at once, and survey the vault in its own turn.
+  const surveysOfPrune = () => surveys.mock.calls.filter(([turn], _, all) => turn === all[0]![0])
   expect((await home.run('vault prune --all')).stderr).toContain(warning)
-  expect(surveys).toHaveBeenCalledOnce()
+  expect(surveysOfPrune()).toHaveLength(1)
   expect(await home.ok('status')).toContain('files that are not on the drive')
   const { stdout } = await home.run('vault status')
   expect(stdout).toContain(warning)
@@ -242,7 +244,7 @@ test('after a rollback, a warning lists files that only the vault has, until the
 
   surveys.mockClear()
   const asked = (await home.run('vault prune --abandoned')).stdout
-  expect(surveys).toHaveBeenCalledOnce()
+  expect(surveysOfPrune()).toHaveLength(1)
   expect(asked).toMatch(/\/files\/new\/199: this version is neither.*\nv: and 3 more files\n$/)
   expect(asked).not.toMatch(/\/files\/note|not listed in any snapshot/)
   const confirmation = async () => {
