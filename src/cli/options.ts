@@ -194,3 +194,11 @@ export function removalOptions(command: Command): Command {
     )
     .option('--keep-access', "keep the tokens, links and S3 keys created by the node's owner")
 }
+
+/** Creates the `--into-shared` option of the commands that restore files. */
+export function intoSharedOption(): Option {
+  return new Option(
+    '--into-shared',
+    'restore by name, even into a folder that is not the original one and that other people can read',
+  )
+}

@@ -21,6 +21,7 @@ import {
   DEFAULT_POLICY,
   isBucketName,
   isPublicPolicy,
+  listPublicAccess,
   listS3Keys,
   listTokens,
   listUsers,
@@ -154,6 +155,7 @@ async function targetFolders(view: View, into: string | undefined, options: Abor
     ]),
     ...(await listTokens(view, options)).flatMap(({ paths }) => paths),
     ...(await listS3Keys(view, options)).map(({ path }) => path),
+    ...[...(await listPublicAccess(view, options)).keys()].map((name) => `/${name}`),
   ]
   const isChosen = (folder: string) => into !== undefined && folder === first
   return all.filter((folder) => isChosen(folder) || !granted.some((path) => isWithin(path, folder)))

@@ -21,7 +21,13 @@ test('with an expected version, an entry that changes during the restore is kept
     link(now, '/d/b', 'unseen')
     return now.run(command)
   }
-  const source = { metadata: { execute } as never, peerId: 'me', past, now }
+  const source = {
+    metadata: { execute } as never,
+    peerId: 'me',
+    past,
+    now,
+    moment: { index: 0, timeMs: 0 },
+  }
   const at = place('/d')
   const { version } = statEntry(now, at)
   const restored = await restorePath(source, { from: at, to: at, version })

@@ -17,6 +17,7 @@ import { clusterPath } from '../api/target.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
 import { changeJson, changeLine } from '../namespace/events.js'
+import { restoreWithChoice } from '../namespace/namesakes.js'
 import { expectedOf, momentArgument } from '../options.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
@@ -137,12 +138,20 @@ export const historyRestore: CliCommand = async (context, [name, given], options
   const target = to === undefined ? '' : clusterPath(String(to))
   const { client } = await context.node()
   const { at: height } = await readStateOf(context, client, { at: momentArgument(String(name)) })
-  const answer = await client.history.restoreHistory(
-    { height, path, target, ...expectedOf(options) },
-    { signal: context.signal, timeoutMs: RESTORE_TIMEOUT_MS },
+  const answer = await restoreWithChoice(
+    context,
+    options,
+    (namesakes) =>
+      client.history.restoreHistory(
+        { height, path, target, namesakes, ...expectedOf(options) },
+        { signal: context.signal, timeoutMs: RESTORE_TIMEOUT_MS },
+      ),
+    (response) => response,
   )
   const { files, folders, links, failed, failures } = answer
-  if (context.json) context.value({ height, path: target || path, files, folders, links, failed })
+  const detours = answer.detours.map(({ path, to }) => ({ path, to }))
+  const counts = { files, folders, links, failed, ...(detours.length > 0 && { detours }) }
+  if (context.json) context.value({ height, path: target || path, ...counts })
   else {
     const some = links === 0 ? '' : `, ${count(links, 'link')}`
     context.line(`restored ${count(files, 'file')}, ${count(folders, 'folder')}${some}`)

@@ -30,6 +30,7 @@ import { expectedOf, sinceOf } from '../options.js'
 import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { count, humanBytes, localDay, localMinute, shown, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
+import { detourText, restoreWithChoice } from './namesakes.js'
 
 /**
  * Maximum number of entries that `undo` lists individually. If there are more, it also prints the
@@ -56,7 +57,12 @@ export const undo: CliCommand = async (context, [given], options) => {
   const { signal, json } = context
   const own = path === '' ? await limitedFolders(context, client) : []
   // A node that runs 0.3.0 needs a limited caller's folder.
-  const request = { path: own.length === 1 ? own[0]! : path, ...when }
+  const request = {
+    path: own.length === 1 ? own[0]! : path,
+    ...when,
+    intoShared: options.intoShared === true,
+  }
+  const avoided = new Set<string>()
   let undone = 0
   let hasRemoved = false
   const failures: string[] = []
@@ -70,6 +76,7 @@ export const undo: CliCommand = async (context, [given], options) => {
         continue
       }
       undone++
+      if (entry.detour) avoided.add(detourText(entry.detour))
       const event = UNDONE[entry.change] ?? 'restored'
       hasRemoved ||= event === 'removed'
       if (json) context.value({ event, path, ...(movedTo !== '' && { from: movedTo }) })
@@ -80,6 +87,7 @@ export const undo: CliCommand = async (context, [given], options) => {
     context.line(
       `undid changes to ${count(undone, 'file or folder', 'files and folders')} in total`,
     )
+  for (const text of avoided) context.noteAsIs(text)
   if (hasRemoved && !json)
     context.note('the removed items are in the trash; see: dps-node trash ls')
   if (undone === 0 && failures.length === 0) context.note('there are no changes to undo')
@@ -175,7 +183,12 @@ export const restore: CliCommand = async (context, [given, version], options) =>
     to: to === undefined ? '' : clusterPath(to),
     ...expectedOf(options),
   }
-  const restored = await client.versions.restore(request, { signal: context.signal })
+  const restored = await restoreWithChoice(
+    context,
+    options,
+    (namesakes) => client.versions.restore({ ...request, namesakes }, { signal: context.signal }),
+    ({ detour }) => ({ detours: detour ? [detour] : [] }),
+  )
   if (context.json) {
     const { path, version, replaced } = restored
     context.value({ event: 'restored', path, version, replaced })

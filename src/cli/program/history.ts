@@ -1,6 +1,6 @@
 /** Defines the `purge` command and the `history` subcommands. */
 
-import { versionOption, wholeNumber } from '../options.js'
+import { intoSharedOption, versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 /**
@@ -76,6 +76,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
       'history restore 2d /photos',
     )
       .option('--to <path>', 'restore to this path instead')
+      .addOption(intoSharedOption())
       .addOption(versionOption('the target')),
     async () => (await commands()).historyRestore,
   )

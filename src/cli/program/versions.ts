@@ -1,6 +1,6 @@
 /** Defines the `undo`, `versions`, `restore` and `trash` commands. */
 
-import { versionOption } from '../options.js'
+import { intoSharedOption, versionOption } from '../options.js'
 import type { Build } from './build.js'
 
 /**
@@ -15,7 +15,8 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
         '--since <time>',
         'undo all changes, from any machine, since this time: 30m, 2d, 2026-12-24T18:00',
       )
-      .option('--change <number>', 'undo this change, even if it was made on another machine'),
+      .option('--change <number>', 'undo this change, even if it was made on another machine')
+      .addOption(intoSharedOption()),
     async () => (await past()).undo,
   )
   act(
@@ -30,6 +31,7 @@ export function addVersionCommands({ program, act, leaf, group }: Build): void {
       'restore /notes.txt 17 --to /notes-old.txt',
     )
       .option('--to <path>', 'restore to a different path')
+      .addOption(intoSharedOption())
       .addOption(versionOption('the target')),
     async () => (await past()).restore,
   )

@@ -32,6 +32,7 @@ import { cidOfBytes } from '../../content/index.js'
 import {
   authorName,
   authorOf,
+  type Detour,
   type DirectoryId,
   historyUntilMs,
   infoOf,
@@ -39,9 +40,11 @@ import {
   listEntries,
   mayDropEarly,
   mayWrite,
+  type NamesakeOptions,
   type NumberedVersion,
   namesInPath,
   nearestFolder,
+  noSafePlace,
   onlyChange,
   PAST_VERSIONS_MAX,
   type PastSpace,
@@ -51,12 +54,14 @@ import {
   pastVersions,
   pathAt,
   pathOfNames,
+  pinnedPlace,
   placeOf,
   plainPath,
   quotasAbove,
   type RestoreItem,
+  RestorePlaces,
+  type ResultOf,
   ROOT_DIRECTORY,
-  readDirectory,
   refusal,
   restoreEntry,
   type SealedFiles,
@@ -93,6 +98,20 @@ import {
 
 /** Number of entries per page of a trash listing. */
 const TRASH_PAGE = 1000
+
+/** The result of restoring a past version. */
+export interface RestoredVersion {
+  path: string
+  version: number
+  replaced: boolean
+  /** Set if a shared namesake was avoided. With `namesakes: 'ask'`, nothing was restored then. */
+  detour?: Detour
+}
+
+interface StepOutcome {
+  change: ResultOf<'restore'>['items'][number]
+  detour: Detour | undefined
+}
 
 export interface PastVersionsComponents {
   metadata: StateClient
@@ -187,6 +206,7 @@ export class PastVersions {
 
   /**
    * Restores a past version of a path. If the caller may only read the version, restores a copy.
+   * Unless `to` is another path, shared namesakes are treated as `restore-places.ts` describes.
    *
    * @param options.number the version number, as listed by {@link versions}; defaults to the latest
    *   version
@@ -199,9 +219,13 @@ export class PastVersions {
       to,
       version: expected,
       mayUse,
+      namesakes,
       ...call
-    }: CallOptions & PathRights & ExpectedVersion & { number?: number; to?: string } = {},
-  ): Promise<{ path: string; version: number; replaced: boolean }> {
+    }: CallOptions &
+      PathRights &
+      ExpectedVersion &
+      NamesakeOptions & { number?: number; to?: string } = {},
+  ): Promise<RestoredVersion> {
     const { metadata, peerId: by } = this.#components
     const view = await metadata.read(call)
     const reader = call.caller && { ...call.caller, needs: 'read' as const }
@@ -216,30 +240,42 @@ export class PastVersions {
     const isWritable =
       mayWrite(view, call.caller, found?.ownPath ?? path, 0) &&
       pastAccess(view, call.caller)(version.path || '/', version.untilIndex)
-    if (!isWritable) return await this.#restoreCopy(view, version, to ?? path, expected, call)
     const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
-    const target = to ?? (hasFollowed ? path : await movedHome(view, version, call))
-    const items = [
-      { past: version.number, expected, ...(target !== undefined && { place: placeOf(target) }) },
-    ]
+    const wanted = to !== undefined || hasFollowed || !isWritable ? placeOf(to ?? path) : undefined
+    const { names, detour } =
+      to !== undefined && plainPath(to) !== plainPath(path)
+        ? { names: wanted!.names, detour: undefined }
+        : await new RestorePlaces(view, { ...call, namesakes }).chooseForVersion(
+            version,
+            wanted?.names,
+          )
+    if (detour && namesakes === 'ask') return { path: '', version: 0, replaced: false, detour }
+    // The name that a moved file once had may belong to another file by now.
+    const isTaken = detour && names && hasFollowed && entryAt(view, names) !== undefined
+    if (names === undefined || isTaken) throw noSafePlace(detour!)
+    if (!isWritable) {
+      const copy = await this.#restoreCopy(view, version, pathOfNames(names), expected, call)
+      return { ...copy, ...(detour && { detour }) }
+    }
+    const items = [{ past: version.number, expected, place: pinnedPlace(view, names) }]
     const change = onlyChange(await metadata.execute({ type: 'restore', items, by }, call))
-    const { names = [], replaced } = change
-    return { path: pathOfNames(names), version: change.version, replaced }
+    const restored = { version: change.version, replaced: change.replaced }
+    return { path: pathOfNames(change.names ?? []), ...restored, ...(detour && { detour }) }
   }
 
   /** Restores a copy of a version that the caller may only read. The version itself is kept. */
   async #restoreCopy(
     now: View,
-    { entry, name }: NumberedVersion,
+    { entry, name, untilIndex: index, endedAtMs: timeMs }: NumberedVersion,
     to: string,
     expected: number | undefined,
     call: CallOptions,
-  ): Promise<{ path: string; version: number; replaced: boolean }> {
+  ): Promise<RestoredVersion> {
     const { metadata, peerId } = this.#components
     const place = placeOf(to)
     const replaced = entryAt(now, place.names) !== undefined
     const version = entry.kind === 'directory' ? 0 : expected
-    const source = { metadata, peerId, past: now, now }
+    const source = { metadata, peerId, past: now, now, moment: { index, timeMs } }
     const { failed, failures } = await restoreEntry(
       source,
       { entry: infoOf(now, name, entry), to: place, version },
@@ -264,13 +300,16 @@ export class PastVersions {
    * @param options.path limits the undo to this path and everything under it
    * @param options.mayChange checks whether the caller may change a path. It is needed because
    *   entries may have moved into or out of `path`
+   * @param options.intoShared restores into shared namesakes too (see `restore-places.ts`)
    */
   async *undo({
     sinceMs,
     change,
     path = '/',
+    intoShared = false,
     ...call
   }: CallOptions & {
+    intoShared?: boolean
     sinceMs?: number
     change?: number
     path?: string
@@ -287,13 +326,14 @@ export class PastVersions {
     const steps = planned?.steps ?? (await planRewind(view, { ...call, timeMs: sinceMs!, below }))
     let explained = 0
     const progress = new UndoProgress(view)
+    const places = new RestorePlaces(view, { ...call, namesakes: intoShared ? 'use' : 'avoid' })
     for (const next of batchesOf(steps)) {
       const batch = next.map((step) => progress.resolve(step))
       const moves = batch.filter((step) => step.kind === 'moveBack')
       const entries =
         moves.length > 0
           ? await Promise.all(moves.map((move) => this.#moveBack(move, progress, call)))
-          : await this.#restoreAll(batch, progress, call)
+          : await this.#restoreAll(batch, places, progress, call)
       for (const [at, entry] of entries.entries()) {
         const { error } = entry
         if (planned === undefined || error === undefined || !CONFLICTS.has(error.code)) continue
@@ -333,20 +373,14 @@ export class PastVersions {
 
   async #restoreAll(
     steps: readonly UndoStep[],
+    places: RestorePlaces,
     progress: UndoProgress,
     call: AbortOptions,
   ): Promise<UndoneEntry[]> {
-    const { metadata, peerId: by } = this.#components
-    const items = steps.flatMap((step): RestoreItem[] => {
-      if (step.kind === 'restore') return [{ past: step.past.number, expected: step.expected }]
-      return step.kind === 'remove' ? [{ place: step.place, expected: step.expected }] : []
-    })
-    const restore = { type: 'restore' as const, items, by }
-    const changes = items.length === 0 ? [] : (await metadata.execute(restore, call)).items
-    let next = 0
+    const outcomes = await this.#applySteps(steps, places, call)
     return steps.map((step): UndoneEntry => {
       if (step.kind === 'keep') return keptEntry(step)
-      const change = changes[next++] ?? NO_RESULT
+      const { change, detour } = outcomes.get(step)!
       progress.record(step, 'code' in change ? undefined : change.version)
       const error = 'code' in change ? { error: refusal(change) } : {}
       if (step.kind !== 'restore') {
@@ -358,9 +392,62 @@ export class PastVersions {
         path: names === undefined ? step.path : pathOfNames(names),
         change: isReplaced ? 'replaced' : 'removed',
         changedAtMs: endedAtMs,
+        ...(detour && { detour }),
         ...error,
       }
     })
+  }
+
+  /**
+   * Executes the steps that restore or remove entries. A version whose folder is gone is restored
+   * by its path, unless that leads into a shared namesake.
+   */
+  async #applySteps(
+    steps: readonly UndoStep[],
+    places: RestorePlaces,
+    call: AbortOptions,
+  ): Promise<Map<UndoStep, StepOutcome>> {
+    const { metadata, peerId: by } = this.#components
+    const outcomes = new Map<UndoStep, StepOutcome>()
+    const isHomeless = (view: View, { directoryId, path }: NumberedVersion) =>
+      path !== '' && pathAt(view, { directoryId, names: [] }) === undefined
+    // The first step of a round never waits, so the rounds end.
+    for (let left = steps; left.length > 0; ) {
+      const view = await metadata.read(call)
+      const sent: { step: UndoStep; item: RestoreItem; detour?: Detour | undefined }[] = []
+      const waiting: (UndoStep & { kind: 'restore' })[] = []
+      let hasFolders = false
+      for (const step of left) {
+        if (step.kind === 'remove')
+          sent.push({ step, item: { place: step.place, expected: step.expected } })
+        if (step.kind !== 'restore') continue
+        const { past, expected } = step
+        const item = { past: past.number, expected }
+        if (!isHomeless(view, past)) sent.push({ step, item })
+        else if (hasFolders) {
+          // An earlier step may bring the folder back. If it doesn't, this one is tried again.
+          const place = { directoryId: past.directoryId, names: [past.name] }
+          sent.push({ step, item: { ...item, place } })
+          waiting.push(step)
+        } else {
+          const { names, detour } = await places.chooseForVersion(past, namesInPath(past.path))
+          // The planned condition is about the namesake, unless it guards against a later change.
+          const there = step.follows || past.isReplaced ? expected : 0
+          const moved = detour && names && { expected: there, place: pinnedPlace(view, names) }
+          if (names) sent.push({ step, item: { ...item, ...moved }, detour })
+          else outcomes.set(step, { change: noUndoPlace(detour!), detour })
+        }
+        hasFolders ||= past.entry.kind === 'directory'
+      }
+      const restore = { type: 'restore' as const, items: sent.map(({ item }) => item), by }
+      const changes = sent.length === 0 ? [] : (await metadata.execute(restore, call)).items
+      for (const [at, { step, detour }] of sent.entries())
+        outcomes.set(step, { change: changes[at] ?? NO_RESULT, detour })
+      const failed = waiting.filter((step) => 'code' in outcomes.get(step)!.change)
+      const after = failed.length === 0 ? view : await metadata.read(call)
+      left = failed.filter(({ past }) => isHomeless(after, past))
+    }
+    return outcomes
   }
 
   async #moveBack(
@@ -729,6 +816,11 @@ function keptEntry({ path, timeMs, reason }: UndoStep & { kind: 'keep' }): Undon
   return { path, change: 'added', changedAtMs: timeMs, error }
 }
 
+function noUndoPlace(detour: Detour) {
+  const { code, message } = noSafePlace(detour)
+  return { code, message, hint: 'to restore into it anyway, add --into-shared' }
+}
+
 const NO_RESULT = { code: 'INTERNAL', message: 'the cluster returned no result', hint: '' } as const
 
 /**
@@ -748,32 +840,6 @@ async function fromEndedFolder(
       if (pathAt(view, { directoryId: version.directoryId, names: [] }) === undefined)
         return version
     }
-  }
-  return undefined
-}
-
-/**
- * Returns where to restore a version whose folder is in the trash, if the folder above that one has
- * been moved since. Its recorded path may belong to other people by now.
- */
-async function movedHome(
-  view: View,
-  version: NumberedVersion,
-  options: AbortOptions,
-): Promise<string | undefined> {
-  const names = [version.name]
-  let id = version.directoryId
-  if (pathAt(view, { directoryId: id, names }) !== undefined) return undefined
-  const removed = new Map<DirectoryId, NumberedVersion>()
-  for await (const page of pastVersions(view, { ...options, from: version.number })) {
-    for (const each of page)
-      if (each.entry.kind === 'directory') removed.set(each.entry.directoryId, each)
-  }
-  for (let record = readDirectory(view, id); record; record = readDirectory(view, id)) {
-    const path = pathAt(view, { directoryId: id, names })
-    if (path !== undefined) return path === version.path ? undefined : path
-    names.unshift(record.name)
-    id = removed.get(id)?.directoryId ?? record.parentId
   }
   return undefined
 }

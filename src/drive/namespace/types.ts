@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import type { DpsError } from '../../base/index.js'
 import type { Notice, PublishOptions, PublishProgress } from '../../ingest/index.js'
-import type { Attributes, EpochPosition, ScopeOptions } from '../../metadata/index.js'
+import type { Attributes, Detour, EpochPosition, ScopeOptions } from '../../metadata/index.js'
 import type { CallOptions, ContentHandle } from '../../read/index.js'
 
 export type PathKind = 'file' | 'directory' | 'symlink'
@@ -322,6 +322,8 @@ export interface UndoneEntry {
   changedAtMs: number
   /** The path to which the original change had moved the entry. */
   movedTo?: string
+  /** Set if a shared namesake of the entry's folder was avoided. */
+  detour?: Detour
   /** The reason why the change could not be undone. Unset on success. */
   error?: DpsError
 }

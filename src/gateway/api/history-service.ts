@@ -69,8 +69,12 @@ export function historyService(
       sources: ({ path, target }) => (target === '' ? [] : [path]),
       paths: ({ path, target }) => [target || path],
       audit: 'stepwise',
-      run({ height, path, target, version }, call) {
-        const options = { ...versionFromWire(version), ...call.options }
+      run({ height, path, target, version, namesakes }, call) {
+        const options = {
+          ...versionFromWire(version),
+          namesakes: namesakes || undefined,
+          ...call.options,
+        }
         const to = target === '' ? {} : { to: target }
         return history.restore(height, path, { ...to, ...options })
       },

@@ -40,9 +40,13 @@ export function versionsService(
       verb: 'write',
       sources: ({ path, to }) => (to === '' ? [] : [path]),
       paths: ({ path, to }) => [to || path],
-      run({ path, number, to, version }, call) {
+      run({ path, number, to, version, namesakes }, call) {
         call.outlivesRights = true
-        const options = { ...(number > 0 && { number }), ...(to !== '' && { to }) }
+        const options = {
+          ...(number > 0 && { number }),
+          ...(to !== '' && { to }),
+          ...(namesakes !== '' && { namesakes }),
+        }
         return past.restore(path, { ...options, ...versionFromWire(version), ...optionsOf(call) })
       },
     },
@@ -52,7 +56,7 @@ export function versionsService(
       paths: ({ path }) => (path === '' ? [] : [path]),
       size: LISTING_SIZE,
       audit: 'stepwise',
-      async *run({ path, sinceMs, agoMs, change }, call) {
+      async *run({ path, sinceMs, agoMs, change, intoShared }, call) {
         call.outlivesRights = true
         const since = agoMs === undefined ? sinceMs : Math.max(1, clock.now() - agoMs)
         const writable = writeScopeOf(call.principal)
@@ -60,6 +64,7 @@ export function versionsService(
           ...(since > 0 && { sinceMs: since }),
           ...(change > 0 && { change }),
           ...(path !== '' && { path }),
+          intoShared,
           mayChange: (each: string) => writable.has(each),
         }
         for await (const page of past.undo({ ...options, ...call.options })) {

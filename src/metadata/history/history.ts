@@ -71,6 +71,7 @@ import { findMissing, type SealedContents } from './missing-contents.js'
 import { SealedView } from './past-view.js'
 import { type Purged, type PurgeRequest, purgeFiles } from './purge.js'
 import { type Restored, restorePath } from './restore.js'
+import type { NamesakeOptions } from './restore-places.js'
 import { SIGNING_MS } from './seal-schedule.js'
 
 export interface HistoryComponents {
@@ -315,8 +316,9 @@ export class History {
     {
       to = path,
       version,
+      namesakes,
       ...options
-    }: AbortOptions & CallerOptions & { to?: string; version?: number } = {},
+    }: AbortOptions & CallerOptions & NamesakeOptions & { to?: string; version?: number } = {},
   ): Promise<Restored> {
     const { metadata, peerId } = this.#components
     const placeOf = (text: string) => ({ directoryId: ROOT_DIRECTORY, names: namesOfPath(text) })
@@ -329,7 +331,9 @@ export class History {
       statEntry(past, places.from)
       await this.seal(options)
       const now = await metadata.read(options)
-      return await restorePath({ metadata, peerId, past, now }, places, options)
+      const { index, timeMs } = await this.show(String(height), options)
+      const source = { metadata, peerId, past, now, moment: { index, timeMs, state: past } }
+      return await restorePath(source, places, { ...options, namesakes })
     } finally {
       opened.done()
     }

@@ -16,6 +16,14 @@ export {
 export { PageCalls } from './page-calls.js'
 export { SealedView } from './past-view.js'
 export { restoreEntry } from './restore.js'
+export {
+  type Detour,
+  type NamesakeChoice,
+  type NamesakeOptions,
+  noSafePlace,
+  pinnedPlace,
+  RestorePlaces,
+} from './restore-places.js'
 export { applyRetentionSettings, retentionSettingsOf } from './retention-settings.js'
 export { sealSchedule } from './seal-schedule.js'
 export { type SealedFiles, sealedAmong, sealedBelow } from './sealed-files.js'

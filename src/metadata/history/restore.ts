@@ -9,7 +9,8 @@ import {
   DEFAULT_POLICY,
   type DirectoryId,
   type EntryInfo,
-  idOf,
+  isInScope,
+  listEntries,
   ownPolicy,
   type Place,
   PutBatch,
@@ -18,16 +19,28 @@ import {
   pathOfNames,
   ROOT_DIRECTORY,
   readEntry,
+  readTotals,
   statEntry,
-  walkEntries,
 } from '../namespace/index.js'
-import { refusal, type View } from '../state-machine/index.js'
+import { type CallerOptions, refusal, type View } from '../state-machine/index.js'
+import { folderIdAt, folderIdsAlong, type RestoredMoment } from './readers.js'
+import {
+  type Detour,
+  detourOf,
+  type FormerFolder,
+  formerFolder,
+  type NamesakeOptions,
+  noSafePlace,
+  RestorePlaces,
+} from './restore-places.js'
 
 export interface RestoreSource {
   metadata: Pick<Metadata, 'execute'>
   /** Peer id of this node. */
   peerId: string
   past: View
+  /** When the entries of `past` were current. */
+  moment: RestoredMoment
   now: View
 }
 
@@ -35,114 +48,183 @@ export interface Restored {
   files: number
   folders: number
   links: number
-  /** Error messages for the entries that could not be restored, limited to `FAILURES_MAX`. */
+  /** Error messages for the entries that could not be restored, limited to `LISTED_MAX`. */
   failures: string[]
   failed: number
+  /** The shared namesakes that were avoided, limited to `LISTED_MAX`, and their total number. */
+  detours: Detour[]
+  detourCount: number
 }
 
-const FAILURES_MAX = 100
+type RestoreOptions = AbortOptions & CallerOptions & NamesakeOptions
+
+interface RestoreTarget {
+  entry: EntryInfo
+  to: Place
+  version?: number | undefined
+  /** The folder that the entry was in. Undefined if the person has chosen the destination. */
+  home?: FormerFolder | undefined
+}
+
+/** An entry of the past, and the path that it is restored to. */
+interface PlacedEntry {
+  info: EntryInfo
+  names: readonly string[]
+  /** The id of the folder that receives the entry, if it exists. */
+  folder: DirectoryId | undefined
+}
+
+const LISTED_MAX = 100
 
 /**
  * Restores a path, and everything below it, from a sealed state. Entries that were added since then
  * are kept, and unchanged entries are skipped. If the restore fails partway, the entries restored
- * so far remain.
+ * so far remain. Shared namesakes are treated as `restore-places.ts` describes.
  *
  * @param from the path in the sealed state
  * @param to the path to restore to
  * @param version the expected version of `to` and everything below it. If given, files that change
  *   during the restore are left alone and counted as failed
  * @throws NOT_FOUND if the path didn't exist in the sealed state
+ * @throws FAILED_PRECONDITION if the path leads into a shared namesake, and there is no detour
  * @throws the errors of {@link checkVersion}
  */
 export async function restorePath(
   source: RestoreSource,
   { from, ...target }: { from: Place; to: Place; version?: number | undefined },
-  options: AbortOptions = {},
+  options: RestoreOptions = {},
 ): Promise<Restored> {
   const entry = statEntry(source.past, from)
   const isInPlace = pathOfNames(from.names) === pathOfNames(target.to.names)
-  const parentIds = isInPlace ? foldersAbove(source.past, from.names) : []
-  return await restoreEntry(source, { entry, parentIds, ...target }, options)
+  const above = from.names.slice(0, -1)
+  const home = isInPlace ? formerFolder(above, folderIdsAlong(source.past, above)) : undefined
+  return await restoreEntry(source, { entry, home, ...target }, options)
 }
 
 /** Restores an entry of `source.past` like {@link restorePath}. It may be in the trash. */
 export async function restoreEntry(
   source: RestoreSource,
-  {
-    entry,
-    to,
-    version,
-    parentIds = [],
-  }: { entry: EntryInfo; to: Place; version?: number | undefined; parentIds?: DirectoryId[] },
-  options: AbortOptions = {},
+  target: RestoreTarget,
+  { namesakes, ...options }: RestoreOptions = {},
 ): Promise<Restored> {
-  const restored: Restored = { files: 0, folders: 0, links: 0, failures: [], failed: 0 }
+  const { metadata, peerId: by, now } = source
+  const { to, version, home } = target
+  const counts = { files: 0, folders: 0, links: 0, failed: 0, detourCount: 0 }
+  const restored: Restored = { ...counts, failures: [], detours: [] }
+  const fail = (message: string) => {
+    if (restored.failed++ < LISTED_MAX) restored.failures.push(message)
+  }
+  const note = (detour: Detour) => {
+    if (restored.detourCount++ < LISTED_MAX) restored.detours.push(detour)
+  }
+  if (version !== undefined) checkVersion(now, to, version)
+  const places = new RestorePlaces(now, { ...options, namesakes })
+  if (namesakes === 'ask') {
+    for await (const _ of placedEntries(source, target, places, note, options));
+    if (restored.detourCount > 0) return restored
+  }
   const ids = new WeakMap<Place, number>()
   const batch = new PutBatch(async (items) => {
-    const { metadata, peerId: by } = source
     const sourceIds = items.map(({ place }) => ids.get(place)!)
+    // These ids return a deleted folder's permissions, so they must match the path.
+    const isInPlace = restored.detours.every(
+      ({ path }) => !isInScope([path], pathOfNames(to.names)),
+    )
+    const parentIds = home && isInPlace ? folderIdsAlong(source.past, home.names) : []
     const command = { type: 'bringBack' as const, items, by, sourceIds, parentIds }
     const result = await metadata.execute(command, options)
     for (const [n, change] of result.items.entries()) {
-      if ('code' in change) {
-        restored.failed++
-        if (restored.failures.length < FAILURES_MAX) restored.failures.push(refusal(change).message)
-        continue
-      }
       const { kind } = items[n]!.content
-      restored[kind === 'file' ? 'files' : kind === 'directory' ? 'folders' : 'links']++
+      if ('code' in change) fail(refusal(change).message)
+      else restored[kind === 'file' ? 'files' : kind === 'directory' ? 'folders' : 'links']++
     }
   })
-  if (version !== undefined) checkVersion(source.now, to, version)
-  const add = (info: EntryInfo, names: readonly string[], folder: DirectoryId | undefined) => {
-    const item = itemOf(info, names)
-    ids.set(item.place, info.id)
-    if (version === undefined || info.kind === 'directory') return batch.add(item)
-    const now = folder === undefined ? undefined : readEntry(source.now, folder, names.at(-1)!)
-    // An entry that has changed since the check has a higher version than the folder had.
-    const expected = now === undefined || now.kind === 'directory' ? 0 : now.version
-    return batch.add({ ...item, expected: Math.min(expected, version) })
+  const onDetour = (detour: Detour, isTop: boolean) => {
+    note(detour)
+    if (detour.to !== '') return
+    if (isTop) throw noSafePlace(detour)
+    fail(noSafePlace(detour).message)
   }
-  if (!isUnchanged(source.now, to.names, entry)) {
-    await add(entry, to.names, folderAt(source.now, to.names.slice(0, -1)))
-  }
-  if (entry.directoryId !== undefined) {
-    const walk = { signal: options.signal, isRemoved: true }
-    for await (const page of walkEntries(source.past, entry.directoryId, walk)) {
-      const names = [...to.names, ...page.folder]
-      const current = folderAt(source.now, names)
-      for (const info of page.entries) {
-        const isSame = current !== undefined && isSameEntry(source.now, current, info)
-        if (!isSame) await add(info, [...names, info.name], current)
+  const firstNewId = readTotals(now).nextId
+  for await (const page of placedEntries(source, target, places, onDetour, options)) {
+    for (const { info, names, folder } of page) {
+      const name = names.at(-1)!
+      if (folder !== undefined && isSameEntry(now, folder, { ...info, name })) continue
+      // A file is addressed by its folder's id, so that a concurrent rename can't redirect it. New
+      // folders and their entries need full paths to get their permissions back.
+      const isPinned = info.kind !== 'directory' && folder !== undefined && folder < firstNewId
+      const place = isPinned
+        ? { directoryId: folder, names: [name] }
+        : { directoryId: ROOT_DIRECTORY, names }
+      ids.set(place, info.id)
+      const item: PutItem = { place, content: contentOf(info), attributes: info.attributes }
+      if (version === undefined || info.kind === 'directory') {
+        await batch.add(item)
+        continue
       }
+      const there = folder === undefined ? undefined : readEntry(now, folder, name)
+      // An entry that has changed since the check has a higher version than the folder had.
+      const expected = there === undefined || there.kind === 'directory' ? 0 : there.version
+      await batch.add({ ...item, expected: Math.min(expected, version) })
     }
   }
   await batch.flush()
   return restored
 }
 
-/** Returns the ids of the folders above a path that exists, starting at the top level. */
-function foldersAbove(state: View, names: readonly string[]): DirectoryId[] {
-  const ids: DirectoryId[] = []
-  for (const name of names.slice(0, -1))
-    ids.push(idOf(readEntry(state, ids.at(-1) ?? ROOT_DIRECTORY, name)!))
-  return ids
-}
-
-function folderAt(now: View, names: readonly string[]): DirectoryId | undefined {
-  let id: DirectoryId | undefined = ROOT_DIRECTORY
-  for (const name of names) {
-    const entry = readEntry(now, id, name)
-    if (entry?.kind !== 'directory') return undefined
-    id = entry.directoryId
+/**
+ * Yields an entry and everything below it in pages, parents first, each with its destination. It
+ * omits the folders for which there is none.
+ */
+async function* placedEntries(
+  { past, now, moment }: RestoreSource,
+  { entry, to, home }: RestoreTarget,
+  places: RestorePlaces,
+  onDetour: (detour: Detour, isTop: boolean) => void,
+  { signal }: AbortOptions,
+): AsyncGenerator<PlacedEntry[]> {
+  const copyOf = home ? undefined : to.names
+  const choose = async (folder: FormerFolder, wanted: readonly string[], isTop: boolean) => {
+    if (isTop && home === undefined) return wanted
+    const chosen = await places.choose(folder, wanted, moment, { copyOf, isParentPlaced: !isTop })
+    const detour = detourOf(wanted, chosen)
+    if (detour !== undefined) onDetour(detour, isTop)
+    return chosen
   }
-  return id
-}
-
-function isUnchanged(now: View, names: readonly string[], info: EntryInfo): boolean {
-  if (names.length === 0) return true
-  const folder = folderAt(now, names.slice(0, -1))
-  return folder !== undefined && isSameEntry(now, folder, { ...info, name: names.at(-1)! })
+  const placed = (info: EntryInfo, names: readonly string[]) => [
+    { info, names, folder: folderIdAt(now, names.slice(0, -1)) },
+  ]
+  if (entry.directoryId === undefined) {
+    const above = to.names.slice(0, -1)
+    const chosen = home ? await choose(home, above, true) : above
+    if (chosen !== undefined) yield placed(entry, [...chosen, to.names.at(-1)!])
+    return
+  }
+  const top: FormerFolder = { id: entry.directoryId, names: to.names, parent: home }
+  const topNames = await choose(top, to.names, true)
+  if (topNames === undefined) return
+  if (topNames.length > 0) yield placed(entry, topNames)
+  const todo = [{ former: top, names: topNames }]
+  for (let next = todo.pop(); next !== undefined; next = todo.pop()) {
+    const { former: parent, names } = next
+    for await (const entries of listEntries(past, parent.id!, { signal, isRemoved: true })) {
+      const folder = folderIdAt(now, names)
+      const page: PlacedEntry[] = []
+      for (const info of entries) {
+        const wanted = [...names, info.name]
+        if (info.directoryId === undefined) {
+          page.push({ info, names: wanted, folder })
+          continue
+        }
+        const former = { id: info.directoryId, names: [...parent.names, info.name], parent }
+        const chosen = await choose(former, wanted, false)
+        if (chosen === undefined) continue
+        page.push(...placed(info, chosen))
+        todo.push({ former, names: chosen })
+      }
+      yield page
+    }
+  }
 }
 
 function isSameEntry(now: View, folder: DirectoryId, { name, ...info }: EntryInfo): boolean {
@@ -158,11 +240,6 @@ function isSameEntry(now: View, folder: DirectoryId, { name, ...info }: EntryInf
     mtimeNs === attributes.mtimeNs
   if (entry.kind === 'symlink') return isSame && entry.target === info.target
   return isSame && Buffer.compare(entry.fileId, info.fileId!) === 0
-}
-
-function itemOf(info: EntryInfo, names: readonly string[]): PutItem {
-  const place = { directoryId: ROOT_DIRECTORY, names }
-  return { place, content: contentOf(info), attributes: info.attributes }
 }
 
 function contentOf(info: EntryInfo): PutContent {
