@@ -314,6 +314,7 @@ async function grants(log: Recorder): Promise<void> {
   await run({ type: 'createS3Key', ...key })
   await move('/family/photos', '/family/pictures')
   await run({ type: 'setUser', name: 'zoe', isNew: false, role: 'writer' })
+  await run({ type: 'setUser', name: 'zoe', isNew: false, mayLinkReadOnly: true })
   await remove('/trip')
   const { past } = log
   await log.put('/trip/other', 'other')

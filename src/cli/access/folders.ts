@@ -8,6 +8,8 @@ import { shown } from '../output/format.js'
 const FOLDER_RIGHTS_LEVEL = 2
 /** The feature level that introduced display names. */
 export const DISPLAY_NAME_LEVEL = 3
+/** The feature level from which an admin can let a user link to read-only folders. */
+export const ALLOW_LINKS_LEVEL = 4
 
 /**
  * Removes trailing slashes from a path, so that `/photos/` becomes `/photos`. The root stays `/`.

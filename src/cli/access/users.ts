@@ -20,6 +20,7 @@ import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { firstLine, isConfirmed, isInteractive } from '../questions.js'
 import {
+  ALLOW_LINKS_LEVEL,
   checkNodeSupports,
   DISPLAY_NAME_LEVEL,
   foldersText,
@@ -35,6 +36,7 @@ interface UserOptions {
   addReadPath?: string[]
   removePath?: string[]
   displayName?: string
+  allowLinks?: boolean
   force?: boolean
   quota?: number
   newPassword?: boolean
@@ -120,6 +122,8 @@ async function change(
     await checkNodeSupports('--read-path', client, { signal })
   if (displayName !== undefined)
     await checkNodeSupports('--display-name', client, { signal, level: DISPLAY_NAME_LEVEL })
+  if (options.allowLinks !== undefined)
+    await checkNodeSupports('--allow-links', client, { signal, level: ALLOW_LINKS_LEVEL })
   const { users } = await client.access.listUsers({}, { signal })
   const before = users.find((each) => each.name === name)
   const { changes, ...folders } = wantedFolders(name, options, isNew ? undefined : before)
@@ -139,6 +143,7 @@ async function change(
       newPassword,
       endTokens,
       displayName,
+      mayLinkReadOnly: options.allowLinks,
       ...(!isNew && { changes }),
       ...(hasLists && { paths: folders.paths, readOnly: { paths: folders.readOnlyPaths } }),
     },
@@ -343,6 +348,7 @@ function jsonOf(user: User, quotas: readonly Quota[]) {
   const { name, displayName, role, paths, readOnlyPaths, hasPassword, createdAtMs } = user
   const optional = {
     ...(displayName !== '' && { displayName }),
+    ...(user.mayLinkReadOnly && { mayLinkReadOnly: true }),
     ...(user.suspended.length > 0 && { suspendedPaths: user.suspended.map(({ path }) => path) }),
   }
   const found = quotaOf(user, quotas)
@@ -355,7 +361,8 @@ function rowOf(user: User, quotas: readonly Quota[]): string[] {
   const { role, displayName } = user
   const name = displayName === '' ? user.name : `${user.name} (${shown(displayName)})`
   const quota = quotaOf(user, quotas)
-  return [name, role, foldersText(user), ...(quota ? quotaCells(quota) : ['', ''])]
+  const rights = user.mayLinkReadOnly ? `${role}, links allowed` : role
+  return [name, rights, foldersText(user), ...(quota ? quotaCells(quota) : ['', ''])]
 }
 
 function quotaOf(user: User, quotas: readonly Quota[]): Quota | undefined {

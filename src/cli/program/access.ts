@@ -24,6 +24,8 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     )
   const displayName = () =>
     new Option('--display-name <name>', 'the name that other people see, for example Zoë')
+  const allowLinks = () =>
+    new Option('--allow-links', 'let the user create links to folders that they can only read')
   const userQuota = () =>
     new Option(
       '--quota <size>',
@@ -48,6 +50,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       )
       .addOption(readPath())
       .addOption(displayName())
+      .addOption(allowLinks())
       .addOption(userQuota())
       .option('--password-stdin', 'read the password from stdin'),
     async () => (await users()).userAdd,
@@ -74,6 +77,8 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
         'clear the read-only folders; if they are inside a writable folder, they become writable',
       )
       .addOption(displayName())
+      .addOption(allowLinks())
+      .option('--no-allow-links', 'take that back; existing links keep working')
       .addOption(userQuota())
       .option(
         '--new-password',

@@ -107,6 +107,7 @@ export function accessService(
       run: (_, { principal }) => ({
         user: principal.user ?? '',
         displayName: people.user(principal.user ?? '')?.displayName ?? '',
+        mayLinkReadOnly: people.user(principal.user ?? '')?.mayLinkReadOnly ?? false,
         role: roleOf(principal),
         paths: principal.paths,
         readOnlyPaths: principal.readOnlyPaths ?? [],
@@ -133,9 +134,10 @@ export function accessService(
       verb: 'manage',
       async run(request, call) {
         const { options } = call
-        const { name, isNew, displayName } = request
+        const { name, isNew, displayName, mayLinkReadOnly } = request
         call.subject = name
-        if (request.changes.length > 0 || request.role === 'admin') await people.catchUp(options)
+        if (request.changes.length > 0 || request.role === 'admin' || mayLinkReadOnly !== undefined)
+          await people.catchUp(options)
         const { granted, ...folders } = folderFields(request, isNew ? undefined : people.user(name))
         const createdFolders = await checkFolders(namespace, granted, options)
         const password = request.newPassword ? newPassword() : request.password
@@ -144,6 +146,11 @@ export function accessService(
           ...(request.role !== '' && { role: request.role }),
           ...(displayName !== undefined && { displayName: displayName.trim().normalize() }),
           ...folders,
+          // A command that members of 0.4.0 apply must not have this field.
+          ...(mayLinkReadOnly !== undefined &&
+            mayLinkReadOnly !== (people.user(name)?.mayLinkReadOnly ?? false) && {
+              mayLinkReadOnly,
+            }),
           ...(password !== '' && {
             password: await hashPassword(password),
             keptLogin: call.principal.login,
@@ -210,6 +217,7 @@ export function accessService(
         checkMayGrant(principal, rights)
         if (share === 'drop') authorise(principal, { verb: 'write', paths })
         await checkTokenLimit(principal, people, options)
+        if (share === 'view') checkMayPublish(principal, paths[0]!, people)
         // A token's path may also be a single file.
         const writable = writeScopeOf(principal)
         const creatable = share === undefined ? paths.filter((path) => writable.has(path)) : []
@@ -266,6 +274,19 @@ export function accessService(
           paths: link.paths,
         })
         if (share === 'drop') authorise(principal, { verb: 'write', paths: link.paths })
+        const isExtended =
+          ttlMs !== undefined &&
+          link.expiresAtMs !== 0 &&
+          (ttlMs === 0 || clock.now() + ttlMs > link.expiresAtMs)
+        const isUnlocked = password === '' && link.password !== undefined
+        if (
+          (share ?? link.share) === 'view' &&
+          (link.share !== 'view' || isExtended || isUnlocked)
+        ) {
+          // A link whose folder was replaced has no path, but works again if that is restored.
+          for (const path of [...link.paths, ...suspendedPathsOf(link, people)])
+            checkMayPublish(principal, path, people)
+        }
         await people.change(
           {
             type: 'setLink',
@@ -368,6 +389,22 @@ export async function checkTokenLimit(
 }
 
 /**
+ * Checks that the caller may show a path to guests. That requires permission to change everything
+ * below it, unless an admin has allowed the user to link to what they can only read.
+ *
+ * @throws PERMISSION_DENIED
+ */
+function checkMayPublish(principal: Principal, path: string, people: Pick<UserControl, 'user'>) {
+  const { user = '' } = principal
+  if (writeScopeOf(principal).hasTree(path) || people.user(user)?.mayLinkReadOnly) return
+  throw new DpsError(
+    'PERMISSION_DENIED',
+    'only people who may edit everything in a file or folder can create or extend a link to it',
+    { hint: `an admin can allow it: dps-node user set ${user || 'NAME'} --allow-links` },
+  )
+}
+
+/**
  * Returns the lifetime of a new token in milliseconds, capped so that it doesn't outlive the
  * caller's own token. 0 means no expiry.
  */
@@ -434,6 +471,7 @@ function userToWire(user: User, people: Pick<UserControl, 'suspendedGrants'>) {
     keptFolders: kept.map((path) =>
       grantOf({ path, isReadOnly: user.readOnlyPaths?.includes(path) }),
     ),
+    mayLinkReadOnly: user.mayLinkReadOnly ?? false,
     hasPassword: password !== undefined,
     createdAtMs,
   }

@@ -103,9 +103,11 @@ const setUser = defineCommand({
   type: 'setUser',
   tag: 140,
   request: wire.SetUser,
-  version: 3,
-  leastVersion: ({ readOnlyPaths, displayName }) =>
-    displayName !== undefined ? 3 : readOnlyPaths?.length ? 2 : 1,
+  version: 4,
+  leastVersion: ({ readOnlyPaths, displayName, mayLinkReadOnly }) => {
+    if (mayLinkReadOnly !== undefined) return 4
+    return displayName !== undefined ? 3 : readOnlyPaths?.length ? 2 : 1
+  },
   check: ({ name, paths, password, passkey, displayName }) => {
     checkName(name)
     if (displayName !== undefined) checkDisplayName(displayName)
@@ -114,19 +116,21 @@ const setUser = defineCommand({
     if (passkey !== undefined) checkPasskey(passkey)
   },
   audit: (command, before) => {
-    const { name, isNew, role, password, passkey, removedPasskey } = command
+    const { name, isNew, role, password, passkey, removedPasskey, mayLinkReadOnly } = command
     const folders = folderChanges(readUser(before, name), command)
     const changes = [
       role,
       ...folders,
       command.displayName !== undefined && `display name '${command.displayName}'`,
+      mayLinkReadOnly !== undefined &&
+        `${mayLinkReadOnly ? 'may' : 'may not'} create links to read-only folders`,
       password && 'new password',
       passkey && `new passkey '${passkey.name}'`,
       removedPasskey && 'passkey removed',
     ]
     if (!isNew && !changes.some(Boolean)) return undefined
     const user = readUser(before, name)
-    const isOwnSecret = !isNew && role === undefined && folders.length === 0
+    const isOwnSecret = !isNew && role === undefined && folders.length === 0 && !mayLinkReadOnly
     return {
       action: isNew ? 'addUser' : 'setUser',
       subject: withValues(name, changes),
@@ -155,6 +159,7 @@ const setUser = defineCommand({
       id: before?.id ?? index,
       ...storedRights(role, folders),
       ...(displayName && { displayName }),
+      ...((command.mayLinkReadOnly ?? before?.mayLinkReadOnly) && { mayLinkReadOnly: true }),
       password: password ?? before?.password,
       passwordIndex: password === undefined ? (before?.passwordIndex ?? 0) : index,
       passkeys: passkeysOf(before, command, timeMs),
