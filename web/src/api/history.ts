@@ -2,9 +2,9 @@
  * API calls for the history, a chain of blocks that each record the state of the whole drive at one
  * point in time.
  */
-import type { Change } from './drive'
 import type { ResponseOf } from './messages'
 import { ApiError, call, stream } from './rpc'
+import type { Detours, Namesakes } from './versions'
 
 export interface Block {
   height: number
@@ -33,25 +33,20 @@ export async function listBlocks(options: Options): Promise<Block[]> {
   return found.reverse()
 }
 
-/** Lists the changes between the block at `height` and the newest block. */
-export async function changesSince(height: number, options: Options): Promise<Change[]> {
-  const found: Change[] = []
-  const message = { before: height }
-  const pages = stream('HistoryService/DiffBlocks', message, options)
-  for await (const { changes } of pages) found.push(...changes)
-  return found
-}
-
 /**
  * Restores an entry, and everything below it, to its state in the block at `height`.
  *
- * @param target a path to restore to instead, which must not exist yet
+ * @param how.target a path to restore to instead, which must not exist yet
  * @throws ApiError even if only some entries could not be restored
  */
-export async function restoreAt(height: number, path: string, target?: string): Promise<void> {
-  const request = { height, path, ...(target && { target, version: 0 }) }
-  const { failed, failures } = await call('HistoryService/RestoreHistory', request)
-  if (failed === 0) return
+export async function restoreAt(
+  height: number,
+  path: string,
+  how: { target: string } | { namesakes: Namesakes },
+): Promise<Detours> {
+  const request = { height, path, ...how, ...('target' in how && { version: 0 }) }
+  const { failed, failures, ...response } = await call('HistoryService/RestoreHistory', request)
+  if (failed === 0) return response
   const count = failed === 1 ? 'one item' : `${failed} items`
   throw new ApiError('failed_precondition', `${count} could not be restored: ${failures[0]}`)
 }

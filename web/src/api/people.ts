@@ -20,6 +20,8 @@ export interface Person extends Folders {
   /** The name that other people see, or an empty string if there is none. */
   displayName: string
   role: Role
+  /** Whether an admin lets the user create links to what they can only read. */
+  mayLinkReadOnly?: boolean
 }
 
 /** Fetches the logged-in user's name, role and folders. */

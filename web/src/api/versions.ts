@@ -51,12 +51,28 @@ export async function listTrash(options: Options): Promise<PastVersion[]> {
   return found
 }
 
+/** What a restore does about a shared folder that has only the name of the original one. */
+export type Namesakes = 'ask' | 'avoid' | 'use'
+
+/** The shared folder `path`, and the folder `to` that a restore uses instead, if there is one. */
+export type Detour = NonNullable<ResponseOf<'VersionsService/Restore'>['detour']>
+
+export interface Detours {
+  detours: readonly Detour[]
+  /** The total number, of which `detours` may list only the first. */
+  detourCount: number
+}
+
 /**
  * Restores an earlier version. If that replaces an entry, the entry is kept as an earlier version
  * too.
  */
-export function restore({ path, number }: PastVersion): Promise<Changed> {
-  return call('VersionsService/Restore', { path, number })
+export async function restore(
+  { path, number }: PastVersion,
+  namesakes: Namesakes,
+): Promise<Changed & Detours> {
+  const { detour, ...changed } = await call('VersionsService/Restore', { path, number, namesakes })
+  return { ...changed, detours: detour ? [detour] : [], detourCount: detour ? 1 : 0 }
 }
 
 /** Restores an earlier version to a path that must not exist yet. */
@@ -67,14 +83,20 @@ export function restoreAs({ path, number }: PastVersion, to: string): Promise<Ch
 /**
  * Undoes a change, identified by the change number from its response.
  *
+ * @returns the first shared folder that the undo has avoided, if any
  * @throws ApiError if an entry could not be reverted, for example because someone has changed it
  *   since
  */
-export async function undoChange(change: number): Promise<void> {
+export async function undoChange(change: number): Promise<Detour | undefined> {
   const pages = stream('VersionsService/Undo', { change })
   let failure: string | undefined
-  for await (const { entries } of pages) failure ??= entries.find(({ error }) => error)?.error
+  let avoided: Detour | undefined
+  for await (const { entries } of pages) {
+    failure ??= entries.find(({ error }) => error)?.error
+    avoided ??= entries.find(({ detour }) => detour)?.detour
+  }
   if (failure !== undefined) throw new ApiError('failed_precondition', failure)
+  return avoided
 }
 
 /** Describes the files that emptying the trash would also remove from the history. */

@@ -10,6 +10,7 @@ import {
   person,
   refusalToChange,
   refusalToChangeAll,
+  refusalToLink,
   refusalToUse,
 } from '../state/person'
 import { changeStars, hasStar } from '../state/stars'
@@ -119,7 +120,7 @@ function allCommands(actions: CommandActions): Definition[] {
     },
     {
       id: 'share',
-      needs: [refusalToUse],
+      needs: [refusalToLink],
       title: 'Share',
       icon: 'share',
       keys: 'Ctrl E',

@@ -29,6 +29,8 @@ interface DetailsProps {
   entries: readonly Entry[]
   /** False while `entries` is still loading, or if loading failed. */
   isKnown: boolean
+  /** True if `entries` are the matches of a search, and not the folder's contents. */
+  isSearch: boolean
   chosen: readonly Entry[]
   onOpen(entry: Entry): void
   onDownload(chosen: readonly Entry[]): void
@@ -64,7 +66,7 @@ export function Details(props: DetailsProps) {
 const PICTURES_MAX = 4
 
 /** Summarizes a multiple selection, or the whole folder when nothing is selected. */
-function Several({ title, entries, isKnown, chosen }: DetailsProps) {
+function Several({ title, entries, isKnown, isSearch, chosen }: DetailsProps) {
   const isFolder = chosen.length === 0
   const shown = filesOf(isFolder ? entries : chosen)
   const folders = shown.filter(({ kind }) => kind === 'directory').length
@@ -85,7 +87,9 @@ function Several({ title, entries, isKnown, chosen }: DetailsProps) {
       <section>
         <h2 className="lead">{isFolder ? title : `${chosen.length} selected`}</h2>
         <p className="small muted">
-          {shown.length === 0 ? isKnown && 'Empty' : `${counts.join(', ')} · ${totalOf(shown)}`}
+          {shown.length === 0
+            ? isKnown && (isSearch ? 'No search results' : 'Empty')
+            : `${isSearch && isFolder ? 'Search results: ' : ''}${counts.join(', ')} · ${totalOf(shown)}`}
         </p>
         {isFolder && <ShareButton />}
       </section>

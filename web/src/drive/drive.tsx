@@ -50,6 +50,7 @@ import { FileArea } from './file-area'
 import { FileList, focusEntry } from './file-list'
 import { KeyHelp } from './key-help'
 import { LinkBox } from './link-box'
+import { NamesakeBox } from './namesake-box'
 import { OwnFolders } from './own-folders'
 import { QuotaLine } from './quota-line'
 import { RenamingContext } from './row'
@@ -336,6 +337,7 @@ export function Drive() {
           title={title}
           entries={isTimeline ? found : entries}
           isKnown={isListed && error === undefined}
+          isSearch={wanted.trim() !== ''}
           chosen={chosen}
           onOpen={open}
           onDownload={download}
@@ -350,6 +352,7 @@ export function Drive() {
       />
       <ShareBox />
       <LinkBox />
+      <NamesakeBox />
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}

@@ -1,10 +1,10 @@
 /** The dialog for a guest link, with its URL, a QR code and its settings. */
-import type { FormEvent, ReactNode } from 'react'
+import { type FormEvent, type ReactNode, useState } from 'react'
 import { statIfThere } from '../api/drive'
 import type { Link, NewLink } from '../api/people'
 import { nameOf } from '../state/actions'
 import { changeShownLink, sharedItem, shownLink } from '../state/links'
-import { mayChange, person } from '../state/person'
+import { mayChange, mayLink, person } from '../state/person'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { CopyableText } from '../ui/copied-text'
@@ -122,7 +122,13 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
   // In the Share dialog, the list of links has the description.
   const isAlone = useStore(sharedItem) === undefined
   const { value: known } = useQuery((signal) => statIfThere(link.path, { signal }), link.path)
-  const mayAdd = mayChange(useStore(person), link.path) && known?.entry.kind === 'directory'
+  const who = useStore(person)
+  const mayPublish = mayLink(who, link.path)
+  const mayWiden = mayPublish || link.canAdd
+  const [nowMs] = useState(Date.now)
+  const isSooner = (days: number) =>
+    days > 0 && (link.expiresAtMs === 0 || nowMs + days * DAY_MS < link.expiresAtMs)
+  const mayAdd = mayChange(who, link.path) && known?.entry.kind === 'directory'
   const savePassword = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
     const password = `${new FormData(event.currentTarget).get('password')}`
@@ -143,7 +149,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
                 void changeShownLink(link, { canAdd: target.value === 'add' })
               }
             >
-              <option value="read">View and download</option>
+              {(mayPublish || !link.canAdd) && <option value="read">View and download</option>}
               <option value="add">Upload only</option>
             </select>
           </label>
@@ -159,7 +165,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
             <option value="" disabled>
               {link.expiresAtMs === 0 ? 'Never' : formatTimeInSentence(link.expiresAtMs)}
             </option>
-            {TIMES.map(([name, days]) => (
+            {TIMES.filter(([, days]) => mayWiden || isSooner(days)).map(([name, days]) => (
               <option key={days} value={days}>
                 {name}
               </option>
@@ -178,7 +184,7 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
         <button type="submit" className="btn line">
           Set
         </button>
-        {link.hasPassword && (
+        {link.hasPassword && mayWiden && (
           <button
             type="button"
             className="btn"

@@ -5,7 +5,7 @@ import { type Link, listLinks, readAddress, removeLink } from '../api/people'
 import { nameOf } from '../state/actions'
 import { useIsDevice } from '../state/commands'
 import { type SharedItem, sharedItem, shareLink, shownLink } from '../state/links'
-import { mayChangeOwn, mayUse, person, useIsAdmin } from '../state/person'
+import { mayLink, person, useIsAdmin } from '../state/person'
 import { page, place } from '../state/place'
 import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
@@ -26,7 +26,7 @@ export function ShareButton({ item }: { item?: SharedItem }) {
   const hasFolder = useStore(page) === 'files'
   const who = useStore(person)
   const shared = item ?? (hasFolder ? folder : undefined)
-  if (!shared || shared.kind === 'symlink' || !mayUse(who, shared.path)) return null
+  if (!shared || shared.kind === 'symlink' || !mayLink(who, shared.path)) return null
   return (
     <button type="button" className="btn line share-button" onClick={() => sharedItem.set(shared)}>
       <Icon name="share" small />
@@ -74,7 +74,7 @@ function ShareLinks({ item: { path } }: { item: SharedItem }) {
   const all = useQuery((signal) => listLinks({ signal }), JSON.stringify([path, shown]))
   const { isBusy, error, run } = useAttempt()
   const isDevice = useIsDevice()
-  const mayGrant = mayChangeOwn(useStore(person))
+  const mayGrant = mayLink(useStore(person), path)
   // A device serves no guests, so a link needs an address of the drive's own.
   const { value: address } = useQuery(
     async (signal) => (isDevice ? readAddress({ signal }) : undefined),
@@ -112,7 +112,7 @@ function ShareLinks({ item: { path } }: { item: SharedItem }) {
           </button>
         )}
       </header>
-      {!mayGrant && <p className="note">This device is read-only, so it can’t create links.</p>}
+      {!mayGrant && <p className="note">Only people who may edit this can create links to it.</p>}
       {mayGrant && address?.isForOthers === false && <AddressNote address={address} />}
       <Failure error={error} />
       {all.error && <p className="note warn">{all.error}</p>}

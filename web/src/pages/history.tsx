@@ -1,13 +1,15 @@
 /** The History page, which is loaded on demand. */
 import { Fragment, useCallback, useEffect, useMemo, useState } from 'react'
-import { type Change, type Entry, listFolderAt } from '../api/drive'
-import { type Block, changesSince, listBlocks, restoreAt, seal } from '../api/history'
+import { type Entry, listFolderAt } from '../api/drive'
+import { type Block, listBlocks, restoreAt, seal } from '../api/history'
 import type { ApiError } from '../api/rpc'
 import { RestoreButton } from '../drive/restore-button'
 import { KindGlyph } from '../drive/row'
 import { sortEntries } from '../drive/sorting'
 import { nameOf, readErrorOf, report, reportReadError } from '../state/actions'
 import { folderStore, readFolder, refreshAround } from '../state/folders'
+import { detoursText, restoreWithChoice } from '../state/namesakes'
+import { mayUse, person } from '../state/person'
 import { addressOf, historyOf } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
@@ -24,17 +26,17 @@ interface HistoryProps {
   onOpen(entry: Entry): void
 }
 
-/** A folder's state in the history block at `height`, and the changes made since. */
+/** A folder's state in the history block at `height`. */
 interface Past {
+  readonly folder: string
   readonly height: number
   readonly entries: readonly Entry[]
-  readonly changes: readonly Change[]
   readonly error?: ApiError
 }
 
 /**
- * Loads a folder from the history block at `height`. Returns the previous result until the new one
- * arrives.
+ * Loads a folder from the history block at `height`. Returns the folder's previous result until
+ * the new one arrives.
  */
 function usePast(folder: string, height: number | undefined): Past | undefined {
   const [past, setPast] = useState<Past>()
@@ -42,13 +44,13 @@ function usePast(folder: string, height: number | undefined): Past | undefined {
     if (height === undefined) return
     const reading = new AbortController()
     const options = { signal: reading.signal }
-    Promise.all([listFolderAt(folder, height, options), changesSince(height, options)]).then(
-      ([entries, changes]) => setPast({ height, entries: sortEntries(entries, BY_NAME), changes }),
-      (error) => reading.signal.aborted || setPast({ height, entries: [], changes: [], error }),
+    listFolderAt(folder, height, options).then(
+      (entries) => setPast({ folder, height, entries: sortEntries(entries, BY_NAME) }),
+      (error) => reading.signal.aborted || setPast({ folder, height, entries: [], error }),
     )
     return () => reading.abort()
   }, [folder, height])
-  return past
+  return past?.folder === folder ? past : undefined
 }
 
 /**
@@ -71,14 +73,23 @@ export default function History({ folder, onOpen }: HistoryProps) {
   const index = found === -1 ? last : found
   const block = blocks?.[index]
   const past = usePast(folder, block?.height)
-  const since = useMemo(() => past && sinceThen(past, now.entries), [past, now])
+  const who = useStore(person)
+  const since = useMemo(
+    () => past && sinceThen(past.entries, now, (path) => mayUse(who, path)),
+    [past, now, who],
+  )
 
   const bringBack = async (path: string) => {
     if (block === undefined) return
     try {
-      await restoreAt(block.height, path)
+      const restored = await restoreWithChoice((namesakes) =>
+        restoreAt(block.height, path, { namesakes }),
+      )
+      if (restored === undefined) return
       await Promise.all([refreshAround([path]), readFolder(folder), read()])
-      showToast(`Restored “${nameOf(path)}” to the version from ${formatTime(block.time)}`)
+      showToast(
+        `Restored “${nameOf(path)}” to the version from ${formatTime(block.time)}${detoursText(restored)}`,
+      )
     } catch (error) {
       report(error)
     }
@@ -113,7 +124,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
           path={folder}
           className="btn main"
           onRestore={() => bringBack(folder)}
-          onCopy={(to) => restoreAt(block.height, folder, to)}
+          onCopy={(target) => restoreAt(block.height, folder, { target })}
         >
           <Icon name="undo" small />
           Restore this folder
@@ -121,7 +132,9 @@ export default function History({ folder, onOpen }: HistoryProps) {
       </header>
       <Timeline blocks={blocks} index={index} onChange={show} />
       <div className="since">
-        <span className="grow">{since && <Summary parts={since.parts} />}</span>
+        <span className="grow">
+          {since?.parts && !past?.error && <Summary parts={since.parts} />}
+        </span>
         <span
           className="faint"
           title="The drive’s machines have signed this history snapshot, so any tampering can be detected."
@@ -149,7 +162,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
                 since={since!.of(entry)}
                 onOpen={onOpen}
                 onBringBack={bringBack}
-                onCopy={(to) => restoreAt(past.height, entry.path, to)}
+                onCopy={(target) => restoreAt(past.height, entry.path, { target })}
               />
             ))}
           </ul>
@@ -215,7 +228,7 @@ interface PastEntryProps {
   since: Since
   onOpen(entry: Entry): void
   onBringBack(path: string): void
-  onCopy(to: string): Promise<void>
+  onCopy(to: string): Promise<unknown>
 }
 
 function PastEntry({ entry, since, onOpen, onBringBack, onCopy }: PastEntryProps) {

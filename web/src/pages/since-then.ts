@@ -1,49 +1,56 @@
 /** Compares a folder's current state with its state in a history block. */
-import type { Change, Entry } from '../api/drive'
-import { plural } from '../ui/format'
+import type { Entry } from '../api/drive'
+import type { Folder } from '../state/folders'
 
 export interface Since {
   readonly text: string
   readonly isSame: boolean
-}
-
-interface Past {
-  readonly entries: readonly Entry[]
-  /** All changes made anywhere in the drive since the block. */
-  readonly changes: readonly Change[]
+  /** The word under which the summary counts the entry. */
+  readonly counted?: string
 }
 
 const SAME: Since = { text: 'Unchanged', isSame: true }
-const DELETED: Since = { text: 'Deleted', isSame: false }
-const CHANGED: Since = { text: 'Changed', isSame: false }
+const DELETED: Since = { text: 'Deleted', isSame: false, counted: 'deleted' }
+const CHANGED: Since = { text: 'Changed', isSame: false, counted: 'changed' }
+const UNKNOWN: Since = { text: 'Not compared', isSame: false, counted: 'not compared' }
+const LOADING: Since = { text: '', isSame: true }
+const TOTALS = ['changed', 'moved', 'deleted', 'not compared']
 
 /**
- * Works out what has happened to a folder's entries since an earlier state.
+ * Works out what has happened to a folder's entries since an earlier state. A subfolder is compared
+ * by its version, which changes whenever anything below it does.
  *
- * @param now the entries that are currently in the folder
+ * @param now the folder's current listing
+ * @param isOwn checks whether the user can see everything below a path
  * @returns `of`, which describes what happened to one entry, and `parts`, which are totals such as
- *   `4 changed` and `1 deleted`
+ *   `4 changed` and `1 deleted`. They are undefined while the listing is loading
  */
-export function sinceThen({ entries, changes }: Past, now: readonly Entry[]) {
-  const current = new Map(now.map((entry) => [entry.path, entry]))
-  const hasMoved = ({ path, currentPath }: Entry) => Boolean(currentPath) && currentPath !== path
-  const of = (entry: Entry): Since => {
-    const { path, kind, cid, currentPath } = entry
-    if (hasMoved(entry)) return { text: `Moved to ${currentPath}`, isSame: false }
+export function sinceThen(
+  entries: readonly Entry[],
+  now: Folder,
+  isOwn: (path: string) => boolean,
+): { of(entry: Entry): Since; parts?: string[] } {
+  const isGone = now.error?.code === 'not_found'
+  if (now.error && !isGone) return { of: () => UNKNOWN, parts: ['couldn’t compare with now'] }
+  if (!now.isComplete && !isGone) return { of: () => LOADING }
+  const current = new Map((isGone ? [] : now.entries).map((entry) => [entry.path, entry]))
+  const of = ({ path, kind, cid, version, currentPath }: Entry): Since => {
+    if (currentPath && currentPath !== path)
+      return { text: `Moved to ${currentPath}`, isSame: false, counted: 'moved' }
     const today = current.get(path)
     if (today === undefined) return DELETED
-    if (kind !== 'directory') return today.cid === cid && today.kind === kind ? SAME : CHANGED
-    const count = changes.filter((change) => change.path.startsWith(`${path}/`)).length
-    return count === 0 ? SAME : { text: `${plural(count, 'change')} inside`, isSame: false }
+    if (today.kind !== kind) return CHANGED
+    if (kind === 'file') return today.cid === cid ? SAME : CHANGED
+    if (today.version === version) return SAME
+    // The change may have been in a part of the folder that the user can't see.
+    return isOwn(path) ? CHANGED : UNKNOWN
   }
   const before = new Set(entries.map(({ path, currentPath }) => currentPath || path))
-  const stayed = entries.filter((entry) => !hasMoved(entry))
+  const fates = entries.map((entry) => of(entry).counted)
   const counts = [
-    [stayed.filter((entry) => current.has(entry.path) && !of(entry).isSame).length, 'changed'],
-    [entries.length - stayed.length, 'moved'],
-    [stayed.filter((entry) => !current.has(entry.path)).length, 'deleted'],
-    [now.filter(({ path }) => !before.has(path)).length, 'added'],
-  ] as const
-  const parts = counts.filter(([count]) => count > 0).map(([count, verb]) => `${count} ${verb}`)
+    ...TOTALS.map((word) => [fates.filter((fate) => fate === word).length, word] as const),
+    [[...current.keys()].filter((path) => !before.has(path)).length, 'added'] as const,
+  ]
+  const parts = counts.filter(([count]) => count > 0).map(([count, word]) => `${count} ${word}`)
   return { of, parts }
 }

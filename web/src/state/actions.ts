@@ -21,6 +21,7 @@ import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { filesOf, pathsByItem } from './items'
+import { detoursText, restoreWithChoice } from './namesakes'
 import { displayNameOf, person, readUsers, refusalToChangeAll } from './person'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
@@ -228,7 +229,10 @@ async function peopleLeftBehind(moves: readonly Move[]): Promise<string> {
 /** Undoes changes in reverse order, then refreshes the folders that contain `paths`. */
 export async function undoAll(changes: readonly number[], paths: readonly string[]): Promise<void> {
   try {
-    for (const change of [...changes].reverse()) await undoChange(change)
+    for (const change of [...changes].reverse()) {
+      const detour = await undoChange(change)
+      if (detour) showToast(`Restored${detoursText({ detours: [detour], detourCount: 1 })}`)
+    }
   } catch (error) {
     report(error)
   } finally {
@@ -280,9 +284,13 @@ async function removeAll(paths: readonly string[]): Promise<number[]> {
 /** Restores an earlier version or a deleted entry, and offers to undo the change. */
 export async function restoreVersion(past: PastVersion): Promise<void> {
   try {
-    const { path, version } = await restore(past)
+    const restored = await restoreWithChoice((namesakes) => restore(past, namesakes))
+    if (restored === undefined) return
+    const { path, version } = restored
     await refreshAround([path])
-    showToast(`Restored ${whatOf([path])}`, { undo: () => void undoAll([version], [path]) })
+    showToast(`Restored ${whatOf([path])}${detoursText(restored)}`, {
+      undo: () => void undoAll([version], [path]),
+    })
   } catch (error) {
     report(error)
   }

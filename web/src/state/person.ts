@@ -58,6 +58,18 @@ export function mayChangeOwn({ role }: Person): boolean {
   return role !== 'reader' || !isDevice()
 }
 
+/** Returns whether the user can create or extend a link through which guests view a path. */
+export function mayLink(who: Person, path: string): boolean {
+  if (!mayChangeOwn(who) || !mayUse(who, path)) return false
+  return who.mayLinkReadOnly === true || mayChangeAll(who, path)
+}
+
+/** Explains why the user can't create a link to a path. Returns undefined if they can. */
+export function refusalToLink(who: Person, path: string): string | undefined {
+  if (mayLink(who, path)) return undefined
+  return refusalToUse(who, path) ?? `Only people who may edit all of ${quoted(path)} can share it.`
+}
+
 /** Returns whether the user has access to the whole drive, which also lets them see its nodes. */
 export function seesEverything({ paths }: Person): boolean {
   return paths.includes('/')

@@ -181,6 +181,7 @@ function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
           <>
             <SavedFolders user={user} onEdit={onEdit} />
             <LostFolders user={user} onEdit={onEdit} />
+            <LinkPermission user={user} onChanged={onChanged} />
           </>
         )}
       </td>
@@ -270,6 +271,24 @@ function PersonName({ user, onChanged }: Pick<RowProps, 'user' | 'onChanged'>) {
         </form>
       </MessageBox>
     </div>
+  )
+}
+
+/** Lets an admin decide whether a person may create links to the folders that they only view. */
+function LinkPermission({ user, onChanged }: Pick<RowProps, 'user' | 'onChanged'>) {
+  const { name, role, readOnlyPaths, mayLinkReadOnly } = user
+  if (role !== 'reader' && readOnlyPaths.length === 0 && !mayLinkReadOnly) return null
+  return (
+    <label className="flex small link-permission">
+      <input
+        type="checkbox"
+        checked={mayLinkReadOnly}
+        onChange={({ target }) =>
+          setUser({ name, mayLinkReadOnly: target.checked }).then(onChanged, report)
+        }
+      />
+      {displayNameOf(user)} may create links as a viewer
+    </label>
   )
 }
 
