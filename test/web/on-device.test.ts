@@ -106,9 +106,8 @@ test.skipIf(!hasBrowser)(
 
     const { page, errors } = await openOnDevice(node, ['--read-only', '--name', 'tv'])
     await row(page, 'docs').click()
-    await page.getByRole('button', { name: 'Share' }).first().click()
-    await page.getByText('This device is read-only').waitFor()
-    await page.getByRole('button', { name: 'Close' }).last().click()
+    await page.getByRole('complementary').getByRole('heading', { name: 'docs' }).waitFor()
+    expect(await page.getByRole('button', { name: 'Share' }).count()).toBe(0)
     await visit(page, 'Devices', 'Viewer of everything')
     expect(await page.getByRole('button', { name: /^(Add a device|Remove)/ }).count()).toBe(0)
     expect(errors.filter((error) => !/404/.test(error))).toEqual([])

@@ -428,3 +428,80 @@ test.skipIf(!hasBrowser)('the Share dialog does not follow a file to its backup'
   await page.getByText('notes.bak').first().waitFor({ state: 'attached' })
   expect(await page.getByRole('dialog').locator('h2').textContent()).toBe('Share “notes.txt”')
 })
+
+describe.skipIf(!hasBrowser)('the past and links', () => {
+  test.for(['desktop', 'phone'])('a restore asks about a shared namesake (%s)', async (size) => {
+    const node = await spawnNode()
+    await call(node, 'NamespaceService/Mkdir', { path: '/office' })
+    await putFiles(node, { '/office/a.txt': 'secret', '/office/b.txt': 'secret' })
+    await call(node, 'HistoryService/Seal')
+    await requestFile(node, '/office/a.txt', { method: 'DELETE' })
+    await call(node, 'NamespaceService/RemovePath', { path: '/office', recursive: true })
+    await addUser(node, 'gran', [], ['/office'])
+    const has = async (path: string) => (await requestFile(node, path, { method: 'HEAD' })).ok
+    const { page } = await openDrive({ node, isPhone: size === 'phone' })
+    await row(page, 'office').waitFor()
+    const dialog = page.getByRole('dialog', { name: 'Restore into a shared folder?' })
+
+    await page.getByRole('link', { name: 'Trash' }).first().click()
+    await button(page, 'Restore a.txt').click()
+    await dialog.getByText('/office (restored)').waitFor()
+    await expectNoBarriers(page)
+    await page.keyboard.press('Escape')
+    await button(page, 'Restore a.txt').click()
+    await button(page, 'Restore separately').click()
+    await page.getByText('using /office (restored) instead of /office').first().waitFor()
+    expect([await has('/office/a.txt'), await has('/office (restored)/a.txt')]).toEqual([
+      false,
+      true,
+    ])
+
+    await page.goto(`${node.api}/#history/office`)
+    await button(page, 'Restore b.txt').click()
+    await button(page, 'Restore into the shared folder').click()
+    await expect.poll(() => has('/office/b.txt')).toBe(true)
+  })
+
+  test('History compares with the present, and a search does not empty a folder', async () => {
+    const node = await spawnNode()
+    for (const path of ['/docs/in', '/same'])
+      await call(node, 'NamespaceService/Mkdir', { path, parents: true })
+    await putFiles(node, { '/docs/in/a.txt': 'one', '/same/b.txt': 'two' })
+    await call(node, 'HistoryService/Seal')
+    const { page } = await openDrive({ node })
+    await row(page, 'docs').waitFor()
+    await page.getByRole('searchbox').fill('nothing like this')
+    await page.getByRole('complementary').getByText('No search results').waitFor()
+
+    await page.goto(`${node.api}/#history/`)
+    await page.getByText('Nothing has changed since then').waitFor()
+    await putFiles(node, { '/docs/in/a.txt': 'encrypted' })
+    await page.getByText('Since then: 1 changed').waitFor()
+    expect(await page.locator('.past-entries .state').allTextContents()).toEqual([
+      'Changed',
+      'Unchanged',
+    ])
+  })
+
+  test('a viewer is offered links only once an admin allows them', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'gran', ['/letters'], [], { role: 'ROLE_READER' })
+    await putFiles(node, { '/letters/a.txt': 'a' })
+    const { page } = await openPage(`${node.api}/#/letters`)
+    await logIn(page, 'gran', 'a long password')
+    await row(page, 'a.txt').click()
+    await page.getByRole('complementary').getByRole('heading', { name: 'a.txt' }).waitFor()
+    expect(await button(page, 'Share').count()).toBe(0)
+
+    const { page: admin } = await openDrive({ node })
+    await row(admin, 'letters').waitFor()
+    await admin.goto(`${node.api}/#system/people`)
+    await admin.getByLabel('gran may create links as a viewer').click()
+    await admin.getByRole('checkbox', { checked: true }).waitFor()
+    await expectNoBarriers(admin)
+    await page.reload()
+    await button(page, 'Share').first().click()
+    await button(page, 'Create a link').click()
+    await page.getByText('Copy the link now').waitFor()
+  })
+})

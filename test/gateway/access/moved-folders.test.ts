@@ -1,8 +1,9 @@
 // @module-tag slow
 /** Permissions and links belong to folders, not to their names. A whole node in this process. */
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { Init, SetUserRequest } from '../../../src/api-protocol/index.js'
+import type { Init, Namesakes, SetUserRequest } from '../../../src/api-protocol/index.js'
 import { ApiClient } from '../../../src/client/index.js'
+import { type CliOptions, cli } from '../../cli/support.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
 import { S3Client } from '../../support/s3-client.js'
@@ -29,6 +30,9 @@ const move = (from: string, to: string, client = owner) =>
 const remove = (path: string, client = owner) =>
   client.namespace.removePath({ path, recursive: true })
 const seal = async () => (await owner.history.seal({})).block!.height
+
+const run = (args: string[], options?: CliOptions) =>
+  cli([...args, '--data-dir', peer.dataDir], options)
 
 async function put(path: string, text = path): Promise<void> {
   await mkdir(path.replace(/\/[^/]*$/, '') || '/')
@@ -208,6 +212,252 @@ describe('a rename', () => {
       const listed = JSON.stringify(await client.access.listTokens({}))
       expect([listed.includes(`"${own}/in"`), listed.includes(other)]).toEqual([true, false])
     }
+  })
+})
+
+describe('a restore', () => {
+  const text = async (path: string) => {
+    const response = await send(peer.node.api.token, 'GET', path)
+    return response.ok ? await response.text() : undefined
+  }
+  const s3 = async () => new S3Client(await owner.s3.createKey({ path: '/' }))
+  const shares: Record<string, (path: string) => Promise<unknown>> = {
+    'a link': link,
+    'an upload link': (path) => owner.access.createToken({ share: 'drop', paths: [path] }),
+    'a link to a file': (path) => link(`${path}/public`),
+    'a user': (path) => person([], [path]),
+    'a token': (path) => owner.access.createToken({ paths: [path], readOnly: true }),
+    'an S3 key': (path) => owner.s3.createKey({ path, readOnly: true }),
+    async 'a public policy'(path) {
+      await owner.durability.applyPolicy({ path, policy: 'public' })
+    },
+    async 'a bucket policy'(path) {
+      const Resource = `arn:aws:s3:::${path.slice(1)}/*`
+      const Statement = [{ Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource }]
+      const body = JSON.stringify({ Version: '2012-10-17', Statement })
+      const bucket = `/${path.split('/')[1]}`
+      const response = await (await s3()).send('PUT', `${bucket}?policy`, { body })
+      expect(response.status).toBe(204)
+    },
+  }
+
+  /** Deletes `photos/secret`, renames or deletes `photos`, and gives its name to a new folder. */
+  async function namesake(fate: 'renamed' | 'deleted') {
+    const top = unique()
+    const [photos, secret] = [`${top}/a/photos`, `${top}/a/photos/secret`]
+    await put(secret, 'secret')
+    const height = await seal()
+    const { change } = await remove(secret)
+    await (fate === 'renamed' ? move(photos, `${top}/private`) : remove(photos))
+    await put(`${photos}/public`)
+    const safe = fate === 'renamed' ? `${top}/private` : `${photos} (restored)`
+    return { top, photos, secret, height, change, safe }
+  }
+
+  test.each(Object.keys(shares))('avoids a namesake with %s', async (kind) => {
+    for (const fate of ['renamed', 'deleted'] as const) {
+      const { top, photos, secret, height, safe } = await namesake(fate)
+      await shares[kind]!(photos)
+      for (const path of [top, photos, secret]) {
+        const { detours } = await owner.history.restoreHistory({ height, path })
+        expect(detours).toMatchObject([{ path: photos, to: safe }])
+        expect([await text(secret), await text(`${safe}/secret`)]).toEqual([undefined, 'secret'])
+        await remove(`${safe}/secret`)
+      }
+      if (fate === 'renamed') continue
+      const { path, detour } = await owner.versions.restore({ path: secret })
+      expect([path, detour?.path]).toEqual([`${safe}/secret`, photos])
+    }
+  })
+
+  test.each(['renamed', 'deleted'] as const)('uses a private namesake: %s', async (fate) => {
+    const { top, secret, height } = await namesake(fate)
+    await person(['/'])
+    const restored = await owner.history.restoreHistory({ height, path: top, namesakes: 'ask' })
+    expect([restored.detours, await text(secret)]).toEqual([[], 'secret'])
+  })
+
+  test('changes nothing when it asks, and uses the namesake once that is confirmed', async () => {
+    const { top, photos, secret, height, safe } = await namesake('deleted')
+    const guest = await link(photos)
+    const restores = [
+      (namesakes: Namesakes) => owner.versions.restore({ path: secret, namesakes }),
+      (namesakes: Namesakes) => owner.history.restoreHistory({ height, path: top, namesakes }),
+    ]
+    for (const restore of restores) {
+      expect(JSON.stringify(await restore('ask'))).toContain(safe)
+      expect([await guest.read('secret'), await text(`${safe}/secret`)]).toEqual([404, undefined])
+      await restore('use')
+      expect(await guest.read('secret')).toBe('secret')
+      await remove(secret)
+    }
+  })
+
+  test.each([false, true])('by undo follows the same rule, confirmed: %s', async (intoShared) => {
+    const { photos, change, safe } = await namesake('deleted')
+    await link(photos)
+    const [{ entries }] = (await collect(owner.versions.undo({ change, intoShared }))) as [never]
+    expect(entries).toMatchObject([{ path: `${intoShared ? photos : safe}/secret`, error: '' }])
+  })
+
+  test('by undo avoids a namesake that keeps the original folder from coming back', async () => {
+    const [top, shared] = [unique(), unique()]
+    await put(`${top}/a/secret`)
+    await mkdir(shared)
+    await remove(`${top}/a/secret`)
+    const sinceMs = (await trashOf(owner))[0]!.endedAtMs
+    await remove(`${top}/a`)
+    // The user can't undo this move, because the folder comes from outside.
+    await move(shared, `${top}/a`)
+    const guest = await link(`${top}/a`)
+    await collect((await person([top])).client.versions.undo({ sinceMs }))
+    expect(await guest.read('secret')).toBe(404)
+    expect(await text(`${top}/a (restored)/secret`)).toBeDefined()
+  })
+
+  test('returns the files of swapped folders to their own', async () => {
+    const top = unique()
+    for (const name of ['a', 'b']) await put(`${top}/${name}/file`, name)
+    await link(`${top}/a`)
+    const height = await seal()
+    for (const name of ['a', 'b']) await remove(`${top}/${name}/file`)
+    for (const [from, to] of ['ax', 'ba', 'xb']) await move(`${top}/${from}`, `${top}/${to}`)
+    await owner.history.restoreHistory({ height, path: top })
+    expect([await text(`${top}/a/file`), await text(`${top}/b/file`)]).toEqual(['b', 'a'])
+  })
+
+  test('avoids a shared namesake further up, and an empty folder that a rename replaced', async () => {
+    const [top, shared] = [unique(), unique()]
+    await put(`${top}/in/secret`)
+    await mkdir(`${shared}/in`)
+    await link(shared)
+    await remove(`${top}/in/secret`)
+    await mkdir(`${top}/other`)
+    await move(`${top}/other`, `${top}/in`)
+    await remove(top)
+    await move(shared, top)
+    const { path } = await owner.versions.restore({ path: `${top}/in/secret` })
+    expect(path).toBe(`${top} (restored)/in/secret`)
+  })
+
+  test('of a bucket avoids a later bucket of its name', async () => {
+    const [bucket, client] = [unique(), await s3()]
+    await client.send('PUT', bucket)
+    await client.send('PUT', `${bucket}/in/secret`, { body: 'x' })
+    const height = await seal()
+    await client.send('DELETE', `${bucket}/in/secret`)
+    await client.send('DELETE', bucket)
+    await client.send('PUT', bucket)
+    await shares['a bucket policy']!(`${bucket}/in`)
+    await owner.history.restoreHistory({ height, path: `s3:/${bucket}` })
+    const status = async (name: string) => (await client.send('GET', `${name}/in/secret`)).status
+    expect([await status(bucket), await status(`${bucket}-restored`)]).toEqual([404, 200])
+  })
+
+  test('keeps the earlier version of a file out of the shared folder that it was moved to', async () => {
+    const [own, shared] = [unique(), unique()]
+    for (const content of ['secret', 'redacted']) await put(`${own}/doc`, content)
+    await mkdir(shared)
+    await move(`${own}/doc`, `${shared}/doc`)
+    const guest = await link(shared)
+    expect((await owner.versions.restore({ path: `${shared}/doc` })).path).toBe(`${own}/doc`)
+    expect(await guest.read('doc')).toBe('redacted')
+  })
+
+  test('uses a destination that was named, but not the shared folders below it', async () => {
+    const [own, target] = [unique(), unique()]
+    for (const path of [`${own}/a`, `${own}/in/secret`, `${target}/in/public`]) await put(path)
+    const [outer, inner] = [await link(target), await link(`${target}/in`)]
+    await owner.history.restoreHistory({ height: await seal(), path: own, target })
+    expect([await outer.read('a'), await inner.read('secret')]).toEqual([`${own}/a`, 404])
+  })
+
+  test('can be repeated into a shared folder that it has brought back', async () => {
+    const own = unique()
+    for (const name of ['a', 'b']) await put(`${own}/${name}`)
+    const { token } = await person([own])
+    const height = await seal()
+    await remove(own)
+    for (const name of ['a', 'b']) {
+      await owner.history.restoreHistory({ height, path: `${own}/${name}` })
+      expect(await accessTo(token, `${own}/${name}`)).toBe('write')
+    }
+  })
+
+  test("doesn't use or reveal an original that is out of the caller's reach", async () => {
+    const [own, hidden] = [unique(), unique()]
+    await put(`${own}/in/secret`)
+    const { client } = await person([own])
+    const height = await seal()
+    await move(`${own}/in`, hidden)
+    await mkdir(`${own}/in`)
+    await link(`${own}/in`)
+    const { detours } = await client.history.restoreHistory({ height, path: own })
+    expect(detours).toMatchObject([{ path: `${own}/in`, to: `${own}/in (restored)` }])
+  })
+
+  test('is refused if the caller has no other place for it', async () => {
+    const own = unique()
+    await put(`${own}/secret`)
+    const { client } = await person([own])
+    for (const path of [`${own}/secret`, own]) await remove(path, client)
+    await mkdir(own, client)
+    await link(own, client)
+    const restore = (namesakes: Namesakes) =>
+      client.versions.restore({ path: `${own}/secret`, namesakes })
+    await expect(restore('avoid')).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
+    expect((await restore('use')).path).toBe(`${own}/secret`)
+  })
+
+  test('says on the command line where it went, and --into-shared confirms', async () => {
+    const { top, photos, secret, height, safe } = await namesake('deleted')
+    const guest = await link(photos)
+    for (const command of [
+      ['history', 'restore', `${height}`, top],
+      ['restore', secret],
+    ]) {
+      const { stderr } = await run(command)
+      expect(stderr).toContain(`${safe} was used instead`)
+      expect(await guest.read('secret')).toBe(404)
+    }
+    await run(['history', 'restore', `${height}`, top, '--into-shared'])
+    expect(await guest.read('secret')).toBe('secret')
+  })
+
+  test.each(['y', '', 'q'])('asks on a terminal, and follows the answer "%s"', async (answer) => {
+    const { photos, secret, safe } = await namesake('deleted')
+    await link(photos)
+    await run(['restore', secret], { stdinTty: true, stdin: [Buffer.from(`${answer}\n`)] })
+    const found = [await text(secret), await text(`${safe}/secret`)]
+    expect(found.map(Boolean)).toEqual([answer === 'y', answer === ''])
+  })
+})
+
+describe('a link to a read-only folder', () => {
+  test('needs the permission of an admin, and stays when that is taken back', async () => {
+    const family = unique()
+    await put(`${family}/photos/a`)
+    await mkdir(`${family}/own`)
+    const { name, client } = await person([family], [`${family}/photos`])
+    for (const path of [family, `${family}/photos`, `${family}/photos/a`])
+      await expect(link(path, client)).rejects.toMatchObject(DENIED)
+    await link(`${family}/own`, client)
+    const drop = await client.access.createToken({ share: 'drop', paths: [family] })
+    const turned = client.access.setLink({ id: drop.token!.id, share: 'view' })
+    await expect(turned).rejects.toMatchObject(DENIED)
+
+    await run(['user', 'set', name, '--allow-links'])
+    await owner.access.setUser({ name, displayName: 'Kid' })
+    const guest = await link(`${family}/photos`, client)
+    await run(['user', 'set', name, '--no-allow-links'])
+    await expect(link(`${family}/photos`, client)).rejects.toMatchObject(DENIED)
+    expect(await guest.read('a')).toBe(`${family}/photos/a`)
+
+    const { id } = (await guest.listed())!
+    await client.access.setLink({ id, ttlMs: 3600_000, password: PASSWORD })
+    for (const change of [{ ttlMs: 0 }, { ttlMs: 7200_000 }, { password: '' }])
+      await expect(client.access.setLink({ id, ...change })).rejects.toMatchObject(DENIED)
+    await client.access.removeToken({ id })
   })
 })
 
