@@ -121,7 +121,14 @@ class Household {
     const creator = this.#pick([undefined, ...this.#holders.filter((each) => each.client)])
     const allowed = (this.#access.get(creator!)?.at(path) ?? 0) === 2 ? creator : undefined
     const request = { paths: [path], share: isLink ? ('view' as const) : ('' as const) }
-    const { secret, token } = await (allowed?.client ?? this.#owner).access.createToken(request)
+    const created = await (allowed?.client ?? this.#owner).access
+      .createToken(request)
+      .catch((error) => {
+        // A read-only folder below the path prevents a link.
+        if (!isLink || allowed === undefined || error.code !== 'PERMISSION_DENIED') throw error
+      })
+    if (created === undefined) return
+    const { secret, token } = created
     const name = `${isLink ? 'link' : 'token'} ${this.#holders.length}`
     this.log.push(`${allowed?.name ?? 'owner'}: create ${name} for ${path}`)
     const link = { id: token!.id, entryId, isFile: kind !== 'directory' }
