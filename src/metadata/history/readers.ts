@@ -52,7 +52,7 @@ interface Holder {
  * no choice of folder affects them. An upload link counts, because it can be turned into a link for
  * viewing.
  */
-export class Readers {
+export class FolderReaders {
   readonly #view: View
   readonly #holders = new Map<string, Holder>()
   /** The holders of each granted path, by its prefix. */
@@ -65,7 +65,7 @@ export class Readers {
   }
 
   /** Reads the credentials of everybody except the caller. Later changes to them are not noticed. */
-  static async read(view: View, options: AbortOptions & CallerOptions): Promise<Readers> {
+  static async read(view: View, options: AbortOptions & CallerOptions): Promise<FolderReaders> {
     const { caller } = options
     const callerToken = caller?.kind === 'token' ? readToken(view, caller.id) : undefined
     const self = caller?.kind === 'user' ? caller.id : callerToken?.user || undefined
@@ -77,7 +77,7 @@ export class Readers {
     const reading = (kind: Caller['kind'], id: string, version = 0): Caller => {
       return { kind, id, version, needs: 'read', skipsPathCheck: false }
     }
-    const readers = new Readers(view)
+    const readers = new FolderReaders(view)
     const limited = new Set<string | undefined>()
     for (const user of await listUsers(view, options)) {
       const credential = reading('user', user.name, loginVersion(user))

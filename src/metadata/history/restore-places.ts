@@ -27,7 +27,7 @@ import {
 } from '../namespace/index.js'
 import type { CallerOptions, View } from '../state-machine/index.js'
 import { mayWrite, scopeOfCaller } from '../users/index.js'
-import { folderIdAt, folderIdsAlong, Readers, type RestoredMoment } from './readers.js'
+import { FolderReaders, folderIdAt, folderIdsAlong, type RestoredMoment } from './readers.js'
 
 /**
  * What a restore does about shared namesakes: `avoid` takes detours, `use` writes into them, and
@@ -67,7 +67,7 @@ const BUCKET_NAME_CHARS_MAX = 's3://'.length + 63
 export class RestorePlaces {
   readonly #now: View
   readonly #options: AbortOptions & CallerOptions & NamesakeOptions
-  #readers: Promise<Readers> | undefined
+  #readers: Promise<FolderReaders> | undefined
   /** The removed folders among the past versions from `from` on. */
   #removed = { from: Number.POSITIVE_INFINITY, folders: new Map<DirectoryId, NumberedVersion>() }
 
@@ -100,7 +100,7 @@ export class RestorePlaces {
       return wanted
     // The command refuses this, in words that don't reveal the path.
     if (!this.#canSee(wanted)) return wanted
-    this.#readers ??= Readers.read(now, this.#options)
+    this.#readers ??= FolderReaders.read(now, this.#options)
     const readers = await this.#readers
     const original = copyOf ? undefined : this.#locationOf(folder)
     const known = new Set(readers.ofAll(copyOf ?? this.#nearestLocation(folder)))
