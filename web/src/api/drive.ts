@@ -216,7 +216,6 @@ export function copyPath(from: string, to: string, versionTo = 0): Promise<Chang
 }
 
 export type Changes = ResponseOf<'NamespaceService/FollowChanges'>
-export type Change = Changes['changes'][number]
 
 /** Streams changes to the drive's entries until the signal is aborted. */
 export function followChanges(options: Options): AsyncGenerator<Changes> {
