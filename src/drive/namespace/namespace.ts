@@ -553,8 +553,10 @@ export class Namespace {
     const { policy, from } = policyAt(then, placeOf(path))
     const policyFrom = from === undefined ? {} : { policyFrom: from }
     const notKept = options.at && info.cid && whyNotKept(view, info.path, info.cid)
+    const folderId = options.at ? undefined : entry.directoryId
     return {
       ...info,
+      ...(folderId !== undefined && { keepsVersions: undoWindows(view).windowMs(folderId) > 0 }),
       policy,
       ...policyFrom,
       ...putAuthorOf(entry),

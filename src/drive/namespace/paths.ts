@@ -11,8 +11,10 @@ import {
   coldParts,
   type EntryInfo,
   entryIn,
+  folderPolicy,
   holdersOf,
   isInScope,
+  isPublicPolicy,
   isShown,
   joinPath,
   namesOfPath,
@@ -53,6 +55,8 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
   // Don't give scoped callers the shared hash, because it may be known only because another user
   // has an identical file.
   const sha256 = info.sha256 ?? (scope ? undefined : cid && hashOf(view, cid))
+  const policy =
+    info.directoryId === undefined ? info.policy : folderPolicy(view, info.directoryId).policy
   return {
     path,
     name,
@@ -69,6 +73,7 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
     ...(entries !== undefined && { entries }),
     ...(expiresAtMs !== undefined && { expiresAtMs }),
     ...(details !== undefined && { details }),
+    ...(policy !== undefined && isPublicPolicy(view, policy) && { hasPublicPolicy: true }),
   }
 }
 

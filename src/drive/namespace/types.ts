@@ -46,6 +46,8 @@ export interface PathInfo {
    * The entry's current path, unless it has been removed. Set only in listings of a sealed state.
    */
   currentPath?: string
+  /** True if a file's storage policy, or the one that a folder passes on, is public. */
+  hasPublicPolicy?: boolean
   /** Target of a symbolic link. */
   target?: string
   /** Number of entries in a directory. */
@@ -94,6 +96,8 @@ export interface PathStat extends PathInfo, FileHolders, PutAuthor {
    * purged or deleted.
    */
   notKept?: string
+  /** Whether files that are replaced in a folder are kept. Set only for current folders. */
+  keepsVersions?: boolean
 }
 
 export interface ReadPathOptions extends CallOptions {

@@ -84,6 +84,7 @@ export function pathEntryToWire(info: PathInfo): PathEntry {
     id: info.id,
     sha256: info.sha256 === undefined ? '' : Buffer.from(info.sha256).toString('hex'),
     currentPath: info.currentPath ?? '',
+    hasPublicPolicy: info.hasPublicPolicy ?? false,
     userAttributes: [...(user ?? [])].map(([name, value]) => ({ name, value })),
   }
 }

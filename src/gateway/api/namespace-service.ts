@@ -189,6 +189,7 @@ export function namespaceService({
           ...(failuresTolerated !== undefined && { failuresTolerated }),
           ...(notKept !== undefined && { notKept }),
           ...(vault !== undefined && { vault }),
+          ...(stat.keepsVersions !== undefined && { keepsVersions: stat.keepsVersions }),
         }
       },
     },
