@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
-import { barriers, closeBrowser, hasBrowser, openPage } from './browser.js'
+import { barriers, closeBrowser, hasBrowser, logIn, openDrive, openPage, row } from './browser.js'
 
 afterAll(closeBrowser)
 
@@ -21,6 +21,7 @@ test.skipIf(!hasBrowser)(
     await page.getByLabel('Password').fill(JSON.parse(added.stdout).password)
     await page.getByRole('button', { name: 'Log in' }).click()
     await page.getByText('Google Pixel 8 (Android) and is connecting from 127.0.0.1').waitFor()
+    await page.getByText('The app can view files, but it can’t upload').waitFor()
     expect(await barriers(page)).toEqual([])
 
     const cookies = await page.context().cookies()
@@ -51,6 +52,33 @@ test.skipIf(!hasBrowser)(
     await page.getByRole('button', { name: 'Remove Google-Pixel-8' }).waitFor()
   },
 )
+
+test.skipIf(!hasBrowser)('the page that grants access says where the app may write', async () => {
+  const node = await spawnNode()
+  const added = await node.ok(['user', 'add', 'mira', '--json'])
+  const begun = await fetch(`${node.api}/index.php/login/v2`, { method: 'POST' })
+  const { login } = JSON.parse(await begun.text())
+  const hint = 'The app can add files only in'
+
+  const { page: owner } = await openDrive({ node })
+  await row(owner, 'mira').waitFor()
+  await owner.goto(login)
+  await owner.reload()
+  await owner.getByLabel('Belongs to').waitFor()
+  expect(await owner.getByText(hint).count()).toBe(0)
+  await owner.getByLabel('Belongs to').selectOption('mira')
+  await owner.getByText(`${hint} /mira.`).waitFor()
+
+  const { page } = await openPage(login, { isPhone: true })
+  await logIn(page, 'mira', JSON.parse(added.stdout).password)
+  await page.getByText(`${hint} /mira.`).waitFor()
+  expect(await barriers(page)).toEqual([])
+  await page.getByLabel('Limit to these folders').fill('/mira/phone')
+  await page.getByText(`${hint} /mira/phone.`).waitFor()
+  await page.getByRole('button', { name: 'Grant access' }).click()
+  await page.getByText('Access granted').waitFor()
+  await page.getByText(`${hint} /mira/phone.`).waitFor()
+})
 
 test.skipIf(!hasBrowser)('a phone logs in with the QR code, and gets previews', async () => {
   const node = await spawnNode({ env: { DPS_API_PUBLIC_URL: 'https://drive.example.org' } })

@@ -1,10 +1,12 @@
 /** The consent page that an app opens to request access to the drive. */
-import { type FormEvent, useState } from 'react'
-import { addAppDevice, forgetAppTicket, showAppLogin } from '../api/devices'
-import { person } from '../state/person'
+import { type FormEvent, type ReactNode, useState } from 'react'
+import { accessAt } from '../../../src/base/write-scope'
+import { addAppDevice, type Device, forgetAppTicket, showAppLogin } from '../api/devices'
+import { person, readUsers } from '../state/person'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { Mark } from '../ui/mark'
+import { AppFolders } from './app-folders'
 import { DeviceFields, readDeviceFields } from './device-fields'
 
 /**
@@ -15,13 +17,17 @@ export function AppLogin({ ticket }: { ticket: string }) {
   const { value: asker, error } = useQuery((signal) => showAppLogin(ticket, { signal }), ticket)
   const { user } = useStore(person)
   const [state, setState] = useState<'asking' | 'granting' | 'granted'>('asking')
+  const [wanted, setWanted] = useState<WantedDevice>()
+  const [device, setDevice] = useState<Device>()
   const [problem, setProblem] = useState('')
   if (state === 'granted') {
     return (
       <Outcome
         title="Access granted"
         text="You can return to the app now. To revoke its access at any time, go to Devices."
-      />
+      >
+        {device && <AppFolders rights={device} />}
+      </Outcome>
     )
   }
   if (error !== undefined) return <Outcome title="Couldn’t load the login request" text={error} />
@@ -38,8 +44,9 @@ export function AppLogin({ ticket }: { ticket: string }) {
     event.preventDefault()
     setState('granting')
     addAppDevice({ ...readDeviceFields(event.currentTarget), ticket }).then(
-      () => {
+      (granted) => {
         forgetAppTicket()
+        setDevice(granted.device)
         setState('granted')
       },
       ({ message }: Error) => {
@@ -61,8 +68,13 @@ export function AppLogin({ ticket }: { ticket: string }) {
         Continue only if you just started this login yourself. If someone sent you this link, they
         would get access to your files.
       </p>
-      <form className="fields add-device" onSubmit={grant}>
+      <form
+        className="fields add-device"
+        onSubmit={grant}
+        onChange={({ currentTarget }) => setWanted(readDeviceFields(currentTarget))}
+      >
         <DeviceFields name={nameFor(asker.app)} />
+        <WantedFolders wanted={wanted} />
         {problem && (
           <p className="note warn" role="alert">
             {problem}
@@ -81,12 +93,31 @@ export function AppLogin({ ticket }: { ticket: string }) {
   )
 }
 
-function Outcome({ title, text }: { title: string; text: string }) {
+type WantedDevice = ReturnType<typeof readDeviceFields>
+
+/** Shows where the app could write with the choices in the form, which is undefined until edited. */
+function WantedFolders({ wanted }: { wanted: WantedDevice | undefined }) {
+  const { user = '', paths = [], readOnly = false } = wanted ?? {}
+  const own = useStore(person)
+  const { value: users } = useQuery(async (signal) => (user === '' ? [] : readUsers(signal)), user)
+  const holder = user === '' ? own : users?.find(({ name }) => name === user)
+  if (holder === undefined) return null
+  const candidates = paths.length === 0 ? holder.paths : [...new Set([...paths, ...holder.paths])]
+  const writable = candidates.filter(
+    (path) =>
+      accessAt(holder, path) === 'write' &&
+      (paths.length === 0 || accessAt({ paths }, path) !== 'none'),
+  )
+  return <AppFolders rights={{ paths: writable, readOnly: readOnly || holder.role === 'reader' }} />
+}
+
+function Outcome({ title, text, children }: { title: string; text: string; children?: ReactNode }) {
   return (
     <main className="center app-login">
       <Mark state="whole" />
       <h1>{title}</h1>
       <p role="status">{text}</p>
+      {children}
       <a className="link" href="/" onClick={forgetAppTicket}>
         Open the drive
       </a>

@@ -25,6 +25,7 @@ import { AddressNote, ForOthers, LanLine } from '../ui/for-others'
 import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
+import { AppFolders } from './app-folders'
 import { DeviceFields, readDeviceFields } from './device-fields'
 
 const READ_EVERY_MS = 3_000
@@ -254,12 +255,13 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
 }
 
 function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | undefined }) {
-  const { address, loginName, secret } = app
+  const { address, loginName, secret, device } = app
   if (joinedName !== undefined) {
     return (
       <div className="link-box add-device" role="status">
         <h2>{joinedName} has joined</h2>
         <p>To back up its photos, turn on “Auto upload” in the app.</p>
+        {device && <AppFolders rights={device} />}
       </div>
     )
   }
@@ -275,6 +277,7 @@ function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | un
           </a>
           .
         </p>
+        {device && <AppFolders rights={device} />}
         <p className="muted small">
           Other apps can log in at {address.origin} as {loginName}, with this password:
         </p>
