@@ -1,15 +1,18 @@
 // @module-tag full
 /** Conflicts of sync in the web app, with a real node behind it. */
+import type { Page } from 'playwright-core'
 import { afterAll, expect, test } from 'vitest'
 import { photo } from '../support/photos.js'
 import {
   barriers,
   closeBrowser,
   hasBrowser,
+  logIn,
   openDrive,
   openPage,
   putFiles,
   requestFile,
+  row,
 } from './browser.js'
 
 afterAll(closeBrowser)
@@ -76,3 +79,43 @@ test.skipIf(!hasBrowser)('a user compares versions, and keeps one or both', asyn
   expect(await phone.getByRole('button', { name: /^Keep/ }).count()).toBe(0)
   expect(await barriers(phone)).toEqual([])
 })
+
+test.skipIf(!hasBrowser)(
+  'Conflicts and Trash are offered only to those who can use them',
+  async () => {
+    const { node, page } = await openDrive()
+    await node.ok(['mkdir', '/docs', '/other'])
+    const link = (on: Page, name: string) => on.getByRole('link', { name })
+    await link(page, 'Trash').waitFor()
+    expect(await link(page, 'Conflicts').count()).toBe(0)
+    await putFiles(node, { [COPY]: 'a', '/other/a.txt': 'a' })
+    await link(page, 'Conflicts').waitFor()
+    await node.ok(['rm', '-r', '/docs'])
+    await link(page, 'Conflicts').waitFor({ state: 'detached' })
+    await node.ok(['undo'])
+    await link(page, 'Conflicts').waitFor()
+
+    const added = await node.ok([
+      'user',
+      'add',
+      'noor',
+      '--role',
+      'reader',
+      '--path',
+      '/other',
+      '--json',
+    ])
+    const { page: phone } = await openPage(`${node.api}/#/other`, { isPhone: true })
+    const searched = phone.waitForResponse(/SearchPaths/)
+    await logIn(phone, 'noor', JSON.parse(added.stdout).password)
+    await searched
+    await row(phone, 'a.txt').waitFor()
+    expect(await link(phone, 'Trash').count()).toBe(0)
+    await phone.getByRole('button', { name: 'More', exact: true }).click()
+    await phone.getByRole('menuitem', { name: 'Devices' }).waitFor()
+    const conflicts = phone.getByRole('menuitem', { name: 'Conflicts' })
+    expect(await conflicts.count()).toBe(0)
+    await node.ok(['mv', COPY, '/other'])
+    await conflicts.waitFor()
+  },
+)

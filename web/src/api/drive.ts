@@ -36,6 +36,8 @@ export interface Entry {
    * deleted.
    */
   currentPath?: string
+  /** True if the storage policy lets anyone read the file, or new files in the folder. */
+  hasPublicPolicy?: boolean
   /** Where the file is stored. Set only in folder listings. */
   placement?: Placement
 }
@@ -55,7 +57,8 @@ function entryOf(wire: WireEntry): Entry {
   const { path, name, sizeBytes, sizeIsPartial, version, cid, entries } = wire
   const kind = wire.kind || 'file'
   const changedAt = Number(wire.mtimeNs / 1_000_000n)
-  return { path, name, kind, sizeBytes, sizeIsPartial, changedAt, version, cid, entries }
+  const entry = { path, name, kind, sizeBytes, sizeIsPartial, changedAt, version, cid, entries }
+  return wire.hasPublicPolicy ? { ...entry, hasPublicPolicy: true } : entry
 }
 
 interface Options {
@@ -106,12 +109,19 @@ export async function newestFiles(signal: AbortSignal): Promise<Entry[]> {
   return found
 }
 
+/** Maximum number of entries that a search returns. */
+export const SEARCH_RESULTS_MAX = 1000
+
 /**
  * Searches a folder recursively for entries whose paths match the words or glob patterns in `text`.
  */
 export async function searchPaths(path: string, text: string, options: Options): Promise<Entry[]> {
   const found: Entry[] = []
-  const pages = stream('NamespaceService/SearchPaths', { path, text }, options)
+  const pages = stream(
+    'NamespaceService/SearchPaths',
+    { path, text, limit: SEARCH_RESULTS_MAX },
+    options,
+  )
   for await (const { entries } of pages) found.push(...entries.map(entryOf))
   return found
 }
@@ -155,6 +165,15 @@ export async function statPath(path: string, options?: Options): Promise<Details
   return { entry: entryOf(entry!), putBy, holders, pendingHolders, failuresTolerated, vault }
 }
 
+/**
+ * Returns whether files that are replaced in a folder are kept as earlier versions, or undefined if
+ * the node is too old to say.
+ */
+export async function keepsVersions(folder: string): Promise<boolean | undefined> {
+  return (await call('NamespaceService/StatPath', { path: folder }, { isCurrent: true }))
+    .keepsVersions
+}
+
 /** Creates a folder. With `parents`, also creates any missing parent folders. */
 export async function makeFolder(path: string, { parents = false } = {}): Promise<void> {
   await call('NamespaceService/Mkdir', { path, parents })
@@ -168,14 +187,18 @@ export interface Changed {
 }
 
 /**
- * Moves or renames an entry, without overwriting the destination.
+ * Moves or renames an entry.
  *
- * @param version if set, the version that the source is expected to have
- * @throws ApiError `already_exists` if there is an entry at `to`, or `aborted` if the source has a
- *   different version
+ * @param expected the versions that the source and the destination must have. By default, the
+ *   destination must not exist
+ * @throws ApiError `already_exists` if there is an unexpected entry at `to`, or `aborted` if an
+ *   entry has a different version
  */
-export function movePath(from: string, to: string, version?: number): Promise<Changed> {
-  const expected = version === undefined ? {} : { versionFrom: version }
+export function movePath(
+  from: string,
+  to: string,
+  expected: { versionFrom?: number; versionTo?: number } = {},
+): Promise<Changed> {
   return call('NamespaceService/Move', { from, to, exactly: true, versionTo: 0, ...expected })
 }
 
@@ -204,6 +227,9 @@ export async function removePath(path: string): Promise<number | undefined> {
   return keptUntilMs > 0 ? change : undefined
 }
 
+/** Deadline of a copy, which takes time in proportion to the number of entries in a folder. */
+const COPY_TIMEOUT_MS = 24 * 3_600_000
+
 /**
  * Copies an entry without duplicating its data.
  *
@@ -212,7 +238,11 @@ export async function removePath(path: string): Promise<number | undefined> {
  *   entry has a different version
  */
 export function copyPath(from: string, to: string, versionTo = 0): Promise<Changed> {
-  return call('NamespaceService/Copy', { from, to, exactly: true, versionTo })
+  return call(
+    'NamespaceService/Copy',
+    { from, to, exactly: true, versionTo },
+    { timeoutMs: COPY_TIMEOUT_MS },
+  )
 }
 
 export type Changes = ResponseOf<'NamespaceService/FollowChanges'>

@@ -59,6 +59,8 @@ interface Options {
    * this for reads that a write depends on.
    */
   isCurrent?: boolean
+  /** Replaces the node's default deadline for the call. */
+  timeoutMs?: number
 }
 
 const STATUS_CODES: Record<number, string> = {
@@ -138,9 +140,14 @@ interface ErrorBody {
   details?: { debug?: { hint?: string; reason?: string } }[]
 }
 
-function headersOf(type: string, { isCurrent }: Options) {
+function headersOf(type: string, { isCurrent, timeoutMs }: Options) {
   const staleReads = isCurrent ? 'refuse' : 'accept'
-  return { 'content-type': type, 'connect-protocol-version': '1', 'dps-stale-reads': staleReads }
+  return {
+    'content-type': type,
+    'connect-protocol-version': '1',
+    'dps-stale-reads': staleReads,
+    ...(timeoutMs && { 'connect-timeout-ms': `${timeoutMs}` }),
+  }
 }
 
 /**

@@ -6,6 +6,7 @@ import { type Entry, parentOf } from '../api/drive'
 import type { Person } from '../api/people'
 import { clipboard } from '../state/clipboard'
 import {
+  mayChangeAnything,
   mayChangeOwn,
   person,
   refusalToChange,
@@ -13,6 +14,7 @@ import {
   refusalToLink,
   refusalToUse,
 } from '../state/person'
+import type { RelocationVerb } from '../state/relocate'
 import { changeStars, hasStar } from '../state/stars'
 
 export interface Command {
@@ -27,6 +29,8 @@ export interface Command {
    */
   readonly keys?: string
   readonly isDanger?: boolean
+  /** Leaves the command out of the menus. */
+  readonly isKeyOnly?: boolean
   /** Returns whether the command is available for this selection. */
   isPossible(chosen: readonly Entry[]): boolean
   /** Explains why the user may not run the command on a selection that it otherwise applies to. */
@@ -66,6 +70,7 @@ export function matchesKeys(event: KeyboardEvent, keys: string): boolean {
 const one = (chosen: readonly Entry[]) => chosen.length === 1
 const none = (chosen: readonly Entry[]) => chosen.length === 0
 const some = (chosen: readonly Entry[]) => chosen.length > 0
+const mayCopy = (chosen: readonly Entry[]) => some(chosen) && mayChangeAnything(person.value)
 const mayStar = (chosen: readonly Entry[]) => some(chosen) && mayChangeOwn(person.value)
 
 export interface CommandActions {
@@ -73,6 +78,7 @@ export interface CommandActions {
   download(chosen: readonly Entry[]): void
   share(entry: Entry): void
   rename(entry: Entry): void
+  chooseFolder(verb: RelocationVerb, chosen: readonly Entry[]): void
   cut(chosen: readonly Entry[]): void
   copy(chosen: readonly Entry[]): void
   paste(): void
@@ -137,10 +143,28 @@ function allCommands(actions: CommandActions): Definition[] {
       run: ([entry]) => actions.rename(entry!),
     },
     {
+      id: 'move',
+      needs: [refusalToChangeAll],
+      title: 'Move to…',
+      shortTitle: 'Move',
+      icon: 'move',
+      isPossible: some,
+      run: (chosen) => actions.chooseFolder('move', chosen),
+    },
+    {
+      id: 'copy-to',
+      needs: [refusalToUse],
+      title: 'Copy to…',
+      shortTitle: 'Copy',
+      icon: 'copy',
+      isPossible: mayCopy,
+      run: (chosen) => actions.chooseFolder('copy', chosen),
+    },
+    {
       id: 'cut',
       needs: [refusalToChangeAll],
       title: 'Cut',
-      shortTitle: 'Move',
+      isKeyOnly: true,
       icon: 'cut',
       keys: 'Ctrl X',
       isPossible: some,
@@ -150,9 +174,10 @@ function allCommands(actions: CommandActions): Definition[] {
       id: 'copy',
       needs: [refusalToUse],
       title: 'Copy',
+      isKeyOnly: true,
       icon: 'copy',
       keys: 'Ctrl C',
-      isPossible: some,
+      isPossible: mayCopy,
       run: actions.copy,
     },
     {
@@ -184,7 +209,7 @@ function allCommands(actions: CommandActions): Definition[] {
       title: 'Paste',
       icon: 'move',
       keys: 'Ctrl V',
-      isPossible: (chosen) => none(chosen) && clipboard.value.paths.size > 0,
+      isPossible: (chosen) => none(chosen) && clipboard.value.items.size > 0,
       run: actions.paste,
     },
     {

@@ -25,7 +25,7 @@ interface ContextMenuProps {
  */
 export function ContextMenu({ place, commands, chosen, onClose }: ContextMenuProps) {
   const anchor = useRef<HTMLSpanElement>(null)
-  const possible = commands.filter((command) => command.isPossible(chosen))
+  const possible = commands.filter((command) => !command.isKeyOnly && command.isPossible(chosen))
   const refusal = place && commands.findLast((command) => command.refusal(chosen))?.refusal(chosen)
   return (
     <>

@@ -13,14 +13,13 @@ import {
 } from 'react'
 import { type Entry, joinPath, parentOf } from '../api/drive'
 import { Account } from '../pages/account'
-import { Devices } from '../pages/devices'
 import { Links } from '../pages/links'
 import { OwnerAccountNote } from '../pages/owner-account'
 import { QuestionNotes } from '../pages/questions'
 import { Trash } from '../pages/trash'
 import { isMedia } from '../preview/kinds'
 import { Viewer } from '../preview/viewer'
-import { duplicate, leaving, nameOf, newFolder, remove, rename } from '../state/actions'
+import { leaving, nameOf, newFolder, remove, rename } from '../state/actions'
 import { paste, take } from '../state/clipboard'
 import { useCollection } from '../state/collections'
 import { download } from '../state/download'
@@ -30,6 +29,8 @@ import { sharedItem } from '../state/links'
 import { mayChange, person } from '../state/person'
 import { historyOf, openFolder, type Page, page, pathWithAncestors, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
+import { choosing, duplicate, nameQuestion } from '../state/relocate'
+import { useFollowSharing } from '../state/sharing'
 import { useFollowStars } from '../state/stars'
 import { PersistentStore, useStore } from '../state/store'
 import { system } from '../state/system'
@@ -54,7 +55,7 @@ import { NamesakeBox } from './namesake-box'
 import { OwnFolders } from './own-folders'
 import { QuotaLine } from './quota-line'
 import { RenamingContext } from './row'
-import { Search } from './search'
+import { Search, SearchScope } from './search'
 import { SelectionBar } from './selection-bar'
 import { ShareBox } from './share-box'
 import { Side } from './side'
@@ -66,7 +67,9 @@ import { useSearch } from './use-search'
 import { type View, ViewSwitch } from './view-switch'
 
 const Conflicts = lazy(() => import('../pages/conflicts'))
+const Devices = lazy(() => import('../pages/devices'))
 const History = lazy(() => import('../pages/history'))
+const RelocateDialogs = lazy(() => import('./relocate-dialogs'))
 
 const NOTHING: ReadonlySet<string> = new Set()
 const WITHOUT_FILES: readonly Page[] = [
@@ -102,6 +105,8 @@ export function Drive() {
   const [menu, setMenu] = useState<MenuPlace>()
   const [viewed, setViewed] = useState<Entry>()
   const [wanted, setWanted] = useState('')
+  const [isSearchLimited, setSearchLimited] = useState(false)
+  if (isSearchLimited && wanted === '') setSearchLimited(false)
   const [hasHelp, setHelp] = useState(false)
   const wantedView = useStore(view)
   const isGrid = wantedView !== 'list'
@@ -112,6 +117,7 @@ export function Drive() {
   const [isSheetOpen, setSheetOpen] = useState(false)
   const who = useStore(person)
   useFollowPublic(shown)
+  useFollowSharing(shown)
   useFollowStars(shown)
   const hasFiles = !WITHOUT_FILES.includes(shown)
   const isFolder = collection === undefined
@@ -146,7 +152,9 @@ export function Drive() {
     setWanted('')
   }, [shown])
 
-  const { found, error: searchError } = useSearch(isFolder ? folder : '/', listing.entries, wanted)
+  const searched = isFolder && isSearchLimited ? folder : '/'
+  const search = useSearch(searched, listing.entries, wanted)
+  const { found, error: searchError } = search
   const hasTimeline = isFolder && wanted === ''
   const isTimeline = hasTimeline && wantedView === 'timeline'
   const timeline = useTimeline(isTimeline && hasFiles ? { folder } : undefined, inFolder.entries)
@@ -166,7 +174,7 @@ export function Drive() {
     isWanted: needsTimes && !isInOrder && !isTimeline,
   })
   const datedFiles = useMemo(() => filesOf(dated).length, [dated])
-  const isListed = listing.isComplete && datedFiles === found.length
+  const isListed = listing.isComplete && !search.isSearching && datedFiles === found.length
   const unsorted = isTimeline ? timeline.entries : dated
   const entries = useMemo(() => {
     const sort = () => (isByDay ? sortByDay(unsorted) : sortEntries(unsorted, sorting))
@@ -178,8 +186,10 @@ export function Drive() {
   )
 
   const open = (entry: Entry | undefined) => {
-    if (entry?.kind === 'directory') openFolder(entry.path)
-    else setViewed(entry)
+    if (entry?.kind !== 'directory') return setViewed(entry)
+    // A search can find the open folder itself.
+    setWanted('')
+    openFolder(entry.path)
   }
   const addFolder = async () => {
     const path = await newFolder(folder)
@@ -200,6 +210,7 @@ export function Drive() {
     download,
     share: (entry) => sharedItem.set(entry),
     rename: ({ path }) => setRenamed(path),
+    chooseFolder: (verb, taken) => choosing.set({ verb, items: filesOf(taken) }),
     cut: (taken) => take(filesOf(taken), { isCut: true }),
     copy: (taken) => take(filesOf(taken), { isCut: false }),
     paste: () => paste(folder),
@@ -212,10 +223,13 @@ export function Drive() {
     },
   })
   const isSharing = useStore(sharedItem) !== undefined
+  const isChoosing = useStore(choosing) !== undefined
+  const isRelocating = useStore(nameQuestion) !== undefined || isChoosing
+  const hasDialog = hasHelp || isSharing || isRelocating
   useKeys({
     commands,
     chosen,
-    isOff: !hasFiles || hasHelp || isSharing || viewed !== undefined || renamed !== undefined,
+    isOff: !hasFiles || hasDialog || viewed !== undefined || renamed !== undefined,
     onPreview: setViewed,
     onHelp: () => setHelp(true),
   })
@@ -242,10 +256,10 @@ export function Drive() {
           <QuestionNotes />
           {shown === 'trash' && <Trash />}
           {shown === 'links' && <Links />}
-          {shown === 'devices' && <Devices />}
           {shown === 'account' && <Account />}
           <Suspense fallback={null}>
             {shown === 'conflicts' && <Conflicts />}
+            {shown === 'devices' && <Devices />}
             {shown === 'history' && <History key={folder} folder={folder} onOpen={setViewed} />}
           </Suspense>
           <ToastRegion />
@@ -287,6 +301,14 @@ export function Drive() {
               <Icon name="pane" />
             </button>
           </header>
+          {wanted.trim() !== '' && (
+            <SearchScope
+              folder={isFolder ? folder : '/'}
+              isLimited={isSearchLimited}
+              result={search}
+              onChange={setSearchLimited}
+            />
+          )}
           <ConnectionNote />
           <OwnerAccountNote />
           <QuestionNotes />
@@ -325,7 +347,13 @@ export function Drive() {
             {(isListed || error !== undefined) &&
               entries.length === 0 &&
               (!isTimeline || error !== undefined || found.length === 0) && (
-                <Empty page={shown} folder={folder} wanted={wanted} error={error} />
+                <Empty
+                  page={shown}
+                  folder={folder}
+                  wanted={wanted}
+                  error={error}
+                  onWiden={searched === '/' ? undefined : () => setSearchLimited(false)}
+                />
               )}
           </FileArea>
           <ToastRegion />
@@ -353,6 +381,7 @@ export function Drive() {
       <ShareBox />
       <LinkBox />
       <NamesakeBox />
+      <Suspense>{isRelocating && <RelocateDialogs />}</Suspense>
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}

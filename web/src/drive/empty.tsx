@@ -13,13 +13,15 @@ interface EmptyProps {
   /** The text in the search field. */
   wanted: string
   error: ApiError | undefined
+  /** Extends the search to the whole drive. Undefined if it already covers that. */
+  onWiden: (() => void) | undefined
 }
 
 /**
  * Shows a placeholder instead of the file list when a folder is empty, a search has no results, or
  * loading failed.
  */
-export function Empty({ page, folder, wanted, error }: EmptyProps) {
+export function Empty({ page, folder, wanted, error, onWiden }: EmptyProps) {
   const mayAdd = mayChange(useStore(person), folder)
   const hasBuckets = Boolean(useStore(folderStore('/')).buckets?.length)
   const atTop = hasBuckets ? 'No files outside S3 buckets yet' : 'Nothing in the drive yet'
@@ -47,14 +49,14 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
       <div className="empty">
         <Icon name="search" />
         <b>
-          No results for “{wanted}” in {nameOf(folder)}
+          No results for “{wanted}”{onWiden && ` in “${nameOf(folder)}”`}
         </b>
-        {folder === '/' ? (
+        {onWiden === undefined ? (
           <p>Search matches file names, not their contents.</p>
         ) : (
-          <a className="btn line" href="#/">
-            Go to the top folder
-          </a>
+          <button type="button" className="btn line" onClick={onWiden}>
+            Search the whole drive
+          </button>
         )}
       </div>
     )

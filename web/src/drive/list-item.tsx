@@ -43,7 +43,7 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
     getItems: () => {
       const keys = isSelected ? [...state.selectionManager.selectedKeys] : [path]
       const dragged = keys.flatMap((key) => state.collection.getItem(key)?.value ?? [])
-      return dragItems(filesOf(dragged).map((file) => file.path))
+      return dragItems(filesOf(dragged))
     },
   })
   const { buttonProps } = useButton(dragButtonProps, grip)
@@ -59,7 +59,7 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
   })
   // While renaming, keep the arrow keys from moving the focus out of the text field.
   if (isRenamed) delete props.onKeyDownCapture
-  const { paths, isCut } = useStore(clipboard)
+  const { items, isCut } = useStore(clipboard)
   const { x, y, width, height } = rect
   return (
     <div
@@ -68,7 +68,7 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
       className={isGrid ? 'tile' : 'row'}
       style={{ transform: `translate(${x}px, ${y}px)`, width, height }}
       data-selected={isSelected || undefined}
-      data-cut={(isCut && paths.has(path)) || undefined}
+      data-cut={(isCut && items.has(path)) || undefined}
       data-dragging={isDragging || undefined}
       data-drop-target={isDropTarget || undefined}
     >

@@ -7,6 +7,7 @@ import { historyOf } from '../state/place'
 import { useStore } from '../state/store'
 import { system } from '../state/system'
 import { changeTheme } from '../state/theme'
+import { useIsOffered } from '../state/usable-pages'
 import { plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { logOut } from './log-out'
@@ -15,6 +16,7 @@ import { logOut } from './log-out'
 export function MoreMenu() {
   const who = useStore(person)
   const isOwner = useIsOwner()
+  const isOffered = useIsOffered()
   const lacking = useStore(system)?.lacking ?? 0
   return (
     <MenuTrigger>
@@ -42,10 +44,12 @@ export function MoreMenu() {
             <Icon name="laptop" small />
             Devices
           </MenuItem>
-          <MenuItem href="#conflicts">
-            <Icon name="copy" small />
-            Conflicts
-          </MenuItem>
+          {isOffered('conflicts') && (
+            <MenuItem href="#conflicts">
+              <Icon name="copy" small />
+              Conflicts
+            </MenuItem>
+          )}
           {seesEverything(who) && (
             <MenuItem href="#system">
               <Icon name="settings" small />

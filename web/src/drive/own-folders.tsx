@@ -3,7 +3,7 @@ import { makeFolder, namesOf, statPath } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 import { nameOf, report } from '../state/actions'
 import { folderStore, readFolder } from '../state/folders'
-import { mayChange, mayUse, person } from '../state/person'
+import { mayChange, mayChangeAnything, mayUse, person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
@@ -45,11 +45,18 @@ export function OwnFolders({ folder }: { folder: string }) {
           <div key={path} className="note warn own-folders" role="status">
             <Icon name="alert" small />
             <p className="grow">
-              <b>Your folder “{nameOf(path)}” no longer exists.</b> If it was deleted, check the{' '}
-              <a className="link" href="#trash">
-                trash
-              </a>
-              . Otherwise, ask an administrator.
+              <b>Your folder “{nameOf(path)}” no longer exists.</b>{' '}
+              {mayChangeAnything(who) ? (
+                <>
+                  If it was deleted, check the{' '}
+                  <a className="link" href="#trash">
+                    trash
+                  </a>
+                  . Otherwise, ask an administrator.
+                </>
+              ) : (
+                'Ask an administrator.'
+              )}
             </p>
             {mayChange(who, path) && (
               <button type="button" className="btn tiny line" onClick={() => create(path)}>

@@ -5,7 +5,6 @@ import { useIsAdmin } from '../state/person'
 import {
   bucketOfPath,
   describePublic,
-  isMarkedPublic,
   makePrivate,
   nameOfBucket,
   publicBuckets,
@@ -13,20 +12,6 @@ import {
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { Icon } from '../ui/icons'
-
-/** Returns whether an entry should be marked as publicly accessible through S3. */
-export function useIsPublic(entry: Entry): boolean {
-  return isMarkedPublic(useStore(publicBuckets), entry)
-}
-
-/** Renders the globe icon that marks a public entry. */
-export function PublicMark() {
-  return (
-    <span className="public" title="Public" role="img" aria-label="Public">
-      <Icon name="globe" small />
-    </span>
-  )
-}
 
 /** Renders the public access section of the details pane, if the entry is in a public bucket. */
 export function PublicAccess({ entry }: { entry: Entry }) {

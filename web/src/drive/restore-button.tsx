@@ -3,9 +3,8 @@ import type { ReactNode } from 'react'
 import { Button } from 'react-aria-components/Button'
 import { Menu, MenuItem, MenuTrigger } from 'react-aria-components/Menu'
 import { Popover } from 'react-aria-components/Popover'
-import { writablePaths } from '../../../src/base/write-scope'
 import { nameOf, restoreCopy } from '../state/actions'
-import { mayChange, mayUse, person, refusalToChangeAll } from '../state/person'
+import { changeableFolders, mayUse, person, refusalToChangeAll } from '../state/person'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
 
@@ -35,7 +34,7 @@ export function RestoreButton(props: RestoreButtonProps) {
   } = props
   const who = useStore(person)
   const refusal = refusalToChangeAll(who, path)
-  const folders = writablePaths(who).filter((folder) => mayChange(who, folder))
+  const folders = changeableFolders(who)
   if (refusal === undefined) {
     return (
       <button

@@ -9,8 +9,8 @@ import { useStore } from '../state/store'
 import { Copies } from '../ui/copies'
 import { formatBytes, formatExactTime, formatTime, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
+import { AccessMarks } from './access-marks'
 import { Name } from './name'
-import { PublicMark, useIsPublic } from './public-access'
 
 export interface Renaming {
   /** Path of the entry that is being renamed. */
@@ -69,7 +69,6 @@ export function Row({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const shown = useStore(place)
   const isStarred = useStore(starred).entries.some(({ path }) => path === entry.path)
-  const isPublic = useIsPublic(entry)
   const folder = parentOf(entry.path)
   return (
     <>
@@ -79,20 +78,22 @@ export function Row({ entry }: { entry: Entry }) {
       ) : (
         <div className="what">
           <Name name={entry.name} />
-          {folder !== shown && <span className="where">in {nameOf(folder)}</span>}
+          {folder !== shown && (
+            <span className="where" title={folder}>
+              in {nameOf(folder)}
+            </span>
+          )}
           <span className="under">{underline(entry)}</span>
         </div>
       )}
-      {(isPublic || isStarred) && (
-        <span className="marks">
-          {isPublic && <PublicMark />}
-          {isStarred && (
-            <span className="star" title="Starred">
-              <Icon name="star" small />
-            </span>
-          )}
-        </span>
-      )}
+      <span className="marks">
+        <AccessMarks entry={entry} />
+        {isStarred && (
+          <span className="star" title="Starred">
+            <Icon name="star" small />
+          </span>
+        )}
+      </span>
       <span className="changed" title={formatExactTime(entry.changedAt)}>
         {formatTime(entry.changedAt)}
       </span>

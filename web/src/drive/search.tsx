@@ -1,7 +1,10 @@
-/** The search field. */
+/** The search field, and the switch that limits a search to the open folder. */
 import { type KeyboardEvent, useEffect, useRef } from 'react'
 import { SEARCH_CHARACTERS_MAX } from '../../../src/base/name-matcher'
+import { SEARCH_RESULTS_MAX } from '../api/drive'
+import { nameOf } from '../state/actions'
 import { Icon } from '../ui/icons'
+import type { SearchResult } from './use-search'
 
 interface SearchProps {
   text: string
@@ -44,5 +47,40 @@ export function Search({ text, onChange }: SearchProps) {
       />
       <kbd>/</kbd>
     </label>
+  )
+}
+
+interface SearchScopeProps {
+  /** The folder that the search can be limited to. There is no switch for `/`. */
+  folder: string
+  isLimited: boolean
+  result: SearchResult
+  onChange(isLimited: boolean): void
+}
+
+/** Says where the results come from, and offers to limit the search to the open folder. */
+export function SearchScope({ folder, isLimited, result, onChange }: SearchScopeProps) {
+  const where = isLimited ? 'this folder and its subfolders' : 'the whole drive'
+  const status = result.isSearching ? `Searching ${where}…` : `Results from ${where}`
+  const more = `. The search stopped at ${SEARCH_RESULTS_MAX.toLocaleString('en-US')} matches, so add a word to narrow it`
+  return (
+    <div className="search-scope">
+      {folder !== '/' && (
+        <label className="flex">
+          <input
+            type="checkbox"
+            role="switch"
+            checked={isLimited}
+            aria-checked={isLimited}
+            onChange={({ target }) => onChange(target.checked)}
+          />
+          <span className="cut">Only in “{nameOf(folder)}”</span>
+        </label>
+      )}
+      <p role="status">
+        {result.error ? 'The search failed, so results may be missing' : status}
+        {result.isCut && more}
+      </p>
+    </div>
   )
 }

@@ -23,7 +23,7 @@ interface SelectionBarProps {
 }
 
 /** Ids of the commands shown in the toolbar. The others are in the "More actions" menu. */
-const SHOWN = ['download', 'share', 'cut', 'rename', 'remove']
+const SHOWN = ['download', 'share', 'move', 'copy-to', 'rename', 'remove']
 
 /**
  * Formats the total size of the entries, prefixed with "over" if any size is only a lower bound.
@@ -39,13 +39,13 @@ export function totalOf(entries: readonly Entry[]): string {
  */
 export function SelectionBar(props: SelectionBarProps) {
   const { folder, entries, timeline, chosen, commands, onMore, onClear } = props
-  const { paths, isCut } = useStore(clipboard)
-  if (chosen.length === 0 && paths.size > 0) {
+  const { items, isCut } = useStore(clipboard)
+  if (chosen.length === 0 && items.size > 0) {
     const refusal = commands.find(({ id }) => id === 'paste')?.refusal(chosen)
     return (
       <div className="sub on" role="toolbar" aria-label="Clipboard">
         <span className="grow cut">
-          {countOf([...paths])} {isCut ? 'to move' : 'to copy'}
+          {countOf([...items.keys()])} {isCut ? 'to move' : 'to copy'}
           {refusal && `. ${refusal}`}
         </span>
         <button

@@ -5,6 +5,7 @@ import { addressOf, historyOf, page } from '../state/place'
 import { useStore } from '../state/store'
 import { type System, system } from '../state/system'
 import { changeTheme } from '../state/theme'
+import { useIsOffered } from '../state/usable-pages'
 import { Bar } from '../ui/blocks'
 import { formatBytes, overflowNote, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -52,6 +53,7 @@ export function Side({ folder, onNewFolder }: SideProps) {
   const shown = useStore(page)
   const who = useStore(person)
   const hasFolder = shown === 'files' || shown === 'history'
+  const isOffered = useIsOffered()
   const isTop = folder === '/'
   return (
     <nav className="side" aria-label="Places">
@@ -71,7 +73,7 @@ export function Side({ folder, onNewFolder }: SideProps) {
             <span>Drive</span>
           </a>
         </li>
-        {PLACES.map(([name, title, icon]) => (
+        {PLACES.filter(([name]) => isOffered(name)).map(([name, title, icon]) => (
           <li key={name} className={name}>
             <a
               href={name === 'history' ? historyOf('/') : `#${name}`}

@@ -5,15 +5,14 @@ import { CompanionBadge } from '../preview/companions'
 import { PlayMark } from '../preview/play-mark'
 import { useThumbnail } from '../preview/use-thumbnail'
 import { Icon } from '../ui/icons'
+import { AccessMarks } from './access-marks'
 import { Name } from './name'
-import { PublicMark, useIsPublic } from './public-access'
 import { Glyph, RenameField, RenamingContext } from './row'
 
 /** Renders an entry as its thumbnail or, if it has none, as an icon with its name. */
 export function Tile({ entry }: { entry: Entry }) {
   const renaming = useContext(RenamingContext)
   const picture = useThumbnail(entry)
-  const isPublic = useIsPublic(entry)
   return (
     <>
       {picture ? <img {...picture} alt="" /> : <Glyph entry={entry} />}
@@ -26,7 +25,7 @@ export function Tile({ entry }: { entry: Entry }) {
       )}
       {picture && <PlayMark entry={entry} />}
       <CompanionBadge entry={entry} />
-      {isPublic && <PublicMark />}
+      <AccessMarks entry={entry} />
       <span className="tick">
         <Icon name="check" small />
       </span>

@@ -99,7 +99,7 @@ export function useKeys(init: KeysInit): void {
       const refusal = refusalToChange(person.value, place.value)
       if (refusal && files.length > 0) showToast(refusal)
       else if (files.length > 0) uploadFiles(files, place.value)
-      else if (clipboard.value.paths.size > 0) paste(place.value)
+      else if (clipboard.value.items.size > 0) paste(place.value)
     }
     // Listen in the capture phase, because the list would use the space bar for selection.
     addEventListener('keydown', onKey, { capture: true })

@@ -44,7 +44,7 @@ const STATES: Record<string, readonly [text: string, icon: string]> = {
 }
 
 /** Lists the devices with their sync status, and lets the user add and remove devices. */
-export function Devices() {
+export default function Devices() {
   const ask = (signal: AbortSignal) => listDevices({ signal })
   const { value: devices, error, read } = useQuery(ask, '', READ_EVERY_MS)
   const [isAdding, setAdding] = useState(false)

@@ -9,6 +9,7 @@ import { place, systemPage } from '../state/place'
 import { useStore } from '../state/store'
 import { system, useSystem } from '../state/system'
 import { transfers } from '../state/transfers'
+import { useFollowConflicts } from '../state/usable-pages'
 import { FirstRun } from './first-run'
 
 /** The settings pages, which are loaded on demand. */
@@ -31,6 +32,7 @@ export function Home() {
   // deleted.
   const [isOpen, setOpen] = useState(false)
   useChanges()
+  useFollowConflicts()
   useSystem()
   useEffect(() => {
     void readFolder('/')

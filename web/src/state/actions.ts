@@ -1,12 +1,11 @@
 /**
- * File operations: create, rename, move, copy, delete and restore. Listings are updated
- * optimistically before the node responds, and are corrected if the node rejects the change.
+ * File operations: create, rename, delete and restore. Listings are updated optimistically before
+ * the node responds, and are corrected if the node rejects the change. `relocate.ts` moves and
+ * copies entries into other folders.
  */
 import { isMediaName, mayBeInItem, renameItem, separatedBy } from '../../../src/base/photo-items'
 import { peopleWithFolderIn } from '../../../src/base/write-scope'
 import {
-  type Changed,
-  copyPath,
   type Entry,
   joinPath,
   makeFolder,
@@ -22,7 +21,7 @@ import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { filesOf, pathsByItem } from './items'
 import { detoursText, restoreWithChoice } from './namesakes'
-import { displayNameOf, person, readUsers, refusalToChangeAll } from './person'
+import { displayNameOf, person, readUsers } from './person'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
 
@@ -35,12 +34,15 @@ export const leaving = new Store<ReadonlySet<string>>(new Set())
  */
 export const arriving = new Store<ReadonlySet<string>>(new Set())
 
-function hide(paths: readonly string[]): void {
+/** Hides entries from all listings until {@link unhide} is called. */
+export function hide(paths: readonly string[]): void {
   leaving.set(new Set([...leaving.value, ...paths]))
 }
 
-function unhide(paths: readonly string[]): void {
-  leaving.set(new Set([...leaving.value].filter((path) => !paths.includes(path))))
+/** Ends the effect of {@link hide}. */
+export function unhide(paths: readonly string[]): void {
+  const shown = new Set(paths)
+  leaving.set(new Set([...leaving.value].filter((path) => !shown.has(path))))
 }
 
 /** Shows an error to the user as a toast. */
@@ -95,7 +97,7 @@ export function countOf(paths: readonly string[]): string {
  * Describes paths for a toast: a single path by its quoted name, and several by their count ("3
  * items").
  */
-function whatOf(paths: readonly string[]): string {
+export function whatOf(paths: readonly string[]): string {
   return paths.length === 1 ? `“${nameOf(paths[0]!)}”` : countOf(paths)
 }
 
@@ -149,7 +151,7 @@ function separatedIn(entry: Entry, to: readonly string[]) {
 }
 
 /** Returns the paths that the files of one item get if its main file, the first, moves to `to`. */
-function renamedPaths(paths: readonly string[], to: string): string[] {
+export function renamedPaths(paths: readonly string[], to: string): string[] {
   if (paths.length === 1) return [to]
   return renameItem(paths.map(nameOf), nameOf(to)).map((name) => joinPath(parentOf(to), name))
 }
@@ -167,20 +169,6 @@ async function moveTogether(moves: readonly Move[], text: string): Promise<void>
   else showToast(`An item named “${nameOf(to)}” already exists.`)
 }
 
-/**
- * Moves entries into a folder and offers to undo the change. Skips entries that are already there
- * or would move into themselves.
- */
-export async function moveInto(paths: readonly string[], folder: string): Promise<void> {
-  const moves = paths
-    .filter((path) => parentOf(path) !== folder && !`${folder}/`.startsWith(`${path}/`))
-    .map((path): Move => [path, joinPath(folder, nameOf(path))])
-  const move = pathsByItem(paths).length < paths.length ? moveTogether : moveAll
-  const refusal = moves.map(([from]) => refusalToChangeAll(person.value, from)).find(Boolean)
-  if (refusal !== undefined) showToast(`Nothing was moved. ${refusal}`)
-  else if (moves.length > 0) await move(moves, `Moved ${whatOf(paths)} to “${nameOf(folder)}”`)
-}
-
 type Move = [from: string, to: string]
 
 /** Stops at the first move that fails. With `rollsBack`, the earlier ones are then undone. */
@@ -192,7 +180,7 @@ async function moveAll(
   const changes: number[] = []
   // Dismiss the previous toast, whose undo button would now undo the wrong change.
   dismissToast()
-  for (const [from, to] of moves) moveInListing(from, to)
+  for (const [from, to] of moves) renameInListing(from, to)
   const hidden = moves.map(([from]) => from)
   hide(hidden)
   arriving.set(new Set(moves.map(([, to]) => to)))
@@ -207,10 +195,18 @@ async function moveAll(
   arriving.set(new Set())
   void refreshAround(moves.flat()).then(() => unhide(hidden))
   if (changes.length < moves.length) return
-  const undo = () => void undoAll(changes, moves.flat())
+  await reportMove(text, hidden, () => void undoAll(changes, moves.flat()))
+}
+
+/** Shows the toast of a move, with a warning if permissions did not follow the paths in `from`. */
+export async function reportMove(
+  text: string,
+  from: readonly string[],
+  undo: () => void,
+): Promise<void> {
   showToast(text, { undo })
   const shown = toast.value
-  const names = await peopleLeftBehind(moves)
+  const names = await peopleLeftBehind(from)
   if (names === '' || toast.value !== shown) return
   const warning = `Folder access for ${names} still points to the old location. Review it under People in Settings.`
   showToast(`${text}. ${warning}`, { undo })
@@ -220,9 +216,9 @@ async function moveAll(
  * Returns the comma-separated names of the users whose permissions still refer to the old path
  * after a move, which happens only while a member runs 0.3.0. Only admins can look this up.
  */
-async function peopleLeftBehind(moves: readonly Move[]): Promise<string> {
+async function peopleLeftBehind(from: readonly string[]): Promise<string> {
   const users = person.value.role === 'admin' ? await readUsers().catch(() => []) : []
-  const found = new Set(moves.flatMap(([from]) => peopleWithFolderIn(users, from)))
+  const found = new Set(from.flatMap((path) => peopleWithFolderIn(users, path)))
   return [...found].map(displayNameOf).join(', ')
 }
 
@@ -240,12 +236,9 @@ export async function undoAll(changes: readonly number[], paths: readonly string
   }
 }
 
-function moveInListing(from: string, to: string): void {
-  const isRename = parentOf(from) === parentOf(to)
+function renameInListing(from: string, to: string): void {
   changeListing(parentOf(from), (entries) =>
-    isRename
-      ? entries.map((one) => (one.path === from ? { ...one, path: to, name: nameOf(to) } : one))
-      : entries.filter(({ path }) => path !== from),
+    entries.map((one) => (one.path === from ? { ...one, path: to, name: nameOf(to) } : one)),
   )
 }
 
@@ -317,57 +310,12 @@ export async function restoreCopy(
 }
 
 /**
- * Adds or increments the number at the end of a file name: `Plan.pdf` → `Plan 2.pdf` →
- * `Plan 3.pdf`.
+ * Adds or increments the number at the end of a name: `Plan.pdf` → `Plan 2.pdf` → `Plan 3.pdf`. The
+ * name of a folder has no extension, and neither has one like `.profile`.
  */
-export function nextName(path: string): string {
-  const [, stem = path, ending = ''] = /^(.*?)(\.[^./]*)?$/s.exec(path) ?? []
+export function nextName(path: string, kind: Entry['kind'] = 'file'): string {
+  const ending = (kind !== 'directory' && /(?<=[^/])\.[^./]*$/.exec(path)?.[0]) || ''
+  const stem = path.slice(0, path.length - ending.length)
   const [, name = stem, number] = /^(.*) (\d{1,3})$/s.exec(stem) ?? []
   return `${name} ${number === undefined ? 2 : Number(number) + 1}${ending}`
-}
-
-/** Copies each entry within its own folder, under the next available name. */
-export async function duplicate(entries: readonly Entry[]): Promise<void> {
-  const paths = entries.map(({ path }) => path)
-  for (const folder of new Set(paths.map(parentOf))) {
-    await copyInto(
-      paths.filter((path) => parentOf(path) === folder),
-      folder,
-    )
-  }
-}
-
-/**
- * Copies entries into a folder. If a name is already in use there, the copy gets the next available
- * name, and the copies of its companions are named to match.
- */
-export async function copyInto(paths: readonly string[], folder: string): Promise<void> {
-  dismissToast()
-  const copies: Changed[] = []
-  try {
-    if (!folderStore(folder).value.isComplete) await readFolder(folder)
-    const taken = new Set(folderStore(folder).value.entries.map(({ path }) => path))
-    for (const files of pathsByItem(paths)) {
-      let to = joinPath(folder, nameOf(files[0]!))
-      let targets = files.map((path) => joinPath(folder, nameOf(path)))
-      while (targets.some((path) => taken.has(path))) {
-        to = nextName(to)
-        targets = renamedPaths(files, to)
-      }
-      for (const [at, target] of targets.entries()) {
-        copies.push(await copyPath(files[at]!, target))
-        taken.add(target)
-      }
-    }
-    showToast(`Copied ${whatOf(paths)}`, {
-      undo: () =>
-        void undoAll(
-          copies.map(({ version }) => version),
-          copies.map(({ path }) => path),
-        ),
-    })
-  } catch (error) {
-    report(error)
-  }
-  await readFolder(folder)
 }

@@ -3,23 +3,27 @@
  * folder.
  */
 import type { Entry } from '../api/drive'
-import { copyInto, moveInto } from './actions'
+import { whatOf } from './actions'
 import { person, refusalToChange } from './person'
+import { type Movable, relocate } from './relocate'
 import { Store } from './store'
 import { showToast } from './toasts'
 
 export interface Clipboard {
-  readonly paths: ReadonlySet<string>
+  /** The entries by path. */
+  readonly items: ReadonlyMap<string, Movable>
   readonly isCut: boolean
 }
 
-const EMPTY: Clipboard = { paths: new Set(), isCut: false }
+const EMPTY: Clipboard = { items: new Map(), isCut: false }
 
 export const clipboard = new Store(EMPTY)
 
 /** Puts entries on the app's clipboard, to be moved (`isCut`) or copied by the next paste. */
 export function take(entries: readonly Entry[], { isCut }: { isCut: boolean }): void {
-  clipboard.set({ paths: new Set(entries.map(({ path }) => path)), isCut })
+  const items = new Map(entries.map((entry) => [entry.path, entry]))
+  clipboard.set({ items, isCut })
+  showToast(`To ${isCut ? 'move' : 'copy'} ${whatOf([...items.keys()])}, open a folder and paste`)
   // Overwrite the system clipboard, because any local files copied earlier would be pasted instead.
   void navigator.clipboard?.writeText(entries.map(({ name }) => name).join('\n')).catch(() => {})
 }
@@ -29,14 +33,16 @@ export function clearClipboard(): void {
   clipboard.set(EMPTY)
 }
 
-/** Copies or moves the clipboard's entries into `folder`. A move also clears the clipboard. */
+/**
+ * Copies or moves the clipboard's entries into `folder`. A move also clears the clipboard, unless it
+ * is refused or cancelled.
+ */
 export function paste(folder: string): void {
-  const { paths, isCut } = clipboard.value
+  const { items, isCut } = clipboard.value
   const refusal = refusalToChange(person.value, folder)
   if (refusal !== undefined) showToast(refusal)
-  else if (!isCut) void copyInto([...paths], folder)
   else {
-    void moveInto([...paths], folder)
-    clearClipboard()
+    const onStart = isCut ? clearClipboard : undefined
+    void relocate(isCut ? 'move' : 'copy', [...items.values()], folder, onStart)
   }
 }

@@ -82,7 +82,7 @@ export async function keepAll(path: string, sides: readonly Entry[]): Promise<vo
   try {
     for (const copy of sides.filter((side) => side.path !== path)) {
       const to = await freePathFor(path, copy)
-      changes.push((await movePath(copy.path, to, copy.version)).version)
+      changes.push((await movePath(copy.path, to, { versionFrom: copy.version })).version)
       names.push(`“${nameOf(to)}”`)
     }
   } finally {

@@ -2,7 +2,7 @@
  * The logged-in user and their permissions. The app hides the buttons for actions that the user
  * can't perform.
  */
-import { accessAt, WriteScope } from '../../../src/base/write-scope'
+import { accessAt, WriteScope, writablePaths } from '../../../src/base/write-scope'
 import { namesOf } from '../api/drive'
 import { listUsers, type Person, readPerson, type User } from '../api/people'
 import { isDevice, loadCommandForm } from './commands'
@@ -78,6 +78,16 @@ export function seesEverything({ paths }: Person): boolean {
 /** Returns whether the user can add and modify files in a folder. */
 export function mayChange(who: Person, folder: string): boolean {
   return who.role !== 'reader' && new WriteScope(who).has(folder)
+}
+
+/** Returns the user's own folders in which they can add and modify files. */
+export function changeableFolders(who: Person): string[] {
+  return writablePaths(who).filter((folder) => mayChange(who, folder))
+}
+
+/** Returns whether the user can modify files anywhere. A viewer can't. */
+export function mayChangeAnything(who: Person): boolean {
+  return changeableFolders(who).length > 0
 }
 
 /**

@@ -91,3 +91,9 @@ export function pathWithAncestors(path: string): string[] {
   for (const name of namesOf(path)) folders.push(joinPath(folders.at(-1)!, name))
   return folders
 }
+
+/** Returns whether any of the `inner` paths is at or below one of the `outer` paths. */
+export function includesAny(outer: readonly string[], inner: Iterable<string>): boolean {
+  const all = new Set(outer)
+  return [...inner].some((path) => pathWithAncestors(path).some((above) => all.has(above)))
+}

@@ -1,0 +1,82 @@
+/** The dialog that asks what to do when a move or copy meets names that already exist. */
+import { nameOf } from '../state/actions'
+import type { Movable, NameQuestion } from '../state/relocate'
+import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
+import { MessageBox } from '../ui/message-box'
+import { Name } from './name'
+import { KindGlyph } from './row'
+
+const SHOWN_MAX = 4
+
+function describe({ kind, sizeBytes, changedAt }: Movable): string {
+  const what = { file: formatBytes(sizeBytes), directory: 'folder', symlink: 'link' }[kind]
+  return `${what}, changed ${formatTimeInSentence(changedAt)}`
+}
+
+/** Explains what replacing does, or why it isn't offered. */
+function aboutReplacing({ clashes, keepsVersions }: NameQuestion): string {
+  const replaceable = clashes.filter(({ isReplaceable }) => isReplaceable).length
+  if (replaceable === 0) return 'Folders are never replaced or merged.'
+  if (keepsVersions === undefined) return 'To replace files, update the drive first.'
+  if (!keepsVersions)
+    return 'Files can’t be replaced, because this folder keeps no earlier versions.'
+  const rest = replaceable < clashes.length ? ' Folders are never replaced, so both are kept.' : ''
+  return `A replaced file is kept as an earlier version.${rest}`
+}
+
+/** Offers to keep both entries, to replace files or to skip. The choice applies to all of them. */
+export function NameClashBox({ question }: { question: NameQuestion }) {
+  const { verb, folder, clashes, hasOthers, keepsVersions, answer } = question
+  const what =
+    clashes.length === 1
+      ? `“${clashes[0]!.existing.name}” already exists`
+      : `${plural(clashes.length, 'item')} already exist`
+  const title = `${what} in “${nameOf(folder)}”`
+  return (
+    <MessageBox title={title} isOpen onClose={() => answer()}>
+      <div className="relocate">
+        <h2>{title}</h2>
+        <ul className="clashes">
+          {clashes.slice(0, SHOWN_MAX).map(({ item, existing }) => (
+            <li key={item.path}>
+              <KindGlyph kind={item.kind} name={existing.name} />
+              <span className="grow">
+                <Name name={existing.name} />
+                <span className="caption own-line">Already there: {describe(existing)}</span>
+                <span className="caption own-line">
+                  To {verb}: {describe(item)}
+                </span>
+              </span>
+            </li>
+          ))}
+          {clashes.length > SHOWN_MAX && (
+            <li className="muted">
+              and {(clashes.length - SHOWN_MAX).toLocaleString('en-US')} more
+            </li>
+          )}
+        </ul>
+        <p className="small muted">
+          If you keep both, a number is added to the new name. {aboutReplacing(question)}
+        </p>
+        <footer>
+          <button type="button" className="btn" onClick={() => answer()}>
+            Cancel
+          </button>
+          {hasOthers && (
+            <button type="button" className="btn line" onClick={() => answer('skip')}>
+              Skip
+            </button>
+          )}
+          {keepsVersions && clashes.some(({ isReplaceable }) => isReplaceable) && (
+            <button type="button" className="btn line" onClick={() => answer('replace')}>
+              Replace
+            </button>
+          )}
+          <button type="button" className="btn main" onClick={() => answer('both')}>
+            Keep both
+          </button>
+        </footer>
+      </div>
+    </MessageBox>
+  )
+}
