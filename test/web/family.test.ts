@@ -174,7 +174,7 @@ describe.skipIf(!hasBrowser)('a family', () => {
         await row(page, 'beach.txt').click({ button: 'right' })
         const items = await page.getByRole('menuitem').allInnerTexts()
         expect(items.join()).toContain('Download')
-        expect(items.join()).not.toMatch(/Rename|Cut|Delete/)
+        expect(items.join()).not.toMatch(/Rename|Move|Delete/)
       }
       const statuses = await page.evaluate(`Promise.all(['GET', 'PUT', 'DELETE'].map(
         async (method) => (await fetch('/v1/files/photos/beach.txt', { method })).status))`)
