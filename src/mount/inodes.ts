@@ -95,6 +95,8 @@ export interface Inode {
    * the folder's entries.
    */
   givenMtimeNs?: bigint | undefined
+  /** When this mount last changed a folder's entries, in nanoseconds since the epoch. */
+  touchedNs?: bigint
   /**
    * The FUSE lookup count: the number of references that the kernel has received and not yet
    * forgotten.
@@ -148,9 +150,13 @@ export function limitFreshness(inode: Inode): void {
 
 function setFacts(inode: Inode, facts: EntryMetadata): void {
   // Keep the local ctime. The node commits a change slightly after it was made here, and programs
-  // such as git compare ctimes.
+  // such as git and tar compare ctimes. A folder's version also covers its subfolders, so only the
+  // change feed can tell that somebody else has changed it.
   const { kind, ctimeNs, version } = inode.facts
-  const isSame = version === facts.version && kind === 'file'
+  const isSame =
+    kind === 'file'
+      ? version === facts.version
+      : ctimeNs === inode.touchedNs && inode.freshUntil > 0
   inode.facts = isSame ? { ...facts, ctimeNs } : facts
   inode.requestedMs = performance.now()
   inode.freshUntil = inode.requestedMs + FRESH_MS
@@ -203,6 +209,7 @@ export function touch(folder: Inode): void {
   limitFreshness(folder)
   const mtimeNs = nowNs()
   folder.facts = { ...folder.facts, mtimeNs, ctimeNs: mtimeNs }
+  folder.touchedNs = mtimeNs
   folder.givenMtimeNs = undefined
 }
 

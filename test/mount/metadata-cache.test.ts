@@ -5,7 +5,7 @@ import type { EntryChange } from '../../src/api-protocol/index.js'
 import { DpsError } from '../../src/base/index.js'
 import { ChangeFollower } from '../../src/mount/changes.js'
 import { FolderListing, folderLoader } from '../../src/mount/folder-listing.js'
-import type { Inode } from '../../src/mount/inodes.js'
+import { FRESH_MS, type Inode, touch } from '../../src/mount/inodes.js'
 import { MountJournal } from '../../src/mount/journal.js'
 import { Tree } from '../../src/mount/tree.js'
 import { tempDir } from '../support/temp.js'
@@ -175,4 +175,17 @@ test('mount cache: replacing the mounted folder invalidates everything in it', a
   change('removed', '/d/f')
   change('moved', '/d', '/e')()
   expect(await sizeOf('f')).toBe('missing')
+})
+
+test("mount cache: a folder keeps the ctime of this mount's change until somebody else changes it", async () => {
+  const { tree, folder, change, calls } = await mountOf()
+  const ctime = async () => (await tree.current(folder)).facts.ctimeNs
+  touch(folder)
+  const shown = await ctime()
+  advance(performance, 2 * FRESH_MS)
+  calls.length = 0
+  expect(await ctime()).toBe(shown)
+  expect(calls).toContain('/d')
+  change('added', '/d/g')()
+  expect(await ctime()).toBe(ENTRY.ctimeNs)
 })
