@@ -44,7 +44,15 @@ export * from './owned-files.js'
 export type { PacedWorkerComponents } from './paced-worker.js'
 export * from './paced-worker.js'
 export { WorkerPart } from './paced-worker.js'
-export { captureTimeOf, datedCompanions, isMediaName, itemsOf, mayBeInItem } from './photo-items.js'
+export {
+  captureTimeOf,
+  datedCompanions,
+  isMediaName,
+  itemsOf,
+  mayBeInItem,
+  roleOf,
+  VARIANT_ROLES,
+} from './photo-items.js'
 export { grouped, plural } from './plural.js'
 export * from './processes.js'
 export * from './random.js'

@@ -27,8 +27,20 @@ const AVCHD = /\.MTS$|\d\.mts$/
 const SIDECAR = /\.(xmp|aae|thm)$/i
 const JSON_FILE = /^(.+?)(\(\d+\))?\.json$/is
 /** Google Takeout's suffix for an edited copy, which depends on the account's language. */
-const EDITED =
-  /-(?:edited|bearbeitet|modifi\u00e9|editado|ha editado|editada|modificato|bewerkt|edytowane|redigert|redigerad|\u7de8\u96c6\u6e08\u307f)(?=(\(\d+\))?$)/i
+const EDITED_SUFFIXES = [
+  ...['-edited', '-bearbeitet', '-modifi\u00e9', '-editado', '-ha editado', '-editada', '-editat'],
+  ...['-modificato', '-bewerkt', '-edytowane', '-redigert', '-redigerad'],
+  ...['-\u7de8\u96c6\u6e08\u307f', '-\u7f16\u8f91'],
+]
+/** Every way in which a suffix can be truncated, down to its first letter. */
+const CUT_SUFFIXES = EDITED_SUFFIXES.flatMap((suffix) =>
+  Array.from({ length: suffix.length - 2 }, (_, at) => suffix.slice(0, at + 2)),
+)
+/** Takeout truncates a name to 51 characters, which leaves a stem of 46 or 47. */
+const EDITED = new RegExp(
+  `(?:${EDITED_SUFFIXES.join('|')}|(?:${CUT_SUFFIXES.join('|')})(?<=^.{46,47}))(?=(\\(\\d+\\))?$)`,
+  'i',
+)
 /** The suffix of a copy that Google Photos has stylised. In lower case, it is an ordinary word. */
 const EFFECTS = /-EFFECTS(?=(\(\d+\))?$)/
 /** Matches names that cameras generate, such as `IMG_1234` or `20210704_101500`. */
@@ -113,6 +125,8 @@ class Owners<T extends SizedName> {
     const [, plain = stem, counter = ''] = /^(.*)(\(\d+\))$/s.exec(stem) ?? []
     const extension = extensionOf(name)
     this.#addTitle(stem + extension, '', item)
+    // A long name may merely look like a truncated `-edited`.
+    if (isEdited(name)) this.#addTitle(name.normalize(), '', item)
     if (counter !== '') this.#addTitle(plain + extension, counter, item)
   }
 
@@ -195,6 +209,9 @@ export function itemsOf<T extends SizedName>(
   return items
 }
 
+/** The roles of the companions that are another form of the photo, rather than data about it. */
+export const VARIANT_ROLES = ['RAW', 'Live', 'Edited']
+
 /** Describes what a companion adds to its photo: `RAW`, `Live`, `Edited`, or its file type. */
 export function roleOf(name: string): string {
   if (RAW.test(name)) return 'RAW'
@@ -206,7 +223,8 @@ export function roleOf(name: string): string {
 /** Returns the suffix that marks an edited copy after a rename, or '' for other files. */
 function editSuffixOf(name: string): string {
   const stem = stemOf(name).normalize()
-  const [edited = ''] = EDITED.exec(stem) ?? []
+  const [found = ''] = EDITED.exec(stem) ?? []
+  const edited = CUT_SUFFIXES.includes(found.toLowerCase()) ? '-edited' : found
   const [effects = ''] = EFFECTS.exec(stem.replace(EDITED, '')) ?? []
   return effects + edited || (isMediaName(name) && isEdited(name) ? '-edited' : '')
 }

@@ -24,6 +24,9 @@ const ITEMS = [
   ['g-bearbeitet.jpg', 'g.jpg.json'],
   ['IMG_2.jpg', 'IMG_2.json'],
   ['i.jpg', 'i-ha editado.jpg', 'i.jpg.json'],
+  ['k.jpg', 'k-editat.jpg', 'k-编辑.jpg'],
+  [`${'l'.repeat(43)}.jpg`, `${'l'.repeat(43)}-edi.jpg`, `${'l'.repeat(43)}.jp.json`],
+  [`${'m'.repeat(45)}-b.jpg`, `${'m'.repeat(45)}-.json`],
   ['IMG_6.jpg', 'IMG_6-EFFECTS.jpg', 'IMG_6.json'],
   ['IMG_0003.HEIC', 'IMG_0003.MOV', 'IMG_E0003.HEIC', 'IMG_0003.AAE', 'IMG_0003.MOV.json'],
   [
@@ -49,7 +52,7 @@ const ITEMS = [
 const UNRELATED = [
   ...['logo.png', 'logo.jpg', 'logo.json', 'logo.txt', 'logo.pdf', 'logo.mp4', 'metadata.json'],
   ...['IMG_999.jpg', 'IMG_999.mov', 'chart.png', 'chart.mov', 'gone.jpg.json', 'alone.xmp'],
-  ...['sound.mp4', 'sound-effects.mp4'],
+  ...['sound.mp4', 'sound-effects.mp4', 'room.jpg', 'room-b.jpg', 'room-edit.jpg'],
   // The truncated name could belong to either photo.
   ...[`${'h'.repeat(46)}1.jpg`, `${'h'.repeat(46)}2.jpg`, `${'h'.repeat(46)}.json`],
 ]

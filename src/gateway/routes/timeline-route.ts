@@ -7,7 +7,8 @@ import { DpsError } from '../../base/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { type HttpCall, sendJson } from '../http/http.js'
 import { LISTING_BYTES } from '../limits/budget.js'
-import type { TimelineFile, TimelinePlace, Timelines } from '../thumbnails/timeline.js'
+import type { PhotoCopy, TimelineFile } from '../thumbnails/identical-photos.js'
+import type { TimelinePlace, Timelines } from '../thumbnails/timeline.js'
 import { allowOnly } from './byte-transfer.js'
 import type { Route } from './routes.js'
 
@@ -15,6 +16,8 @@ import type { Route } from './routes.js'
 const ITEMS = 100
 const ITEMS_MAX = 1000
 const FILES_AT_ONCE = 4
+/** Maximum number of identical copies that an item lists. `moreCopies` counts the others. */
+const COPIES_MAX = 50
 
 /** The query parameters that select a page. */
 export const PAGE_PARAMETERS = ['after', 'year', 'limit']
@@ -68,14 +71,19 @@ export async function sendTimeline(
     mtimeMs,
     ...(!isGuest && { cid, version }),
   })
+  const itemOf = ({ prefix, item }: PhotoCopy) => ({
+    ...fileOf(prefix, item),
+    companions: item.companions?.map((file) => fileOf(prefix, file)),
+  })
   const last = hasMore ? items.at(-1) : undefined
   sendJson(response, 200, {
     ...about,
-    items: items.map(({ path, item }) => {
-      const parent = path.slice(0, -item.name.length)
-      const companions = item.companions?.map((file) => fileOf(parent, file))
-      return { ...fileOf(parent, item), time: item.time, companions }
-    }),
+    items: items.map(({ path, item, copies }) => ({
+      ...itemOf({ prefix: path.slice(0, -item.name.length), item }),
+      time: item.time,
+      ...(copies.length > 0 && { copies: copies.slice(0, COPIES_MAX).map(itemOf) }),
+      ...(copies.length > COPIES_MAX && { moreCopies: copies.length - COPIES_MAX }),
+    })),
     next: last && `${last.sortMs}/${last.path}`,
   })
 }

@@ -5,6 +5,9 @@
  * each folder under its id and version. A request lists only the folders that have changed since,
  * and a page opens only those whose time range reaches into it. Everything here is derived from the
  * namespace and the capture time cache, and is kept in memory only.
+ *
+ * Identical photos are shown once. Each timeline has an index of its own for that, which is built
+ * from the listings that the caller may see, and follows the folders whose summary has changed.
  */
 import { LRUCache } from 'lru-cache'
 import {
@@ -16,6 +19,7 @@ import {
   itemsOf,
   type MonotonicClock,
   mayBeInItem,
+  SerialQueue,
 } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { PathInfo } from '../../drive/index.js'
@@ -23,11 +27,25 @@ import { isInScope, joinPath, type Scope } from '../../metadata/index.js'
 import type { NamespaceFiles } from '../services.js'
 import type { CaptureTimes } from './capture-times.js'
 import { type DriveTimesComponents, type DriveTimesOptions, timesOf } from './drive-times.js'
+import { FileHashes, hashText } from './file-hashes.js'
+import {
+  IdenticalPhotos,
+  type PhotoCopy,
+  type TimelineFile,
+  type TimelineItem,
+} from './identical-photos.js'
 
 /** Maximum number of remembered folder summaries, which take about 300 bytes each. */
 const SUMMARIES_MAX = 50_000
 /** Maximum number of files and subfolders in remembered listings, at about 300 bytes each. */
 const LISTED_MAX = 120_000
+/**
+ * Number of files after which a timeline's index takes no more folders. Their photos are still
+ * shown, but are not compared.
+ */
+const INDEXED_MAX = 300_000
+/** Maximum number of files in all indexes. Each takes about 300 bytes in addition to its listing. */
+const ALL_INDEXED_MAX = 400_000
 /** Idle time after which a listing is dropped, so that an unused timeline frees its memory. */
 const LISTING_TTL_MS = 3_600_000
 /**
@@ -41,22 +59,6 @@ const LISTING_MS = 6_000
 const RETRY_MS = 60_000
 const ATTEMPTS_MAX = 3
 
-export interface TimelineFile {
-  name: string
-  sizeBytes: number
-  mtimeMs: number
-  cid: string
-  version: number
-}
-
-export interface TimelineItem extends TimelineFile {
-  /** The capture time, or '' if it is unknown. */
-  time: string
-  /** The sort key: the capture time read as UTC, or else the modification time. */
-  sortMs: number
-  companions: TimelineFile[] | undefined
-}
-
 /** A position in a timeline, which is ordered by descending time and then by path. */
 export interface TimelinePlace {
   sortMs: number
@@ -65,13 +67,14 @@ export interface TimelinePlace {
 }
 
 export interface TimelinePage {
-  items: (TimelinePlace & { item: TimelineItem })[]
+  /** `copies` are the identical items that are shown as this one. */
+  items: (TimelinePlace & { item: TimelineItem; copies: PhotoCopy[] })[]
   hasMore: boolean
-  /** The number of items in the whole timeline. */
+  /** The number of items in the whole timeline. Identical ones count once. */
   count: number
   /** The years that have items, newest first. */
   years: number[]
-  /** Whether folders or capture times are still missing, so that another request will find more. */
+  /** Whether folders, times or hashes are still missing, so that another request will find more. */
   isPartial: boolean
   /** The folder's version. */
   version: number
@@ -115,6 +118,29 @@ interface Listing {
   folders: { name: string; summary: Summary }[]
 }
 
+/** A folder whose items are in an index. */
+interface IndexedFolder {
+  /** The summary that its parent had of it, which is replaced whenever the folder changes. */
+  summary: Summary
+  listing: Listing
+  removeItems(): void
+  folders: Map<string, IndexedFolder>
+  /** False if a request ran out of time before all subfolders were up to date. */
+  isComplete: boolean
+}
+
+/** What is remembered about the identical photos of one timeline. */
+interface TimelineIndex {
+  photos: IdenticalPhotos
+  top: IndexedFolder | undefined
+  /** When to hash the files that need it: 0 for the next request, or else monotonic time. */
+  hashAtMs: number
+  /** The CIDs that could not be hashed since the last retry. */
+  unreadable: Set<string>
+  /** Keeps one request from changing the index while another reads it. */
+  queue: SerialQueue
+}
+
 interface Walk extends TimelineOptions {
   startedMs: number
   /** What is left of {@link READING_MS}. */
@@ -126,6 +152,11 @@ const isSame = (a: Folder, b: Folder) => a.version === b.version && a.ctimeNs ==
 
 const precedes = (a: TimelinePlace, b: TimelinePlace) =>
   a.sortMs === b.sortMs ? a.path < b.path : a.sortMs > b.sortMs
+
+function removeFolder({ removeItems, folders }: IndexedFolder): void {
+  removeItems()
+  for (const folder of folders.values()) removeFolder(folder)
+}
 
 /** Serves the timelines of all folders, within a fixed amount of memory. */
 export class Timelines {
@@ -143,9 +174,20 @@ export class Timelines {
     updateAgeOnGet: true,
     perf: { now: () => this.#now() },
   })
+  readonly #indexes = new LRUCache<string, TimelineIndex>({
+    maxSize: ALL_INDEXED_MAX,
+    sizeCalculation: ({ photos }) => Math.min(INDEXED_MAX, 10 + photos.files),
+    ttl: LISTING_TTL_MS,
+    ttlAutopurge: true,
+    perf: { now: () => this.#now() },
+  })
+  readonly #hashes: FileHashes
+  readonly #indexedMax: number
 
-  constructor(components: TimelinesComponents) {
+  constructor(components: TimelinesComponents, { indexedMax = INDEXED_MAX } = {}) {
     this.#components = components
+    this.#hashes = new FileHashes(components.namespace)
+    this.#indexedMax = indexedMax
   }
 
   /**
@@ -176,16 +218,59 @@ export class Timelines {
   }
 
   async #pageOf(top: PathInfo, walk: Walk): Promise<TimelinePage> {
+    const known = this.#listed(top.path, top, walk)
+    const isCurrent = known !== undefined && !this.#isDue(known.summary, walk)
+    const listing = isCurrent ? known : await this.#list(top.path, top, walk)
+    const key = JSON.stringify([top.id, isInScope(walk.scope, top.path) || walk.scope])
+    const index = this.#indexes.get(key) ?? {
+      ...{ photos: new IdenticalPhotos(), top: undefined, queue: new SerialQueue() },
+      ...{ hashAtMs: 0, unreadable: new Set<string>() },
+    }
+    this.#indexes.set(key, index)
+    return await index.queue.run(async () => {
+      const { photos } = index
+      const { summary } = listing
+      try {
+        index.top = this.#withListing(index, index.top, '', summary, listing)
+        await this.#update(index, index.top, top.path, '', walk)
+      } finally {
+        photos.settle()
+        // The cache measures a value only when it is added.
+        this.#indexes.delete(key)
+        this.#indexes.set(key, index)
+      }
+      await this.#hashFiles(index, top.path, walk)
+      const found = await this.#collect(index, top.path, walk)
+      const years = [...photos.years, ...(photos.items < summary.count ? summary.years : [])]
+      return {
+        items: found.slice(0, walk.limit).map(({ isIndexed, ...placed }) => {
+          return { ...placed, copies: isIndexed ? photos.copiesOf(placed.item) : [] }
+        }),
+        hasMore: found.length > walk.limit,
+        count: photos.tiles + Math.max(0, summary.count - photos.items),
+        years: [...new Set(years)].sort((a, b) => b - a),
+        isPartial: summary.retryAtMs === 0 || !index.top.isComplete || index.hashAtMs === 0,
+        version: summary.version,
+      }
+    })
+  }
+
+  /** Returns the items of a page, and one more if there is another page. */
+  async #collect({ photos, top }: TimelineIndex, topPath: string, walk: Walk) {
     const { after, limit } = walk
-    // One item more than the limit shows whether there is another page.
-    const found: TimelinePage['items'] = []
+    const found: (TimelinePlace & { item: TimelineItem; isIndexed: boolean })[] = []
     const isTooOld = (sortMs: number) => found.length > limit && sortMs < found[limit]!.sortMs
-    const collect = async ({ items, folders }: Listing, prefix: string): Promise<void> => {
+    const collect = async (
+      { items, folders }: Listing,
+      prefix: string,
+      indexed: IndexedFolder | undefined,
+    ): Promise<void> => {
       for (const item of items) {
         const { sortMs } = item
         if (isTooOld(sortMs)) break
         if (after !== undefined && sortMs > after.sortMs) continue
-        const placed = { sortMs, path: prefix + item.name, item }
+        if (indexed !== undefined && photos.isCovered(item)) continue
+        const placed = { sortMs, path: prefix + item.name, item, isIndexed: indexed !== undefined }
         if (after !== undefined && !precedes(after, placed)) continue
         let at = found.length
         while (at > 0 && precedes(placed, found[at - 1]!)) at--
@@ -195,18 +280,95 @@ export class Timelines {
       for (const { name, summary } of folders) {
         if (isTooOld(summary.newestMs)) break
         if (after !== undefined && summary.oldestMs > after.sortMs) continue
-        const path = joinPath(top.path, prefix + name)
-        const listing = this.#listed(path, summary, walk) ?? (await this.#list(path, summary, walk))
-        await collect(listing, `${prefix}${name}/`)
+        const path = joinPath(topPath, prefix + name)
+        const below = indexed?.folders.get(name)
+        const listing =
+          below?.listing ??
+          this.#listed(path, summary, walk) ??
+          (await this.#list(path, summary, walk))
+        await collect(listing, `${prefix}${name}/`, below)
       }
     }
-    const known = this.#listed(top.path, top, walk)
-    const isCurrent = known !== undefined && !this.#isDue(known.summary, walk)
-    const listing = isCurrent ? known : await this.#list(top.path, top, walk)
-    await collect(listing, '')
-    const { count, years, retryAtMs, version } = listing.summary
-    const page = { items: found.slice(0, limit), hasMore: found.length > limit }
-    return { ...page, count, years, isPartial: retryAtMs === 0, version }
+    await collect(top!.listing, '', top)
+    return found
+  }
+
+  /** Puts a folder's own items into an index, in place of those that it had before. */
+  #withListing(
+    index: TimelineIndex,
+    known: IndexedFolder | undefined,
+    prefix: string,
+    summary: Summary,
+    listing: Listing,
+  ): IndexedFolder {
+    if (known?.listing === listing) return { ...known, summary }
+    known?.removeItems()
+    const removeItems = index.photos.add(prefix, listing.items)
+    if (listing.items.length > 0) index.hashAtMs = 0
+    const folders = known?.folders ?? new Map()
+    return { summary, listing, removeItems, folders, isComplete: false }
+  }
+
+  /** Brings the subfolders of an indexed folder up to date, and skips those that are unchanged. */
+  async #update(
+    index: TimelineIndex,
+    folder: IndexedFolder,
+    topPath: string,
+    prefix: string,
+    walk: Walk,
+  ): Promise<void> {
+    if (folder.isComplete) return
+    const { folders, listing } = folder
+    const remove = (name: string) => {
+      if (folders.has(name)) removeFolder(folders.get(name)!)
+      folders.delete(name)
+    }
+    const names = new Set(listing.folders.map(({ name }) => name))
+    for (const name of folders.keys()) if (!names.has(name)) remove(name)
+    let isComplete = true
+    for (const { name, summary } of listing.folders) {
+      let below = folders.get(name)
+      if (below === undefined && index.photos.files >= this.#indexedMax) continue
+      if (below?.summary !== summary) {
+        const path = joinPath(topPath, prefix + name)
+        const known = this.#listed(path, summary, walk)
+        if (known === undefined && this.#now() > walk.startedMs + LISTING_MS) {
+          remove(name)
+          isComplete = false
+          continue
+        }
+        const current = known ?? (await this.#list(path, summary, walk))
+        below = this.#withListing(index, below, `${prefix}${name}/`, summary, current)
+        folders.set(name, below)
+      }
+      if (!below.isComplete) await this.#update(index, below, topPath, `${prefix}${name}/`, walk)
+      isComplete &&= below.isComplete
+    }
+    folder.isComplete = isComplete
+  }
+
+  /** Hashes the files that may be identical although their CIDs differ, while there is time. */
+  async #hashFiles(index: TimelineIndex, topPath: string, walk: Walk): Promise<void> {
+    const { photos, unreadable, hashAtMs } = index
+    if (hashAtMs > walk.startedMs) return
+    if (hashAtMs > 0) unreadable.clear()
+    index.hashAtMs = 0
+    try {
+      for (const { path, cid } of photos.unhashed()) {
+        if (unreadable.has(cid)) continue
+        const fromMs = this.#now()
+        if (walk.readingMs < READING_MS / 2 || fromMs > walk.startedMs + LISTING_MS) return
+        const file = { path: joinPath(topPath, path), cid }
+        const { sha256, hasAdvanced } = await this.#hashes.of(file, walk)
+        walk.readingMs -= this.#now() - fromMs
+        if (hasAdvanced) return
+        if (sha256 === undefined) unreadable.add(cid)
+        else photos.setHash(cid, sha256)
+      }
+      index.hashAtMs = unreadable.size > 0 ? this.#now() + RETRY_MS : Number.POSITIVE_INFINITY
+    } finally {
+      photos.settle()
+    }
   }
 
   #now(): number {
@@ -239,12 +401,14 @@ export class Timelines {
     // With the id, the listing fails if another folder has taken this path.
     const listed = { ...walk.call, scope: walk.scope, id }
     for await (const page of this.#components.namespace.list(path, listed)) {
-      for (const { name, kind, cid, sizeBytes, attributes, id, version, ctimeNs } of page) {
+      for (const info of page) {
+        const { name, kind, cid, sizeBytes, attributes, id, version, ctimeNs } = info
         if (isHiddenOrSystemName(name)) continue
         if (kind === 'directory') subfolders.push({ name, id, version, ctimeNs })
         if (cid === undefined || !mayBeInItem(name)) continue
         const mtimeMs = Number(attributes.mtimeNs / 1_000_000n)
-        files.push({ name, sizeBytes, mtimeMs, cid: formatCid(cid), version })
+        const sha256 = info.sha256 && hashText(info.sha256)
+        files.push({ name, sizeBytes, mtimeMs, cid: formatCid(cid), sha256, version })
       }
     }
     const isWhole = isInScope(walk.scope, path)
@@ -310,11 +474,24 @@ export class Timelines {
     await read(dated.filter(({ name }) => !isMediaName(name)))
     const nowMs = Date.now()
     const items = groups.map((group): TimelineItem => {
-      const { name, sizeBytes, mtimeMs, cid, version } = group.main
+      const { name, sizeBytes, mtimeMs, cid, sha256, version } = group.main
       const time = captureTimeOf(group, recorded, nowMs)
       const sortMs = time === '' ? mtimeMs : Date.parse(`${time.slice(0, 19)}Z`)
       const companions = group.companions.length > 0 ? group.companions : undefined
-      return { name, sizeBytes, mtimeMs, cid, version, time, sortMs, companions }
+      const isRecorded =
+        time !== '' && [group.main, ...group.companions].map(recorded).includes(time)
+      return {
+        name,
+        sizeBytes,
+        mtimeMs,
+        cid,
+        sha256,
+        version,
+        time,
+        isRecorded,
+        sortMs,
+        companions,
+      }
     })
     return { items: items.sort((a, b) => b.sortMs - a.sortMs), unread }
   }
