@@ -10,6 +10,7 @@ import {
   closeBrowser,
   type Files,
   hasBrowser,
+  logIn,
   openDrive,
   openPage,
   putFiles,
@@ -22,6 +23,9 @@ const button = (page: Page, name: string) => page.getByRole('button', { name, ex
 const days = (page: Page) => page.locator('.day b').allTextContents()
 const namesIn = async (node: TestNode, folder: string) =>
   (await node.ok(['ls', folder])).stdout.match(/\S+\.(jpg|dng|json)\b/g)?.sort()
+
+/** Returns a picture that looks the same, but is not identical. */
+const variantOf = (jpeg: Buffer, text: string) => Buffer.concat([jpeg, Buffer.from(text)])
 
 const LONG_NAME = `${'a very long name '.repeat(6)}.txt`
 
@@ -51,7 +55,7 @@ test.skipIf(!hasBrowser)('a Takeout album is shown by day, with one tile per pho
   await button(page, 'Grid').click()
   await expect.poll(() => days(page)).toEqual(['2 July 2020', '1 July 2020', 'Other files'])
   expect(await page.getByRole('row').count()).toBe(4)
-  await row(page, 'IMG_1.jpg').getByText('2 files').waitFor()
+  expect(await page.locator('.tile .companions').count()).toBe(0)
   const tile = row(page, LONG_NAME)
   const [outer, inner] = [await tile.boundingBox(), await tile.locator('.name').boundingBox()]
   expect(inner!.width).toBeLessThan(outer!.width)
@@ -184,9 +188,13 @@ test.skipIf(!hasBrowser)('the Share dialog says that a link omits the companions
 test.skipIf(!hasBrowser).for([false, true])(
   'the owner and a guest can scroll through the timeline (phone: %s)',
   async (isPhone) => {
-    const old = Array.from({ length: 130 }, (_, at) => [`/photos/${at}.jpg`, jpegTakenAt('2010')])
+    const old = Array.from({ length: 130 }, (_, at) => [
+      `/photos/${at}.jpg`,
+      variantOf(jpegTakenAt('2010'), `${at}`),
+    ])
     const node = await library({
       ...Object.fromEntries(old),
+      '/photos/takeout/copy.jpg': variantOf(jpegTakenAt('2010'), '0'),
       '/photos/oldest.jpg': jpegTakenAt('2005'),
     })
     const link = /\S+#share=\S+/.exec((await node.ok(['share', '/photos'])).stdout)![0]
@@ -222,5 +230,165 @@ test.skipIf(!hasBrowser).for([false, true])(
     await row(owner.page, 'new.jpg').waitFor()
     await node.ok(['rm', '-r', '/photos/camera'])
     await expect.poll(async () => (await days(owner.page))[0]).toBe('2 July 2020')
+  },
+)
+
+const YEAR = '/in/Photos from 2021'
+const ALBUM = '/in/Summer'
+const PASSWORD = 'a long password'
+
+/** A Takeout export with three photos, which are in their year's folder and in an album. */
+async function takeout(more: Files = {}): Promise<TestNode> {
+  const node = await spawnNode()
+  const files: Files = {}
+  for (const folder of [YEAR, ALBUM]) {
+    await node.ok(['mkdir', '-p', folder])
+    for (const day of [1, 2, 3]) {
+      files[`${folder}/IMG_${day}.jpg`] = jpegTakenAt(`2021:07:0${day}`)
+      files[`${folder}/IMG_${day}.jpg.json`] = takeoutJson(`2021-07-0${day}T09:00:00Z`)
+    }
+  }
+  await putFiles(node, { ...files, ...more })
+  return node
+}
+
+const filesOfDay = (...days: number[]) =>
+  days.flatMap((day) => [`IMG_${day}.jpg`, `IMG_${day}.jpg.json`])
+
+test.skipIf(!hasBrowser)(
+  'identical photos are one tile, whose actions name their files',
+  async () => {
+    const node = await takeout()
+    const { page, errors } = await openDrive({ node })
+    await button(page, 'Timeline').click()
+    await page.getByText('3 items, including subfolders').waitFor()
+    expect(await page.getByRole('row').count()).toBe(3)
+    expect(await page.locator('.day', { hasText: '1 photo' }).count()).toBe(3)
+
+    await row(page, 'IMG_1.jpg').click()
+    await page.getByRole('complementary').getByText(`${ALBUM}/IMG_1.jpg`).waitFor()
+    await Promise.all([page.waitForEvent('download'), page.keyboard.press('Control+s')])
+    await page.getByText(`Downloading 2 files from ${YEAR}, without 1 identical copy`).waitFor()
+    await row(page, 'IMG_1.jpg').click({ button: 'right' })
+    await page.getByRole('menuitem', { name: 'Add to Starred' }).click()
+    await page.getByText(`Starred ${YEAR}/IMG_1.jpg, but not 1 identical copy`).waitFor()
+    await page.keyboard.press('Control+e')
+    const covered = `${YEAR}/IMG_1.jpg, not its 1 companion file or its 1 identical copy.`
+    await page.getByText(`A link covers only ${covered}`).waitFor()
+    await page.getByText('may contain the location').waitFor()
+    await button(page, 'Create a link').click()
+    await page.getByText(/#share=/).waitFor()
+    await button(page, 'Close').click()
+
+    await row(page, 'IMG_2.jpg').click({ modifiers: ['Control'] })
+    await page.keyboard.press('Delete')
+    const question = page.getByRole('dialog', { name: 'Delete: which copies?' })
+    await question.getByRole('button', { name: 'Delete 8 files' }).waitFor()
+    await question.getByRole('checkbox', { name: YEAR }).uncheck()
+    expect(await barriers(page)).toEqual([])
+    await button(page, 'Delete 4 files').click()
+    await expect.poll(() => namesIn(node, ALBUM)).toEqual(filesOfDay(3))
+    expect(await namesIn(node, YEAR)).toEqual(filesOfDay(1, 2, 3))
+
+    await row(page, 'IMG_3.jpg').click()
+    await page.keyboard.press('Control+x')
+    await page.getByRole('radio', { name: ALBUM }).check()
+    await page.keyboard.press('Enter')
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
+    await button(page, 'Clear selection').click()
+    await page.getByRole('toolbar', { name: 'Clipboard' }).getByText(/here/).click()
+    await expect.poll(() => namesIn(node, '/')).toEqual(filesOfDay(3))
+    expect(await namesIn(node, YEAR)).toEqual(filesOfDay(1, 2, 3))
+
+    await page.getByRole('link', { name: 'Links' }).click()
+    await page.getByRole('button', { name: /^Change the link/ }).click()
+    await page.getByText('may contain the location').waitFor()
+    expect(errors).toEqual([])
+  },
+)
+
+test.skipIf(!hasBrowser)('Delete leaves the copies that are read-only, and says so', async () => {
+  const node = await takeout()
+  const folders = ['--path', ALBUM, '--read-path', YEAR]
+  await node.ok(['user', 'add', 'zoe', ...folders, '--password-stdin'], { input: `${PASSWORD}\n` })
+  const { page } = await openPage(`${node.api}/#/in`)
+  await logIn(page, 'zoe', PASSWORD)
+  await button(page, 'Timeline').click()
+  await row(page, 'IMG_3.jpg').dblclick()
+  const viewer = page.getByRole('dialog', { name: 'IMG_3.jpg' })
+  await viewer.getByRole('button', { name: 'Delete' }).click()
+  const readOnly = page.getByRole('checkbox', { name: /Photos from 2021.*read-only for you/ })
+  expect([await readOnly.isDisabled(), await readOnly.isChecked()]).toEqual([true, false])
+  expect(await barriers(page)).toEqual([])
+  await button(page, 'Delete 2 files').click()
+  await page.getByRole('dialog', { name: 'IMG_2.jpg' }).waitFor()
+  await expect.poll(() => namesIn(node, ALBUM)).toEqual(filesOfDay(1, 2))
+
+  await button(page, 'Close').click()
+  await row(page, 'IMG_3.jpg').dblclick()
+  await viewer.getByRole('button', { name: 'Add to Starred' }).waitFor()
+  expect(await viewer.getByRole('button', { name: 'Delete' }).count()).toBe(0)
+  await page.keyboard.press('Delete')
+  await viewer.getByText('is read-only for you').waitFor()
+  expect(await namesIn(node, YEAR)).toEqual(filesOfDay(1, 2, 3))
+})
+
+test.skipIf(!hasBrowser)('an edited photo is shown and shared as it was edited', async () => {
+  const edited = variantOf(jpegTakenAt('2021:07:01'), 'edited')
+  const node = await takeout({ [`${ALBUM}/IMG_1-edited.jpg`]: edited })
+  const link = /\S+#share=\S+/.exec((await node.ok(['share', '/in'])).stdout)![0]
+  const [{ page: owner }, { page: guest }] = [await openDrive({ node }), await openPage(link)]
+  for (const page of [owner, guest]) {
+    await button(page, 'Timeline').click()
+    await page.getByText('3 items, including subfolders').waitFor()
+    const tile = page.locator('.tile, .photo').filter({ hasText: 'Edited' })
+    expect(await tile.locator('img').getAttribute('src')).toContain('IMG_1-edited.jpg')
+    await (page === owner ? tile.dblclick() : tile.click())
+    await page.getByRole('dialog').getByRole('img', { name: 'IMG_1-edited.jpg' }).waitFor()
+  }
+  expect(await guest.getByRole('button', { name: /Share|Star|Delete/ }).count()).toBe(0)
+  for (const name of ['IMG_1-edited.jpg', 'IMG_1.jpg']) {
+    await owner.getByRole('dialog', { name }).getByRole('button', { name: 'Share' }).click()
+    const dialog = owner.getByRole('dialog', { name: `Share “${name}”` })
+    await dialog.getByRole('button', { name: 'Close' }).click()
+    await button(owner, 'JPG').click()
+  }
+})
+
+test.skipIf(!hasBrowser).for([false, true])(
+  'the viewer stars, shares and deletes the current file, but no earlier version (phone: %s)',
+  async (isPhone) => {
+    const node = await spawnNode()
+    await putFiles(node, { '/a.jpg': jpegTakenAt('2001'), '/b.jpg': jpegTakenAt('2002') })
+    await putFiles(node, { '/b.jpg': jpegTakenAt('2003') })
+    const { page, errors } = await openDrive({ node, isPhone })
+    const viewer = (name: string) => page.getByRole('dialog', { name, exact: true })
+    const action = (name: string) => page.locator('.viewer').getByRole('button', { name })
+    await (isPhone ? row(page, 'a.jpg').tap() : row(page, 'a.jpg').dblclick())
+    await action('Add to Starred').click()
+    await action('Remove from Starred').waitFor()
+    expect(await barriers(page)).toEqual([])
+
+    // Keys in the dialog on top must not reach the viewer.
+    await action('Share').click()
+    await button(page, 'Create a link').click()
+    await page.getByLabel('Password (optional)').fill('a password')
+    for (const key of ['ArrowRight', 'Space', 'Delete', 'Escape']) await page.keyboard.press(key)
+    await viewer('Share “a.jpg”').waitFor({ state: 'detached' })
+
+    await viewer('a.jpg').getByRole('button', { name: 'Delete' }).click()
+    await viewer('b.jpg').getByText('“a.jpg” is in the trash').waitFor()
+    await expect.poll(() => namesIn(node, '/')).toEqual(['b.jpg'])
+    expect(await barriers(page)).toEqual([])
+    await action('Undo').click()
+    await expect.poll(() => namesIn(node, '/')).toEqual(['a.jpg', 'b.jpg'])
+    await action('Close').click()
+
+    if (isPhone) return
+    await row(page, 'b.jpg').click()
+    await page.getByRole('button', { name: /^View the version/ }).click()
+    await viewer('b.jpg').getByText('Earlier version').waitFor()
+    expect(await page.locator('.viewer-actions').count()).toBe(0)
+    expect(errors).toEqual([])
   },
 )

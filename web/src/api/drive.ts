@@ -20,6 +20,10 @@ export interface Entry {
   takenAt?: number
   /** The files that belong to this photo, such as its RAW file. Not set in the list view. */
   companions?: readonly Entry[]
+  /** The identical photos that the timeline shows as this one, each with its own companions. */
+  copies?: readonly Entry[]
+  /** The number of identical photos that `copies` leaves out, because there are too many. */
+  moreCopies?: number
   /** URL of the file for guests, who don't know its path in the drive. */
   guestUrl?: string
   /** Version number, which changes whenever the entry, or anything below a folder, changes. */

@@ -30,11 +30,13 @@ interface WireFile {
   version?: number
   time?: string
   companions?: WireFile[]
+  copies?: WireFile[]
+  moreCopies?: number
 }
 
 function entryOf(source: TimelineSource, file: WireFile): Entry {
   const { folder, link } = source
-  const { sizeBytes, mtimeMs, cid = '', version = 0, time, companions } = file
+  const { sizeBytes, mtimeMs, cid = '', version = 0, time, companions, copies, moreCopies } = file
   const path = folder === '' ? file.path : joinPath(folder, file.path)
   return {
     ...{ path, name: path.split('/').at(-1)!, kind: 'file', sizeBytes, sizeIsPartial: false },
@@ -42,6 +44,8 @@ function entryOf(source: TimelineSource, file: WireFile): Entry {
     // A time without a zone is parsed as local time, so the day matches the camera's.
     ...(time && { takenAt: Date.parse(time) }),
     ...(companions && { companions: companions.map((each) => entryOf(source, each)) }),
+    ...(copies && { copies: copies.map((each) => entryOf(source, each)) }),
+    ...(moreCopies && { moreCopies }),
     ...(link !== undefined && { guestUrl: sharedUrl(link, path, '') }),
   }
 }

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'react'
 import type { Member } from '../api/drive'
 import { type Entry, type Details as Known, statPath } from '../api/drive'
 import { Content } from '../preview/content'
-import { thumbnailOf } from '../preview/kinds'
+import { pictureOf, thumbnailOf } from '../preview/kinds'
 import { arriving } from '../state/actions'
 import { filesOf } from '../state/items'
 import { useStore } from '../state/store'
@@ -128,7 +128,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
   return (
     <>
       {entry.kind === 'file' && (
-        <div className="preview">{isThere && <Content entry={entry} isSmall />}</div>
+        <div className="preview">{isThere && <Content entry={pictureOf(entry)} isSmall />}</div>
       )}
       <section>
         <h2 className="lead">{entry.name}</h2>

@@ -42,6 +42,7 @@ import { Buckets } from './buckets'
 import { commandsOf } from './commands'
 import { ConnectionNote } from './connection-note'
 import { ContextMenu, type MenuPlace } from './context-menu'
+import { askingAboutCopies, CopiesDialog } from './copy-commands'
 import { Crumbs } from './crumbs'
 import { arePhotos, sortByDay } from './days'
 import { Details } from './details'
@@ -205,7 +206,7 @@ export function Drive() {
     setMenu({ x: event.clientX, y: event.clientY })
   }
   const title = TITLES[shown] ?? nameOf(folder)
-  const commands = commandsOf(who, folder, {
+  const fileCommands = commandsOf(who, folder, {
     open,
     download,
     share: (entry) => sharedItem.set(entry),
@@ -222,6 +223,7 @@ export function Drive() {
       remove(filesOf(removed).map(({ path }) => path))
     },
   })
+  const commands = askingAboutCopies(fileCommands)
   const isSharing = useStore(sharedItem) !== undefined
   const isChoosing = useStore(choosing) !== undefined
   const isRelocating = useStore(nameQuestion) !== undefined || isChoosing
@@ -382,12 +384,14 @@ export function Drive() {
       <LinkBox />
       <NamesakeBox />
       <Suspense>{isRelocating && <RelocateDialogs />}</Suspense>
+      <CopiesDialog />
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}
         files={viewed && viewed.past === undefined ? entries.filter(isNextTo(viewed)) : []}
         onNearEnd={timeline.more}
         onShow={setViewed}
+        commands={commands}
       />
     </div>
   )

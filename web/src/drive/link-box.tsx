@@ -11,6 +11,7 @@ import { CopyableText } from '../ui/copied-text'
 import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
+import { LocationNote } from './location-note'
 
 /** Shows the dialog for the link in `shownLink`, unless the Share dialog shows that link. */
 export function LinkBox() {
@@ -139,6 +140,9 @@ function Settings({ link, children }: { link: Link; children?: ReactNode }) {
     <div className="link-box">
       {children}
       {isAlone && <p className="muted small">{describeLink(link)}</p>}
+      {isAlone && !link.canAdd && known && (
+        <LocationNote path={link.path} kind={known.entry.kind} />
+      )}
       <div className="fields">
         {mayAdd && (
           <label>

@@ -7,10 +7,12 @@ import { useDrag } from 'react-aria/useDrag'
 import { useDrop } from 'react-aria/useDrop'
 import { useGridListItem } from 'react-aria/useGridList'
 import type { ListState } from 'react-stately/useListState'
-import type { Entry } from '../api/drive'
+import { type Entry, parentOf } from '../api/drive'
 import { clipboard } from '../state/clipboard'
 import { filesOf } from '../state/items'
+import { otherCopiesOf } from '../state/photo-copies'
 import { useStore } from '../state/store'
+import { showToast } from '../state/toasts'
 import { Icon } from '../ui/icons'
 import { dragItems, dropInto, operationFor } from './drops'
 import { Row } from './row'
@@ -43,6 +45,9 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
     getItems: () => {
       const keys = isSelected ? [...state.selectionManager.selectedKeys] : [path]
       const dragged = keys.flatMap((key) => state.collection.getItem(key)?.value ?? [])
+      const copies = otherCopiesOf(dragged)
+      const what = dragged.length === 1 ? `the copy in ${parentOf(path)}` : 'one copy of each photo'
+      if (copies) showToast(`Dragging ${what}, without ${copies}`)
       return dragItems(filesOf(dragged))
     },
   })

@@ -25,8 +25,8 @@ function Capture({ entry }: { entry: Entry }) {
     const time = captureTimeOf({ main: entry, companions }, ({ cid }) => times[cid], Date.now())
     return { time, camera }
   }, entry.path)
-  const { companions = [] } = entry
-  if (time === '' && camera === '' && companions.length === 0) return null
+  const { companions = [], copies = [], moreCopies = 0 } = entry
+  if (time === '' && camera === '' && companions.length + copies.length === 0) return null
   return (
     <section>
       <dl className="kv capture">
@@ -49,6 +49,19 @@ function Capture({ entry }: { entry: Entry }) {
               {companions.map(({ name }) => (
                 <div key={name}>{name}</div>
               ))}
+            </dd>
+          </>
+        )}
+        {copies.length > 0 && (
+          <>
+            <dt>Shown from</dt>
+            <dd>{parentOf(entry.path)}</dd>
+            <dt>Identical to</dt>
+            <dd>
+              {copies.map(({ path }) => (
+                <div key={path}>{path}</div>
+              ))}
+              {moreCopies > 0 && `and ${moreCopies} more`}
             </dd>
           </>
         )}

@@ -1,11 +1,14 @@
 /** The Share dialog, which shows and changes who has access to a file or folder. */
 import { Fragment, useEffect, useRef } from 'react'
 import { pathPrefix } from '../../../src/base/write-scope'
+import type { Entry } from '../api/drive'
 import { type Link, listLinks, readAddress, removeLink } from '../api/people'
+import { pictureOf } from '../preview/kinds'
 import { nameOf } from '../state/actions'
 import { useIsDevice } from '../state/commands'
 import { type SharedItem, sharedItem, shareLink, shownLink } from '../state/links'
 import { mayLink, person, useIsAdmin } from '../state/person'
+import { otherCopiesOf } from '../state/photo-copies'
 import { page, place } from '../state/place'
 import { publicBuckets } from '../state/public'
 import { useStore } from '../state/store'
@@ -17,6 +20,7 @@ import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { LinkSettings } from './link-box'
 import { LinkLine } from './link-line'
+import { LocationNote } from './location-note'
 import { PublicLine } from './public-access'
 import { SharePeople } from './share-people'
 
@@ -35,9 +39,22 @@ export function ShareButton({ item }: { item?: SharedItem }) {
   )
 }
 
+/** Says which of a photo's files a link covers, or returns '' if it has only one. */
+function coverageOf(tile: Entry): string {
+  const { path } = pictureOf(tile)
+  const { length } = tile.companions ?? []
+  const copies = otherCopiesOf([tile])
+  const others = [length > 0 && plural(length, 'companion file'), copies].filter(Boolean)
+  if (others.length === 0) return ''
+  return `A link covers only ${copies ? path : nameOf(path)}, not its ${others.join(' or its ')}. `
+}
+
 /** Shows the dialog for the item in `sharedItem`, if there is one. Opening it shares nothing. */
 export function ShareBox() {
-  const item = useStore(sharedItem)
+  const chosen = useStore(sharedItem)
+  const tile = chosen && 'name' in chosen ? chosen : undefined
+  // The original of an edited photo may show what the owner has cropped away.
+  const item = tile ? pictureOf(tile) : chosen
   const isAdmin = useIsAdmin()
   const isDevice = useIsDevice()
   const title = `Share “${nameOf(item?.path ?? '/')}”`
@@ -52,9 +69,9 @@ export function ShareBox() {
           <h2>{title}</h2>
           {isAdmin && <SharePeople item={item} />}
           <ShareLinks item={item} />
+          <LocationNote path={item.path} kind={item.kind} />
           <p className="caption">
-            {item.companions &&
-              `A link covers only ${nameOf(item.path)}, not its ${plural(item.companions.length, 'companion file')}. `}
+            {tile && coverageOf(tile)}
             {item.kind === 'directory'
               ? item.path !== '/' &&
                 'People and links follow this folder when it is renamed or moved.'

@@ -1,18 +1,29 @@
 /** Displays toasts, one at a time. */
 import { useEffect, useState } from 'react'
-import { useStore } from '../state/store'
+import { Store, useStore } from '../state/store'
 import { dismissToast, type Toast, toast } from '../state/toasts'
 import { Bar } from '../ui/blocks'
 
 const SHOWN_MS = 10_000
 const STEP_MS = 500
 
+const hasRegionOnTop = new Store(false)
+
 /**
  * Shows the current toast for ten seconds. The countdown pauses while the toast is hovered or
  * focused.
+ *
+ * @param props.isOnTop set in a modal dialog, whose region replaces the one of the page beneath it
  */
-export function ToastRegion() {
+export function ToastRegion({ isOnTop = false }: { isOnTop?: boolean }) {
   const current = useStore(toast)
+  const isCovered = useStore(hasRegionOnTop) && !isOnTop
+  useEffect(() => {
+    if (!isOnTop) return
+    hasRegionOnTop.set(true)
+    return () => hasRegionOnTop.set(false)
+  }, [isOnTop])
+  if (isCovered) return null
   return (
     <section className="float" aria-label="Messages">
       {current && <ToastBody key={current.id} toast={current} />}

@@ -1,4 +1,4 @@
-/** Global keyboard shortcuts, which work everywhere except in text fields and menus. */
+/** Global keyboard shortcuts, which work everywhere except in text fields, menus and dialogs. */
 import { useEffect, useRef } from 'react'
 import { setInteractionModality } from 'react-aria/useFocusVisible'
 import { type Entry, parentOf } from '../api/drive'
@@ -31,7 +31,9 @@ const TYPING_MS = 1000
 const OTHERS = new Set(['open', 'paste'])
 
 function isField(target: EventTarget | null): boolean {
-  return target instanceof Element && target.closest('input, textarea, [role="menu"]') !== null
+  return (
+    target instanceof Element && target.closest('input, textarea, [role="menu"], .box') !== null
+  )
 }
 
 const MOVES = new Set(['ArrowDown', 'ArrowUp', 'Home', 'End', 'PageDown', 'PageUp'])

@@ -1,17 +1,20 @@
 /** Shows that a photo consists of several files. */
-import { roleOf } from '../../../src/base/photo-items'
+import { roleOf, VARIANT_ROLES } from '../../../src/base/photo-items'
 import type { Entry } from '../api/drive'
 import { filesOf } from '../state/items'
+import { variantsIn } from '../state/photo-copies'
 import { plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 
-const NOTABLE_ROLES = ['RAW', 'Live', 'Edited']
-
-/** Overlays a tile with what its companion files add, or else with the number of its files. */
-export function CompanionBadge({ entry: { companions } }: { entry: Entry }) {
-  if (companions === undefined) return null
+/**
+ * Overlays a tile with what its companion files add, or else with the number of its files. JSON
+ * alone gets no badge, because every photo from Google Takeout has it.
+ */
+export function CompanionBadge({ entry }: { entry: Entry }) {
+  const companions = variantsIn(entry).slice(1)
   const roles = companions.map(({ name }) => roleOf(name))
-  const notable = NOTABLE_ROLES.filter((role) => roles.includes(role))
+  if (roles.every((role) => role === 'JSON')) return null
+  const notable = VARIANT_ROLES.filter((role) => roles.includes(role))
   return (
     <span className="companions" title={companions.map(({ name }) => name).join('\n')}>
       {notable.join(' · ') || plural(companions.length + 1, 'file')}
@@ -28,11 +31,12 @@ interface FileSwitchProps {
 
 /** Lets the user view each of a photo's files, or download them all. */
 export function FileSwitch({ item, shown, onShow, onDownload }: FileSwitchProps) {
-  if (item.companions === undefined) return null
+  const variants = variantsIn(item)
+  if (variants.length === 1) return null
   const files = filesOf([item])
   return (
     <fieldset className="file-switch" aria-label="Files of this photo">
-      {files.map((file, index) => (
+      {variants.map((file, index) => (
         <button
           type="button"
           key={file.path}

@@ -1,7 +1,8 @@
 /** Decides which files the app can preview. */
-import { isMediaName } from '../../../src/base/photo-items'
+import { isMediaName, roleOf } from '../../../src/base/photo-items'
 import { type Entry, viewUrl } from '../api/drive'
 import { scaledUrl } from '../api/pictures'
+import { variantsIn } from '../state/photo-copies'
 import { kindOfFile } from '../ui/icons'
 
 export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'markdown' | 'text'
@@ -41,6 +42,16 @@ export function isPhotoOrVideo(entry: Entry): boolean {
 /** Returns whether an entry belongs in a photo library, even if it can't be previewed. */
 export function isMedia(entry: Entry): boolean {
   return entry.kind === 'file' && (isMediaName(entry.name) || isPhotoOrVideo(entry))
+}
+
+/** Returns the file that represents a photo: its edited copy if it has one, or else the photo. */
+export function pictureOf(entry: Entry): Entry {
+  if (entry.companions === undefined && entry.copies === undefined) return entry
+  const files = variantsIn(entry)
+  const kind = previewOf(entry) ?? 'image'
+  const edited = files.filter((file) => roleOf(file.name) === 'Edited' && previewOf(file) === kind)
+  // An effect is Google's suggestion, whereas an edit is the owner's choice.
+  return edited.find(({ name }) => !name.includes('-EFFECTS')) ?? edited[0] ?? files[0]!
 }
 
 /** Image formats for which the node generates thumbnails. */

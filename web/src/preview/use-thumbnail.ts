@@ -2,7 +2,7 @@ import { useEffect, useReducer } from 'react'
 import { type Entry, viewUrl } from '../api/drive'
 import { arriving } from '../state/actions'
 import { useStore } from '../state/store'
-import { previewOf, thumbnailOf } from './kinds'
+import { pictureOf, previewOf, thumbnailOf } from './kinds'
 import { knownFrame, makeFrame } from './video-frame'
 
 /** Thumbnail URLs that failed to load, with the time of the failure. */
@@ -24,7 +24,8 @@ export function cancelWhenRemoved(image: HTMLImageElement): () => void {
 }
 
 /** Returns the `<img>` props for an entry's thumbnail, or undefined if it has none. */
-export function useThumbnail(entry: Entry) {
+export function useThumbnail(item: Entry) {
+  const entry = pictureOf(item)
   const [, render] = useReducer((count: number) => count + 1, 0)
   const isThere = !useStore(arriving).has(entry.path)
   const original = viewUrl(entry)

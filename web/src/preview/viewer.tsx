@@ -1,16 +1,21 @@
 /** The full-page file viewer. */
-import { useEffect, useState } from 'react'
+import { useEffect, useRef, useState } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
 import type { Entry } from '../api/drive'
+import type { Command } from '../drive/commands'
+import { ToastRegion } from '../drive/toast-region'
+import { leaving } from '../state/actions'
 import { download } from '../state/download'
-import { filesOf } from '../state/items'
+import { useStore } from '../state/store'
 import { useBackCloses } from '../ui/back'
 import { formatBytes, formatCaptureTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { FileSwitch } from './companions'
 import { Content } from './content'
+import { pictureOf } from './kinds'
 import { Stage } from './stage'
+import { isKeyForOthers, ViewerActions } from './viewer-actions'
 
 interface ViewerProps {
   /** The file to show, or undefined if the viewer is closed. */
@@ -19,6 +24,8 @@ interface ViewerProps {
   files: readonly Entry[]
   onShow(entry: Entry | undefined): void
   onDownload?(entries: Entry[]): void
+  /** The drive's file commands. Guests have none. */
+  commands?: readonly Command[]
   /** Called when the user is about to reach the last of `files`. */
   onNearEnd?: (() => void) | undefined
 }
@@ -28,10 +35,10 @@ interface ViewerProps {
  * closes it.
  */
 export function Viewer(props: ViewerProps) {
-  const { entry: item, files, onShow, onDownload = download, onNearEnd } = props
+  const { entry: item, files, onShow, onDownload = download, onNearEnd, commands } = props
   const [picked, setPicked] = useState<{ item: Entry; file: Entry }>()
   if (picked !== undefined && picked.item !== item) setPicked(undefined)
-  const entry = item && (picked?.file ?? filesOf([item])[0])
+  const entry = item && (picked?.file ?? pictureOf(item))
   useBackCloses(entry !== undefined, () => onShow(undefined))
   const index = files.findIndex(({ path }) => path === item?.path)
   const isNearEnd = index !== -1 && index >= files.length - 3
@@ -40,9 +47,19 @@ export function Viewer(props: ViewerProps) {
   }, [isNearEnd, onNearEnd])
   const before = files[index - 1]
   const after = index === -1 ? undefined : files[index + 1]
+  // An earlier version has the path of the current file, which the commands would act on.
+  const isCurrent = item?.past === undefined && item?.at === undefined
+  const isDeleted = useStore(leaving).has(item?.path ?? '') && isCurrent
+  const successor = useRef<Entry>(undefined)
+  useEffect(() => {
+    if (isDeleted) onShow(successor.current)
+    else successor.current = after ?? before
+  }, [isDeleted, before, after, onShow])
+  const latest = files[index] ?? item
   useEffect(() => {
     if (item === undefined) return
     const onKey = (event: KeyboardEvent) => {
+      if (isKeyForOthers(event)) return
       const isInPlayer = event.target instanceof HTMLMediaElement
       if (event.key === 'ArrowLeft' && before && !isInPlayer) onShow(before)
       else if (event.key === 'ArrowRight' && after && !isInPlayer) onShow(after)
@@ -79,6 +96,13 @@ export function Viewer(props: ViewerProps) {
                     : ` · ${formatCaptureTime(item.takenAt)}`}
                 </span>
                 <span className="grow" />
+                {commands && latest && isCurrent && (
+                  <ViewerActions
+                    commands={commands}
+                    item={latest}
+                    shown={entry.path === pictureOf(latest).path ? latest : entry}
+                  />
+                )}
                 <Step to={before} icon="left" title="Previous file" onShow={onShow} />
                 <Step to={after} icon="right" title="Next file" onShow={onShow} />
                 <button
@@ -110,6 +134,7 @@ export function Viewer(props: ViewerProps) {
               >
                 <Content entry={entry} onDownload={onDownload} />
               </Stage>
+              {commands && <ToastRegion isOnTop />}
             </>
           )}
         </Dialog>

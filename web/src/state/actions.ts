@@ -22,6 +22,7 @@ import { changeListing, folderStore, readFolder, refreshAround } from './folders
 import { filesOf, pathsByItem } from './items'
 import { detoursText, restoreWithChoice } from './namesakes'
 import { displayNameOf, person, readUsers } from './person'
+import { otherCopiesOf } from './photo-copies'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
 
@@ -134,10 +135,12 @@ export async function rename(entry: Entry, name: string): Promise<void> {
   const mayRegroup = entry.kind === 'file' && (from.length > 1 || mayBeInItem(name))
   if (mayRegroup && !folderStore(folder).value.isComplete) await readFolder(folder)
   const [main, lost] = (mayRegroup && separatedIn(entry, to)) || []
+  const copies = otherCopiesOf([entry])
+  const where = copies && ` in ${folder}, but not ${copies}`
   if (lost !== undefined)
     showToast(`This name would separate “${lost}” from “${main}”. Choose another name.`)
-  else if (from.length === 1) await moveAll(moves, `Renamed to “${name}”`)
-  else await moveTogether(moves, `Renamed ${plural(moves.length, 'file')} to “${name}”`)
+  else if (from.length === 1) await moveAll(moves, `Renamed to “${name}”${where}`)
+  else await moveTogether(moves, `Renamed ${plural(moves.length, 'file')} to “${name}”${where}`)
 }
 
 /** Applies {@link separatedBy} to a folder's listing. A name that is in use is reported later. */

@@ -3,6 +3,7 @@ import { contentUrl, type Entry, fileUrl, parentOf } from '../api/drive'
 import { plural } from '../ui/format'
 import { filesOf } from './items'
 import { person, refusalToUse } from './person'
+import { otherCopiesOf } from './photo-copies'
 import { showToast } from './toasts'
 
 /** Maximum length of a download URL. The node rejects longer URLs. */
@@ -10,7 +11,7 @@ const URL_CHARACTERS_MAX = 12_000
 
 /**
  * Downloads the selected entries, as one file or zip archive per parent folder. A photo's
- * companions are included.
+ * companions are included, but its identical copies are not.
  */
 export function download(chosen: readonly Entry[]): void {
   // Only folders are listed without being accessible, if they lead to one of the user's folders.
@@ -23,7 +24,10 @@ export function download(chosen: readonly Entry[]): void {
     return
   }
   const files = filesOf(chosen)
-  if (files.length > chosen.length && files.every(({ kind }) => kind === 'file'))
+  const copies = otherCopiesOf(chosen)
+  const from = chosen.length === 1 ? ` from ${parentOf(chosen[0]!.path)}` : ''
+  if (copies) showToast(`Downloading ${plural(files.length, 'file')}${from}, without ${copies}`)
+  else if (files.length > chosen.length && files.every(({ kind }) => kind === 'file'))
     showToast(`Downloading ${plural(files.length, 'file')}`)
   const folders = new Set(chosen.map(({ path }) => parentOf(path)))
   for (const folder of folders) {

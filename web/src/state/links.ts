@@ -9,7 +9,7 @@ import { showToast } from './toasts'
 const DAY_MS = 86_400_000
 
 /** A file or folder that can be shared. */
-export type SharedItem = Pick<Entry, 'path' | 'kind' | 'companions'>
+export type SharedItem = Entry | Pick<Entry, 'path' | 'kind'>
 
 /** The item whose Share dialog is open. */
 export const sharedItem = new Store<SharedItem | undefined>(undefined)

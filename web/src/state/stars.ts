@@ -2,11 +2,16 @@
 import { useEffect } from 'react'
 import { type Entry, listStars, setStars } from '../api/drive'
 import { ApiError } from '../api/rpc'
+import { pictureOf } from '../preview/kinds'
+import { plural } from '../ui/format'
 import { report } from './actions'
 import { type Folder, folderStore } from './folders'
+import { filesOf } from './items'
 import { mayUse, person } from './person'
+import { copiesIn, otherCopiesOf } from './photo-copies'
 import type { Page } from './place'
 import { PersistentStore, Store, useStore } from './store'
+import { showToast } from './toasts'
 
 const UNKNOWN: Folder = { entries: [], isComplete: false }
 
@@ -26,18 +31,34 @@ async function readStars(): Promise<void> {
   }
 }
 
-/** Stars or unstars entries, then reloads the starred list. Errors are shown as a toast. */
+/** Returns the starred paths among all the files and identical copies that an entry stands for. */
+function starsIn(entry: Entry): string[] {
+  return filesOf(copiesIn(entry))
+    .map(({ path }) => path)
+    .filter((path) => starred.value.entries.some((each) => each.path === path))
+}
+
+/**
+ * Stars or unstars entries, then reloads the starred list. A photo gets one star, on the picture
+ * that its tile shows, and loses those of all its files. Errors are shown as a toast.
+ */
 export async function changeStars(entries: readonly Entry[], isStarred: boolean): Promise<void> {
-  await setStars(
-    entries.map(({ path }) => path),
-    isStarred,
-  ).catch(report)
+  const changed = entries.filter((entry) => hasStar(entry) !== isStarred)
+  const paths = isStarred ? changed.map((entry) => pictureOf(entry).path) : changed.flatMap(starsIn)
+  const what = paths.length === 1 ? paths[0] : plural(paths.length, 'file')
+  const copies = otherCopiesOf(changed)
+  try {
+    await setStars(paths, isStarred)
+    if (copies) showToast(isStarred ? `Starred ${what}, but not ${copies}` : `Unstarred ${what}`)
+  } catch (error) {
+    report(error)
+  }
   await readStars()
 }
 
-/** Returns whether the current user has starred an entry. */
-export function hasStar({ path }: Entry): boolean {
-  return starred.value.entries.some((entry) => entry.path === path)
+/** Returns whether the current user has starred an entry, or any file that it stands for. */
+export function hasStar(entry: Entry): boolean {
+  return starsIn(entry).length > 0
 }
 
 /**

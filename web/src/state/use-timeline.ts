@@ -3,6 +3,8 @@ import { useEffect, useMemo, useRef, useState } from 'react'
 import { type ApiError, apiErrorOf } from '../api/rpc'
 import { readTimeline, type TimelinePage, type TimelineSource } from '../api/timeline'
 import { leaving } from './actions'
+import { person } from './person'
+import { copiesIn, withOwnCopyFirst } from './photo-copies'
 import { Store, useStore } from './store'
 
 const PAGE_ITEMS = 100
@@ -74,12 +76,15 @@ class Loader {
 
   async #step(signal: AbortSignal): Promise<void> {
     const known = this.store.value
-    const read = (page: Record<string, string>) => readTimeline(this.#source, page, signal)
+    const read = async (query: Record<string, string>) => {
+      const page = await readTimeline(this.#source, query, signal)
+      return { ...page, entries: page.entries.map((tile) => withOwnCopyFirst(tile, person.value)) }
+    }
     if (this.#wanted.delete('more')) {
       if (known.next === undefined) return
       const { entries, next } = await read({ after: known.next, limit: `${2 * PAGE_ITEMS}` })
-      // A photo whose date has changed since the last page may be on both.
-      const paths = new Set(entries.map(({ path }) => path))
+      // A photo whose date or copies have changed since the last page may be on both.
+      const paths = new Set(entries.flatMap(copiesIn).map(({ path }) => path))
       const earlier = this.store.value.entries.filter(({ path }) => !paths.has(path))
       this.store.set({ ...known, entries: [...earlier, ...entries], next })
       return

@@ -1,0 +1,54 @@
+/**
+ * The identical copies that one tile of the timeline stands for. Only Delete covers several of them,
+ * and every other action says that it covers one.
+ */
+import { roleOf, VARIANT_ROLES } from '../../../src/base/photo-items'
+import type { Entry } from '../api/drive'
+import type { Person } from '../api/people'
+import { filesOf } from './items'
+import { mayChange } from './person'
+
+/** Returns a tile's copies as separate entries, starting with the one that it shows. */
+export function copiesIn({ copies = [], moreCopies, ...shown }: Entry): Entry[] {
+  return [shown, ...copies]
+}
+
+/** Counts the copies that tiles have besides the ones that they show, or returns '' for none. */
+export function otherCopiesOf(tiles: readonly Pick<Entry, 'copies' | 'moreCopies'>[]): string {
+  const count = tiles.reduce(
+    (sum, { copies = [], moreCopies = 0 }) => sum + copies.length + moreCopies,
+    0,
+  )
+  return count === 0
+    ? ''
+    : `${count.toLocaleString('en-US')} identical ${count === 1 ? 'copy' : 'copies'}`
+}
+
+/**
+ * Makes a tile show a copy that the user may change, if there is one, so that the permissions of the
+ * tile are the best that the user has. It keeps its place in the timeline.
+ */
+export function withOwnCopyFirst(tile: Entry, who: Person): Entry {
+  if (tile.copies === undefined || mayChange(who, tile.path)) return tile
+  const all = copiesIn(tile)
+  const own = all.find(({ path }) => mayChange(who, path))
+  if (own === undefined) return tile
+  const { takenAt, changedAt, moreCopies = 0 } = tile
+  const time = takenAt === undefined ? { changedAt } : { takenAt }
+  return { ...own, ...time, moreCopies, copies: all.filter((copy) => copy !== own) }
+}
+
+/** Returns an entry's files, followed by the edited, RAW and Live files that only a copy has. */
+export function variantsIn(entry: Entry): Entry[] {
+  const files = filesOf([copiesIn(entry)[0]!])
+  for (const copy of entry.copies ?? []) {
+    for (const [at, file] of filesOf([copy]).entries()) {
+      const role = roleOf(file.name)
+      // The main file of a copy is identical to one of the tile's files, whatever its name.
+      const isKnown = ({ name, sizeBytes }: Entry) =>
+        sizeBytes === file.sizeBytes && (at === 0 || roleOf(name) === role)
+      if ((at === 0 || VARIANT_ROLES.includes(role)) && !files.some(isKnown)) files.push(file)
+    }
+  }
+  return files
+}
