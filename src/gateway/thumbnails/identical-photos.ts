@@ -33,7 +33,7 @@ export interface PhotoCopy {
   item: TimelineItem
 }
 
-/** One occurrence of a content, as the main file of an item or as a companion. */
+/** A file in the index, which is the main file of an item or a companion. */
 interface Occurrence extends PhotoCopy {
   file: TimelineFile
   isRemoved: boolean
@@ -50,7 +50,7 @@ interface IdenticalFiles {
   year: number | undefined
 }
 
-/** A file that has to be hashed, because another content has the same size. */
+/** A file that has to be hashed, because a file with another CID has the same size. */
 export interface UnhashedFile {
   /** Relative to the timeline's folder. */
   path: string
@@ -185,11 +185,11 @@ export class IdenticalPhotos {
     this.#changed.add(group).add(joined)
   }
 
-  /** Chooses the items that represent the contents that have changed. */
+  /** Chooses the items that represent the groups that have changed. */
   settle(): void {
     for (const group of this.#changed) {
       if (group.year !== undefined) addTo(this.#tilesByYear, group.year, -1)
-      const all = group.occurrences.filter(({ isRemoved }) => !isRemoved).sort(byPreference)
+      const all = group.occurrences.filter(({ isRemoved }) => !isRemoved).toSorted(byPreference)
       // An album may have only the edited copy of a photo, which that photo's tile already covers.
       // An item with variants of its own keeps its tile, so two items never hide each other.
       const hasTile =

@@ -44,7 +44,7 @@ const LISTED_MAX = 120_000
  * shown, but are not compared.
  */
 const INDEXED_MAX = 300_000
-/** Maximum number of files in all indexes. Each takes about 300 bytes in addition to its listing. */
+/** Maximum number of files in all indexes. Each takes up to 450 bytes in addition to its listing. */
 const ALL_INDEXED_MAX = 400_000
 /** Idle time after which a listing is dropped, so that an unused timeline frees its memory. */
 const LISTING_TTL_MS = 3_600_000
