@@ -500,7 +500,11 @@ export class ApiServer implements Part {
               sessions,
               people,
             }),
-            ...contentRoutes({ files: components.files, transfer }),
+            ...contentRoutes({
+              files: components.files,
+              namespace: components.namespace,
+              transfer,
+            }),
             ...ipfsRoutes(components.ipfs, transfer),
             ...adminRoutes(components.monitor),
             ...paths,

@@ -126,6 +126,7 @@ export type NamespaceFiles = Pick<
   | 'pathOfFile'
 > & {
   past: VersionFiles
+  hidden: Pick<Namespace['hidden'], 'check'>
   uploads: Pick<Namespace['uploads'], 'listDraft'>
   stars: Pick<Namespace['stars'], 'list' | 'set'>
   sha1: Pick<Namespace['sha1'], 'complete'>
@@ -193,6 +194,8 @@ export type UserControl = Pick<
   | 'isMissing'
   | 'suspendedGrants'
   | 'formerPaths'
+  | 'pastPaths'
+  | 'canHidePast'
 >
 
 export interface DeviceControl {

@@ -326,6 +326,10 @@ async function grants(log: Recorder): Promise<void> {
   await log.put('/old trip/plan', 'another plan')
   await run({ type: 'removeTokens', ids: ['planlink'] })
   await run({ type: 'removeS3Key', id: key.id })
+  const zoe = { type: 'setUser', name: 'zoe', isNew: false } as const
+  await run({ ...zoe, paths: ['/trip/day'], readOnlyPaths: [] })
+  await run({ ...zoe, paths: ['/trip', '/family'], showPast: ['/family'] })
+  await run({ ...zoe, hidePast: ['/family'] })
   await run({ type: 'removeUser', name: 'zoe' })
 }
 

@@ -143,7 +143,7 @@ export async function startApi(
       node: scripted(fakes.node),
       cluster: scripted(fakes.cluster),
       authorities: scripted<AuthorityControl>(fakes.authorities, { onChange: () => () => {} }),
-      namespace: scripted(fakes.namespace),
+      namespace: scripted(fakes.namespace, { hidden: { check: async () => {} } }),
       uploads: scripted(fakes.uploads),
       editing: scripted(fakes.editing),
       history: scripted(fakes.history),

@@ -17,7 +17,8 @@ test.skipIf(!hasRelease('0.3.0'))(
     const listed = async (what: string, node = current) =>
       jsonLines((await node.ok([what, 'ls', '--json'], { bin: node.bin })).stdout)
     await ok('user add kid --path /family --read-path /family/photos')
-    await ok('user add gran --path /gran')
+    expect((await ok('user add gran --path /gran')).stderr).toContain('also sees the earlier')
+    expect((await run('user set gran --hide-past')).stderr).toContain('older version')
     await ok('user set gran --add-read-path /trip')
     await ok('mkdir /secret /links /lost')
     for (const path of ['/links', '/lost']) await ok(`share ${path}`)
@@ -34,7 +35,8 @@ test.skipIf(!hasRelease('0.3.0'))(
     const rename = 'mv /family/photos /family/pictures'
     expect((await run(rename)).stderr).toContain('would get more access')
     expect((await run('user set kid --display-name Zoë')).stderr).toContain('older version')
-    expect(await listed('user', old)).toEqual(await listed('user'))
+    const known = (await listed('user')).map(({ pastPaths, ...user }) => user)
+    expect(await listed('user', old)).toEqual(known)
 
     await old.stop()
     old.bin = BIN

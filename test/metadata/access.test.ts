@@ -17,6 +17,7 @@ import {
   USERS,
   withoutSecrets,
 } from '../../src/metadata/users/records.js'
+import { pastAccess } from '../../src/metadata/users/rights.js'
 import { unneededTokens } from '../../src/metadata/workers/token-sweeper.js'
 import { TIME_MS } from './machine-support.js'
 
@@ -25,8 +26,8 @@ function emptyState() {
   const rows = new Map<string, StateValue>()
   const state = { get: (key: string) => rows.get(key) }
   let index = 0
-  const execute = (command: Command) => {
-    const proposal = { ...encodeCommand(command), session: 0, seq: 0, lowest: 0 }
+  const execute = (command: Command, level?: number) => {
+    const proposal = { ...encodeCommand(command, level), session: 0, seq: 0, lowest: 0 }
     index++
     const applied = apply(
       state,
@@ -41,7 +42,7 @@ function emptyState() {
     if (outcome.status === 'refused') return outcome.code
     return outcome.status === 'done' ? decodeResult(command.type, outcome.result) : outcome.status
   }
-  return { state, execute }
+  return { state, execute, rows }
 }
 
 const password = {
@@ -161,6 +162,38 @@ test('0.2.0 treats a writer with read-only folders as a reader when it rebuilds 
   // The only fields about rights that 0.2.0 decodes.
   const { role, paths } = USERS.decode(withoutSecrets(USERS.encode(user)))
   expect({ role, paths }).toEqual({ role: 'reader', paths: ['/kid', '/photos'] })
+})
+
+/** Checks whether the user `kid` may read what was at a path just before the given command. */
+function couldRead({ state }: ReturnType<typeof emptyState>, path: string, index: number) {
+  const kid = { kind: 'user', id: 'kid', version: readUser(state, 'kid')!.id } as const
+  return pastAccess(state, { ...kid, needs: 'read', skipsPathCheck: false })(path, index)
+}
+
+test('a permission from before feature level 4 shows the whole past until an admin hides it', () => {
+  const drive = emptyState()
+  const change = { type: 'setUser', name: 'kid', isNew: false } as const
+  const seen = () => ['/kid', '/photos', '/more'].filter((path) => couldRead(drive, path, 1))
+  drive.execute(KID, 3)
+  drive.execute({ ...change, changes: [{ path: '/more', access: 'write' }] })
+  expect(seen()).toEqual(['/kid', '/photos'])
+  expect(() => drive.execute({ ...change, hidePast: ['/kid'] }, 3)).toThrow('older version')
+  drive.execute({ ...change, hidePast: ['/kid'] })
+  // A node that doesn't know yet that the level has risen must not undo that.
+  drive.execute({ ...change, role: 'reader' }, 3)
+  expect(seen()).toEqual(['/photos'])
+  drive.execute({ ...change, paths: ['/'], readOnlyPaths: [] })
+  expect(seen()).toEqual(['/photos'])
+})
+
+test('a rebuild from the history, which has no grants, keeps the past hidden', () => {
+  const drive = emptyState()
+  drive.execute(KID)
+  for (const key of drive.rows.keys()) if (key.startsWith('h/')) drive.rows.delete(key)
+  const seen = () => [1, 2].map((index) => couldRead(drive, '/kid', index))
+  expect(seen()).toEqual([false, true])
+  drive.execute({ type: 'bindGrants', holders: ['U/kid'] })
+  expect(seen()).toEqual([false, true])
 })
 
 test('a folder stays read-only until a command says otherwise', () => {

@@ -10,6 +10,8 @@ const FOLDER_RIGHTS_LEVEL = 2
 export const DISPLAY_NAME_LEVEL = 3
 /** The feature level from which an admin can let a user link to read-only folders. */
 export const ALLOW_LINKS_LEVEL = 4
+/** The feature level that introduced permissions which hide the past of their folders. */
+export const HIDDEN_PAST_LEVEL = 4
 
 /**
  * Removes trailing slashes from a path, so that `/photos/` becomes `/photos`. The root stays `/`.

@@ -24,6 +24,7 @@ import {
   checkNodeSupports,
   DISPLAY_NAME_LEVEL,
   foldersText,
+  HIDDEN_PAST_LEVEL,
   withoutTrailingSlash,
 } from './folders.js'
 
@@ -35,6 +36,8 @@ interface UserOptions {
   addPath?: string[]
   addReadPath?: string[]
   removePath?: string[]
+  showPast?: boolean
+  hidePast?: boolean
   displayName?: string
   allowLinks?: boolean
   force?: boolean
@@ -65,7 +68,14 @@ export const userList: CliCommand = async (context) => {
     users.map((user) => rowOf(user, quotas)),
     2,
   )
+  for (const user of users) notePast(context, user)
   for (const user of users) warnOfLostFolders(context, user)
+}
+
+function notePast(context: CommandContext, { name, pastPaths }: User): void {
+  if (pastPaths.length === 0) return
+  const folders = pastPaths.map((path) => (path === '/' ? 'the whole drive' : shown(path)))
+  context.noteAsIs(`${name} also sees the past from before having access: ${folders.join(', ')}`)
 }
 
 function warnOfLostFolders(context: CommandContext, user: User): void {
@@ -124,7 +134,9 @@ async function change(
     await checkNodeSupports('--display-name', client, { signal, level: DISPLAY_NAME_LEVEL })
   if (options.allowLinks !== undefined)
     await checkNodeSupports('--allow-links', client, { signal, level: ALLOW_LINKS_LEVEL })
-  const { users } = await client.access.listUsers({}, { signal })
+  if (options.hidePast)
+    await checkNodeSupports('--hide-past', client, { signal, level: HIDDEN_PAST_LEVEL })
+  const { users, canHidePast } = await client.access.listUsers({}, { signal })
   const before = users.find((each) => each.name === name)
   const { changes, ...folders } = wantedFolders(name, options, isNew ? undefined : before)
   // Validate the quota first, so that nothing is changed if it can't be set. An unknown or
@@ -132,6 +144,12 @@ async function change(
   if (quota !== undefined && isNew === (before === undefined)) checkHasQuotaFolder(name, folders)
   if (before !== undefined && !isNew)
     await confirmWidening(context, before, { ...folders, role: role || before.role }, options)
+  const named = [options.path, options.readPath, options.addPath, options.addReadPath]
+    .flatMap((list) => list || [])
+    .map(withoutTrailingSlash)
+  const pastPaths = named.length > 0 ? named : folders.paths
+  if ((options.showPast || options.hidePast) && (role || before?.role) === 'admin')
+    throw usageError('an admin always sees the whole past', 'add: --role writer')
   // A node that runs 0.3.0 ignores `changes`, and uses the lists instead.
   const hasLists = isNew || role === 'admin' || changes.length > 0
   const answer = await client.access.setUser(
@@ -144,6 +162,8 @@ async function change(
       endTokens,
       displayName,
       mayLinkReadOnly: options.allowLinks,
+      ...(options.showPast && { showPast: pastPaths }),
+      ...(options.hidePast && { hidePast: pastPaths }),
       ...(!isNew && { changes }),
       ...(hasLists && { paths: folders.paths, readOnly: { paths: folders.readOnlyPaths } }),
     },
@@ -151,6 +171,13 @@ async function change(
   )
   const user = answer.user!
   noteCreated(context, answer)
+  if (canHidePast) notePast(context, user)
+  else if (user.role !== 'admin' && !options.showPast && (isNew || named.length > 0)) {
+    context.noteAsIs(
+      `warning: ${name} also sees the earlier versions, trash and history of these folders, because not all machines run dps-node 0.5.0 or later`,
+    )
+    context.note(`after updating them, run: dps-node user set ${name} --hide-past`)
+  }
   if (before?.role === 'admin' && user.role !== 'admin' && foldersText(user) === 'everything') {
     context.note(
       `warning: ${name} still has access to the whole drive; to limit it: dps-node user set ${name} --path FOLDER`,
@@ -349,6 +376,7 @@ function jsonOf(user: User, quotas: readonly Quota[]) {
   const optional = {
     ...(displayName !== '' && { displayName }),
     ...(user.mayLinkReadOnly && { mayLinkReadOnly: true }),
+    ...(user.pastPaths.length > 0 && { pastPaths: user.pastPaths }),
     ...(user.suspended.length > 0 && { suspendedPaths: user.suspended.map(({ path }) => path) }),
   }
   const found = quotaOf(user, quotas)

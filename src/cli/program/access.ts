@@ -26,6 +26,11 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     new Option('--display-name <name>', 'the name that other people see, for example Zoë')
   const allowLinks = () =>
     new Option('--allow-links', 'let the user create links to folders that they can only read')
+  const showPast = () =>
+    new Option(
+      '--show-past',
+      'also show the versions, trash and history from before the user had access, in the folders that this command names, or else in all of theirs',
+    )
   const userQuota = () =>
     new Option(
       '--quota <size>',
@@ -49,6 +54,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
         repeated,
       )
       .addOption(readPath())
+      .addOption(showPast())
       .addOption(displayName())
       .addOption(allowLinks())
       .addOption(userQuota())
@@ -76,6 +82,8 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
         '--no-read-path',
         'clear the read-only folders; if they are inside a writable folder, they become writable',
       )
+      .addOption(showPast().conflicts('hidePast'))
+      .option('--hide-past', 'hide that past again, which is the default for a new folder')
       .addOption(displayName())
       .addOption(allowLinks())
       .option('--no-allow-links', 'take that back; existing links keep working')

@@ -11,6 +11,7 @@ import {
   type FeedPosition,
   hasPassedIndexAndEpoch,
   type MetadataClient,
+  pastScope,
   type ScopeOptions,
   type View,
 } from '../../metadata/index.js'
@@ -34,11 +35,12 @@ const UNKNOWN_EPOCH = '0'
 
 /**
  * Yields pages of namespace changes after `since` until the signal aborts. If `since` is not part
- * of the cluster's history, for example after a rollback, the first page is a reset.
+ * of the cluster's history, for example after a rollback, the first page is a reset. So is a page
+ * with changes from before the caller had access, which would reveal earlier names.
  */
 export async function* followChanges(
   { feed, metadata }: FollowComponents,
-  { since, signal, onStale, scope }: FollowOptions,
+  { since, signal, onStale, scope, caller }: FollowOptions,
 ): AsyncGenerator<FeedPage> {
   const needsState = since !== undefined || onStale === undefined
   // The stream is not marked as stale, because it continues without a gap once the quorum is
@@ -46,7 +48,14 @@ export async function* followChanges(
   const view = needsState && (await metadata.read({ signal, onStale: onStale && (() => {}) }))
   const start = view && since && isInPast(view, since) && { since }
   const seen = scope && { seenAs: (change: Change) => changeInScope(scope, change) }
-  for await (const page of feed.read({ ...start, ...seen, signal })) {
+  const startIndex = view ? view.appliedIndex : 0
+  const isHidden = (change: Change) => {
+    if (!view || change.version > startIndex) return false
+    const then = pastScope(view, caller, change.version + 1)
+    return then !== undefined && changeInScope(then, change) !== change
+  }
+  for await (const read of feed.read({ ...start, ...seen, signal })) {
+    const page = read.changes.some(isHidden) ? { ...read, isReset: true, changes: [] } : read
     // The stream stays open while the replica is being replaced, and no state is available during
     // that time.
     const epoch = await metadata

@@ -88,6 +88,7 @@ import type { ContentHasher } from './content-hasher.js'
 import { type CopiedPath, type CopyOptions, copyPath } from './copier.js'
 import { Drafts } from './drafts.js'
 import { type FollowOptions, followChanges } from './follow.js'
+import { HiddenContents } from './hidden-contents.js'
 import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, putByCid } from './named-content.js'
@@ -171,6 +172,7 @@ export class Namespace {
   readonly #putComponents: PutComponents
   /** Lists and restores entries that were replaced or deleted. */
   readonly past: PastVersions
+  readonly hidden: HiddenContents
   readonly stars: Stars
   readonly sha1: Sha1Hasher
   /** Serves clients that keep a local folder in sync with a folder of the drive. */
@@ -193,6 +195,7 @@ export class Namespace {
     this.sync = new Sync({ ...shared, uploads: this.uploads })
     this.#putComponents = { ...shared, drafts, uploads: this.uploads }
     this.past = new PastVersions(components)
+    this.hidden = new HiddenContents(components.metadata)
     this.stars = new Stars(components.metadata)
     const { metadata, files } = components
     this.sha1 = new Sha1Hasher({ metadata, files, running, namespace: this })
@@ -234,6 +237,7 @@ export class Namespace {
     options: { policy?: string; ttlMs?: number } & ExpectedVersion = {},
     { signal, caller }: CallOptions = {},
   ): Promise<NamedContent> {
+    await this.hidden.check(cid, { signal, caller })
     return this.#running.run(signal, (signal) =>
       putByCid(this.#components, cid, path, { ...options, caller, signal }),
     )
@@ -747,7 +751,7 @@ export class Namespace {
     const view = await this.#read(options)
     if (!options.at || options.caller === undefined) return { view, scope: options.scope }
     const now = await this.#read({ ...options, at: 0, stale: true })
-    const scope = pastScope(now, options.caller, view.appliedIndex)
+    const scope = pastScope(now, options.caller, view.appliedIndex, view)
     if (!leadsToScope(scope, path)) throw outsidePastScope(path)
     return { view, scope }
   }

@@ -194,7 +194,10 @@ export class Sync {
     index: number,
     { caller, signal }: CallOptions,
   ): Promise<boolean> {
-    return caller !== undefined && pastAccess(await this.#read(signal), caller)(path, index)
+    if (caller === undefined) return false
+    const couldRead = pastAccess(await this.#read(signal), caller)
+    // The command at this index may be the one that granted the folder.
+    return couldRead(path, index) || couldRead(path, index + 1)
   }
 
   /**

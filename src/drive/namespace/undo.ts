@@ -124,9 +124,10 @@ export async function planUndo(
   let oldest = wanted ?? 0
   let newest = 0
   let author = ''
-  for await (const { index, note, past } of newestEvents(view, abort)) {
+  for await (const event of newestEvents(view, abort)) {
+    const { index, note, past } = event
     if (index < oldest) break
-    plan.pass(note)
+    plan.pass(event)
     const made = note ?? { by: past.endedBy, change: past.change }
     const isWanted = changes.size === 0 || changes.has(made.change) || changes.has(index)
     if (!isWanted || (by !== undefined && made.by !== by)) continue
@@ -171,7 +172,8 @@ export async function planRewind(
 ): Promise<UndoStep[]> {
   const plan = new Plan(view, below, { mayChange, caller: abort.caller })
   const gaps = new ThinnedGaps(view, timeMs)
-  for await (const { index, note, past } of newestEvents(view, abort)) {
+  for await (const event of newestEvents(view, abort)) {
+    const { index, note, past } = event
     const eventMs = note?.timeMs ?? past!.endedAtMs
     if (eventMs < timeMs) {
       if (!gaps.reaches(index, eventMs)) break
@@ -180,7 +182,7 @@ export async function planRewind(
       continue
     }
     gaps.passLater(index, past)
-    plan.pass(note)
+    plan.pass(event)
     if (note !== undefined) plan.rewindNote(note)
     else if (beganAtMs(past.entry) < timeMs) plan.rewindEnd(past)
   }
@@ -295,10 +297,11 @@ class Plan {
    */
   readonly #removed = new Map<DirectoryId, number>()
   /**
-   * Folders that were moved into the caller's scope. The caller must not undo changes that were
-   * made in them before the move.
+   * Where the folders that have been moved or removed since the current event were at that time.
+   * The caller must not undo changes that were made outside of their reach.
    */
-  readonly #movedIn = new Set<DirectoryId>()
+  readonly #formerSlots = new Map<DirectoryId, Slot>()
+  readonly #formerPaths = new Map<DirectoryId, string | undefined>()
 
   constructor(
     view: View,
@@ -312,28 +315,38 @@ class Plan {
   }
 
   /**
-   * Tracks folders that were moved into the caller's scope. Must be called for every event, even if
-   * the event is not undone.
+   * Tracks where folders were before an event. Must be called for every event, even if the event is
+   * not undone.
    */
-  pass(note: ChangeNote | undefined): void {
-    if (note?.movedFrom === undefined || this.#wasOwn(note.movedFrom)) return
-    // The caller's permissions may have moved with the folder.
-    const from = this.#pathOf(note.movedFrom) ?? '/'
-    if (!this.#mayChange(from) && this.#couldChange(from, note.index)) return
-    for (const { isDirectory, identity } of note.added) if (isDirectory) this.#movedIn.add(identity)
+  pass({ note, past }: Event): void {
+    const [moved] = note?.added ?? []
+    if (note?.movedFrom && moved?.isDirectory) this.#formerSlots.set(moved.identity, note.movedFrom)
+    else if (past?.entry.kind === 'directory') this.#formerSlots.set(past.entry.directoryId, past)
+    else return
+    this.#formerPaths.clear()
   }
 
   /**
-   * Checks whether the caller may change a slot now, and could also have changed it at the time of
-   * the event.
+   * Checks whether the caller may change a slot now, and could also have changed it just before the
+   * command at a log index.
    */
-  #wasOwn(slot: Slot): boolean {
-    let id: DirectoryId | undefined = slot.directoryId
-    while (this.#movedIn.size > 0 && id !== undefined && id !== ROOT_DIRECTORY) {
-      if (this.#movedIn.has(id)) return false
-      id = readDirectory(this.#view, id)?.parentId
+  #wasOwn(slot: Slot, index: number): boolean {
+    if (!this.#mayChange(this.#pathOf(slot) ?? '/')) return false
+    return this.#couldChange(this.#formerPathOf(slot) ?? '/', index)
+  }
+
+  /** Returns the path that a slot had at the time of the event that was passed last. */
+  #formerPathOf({ directoryId: id, name }: Slot): string | undefined {
+    if (id !== ROOT_DIRECTORY && !this.#formerPaths.has(id)) {
+      const record = readDirectory(this.#view, id)
+      const now = record && { directoryId: record.parentId, name: record.name }
+      const slot = this.#formerSlots.get(id) ?? now
+      // A move that left no note can make the slots form a cycle, which this entry ends.
+      this.#formerPaths.set(id, undefined)
+      this.#formerPaths.set(id, slot && this.#formerPathOf(slot))
     }
-    return this.#mayChange(this.#pathOf(slot) ?? '/')
+    const folder = id === ROOT_DIRECTORY ? '/' : this.#formerPaths.get(id)
+    return folder && joinPath(folder, name)
   }
 
   /**
@@ -348,7 +361,7 @@ class Plan {
     for (const noted of [...note.added].reverse()) {
       const now = this.#afterSteps(noted)
       const path = this.#pathOf(noted)
-      if (now === undefined || path === undefined || !this.#isWanted(noted, movedFrom)) continue
+      if (now === undefined || path === undefined || !this.#isWanted(noted, note)) continue
       const isNoted = now.version === MOVED_LINK || isSame(now, noted)
       if (!isNoted && !(await this.#wasReplaced(noted, abort))) continue
       isDone = true
@@ -433,9 +446,10 @@ class Plan {
   }
 
   /** Plans the steps that rewind what one command added or moved. */
-  rewindNote({ added, movedFrom, timeMs }: ChangeNote): void {
+  rewindNote(note: ChangeNote): void {
+    const { added, movedFrom, timeMs } = note
     for (const noted of [...added].reverse()) {
-      if (!this.#isWanted(noted, movedFrom)) continue
+      if (!this.#isWanted(noted, note)) continue
       const step = {
         path: this.#pathOf(noted) ?? noted.name,
         timeMs,
@@ -585,11 +599,13 @@ class Plan {
     return isThere === undefined ? (now?.version ?? 0) : isThere ? undefined : 0
   }
 
-  #isWanted(slot: Slot, movedFrom: Slot | undefined): boolean {
+  #isWanted(slot: Slot, { movedFrom, index }: ChangeNote): boolean {
     const slots = [slot, ...(movedFrom ? [movedFrom] : [])]
     return (
       slots.some((each) => this.#isChosen(this.#pathOf(each))) &&
-      slots.every((each) => this.#wasOwn(each))
+      // The caller's permissions may have moved with a folder, so check its new slot afterwards.
+      this.#wasOwn(slot, index + 1) &&
+      (movedFrom === undefined || this.#wasOwn(movedFrom, index))
     )
   }
 

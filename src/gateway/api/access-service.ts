@@ -127,15 +127,18 @@ export function accessService(
           )
           users.push({ ...listed, missingPaths: [...missing, ...blocked] })
         }
-        return { users }
+        return { users, canHidePast: people.canHidePast() }
       },
     },
     setUser: {
       verb: 'manage',
       async run(request, call) {
         const { options } = call
-        const { name, isNew, displayName, mayLinkReadOnly } = request
+        const { name, isNew, displayName, showPast, hidePast, mayLinkReadOnly } = request
         call.subject = name
+        if (showPast.some((path) => hidePast.includes(path))) {
+          throw new DpsError('INVALID_ARGUMENT', "a folder's past can't be both shown and hidden")
+        }
         if (request.changes.length > 0 || request.role === 'admin' || mayLinkReadOnly !== undefined)
           await people.catchUp(options)
         const { granted, ...folders } = folderFields(request, isNew ? undefined : people.user(name))
@@ -151,6 +154,9 @@ export function accessService(
             mayLinkReadOnly !== (people.user(name)?.mayLinkReadOnly ?? false) && {
               mayLinkReadOnly,
             }),
+          // Below feature level 4 the past is visible anyway, and older members would not audit it.
+          ...(showPast.length > 0 && people.canHidePast() && { showPast }),
+          ...(hidePast.length > 0 && { hidePast }),
           ...(password !== '' && {
             password: await hashPassword(password),
             keptLogin: call.principal.login,
@@ -457,7 +463,7 @@ function folderFields({ role, paths, readOnly, changes: given }: SetUserRequest,
   return { ...(lists.paths.length > 0 && lists), ...whole, changes, granted }
 }
 
-function userToWire(user: User, people: Pick<UserControl, 'suspendedGrants'>) {
+function userToWire(user: User, people: Pick<UserControl, 'suspendedGrants' | 'pastPaths'>) {
   const { name, displayName = '', password, createdAtMs } = user
   const grantOf = ({ path, isReadOnly }: { path: string; isReadOnly?: boolean | undefined }) =>
     ({ path, access: isReadOnly ? 'read' : 'write' }) as const
@@ -472,6 +478,7 @@ function userToWire(user: User, people: Pick<UserControl, 'suspendedGrants'>) {
       grantOf({ path, isReadOnly: user.readOnlyPaths?.includes(path) }),
     ),
     mayLinkReadOnly: user.mayLinkReadOnly ?? false,
+    pastPaths: rights.role === 'admin' ? [] : people.pastPaths(user),
     hasPassword: password !== undefined,
     createdAtMs,
   }

@@ -19,6 +19,7 @@ import type {
   CopiesControl,
   IpfsControl,
   KeptFolderControl,
+  NamespaceFiles,
   PinControl,
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
@@ -42,6 +43,7 @@ const SMALL_FILE_BYTES_MAX = 32 * 1024
 
 export interface ContentServiceComponents {
   files: ContentFiles
+  namespace: Pick<NamespaceFiles, 'hidden'>
   pins: PinControl
   keptFolders: KeptFolderControl
   copies: Pick<CopiesControl, 'failuresToleratedBy' | 'isOnProtectedDisks'>
@@ -54,7 +56,7 @@ export interface ContentServiceComponents {
  * verification.
  */
 export function contentService(
-  { files, pins, keptFolders, copies, ipfs }: ContentServiceComponents,
+  { files, namespace, pins, keptFolders, copies, ipfs }: ContentServiceComponents,
   machine: WholeMachine,
 ): ServiceMethods<typeof ContentService> {
   const publishPaths = (
@@ -105,7 +107,7 @@ export function contentService(
         return map(files.publishDirectory(entries, options, call.options), eventToWire)
       },
     },
-    fetch: { verb: 'read', run: (request, call) => fetch(files, request, call) },
+    fetch: { verb: 'read', run: (request, call) => fetch({ files, namespace }, request, call) },
     readSmallFiles: {
       verb: 'read',
       size: { answerBytes: 4 * MIB },
@@ -118,9 +120,10 @@ export function contentService(
         }
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
         setMaxListeners(0, options.signal)
-        const read = async (cid: CID) => ({
-          data: await files.readSmall(cid, SMALL_FILE_BYTES_MAX, options),
-        })
+        const read = async (cid: CID) => {
+          await namespace.hidden.check(cid, options)
+          return { data: await files.readSmall(cid, SMALL_FILE_BYTES_MAX, options) }
+        }
         return { files: await Promise.all(cids.map((cid) => parseCid(cid)).map(read)) }
       },
     },
@@ -129,7 +132,7 @@ export function contentService(
       size: LISTING_SIZE,
       async *run({ cid, timeoutMs }, call) {
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-        const { target, root } = await targetOf(files, cid, options)
+        const { target, root } = await targetOf({ files, namespace }, cid, options)
         yield* map(files.list(target, { ...options, root }), entryToWire)
       },
     },
@@ -137,7 +140,7 @@ export function contentService(
       verb: 'read',
       async run({ cid, timeoutMs }, call) {
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-        const { target, root } = await targetOf(files, cid, options)
+        const { target, root } = await targetOf({ files, namespace }, cid, options)
         const stat = await files.stat(target, { ...options, root })
         if (await copies.isOnProtectedDisks(target, call.options)) stat.localBytes = stat.sizeBytes
         const policy = await pins.policyOf(target, call.options)
@@ -151,7 +154,7 @@ export function contentService(
       size: LISTING_SIZE,
       async *run({ cid, timeoutMs }, call) {
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-        const { target, root } = await targetOf(files, cid, options)
+        const { target, root } = await targetOf({ files, namespace }, cid, options)
         yield* map(files.chunks(target, { ...options, root }), (chunks) => ({ chunks }))
       },
     },
@@ -248,13 +251,15 @@ export function contentService(
   }
 }
 
+type ContentReaders = Pick<ContentServiceComponents, 'files' | 'namespace'>
+
 async function* fetch(
-  files: ContentFiles,
+  { files, namespace }: ContentReaders,
   { cid, timeoutMs, progressHz, maxEntries, outageTimeoutMs, reportsFolder }: FetchRequest,
   call: ApiCall,
 ): AsyncGenerator<Init<FetchEvent>> {
   const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-  const { target, root } = await targetOf(files, cid, options)
+  const { target, root } = await targetOf({ files, namespace }, cid, options)
   const limits = maxEntries > 0 && { maxEntries }
   const events = files.fetch(
     target,
@@ -269,7 +274,7 @@ async function* fetch(
  * {@link parseCid}.
  */
 async function targetOf(
-  files: ContentFiles,
+  { files, namespace }: ContentReaders,
   text: string,
   options: CallOptions,
 ): Promise<{ target: CID; root: CID }> {
@@ -277,5 +282,6 @@ async function targetOf(
   // `<cid>/` is the same as `<cid>`.
   if (path.at(-1) === '') path.pop()
   const root = parseCid(first)
+  await namespace.hidden.check(root, options)
   return { root, target: path.length === 0 ? root : await files.resolve(root, path, options) }
 }

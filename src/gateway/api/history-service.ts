@@ -38,7 +38,10 @@ export function historyService(
         const range = { ...(before > 0 && { before }), ...(limit > 0 && { limit }) }
         for await (const page of history.list({ ...range, ...options })) {
           yield {
-            blocks: page.map((block) => ({ ...blockToWire(block), ...(scope && NO_TOTALS) })),
+            blocks: page.map((block) => ({
+              ...blockToWire(block),
+              ...((scope || block.isPartlyHidden) && NO_TOTALS),
+            })),
           }
         }
       },
@@ -49,7 +52,7 @@ export function historyService(
       isScoped: true,
       async run(request, { options, scope }) {
         const block = await history.show(request.block, options)
-        if (scope !== undefined) return { block: { ...blockToWire(block), ...NO_TOTALS } }
+        if (scope || block.isPartlyHidden) return { block: { ...blockToWire(block), ...NO_TOTALS } }
         return { block: blockToWire(block), note: block.note }
       },
     },

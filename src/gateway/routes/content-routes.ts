@@ -15,7 +15,7 @@ import type { PublishOptions } from '../../ingest/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'
 import type { HttpCall } from '../http/http.js'
-import type { ContentFiles } from '../services.js'
+import type { ContentFiles, NamespaceFiles } from '../services.js'
 import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte-transfer.js'
 import type { Route } from './routes.js'
 
@@ -25,6 +25,7 @@ const CACHE_CONTROL = 'private, max-age=31536000, immutable'
 
 export interface ContentRoutesComponents {
   files: ContentFiles
+  namespace: Pick<NamespaceFiles, 'hidden'>
   transfer: ByteTransfer
 }
 
@@ -49,7 +50,7 @@ export function contentRoutes(components: ContentRoutesComponents): Route[] {
 }
 
 async function download(
-  { files, transfer }: ContentRoutesComponents,
+  { files, namespace, transfer }: ContentRoutesComponents,
   http: HttpCall,
   call: ApiCall,
 ): Promise<void> {
@@ -63,6 +64,7 @@ async function download(
   }
   const [first = '', ...names] = segments(path, PREFIX)
   const root = parseCid(first)
+  await namespace.hidden.check(root, options)
   const target = names.length === 0 ? root : await files.resolve(root, names, options)
   const content = await files.open(target, { ...options, root })
   const name = formatCid(target)

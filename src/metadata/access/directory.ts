@@ -7,18 +7,20 @@ import type { CommandOf, ResultOf } from '../commands/index.js'
 import { CLUSTER_KEY, readCluster } from '../members/index.js'
 import { publicAccessKey, s3BucketName } from '../namespace/index.js'
 import type { CurrentReplica } from '../replica/index.js'
-import { type Credential, PREFIX } from '../state-machine/index.js'
+import { type Credential, PREFIX, usableFeatureLevel } from '../state-machine/index.js'
 import {
   type ACCESS_COMMANDS,
   type AccessToken,
   credentialKey,
   type Grant,
+  grantsOrPaths,
   isMissing,
   isRevoked,
   type LOGIN_COMMANDS,
   type LoginRecord,
   listTokens,
   listUsers,
+  pathsWithPast,
   readGrants,
   readLogins,
   readToken,
@@ -31,6 +33,9 @@ export interface AccessDirectoryComponents {
   metadata: Metadata
   current: CurrentReplica
 }
+
+/** The feature level from which a new permission hides the past of its folder. */
+const HIDDEN_PAST_LEVEL = 4
 
 const SUBJECTS = [PREFIX.users, PREFIX.tokens, PREFIX.logins, PREFIX.s3Keys, CLUSTER_KEY]
 
@@ -76,6 +81,19 @@ export class AccessDirectory {
   suspendedGrants(holder: Pick<Credential, 'kind' | 'id'>): Grant[] {
     const { replica } = this.#components.current
     return replica === undefined ? [] : suspendedGrants(replica.machine, credentialKey(holder))
+  }
+
+  /** Returns the folders in which a user also sees the past from before they had access. */
+  pastPaths({ name, paths }: User): readonly string[] {
+    const { replica } = this.#components.current
+    const key = credentialKey({ kind: 'user', id: name })
+    const grants = replica && grantsOrPaths(replica.machine, key)
+    return grants ? pathsWithPast(grants) : paths
+  }
+
+  /** Checks whether all members support permissions that hide the past of their folders. */
+  canHidePast(): boolean {
+    return usableFeatureLevel(this.#components.current.replica) >= HIDDEN_PAST_LEVEL
   }
 
   /** Returns the earlier paths of the folder or file that a token has at `path`, oldest first. */

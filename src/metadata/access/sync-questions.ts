@@ -6,9 +6,8 @@
 import type { AbortOptions, WallClock } from '../../base/index.js'
 import type { ExecuteOptions, Metadata } from '../client/index.js'
 import type { CommandOf } from '../commands/index.js'
-import { leadsToScope, type Scope } from '../namespace/index.js'
+import { commonPaths, leadsToScope, type Scope } from '../namespace/index.js'
 import {
-  commonPaths,
   computerWithId,
   hasQuestionExpired,
   isAsking,

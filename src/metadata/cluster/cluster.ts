@@ -70,6 +70,7 @@ import {
   TOKEN_ADDRS_MAX,
 } from '../members/index.js'
 import { historyKeyId, newSeal } from '../seals/index.js'
+import type { CallerOptions } from '../state-machine/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
@@ -530,7 +531,7 @@ export class Cluster implements Part {
 
   /** Counts the files that have no copy on any other node, according to the local replica. */
   async onlyCopies(
-    options: AbortOptions = {},
+    options: AbortOptions & CallerOptions = {},
   ): Promise<{ onlyCopies: number; examples: string[] }> {
     await this.open()
     const view = await this.metadata.read({ ...options, stale: true })

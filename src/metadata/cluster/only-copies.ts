@@ -14,7 +14,8 @@ import {
 import { type KeptFile, KeptFiles } from '../history/index.js'
 import { readNode } from '../members/index.js'
 import { clusterPins, ROOT_DIRECTORY } from '../namespace/index.js'
-import type { Getter, View } from '../state-machine/index.js'
+import type { CallerOptions, Getter, View } from '../state-machine/index.js'
+import { pastAccess } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
 
 export interface OnlyCopies {
@@ -40,11 +41,16 @@ const SUFFIXES = { file: '', version: ' (earlier version)', removed: ' (in the t
  * files and that other members have a copy of everything on it.
  *
  * @param options.disks the peer ids of the node's disk members, if they leave with it
+ * @param options.caller omits the names from the past that is hidden from this caller
  */
 export async function onlyCopiesOf(
   view: View,
   peerId: string,
-  { disks = [], ...options }: AbortOptions & { disks?: readonly string[] } = {},
+  {
+    disks = [],
+    caller,
+    ...options
+  }: AbortOptions & CallerOptions & { disks?: readonly string[] } = {},
 ): Promise<OnlyCopies> {
   const vaults = folderVaultsOf(view, peerId).filter((name) => hasColdContents(view, name))
   if (vaults.length + disks.length === 0 && !(await hasOnlyCopy(view, peerId, options)))
@@ -58,10 +64,14 @@ export async function onlyCopiesOf(
     onlyCopies++
     if (names.length < NAMED_MAX) names.push(name)
   }
-  for await (const page of (await KeptFiles.read(view, options)).all()) {
-    for (const { fileId, kind, names, path } of page) {
-      if (names.length > 0 && needsNode(fileId))
-        add(kind === 'file' ? current : others, path + SUFFIXES[kind])
+  const couldRead = pastAccess(view, caller && { ...caller, needs: 'read' })
+  const kept = await KeptFiles.read(view, options)
+  for await (const page of kept.all()) {
+    for (const file of page) {
+      const { fileId, kind, names, path, untilIndex } = file
+      if (names.length === 0 || !needsNode(fileId)) continue
+      if (!couldRead(kept.endedPathOf(file) ?? path, untilIndex)) onlyCopies++
+      else add(kind === 'file' ? current : others, path + SUFFIXES[kind])
     }
   }
   for await (const { fileId } of clusterPins(view, options)) {

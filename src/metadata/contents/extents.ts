@@ -141,6 +141,12 @@ export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): b
   return content?.policies.some(({ policy }) => !isSegmentPolicy(policy)) ?? false
 }
 
+/** Returns the number of files, earlier versions and pins that refer to the content. */
+export function namedReferences(content: Pick<ContentRecord, 'policies'> | undefined): number {
+  const policies = content?.policies.filter(({ policy }) => !isSegmentPolicy(policy)) ?? []
+  return referencesOf({ policies })
+}
+
 /**
  * Checks whether a file or a transaction uses the content as a segment. A segment can't itself be
  * segmented.

@@ -79,6 +79,7 @@ export {
   lossesOfSlices,
   lossesToDestroy,
   mustConfirm,
+  namedReferences,
   pastPolicy,
   pinPolicy,
   plainPolicy,

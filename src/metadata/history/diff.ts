@@ -26,17 +26,18 @@ import { SealedView } from './past-view.js'
  * then as changed. The generator also yields undefined as it processes rows, so that the caller can
  * let other work run.
  *
- * @param scopeAt returns the caller's scope at a log index. Paths outside of it are treated as
+ * @param scopeAt returns the caller's scope in a state. Paths outside of it are treated as
  *   nonexistent, so a folder that was moved into it is reported as added, without its contents
  */
 export function* diffStates(
   pages: PageSource,
   before: SealedVersion,
   after: SealedVersion,
-  scopeAt: (index: number) => Scope | undefined = () => undefined,
+  scopeAt: (state: SealedView) => Scope | undefined = () => undefined,
 ): Generator<Change | undefined, void, undefined> {
-  const old = new Folders(new SealedView(pages, before), scopeAt(before.index))
-  const now = new Folders(new SealedView(pages, after), scopeAt(after.index))
+  const foldersOf = (state: SealedView) => new Folders(state, scopeAt(state))
+  const old = foldersOf(new SealedView(pages, before))
+  const now = foldersOf(new SealedView(pages, after))
   const rows = function* () {
     for (const row of diffTrees(pages, before.root, after.root)) yield entryRowOf(row, old, now)
   }
@@ -152,7 +153,7 @@ class Folders {
    * state.
    */
   isBelowHidden(directoryId: DirectoryId, earlier: Folders): boolean {
-    if (this.#scope === undefined || !this.has(directoryId)) return false
+    if (earlier.#scope === undefined || !this.has(directoryId)) return false
     for (let at = directoryId; at !== ROOT_DIRECTORY; ) {
       if (earlier.pathOf(at) !== undefined && !earlier.has(at)) return true
       at = readDirectory(this.#state, at)!.parentId

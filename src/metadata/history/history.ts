@@ -60,8 +60,8 @@ import {
   SEAL_KEY,
   type SignedBlock,
 } from '../seals/index.js'
-import type { CallerOptions, Change, View } from '../state-machine/index.js'
-import { outsidePastScope, pastScope } from '../users/index.js'
+import type { Caller, CallerOptions, Change, View } from '../state-machine/index.js'
+import { outsidePastScope, pastScope, seesWholePast } from '../users/index.js'
 import { blocksToCheck } from './checked-blocks.js'
 import { diffStates } from './diff.js'
 import { exportLines } from './export.js'
@@ -98,6 +98,9 @@ export type HistoryVerifyEvent =
   | ({ type: 'damaged' } & ChainFault)
   | { type: 'purged'; fileId: Uint8Array; timeMs: number; by: string }
   | ({ type: 'summary'; next?: number } & ChainSummary)
+
+/** A block, and whether the caller may read only part of its state. */
+type VisibleBlock = SignedBlock & { isPartlyHidden?: true }
 
 type VerifyOptions = AbortOptions & { share?: number; from?: number | undefined; days?: number }
 
@@ -140,15 +143,19 @@ export class History {
   }
 
   /**
-   * Yields the blocks in pages, newest first.
+   * Yields the blocks in pages, newest first. Omits those of which the caller may read nothing.
    *
    * @param options.before lists only the blocks below this height
    */
   async *list(
-    options: AbortOptions & { before?: number; limit?: number } = {},
-  ): AsyncGenerator<SignedBlock[], void, undefined> {
-    const { before = Number.MAX_SAFE_INTEGER, ...others } = options
-    yield* blocksBelow(await this.#read(options), before, others)
+    options: AbortOptions & CallerOptions & { before?: number; limit?: number } = {},
+  ): AsyncGenerator<VisibleBlock[], void, undefined> {
+    const { before = Number.MAX_SAFE_INTEGER, caller, ...others } = options
+    const view = await this.#read(options)
+    for await (const page of blocksBelow(view, before, others)) {
+      const visible = page.flatMap((block) => visibleBlock(view, caller, block) ?? [])
+      if (visible.length > 0) yield visible
+    }
   }
 
   /**
@@ -156,11 +163,17 @@ export class History {
    *
    * @param name a height, a prefix of a block's hash, or a time (ISO 8601, or in the form
    *   `5000ms ago`). A time selects the last block up to that time whose state is retained
-   * @throws NOT_FOUND if there is no such block
+   * @throws NOT_FOUND if there is no such block, or if the caller may read nothing of it
    * @throws INVALID_ARGUMENT if the prefix matches several hashes
    */
-  async show(name: string, options: AbortOptions = {}): Promise<SignedBlock> {
+  async show(name: string, options: AbortOptions & CallerOptions = {}): Promise<VisibleBlock> {
     const view = await this.#read(options)
+    const block = visibleBlock(view, options.caller, await this.#blockNamed(view, name, options))
+    if (block === undefined) throw outsidePastScope('your folders')
+    return block
+  }
+
+  async #blockNamed(view: View, name: string, options: AbortOptions): Promise<SignedBlock> {
     if (ISO_TIME.test(name)) return blockUntil(view, Date.parse(name))
     const [, agoMs] = /^(\d{1,15})ms ago$/.exec(name) ?? []
     const { clock = systemClock } = this.#components
@@ -204,7 +217,8 @@ export class History {
       const after = await this.#versionAt(to === 0 ? newest : to, opened, options)
       const turn = yieldEvery(TURN_ROWS)
       const page: Change[] = []
-      const scopeAt = (index: number) => (caller ? pastScope(opened.view, caller, index) : scope)
+      const scopeAt = (state: View) =>
+        caller ? pastScope(opened.view, caller, state.appliedIndex, state) : scope
       for (const change of diffStates(opened.store, before, after, scopeAt)) {
         if (change !== undefined) page.push(change)
         if (page.length === TURN_ROWS) yield page.splice(0)
@@ -225,11 +239,11 @@ export class History {
    */
   async find(
     { path, fileId }: { path?: string; fileId?: Uint8Array },
-    options: AbortOptions = {},
+    options: AbortOptions & CallerOptions = {},
   ): Promise<FoundContent[]> {
     const { view, store, done } = await this.openStates(options)
     try {
-      const states = keptStates(view, store)
+      const states = keptStates(view, store, options.caller)
       const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path ?? '/') }
       const steps =
         fileId === undefined
@@ -249,11 +263,12 @@ export class History {
    * Finds the files in retained states that can't be restored because the cluster no longer has
    * their data.
    */
-  async contents(options: AbortOptions = {}): Promise<SealedContents> {
+  async contents(options: AbortOptions & CallerOptions = {}): Promise<SealedContents> {
     const { view, store, done } = await this.openStates(options)
     try {
       const lost = this.#components.reportedLost?.()
-      const found = await inTurns(findMissing(store, keptStates(view, store), view, lost), options)
+      const states = keptStates(view, store, options.caller)
+      const found = await inTurns(findMissing(store, states, view, lost), options)
       return { ...found, unreadStates: retainedBlocks(view).length - found.states }
     } finally {
       done()
@@ -278,7 +293,7 @@ export class History {
     { view, store }: OpenStates,
     options: AbortOptions,
   ): Promise<SealedVersion> {
-    const { index, timeMs } = await this.show(String(height), options)
+    const { index, timeMs } = await this.#blockNamed(view, String(height), options)
     const version = store.versions.find((stored) => stored.index === index)
     if (version !== undefined) return version
     const time = new Date(timeMs).toISOString()
@@ -326,7 +341,7 @@ export class History {
     const opened = await this.openStates(options)
     try {
       const past = new SealedView(opened.store, await this.#versionAt(height, opened, options))
-      if (!isInScope(pastScope(opened.view, options.caller, past.appliedIndex), path))
+      if (!isInScope(pastScope(opened.view, options.caller, past.appliedIndex, past), path))
         throw outsidePastScope(path)
       statEntry(past, places.from)
       await this.seal(options)
@@ -430,13 +445,21 @@ export class History {
    * Yields the lines of an export file, which allows the blocks to be verified on any machine.
    *
    * @throws DATA_LOSS if the history is corrupt
+   * @throws PERMISSION_DENIED if part of the past is hidden from the caller
    */
-  async *export(options: AbortOptions = {}): AsyncGenerator<string[], void, undefined> {
+  async *export(
+    options: AbortOptions & CallerOptions = {},
+  ): AsyncGenerator<string[], void, undefined> {
     // Catch up first, because a block that another member has just sealed may not have arrived yet.
     // Without a quorum, fall back to the local blocks.
     await this.#components.metadata.read({ ...options, onStale: () => {} })
     const { view, store, done } = await this.openStates(options)
     try {
+      if (!seesWholePast(view, options.caller)) {
+        throw new DpsError('PERMISSION_DENIED', 'the history begins before you had access', {
+          hint: 'an admin can export it',
+        })
+      }
       // Each member stores its copy of a state shortly after the seal. Wait for the newest one,
       // because a rebuild needs it.
       const newest = blockAt(view, lastHeight(view))
@@ -521,9 +544,21 @@ export class History {
   }
 }
 
-/** Returns the retained states that this node has, oldest first. */
-function keptStates(view: View, store: PageStore): KeptState[] {
+/** Returns a block as a caller sees it, or undefined if they may read nothing of its state. */
+function visibleBlock(
+  view: View,
+  caller: Caller | undefined,
+  block: SignedBlock,
+): VisibleBlock | undefined {
+  const scope = pastScope(view, caller, block.index)
+  if (scope === undefined) return block
+  return scope.length === 0 ? undefined : { ...block, isPartlyHidden: true }
+}
+
+/** Returns the retained states that this node has and the caller may read in full, oldest first. */
+function keptStates(view: View, store: PageStore, caller: Caller | undefined): KeptState[] {
   return retainedBlocks(view).flatMap(({ height, timeMs, index }) => {
+    if (pastScope(view, caller, index) !== undefined) return []
     const version = store.versions.find((stored) => stored.index === index)
     return version === undefined ? [] : [{ height, timeMs, version }]
   })

@@ -170,6 +170,7 @@ export {
 } from './records.js'
 export {
   changeInScope,
+  commonPaths,
   isInScope,
   isShown,
   leadsToScope,

@@ -56,6 +56,16 @@ export function leadsToScope(scope: Scope | undefined, path: string): boolean {
 }
 
 /**
+ * Returns the intersection of two folder lists: the paths in either list that the other list also
+ * covers.
+ */
+export function commonPaths(a: readonly string[], b: readonly string[]): string[] {
+  const inside = (paths: readonly string[], folders: readonly string[]) =>
+    paths.filter((path) => isInScope(folders, path))
+  return [...new Set([...inside(a, b), ...inside(b, a)])]
+}
+
+/**
  * Checks whether an entry is visible to the caller, meaning that it is inside the scope or is an
  * ancestor folder of a path in the scope.
  */

@@ -70,6 +70,7 @@ import {
 import { checkLinkQuota, linkQuota } from './link-quota.js'
 import { bindLink } from './links.js'
 import { keepLogins } from './logins.js'
+import { type GrantEdit, latestStart, withStart } from './past-reach.js'
 import {
   ACCESS_TOTALS,
   ACCESS_TOTALS_KEY,
@@ -104,8 +105,8 @@ const setUser = defineCommand({
   tag: 140,
   request: wire.SetUser,
   version: 4,
-  leastVersion: ({ readOnlyPaths, displayName, mayLinkReadOnly }) => {
-    if (mayLinkReadOnly !== undefined) return 4
+  leastVersion: ({ readOnlyPaths, displayName, mayLinkReadOnly, hidePast }) => {
+    if (mayLinkReadOnly !== undefined || hidePast?.length) return 4
     return displayName !== undefined ? 3 : readOnlyPaths?.length ? 2 : 1
   },
   check: ({ name, paths, password, passkey, displayName }) => {
@@ -117,7 +118,11 @@ const setUser = defineCommand({
   },
   audit: (command, before) => {
     const { name, isNew, role, password, passkey, removedPasskey, mayLinkReadOnly } = command
-    const folders = folderChanges(readUser(before, name), command)
+    const folders = [
+      ...folderChanges(readUser(before, name), command),
+      ...(command.showPast ?? []).map((path) => `past of ${path} shown`),
+      ...(command.hidePast ?? []).map((path) => `past of ${path} hidden`),
+    ]
     const changes = [
       role,
       ...folders,
@@ -169,7 +174,8 @@ const setUser = defineCommand({
       createdAtMs: before?.createdAtMs ?? timeMs,
     }
     view.put(userKey(name), USERS.encode(user))
-    if (commandVersion >= 3 || readGrants(view, userKey(name))) regrant(context, name, named)
+    const past = commandVersion >= 4 ? pastEdit(command, folders, index) : { index: undefined }
+    if (commandVersion >= 3 || readGrants(view, userKey(name))) regrant(context, name, named, past)
     if (password !== undefined) keepLogins(view, name, ({ id }) => id === keptLogin)
     return {}
   },
@@ -508,22 +514,41 @@ function editedRights(
   }
   const held = readGrants(view, userKey(before.name))?.map(({ path }) => path) ?? stored.paths
   const gone = changes.find(({ path, access }) => access === 'inherit' && !held.includes(path))
-  if (gone !== undefined) {
-    const message = `${gone.path.slice(0, 200)} is not one of ${before.name}'s folders`
-    throw new DpsError('ABORTED', message, {
-      hint: 'it may have been moved; list the folders with: dps-node user ls',
-    })
-  }
+  if (gone !== undefined) throw notHeld(before.name, gone.path)
   const folders = editedFolders(stored, changes)
   if (folders.paths.length > 0) checkPaths(folders.paths, folders.readOnlyPaths)
   return { role, ...folders, named: changes.map(({ path }) => path) }
+}
+
+type PastEdit = Omit<GrantEdit, 'before' | 'paths'>
+
+/**
+ * Returns what version 4 of `setUser` says about the past of the user's folders.
+ * @throws ABORTED if it refers to a folder that the user doesn't have
+ */
+function pastEdit(command: SetUser, { paths }: Folders, index: number): PastEdit {
+  const { name, showPast = [], hidePast = [] } = command
+  const gone = [...showPast, ...hidePast].find((path) => !paths.includes(path))
+  if (gone !== undefined) throw notHeld(name, gone)
+  return { index, showPast, hidePast }
+}
+
+function notHeld(name: string, path: string): DpsError {
+  return new DpsError('ABORTED', `${path.slice(0, 200)} is not one of ${name}'s folders`, {
+    hint: 'it may have been moved; list the folders with: dps-node user ls',
+  })
 }
 
 /**
  * Updates a user's grants to match the folders in their record. A named path is granted for
  * whatever is there now, and so is the same path of the user's devices, tokens and S3 keys.
  */
-function regrant(context: ApplyContext, name: string, named: NewRights['named']): void {
+function regrant(
+  context: ApplyContext,
+  name: string,
+  named: NewRights['named'],
+  past: PastEdit,
+): void {
   const { view } = context
   const table = new GrantTable(view)
   const user = readHolder(view, userKey(name))!
@@ -534,13 +559,14 @@ function regrant(context: ApplyContext, name: string, named: NewRights['named'])
     const old = before.find((grant) => grant.path === path && !grant.isSuspended)
     const isReadOnly = readOnlyPaths.includes(path)
     const kept = old && !isNamed(old) ? old : undefined
-    return {
+    const grant = {
       path,
       formerPaths: inheritedPaths(before, path),
       ...(isReadOnly && { isReadOnly }),
       ...(isReadOnly && kept?.onlyRestricts && { onlyRestricts: true }),
       ...(kept?.vacancy && { vacancy: kept.vacancy }),
     }
+    return withStart(grant, { ...past, before, paths })
   })
   const isLost = ({ vacancy, isSuspended }: Grant) => Boolean(vacancy || isSuspended)
   // If a name stays read-only, so does the deleted folder that had it.
@@ -550,6 +576,8 @@ function regrant(context: ApplyContext, name: string, named: NewRights['named'])
       : grant.isSuspended,
   )
   table.set(user, [...active, ...suspended.map((grant) => ({ ...grant, isSuspended: true }))])
+  const sinceIndex = latestStart(readGrants(view, user.key)!)
+  if (sinceIndex > 0) view.put(user.key, USERS.encode({ ...readUser(view, name)!, sinceIndex }))
   keepFolders(context, paths)
   for (const { path } of before.filter((grant) => isLost(grant) && isNamed(grant))) {
     for (const key of paths.includes(path) ? table.holdersIn(path) : []) {

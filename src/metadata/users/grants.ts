@@ -46,7 +46,10 @@ const HOLDERS = recordCodec('an index of grants', wire.GrantHolders)
 const INDEXED_DEPTH = 8
 /** Maximum number of suspended grants per holder. Beyond it, the oldest ones are dropped. */
 const SUSPENDED_MAX = 64
-/** Maximum size of a holder's former paths, in bytes, counting `FORMER_PATH_BYTES` extra for each. */
+/**
+ * Maximum size of a holder's former paths, in bytes, counting `FORMER_PATH_BYTES` extra for each.
+ * The same limit applies to the spans of its earlier reach.
+ */
 const FORMER_PATHS_BYTES_MAX = 16 * 1024
 const FORMER_PATH_BYTES = 16
 
@@ -60,6 +63,8 @@ export interface GrantHolder {
   readonly user?: KeyText | undefined
   readonly parent?: KeyText | undefined
   readonly isLink?: boolean
+  /** The log index at which a user's grants start when they are bound. */
+  readonly sinceIndex?: number | undefined
   /** Returns the holder's record with other folders. */
   withFolders(folders: Folders): StateValue
 }
@@ -73,7 +78,7 @@ export function readHolder(state: Getter, key: KeyText): GrantHolder | undefined
     const { role, isWriter, isAdmin, paths, readOnlyPaths, ...rest } = user
     const withFolders = (folders: Folders) =>
       StateValue.ofRecord({ ...rest, ...storedRights(rightsOfUser(user).role, folders) }, USERS)
-    return { key, folders: { paths, readOnlyPaths }, withFolders }
+    return { key, folders: { paths, readOnlyPaths }, sinceIndex: user.sinceIndex, withFolders }
   }
   if (key.startsWith(PREFIX.tokens)) {
     const token = value.record(TOKENS)
@@ -112,6 +117,25 @@ export function readGrants(state: Getter, holder: KeyText): readonly Grant[] | u
   return state.get(grantsKey(holder))?.record(GRANTS)
 }
 
+/**
+ * Returns a holder's grants. For a user who was restored from the history and is not bound yet, it
+ * derives them from their paths, so that their past stays hidden in the meantime.
+ */
+export function grantsOrPaths(state: Getter, key: KeyText): readonly Grant[] | undefined {
+  const grants = readGrants(state, key)
+  const holder = grants ? undefined : readHolder(state, key)
+  return holder?.sinceIndex ? holder.folders.paths.map((path) => plainGrant(holder, path)) : grants
+}
+
+function plainGrant({ folders, sinceIndex }: GrantHolder, path: string): Grant {
+  return {
+    path,
+    formerPaths: [],
+    ...(folders.readOnlyPaths?.includes(path) && { isReadOnly: true }),
+    ...(sinceIndex && { sinceIndex }),
+  }
+}
+
 /** Returns a holder's suspended grants, except those that its other grants make up for. */
 export function suspendedGrants(state: Getter, holder: KeyText): Grant[] {
   const grants = readGrants(state, holder) ?? []
@@ -129,15 +153,6 @@ export function foldersOf(grants: readonly Grant[]): Folders {
     paths: active.map(({ path }) => path),
     readOnlyPaths: active.filter(({ isReadOnly }) => isReadOnly).map(({ path }) => path),
   }
-}
-
-/** Returns the folders that grants give access to, under the paths that they had at a log index. */
-export function foldersAt(grants: readonly Grant[], index: number): Folders {
-  const then = grants.map((grant) => {
-    const { path } = grant.formerPaths.find(({ untilIndex }) => index <= untilIndex) ?? grant
-    return { ...grant, path }
-  })
-  return foldersOf(then.filter(({ path }) => path !== ''))
 }
 
 /**
@@ -254,7 +269,7 @@ export function bindHolders(context: ApplyContext, keys: readonly KeyText[], isN
   for (const key of keys) {
     const holder = readHolder(view, key)
     if (holder === undefined || readGrants(view, key) !== undefined) continue
-    const { paths, readOnlyPaths = [] } = holder.folders
+    const { paths } = holder.folders
     // An older link may have lost its file long ago, so a new file of that name doesn't count as a save.
     const isBroken =
       holder.isLink &&
@@ -267,9 +282,9 @@ export function bindHolders(context: ApplyContext, keys: readonly KeyText[], isN
       (each) => (each && readGrants(view, each)) || [],
     )
     const grantOf = (path: string): Grant => ({
-      path,
+      ...plainGrant(holder, path),
       formerPaths: inheritedPaths(sources, path),
-      ...(readOnlyPaths.includes(path) && { isReadOnly: true }),
+      earlierReach: sources.flatMap((each) => (each.path === path && each.earlierReach) || []),
       ...(isBroken && { isSuspended: true }),
       ...(!mayPrecede && isMissing(view, path) && { vacancy: { sinceMs: timeMs } }),
     })
@@ -330,18 +345,29 @@ function withinLimits(wanted: readonly Grant[]): Grant[] {
   while (!fitsInRecord({ paths: suspended.map(({ path }) => path) })) suspended.shift()
   const grants = [...active, ...suspended]
   const bytesMax = FORMER_PATHS_BYTES_MAX / grants.length
-  return grants.map((grant) => ({ ...grant, formerPaths: newest(grant.formerPaths, bytesMax) }))
+  return grants.map(({ earlierReach = [], ...grant }) => {
+    const spans = earlierReach.slice(excessOf(earlierReach, bytesMax))
+    const formerPaths = newest(grant.formerPaths, bytesMax)
+    return { ...grant, formerPaths, ...(spans.length > 0 && { earlierReach: spans }) }
+  })
 }
 
 /** Replaces the oldest former paths with an empty one, so that the rest fit into `bytesMax`. */
 function newest(formerPaths: readonly FormerPath[], bytesMax: number): readonly FormerPath[] {
+  const excess = excessOf(formerPaths, bytesMax)
+  if (excess === 0) return formerPaths
+  const { untilIndex } = formerPaths[excess - 1]!
+  return [{ path: '', untilIndex }, ...formerPaths.slice(excess)]
+}
+
+/** Returns how many items must be dropped from the front so that the rest fit into `bytesMax`. */
+function excessOf(items: readonly { path: string }[], bytesMax: number): number {
   let bytes = 0
-  for (let at = formerPaths.length - 1; at >= 0; at--) {
-    const { path, untilIndex } = formerPaths[at]!
-    bytes += Buffer.byteLength(path) + FORMER_PATH_BYTES
-    if (bytes > bytesMax) return [{ path: '', untilIndex }, ...formerPaths.slice(at + 1)]
+  for (let at = items.length - 1; at >= 0; at--) {
+    bytes += Buffer.byteLength(items[at]!.path) + FORMER_PATH_BYTES
+    if (bytes > bytesMax) return at + 1
   }
-  return formerPaths
+  return 0
 }
 
 function grantsKey(holder: KeyText): KeyText {

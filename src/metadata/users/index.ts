@@ -19,7 +19,7 @@ export type {
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
 export * from './devices.js'
 export { followChanges } from './follow-changes.js'
-export { isMissing, readGrants, suspendedGrants } from './grants.js'
+export { grantsOrPaths, isMissing, readGrants, suspendedGrants } from './grants.js'
 export { checkDeviceName, checkPaths, TOKENS_REMOVED_MAX } from './limits.js'
 export { checkLinkQuota, linkQuota } from './link-quota.js'
 export {
@@ -28,6 +28,7 @@ export {
   LOGINS_MAX,
   readLogins,
 } from './logins.js'
+export { pathsWithPast } from './past-reach.js'
 export * from './questions.js'
 export {
   ACCESS_TOTALS,

@@ -6,10 +6,11 @@
 import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/index.js'
 import type { AccessToken, S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
 import { readNode } from '../members/index.js'
-import { isInScope, leadsToScope, type Scope } from '../namespace/index.js'
+import { commonPaths, isInScope, leadsToScope, pathAt, type Scope } from '../namespace/index.js'
 import type { Caller, CallerRights, Credential, Getter } from '../state-machine/index.js'
-import { chainOf, foldersAt, readGrants, readHolder } from './grants.js'
+import { chainOf, grantedEntry, grantsOrPaths, readHolder } from './grants.js'
 import { isDisplaced } from './links.js'
+import { foldersAt, turningPoints } from './past-reach.js'
 import {
   credentialKey,
   type Rights,
@@ -150,21 +151,21 @@ export function scopeOfCaller(state: Getter, caller: Caller | undefined): Scope 
 }
 
 /**
- * Returns a function that gives a caller's current folders under the paths that they had at a log
- * index. Earlier versions and sealed states must be checked against those, so that a folder keeps
- * its own past when it is moved, and doesn't gain that of its new path.
+ * Returns a function that gives the part of a caller's current folders that was within their reach
+ * at a log index, under the paths that it had then (see `past-reach.ts`). Everything from the past
+ * must be checked against this, both when it is read and when a command uses it.
  */
 function pastFolders(state: Getter, credential: Credential): (index: number) => Folders {
-  let moves: number[] | undefined
+  let ends: number[] | undefined
   const periods = new Map<number | undefined, Folders>()
   return (index) => {
-    moves ??= chainOf(state, credentialKey(credential))
-      .flatMap((key) => readGrants(state, key) ?? [])
-      .flatMap(({ formerPaths }) => formerPaths.map(({ untilIndex }) => untilIndex))
+    ends ??= chainOf(state, credentialKey(credential))
+      .flatMap((key) => grantsOrPaths(state, key) ?? [])
+      .flatMap(turningPoints)
       .sort((a, b) => a - b)
-    const end = moves.find((untilIndex) => index <= untilIndex)
+    const end = ends.find((untilIndex) => index <= untilIndex)
     const get: Getter['get'] = (key) => {
-      const grants = end !== undefined && readGrants(state, key)
+      const grants = end !== undefined && grantsOrPaths(state, key)
       return grants ? readHolder(state, key)?.withFolders(foldersAt(grants, end)) : state.get(key)
     }
     const folders = periods.get(end) ?? rightsOf({ get }, credential, 0) ?? { paths: [] }
@@ -191,22 +192,43 @@ export function pastAccess(
 
 /**
  * Returns the part of a caller's scope that it may read in the state that was sealed at a log
- * index, or undefined if the caller is unrestricted.
+ * index, or undefined if it may read all of that state.
+ *
+ * @param sealed that state, if it is open. A folder that has left the caller's scope since then is
+ *   excluded, even if one of the caller's folders has taken its name
  */
 export function pastScope(
   state: Getter,
   caller: Caller | undefined,
   index: number,
+  sealed?: Getter,
 ): Scope | undefined {
   const scope = scopeOfCaller(state, caller)
-  if (scope === undefined || scope.includes('/')) return undefined
-  return commonPaths(scope, pastFolders(state, caller!)(index).paths)
+  if (scope === undefined) return undefined
+  const paths = commonPaths(scope, pastFolders(state, caller!)(index).paths)
+  if (paths.includes('/')) return undefined
+  return paths.filter((path) => {
+    const entry = sealed && grantedEntry(sealed, path)
+    if (entry?.kind !== 'directory') return true
+    return leadsToScope(scope, pathAt(state, { directoryId: entry.directoryId, names: [] }) ?? path)
+  })
+}
+
+/** Checks whether a caller may read the whole drive, and all of its past. */
+export function seesWholePast(state: Getter, caller: Caller | undefined): boolean {
+  return pastScope(state, caller, 1) === undefined
+}
+
+/** Returns a string that changes whenever the past that a credential covers may have changed. */
+export function pastKeyOf(state: Getter, credential: Credential): string {
+  const holders = chainOf(state, credentialKey(credential))
+  return JSON.stringify(holders.map((key) => grantsOrPaths(state, key)))
 }
 
 /** Returns the NOT_FOUND error for a path that is not in a caller's {@link pastScope}. */
 export function outsidePastScope(path: string): DpsError {
-  return new DpsError('NOT_FOUND', `at that time, your folders were not at ${path.slice(0, 200)}`, {
-    hint: 'they were moved there later; an admin can open the history from before the move',
+  return new DpsError('NOT_FOUND', `at that time, you had no access to ${path.slice(0, 200)}`, {
+    hint: 'it was shared with you or moved there later; an admin can open the earlier history',
   })
 }
 
@@ -297,14 +319,4 @@ export function withinParents<T extends Pick<AccessToken, 'parent' | 'paths'>>(
 
 function lower(a: UserRole, b: UserRole): UserRole {
   return ROLES.indexOf(a) < ROLES.indexOf(b) ? a : b
-}
-
-/**
- * Returns the intersection of two folder lists: the paths in either list that the other list also
- * covers.
- */
-export function commonPaths(a: readonly string[], b: readonly string[]): string[] {
-  const inside = (paths: readonly string[], folders: readonly string[]) =>
-    paths.filter((path) => isInScope(folders, path))
-  return [...new Set([...inside(a, b), ...inside(b, a)])]
 }

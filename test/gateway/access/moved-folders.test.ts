@@ -616,7 +616,7 @@ describe('the past', () => {
       await put(`${folder}/gone-${folder.slice(1)}`)
       await remove(`${folder}/gone-${folder.slice(1)}`)
     }
-    const user = await person([from])
+    const user = await person([from], [], { showPast: [from] })
     const before = await seal()
     const hidden = await remove(to)
     await move(from, to)
@@ -669,7 +669,7 @@ describe('the past', () => {
     for (const text of ['first', 'second']) await put(`${photos}/a`, text)
     for (const name of ['b', 'c']) await put(`${photos}/2020/${name}`, name)
     for (const path of [`${photos}/2020/b`, `${photos}/2020`]) await remove(path)
-    const { client, token } = await person([family], [photos])
+    const { client, token } = await person([family], [photos], { showPast: [photos] })
     await move(photos, pictures)
     const trash = await trashOf(owner)
 

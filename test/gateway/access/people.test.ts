@@ -124,6 +124,19 @@ test('user set changes only what it names, and asks before it widens access', as
   )
 })
 
+test('user: --show-past and --hide-past apply to the named folders, or else to all', async () => {
+  const { run, json } = await node()
+  const pastAfter = async (argv: string) => (await json(argv))[0]!.pastPaths
+  expect(await pastAfter('user add ann')).toBeUndefined()
+  expect(await pastAfter('user set ann --add-read-path /photos/ --show-past')).toEqual(['/photos'])
+  expect((await run('user ls')).stderr).toMatch(/ann also sees the past .*: \/photos\n/)
+  expect(await pastAfter('user set ann --show-past')).toEqual(['/ann', '/photos'])
+  expect(await pastAfter('user set ann --add-path /ann --hide-past')).toEqual(['/photos'])
+  expect(await pastAfter('user add bob --show-past')).toEqual(['/bob'])
+  expect((await run('user add mum --role admin --show-past')).stderr).toContain('always sees')
+  expect((await run('audit')).stdout).toContain('past of /photos shown')
+})
+
 test('user set gives a folder to an admin whose former folders were all replaced', async () => {
   const { run } = await node()
   await run('user add kid')
