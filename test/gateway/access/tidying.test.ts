@@ -5,6 +5,9 @@
  *
  * Access to a file may grow only if a step grants it, saves over a linked file, or moves the file
  * into another folder in which the holder already had that access.
+ *
+ * It also covers time. No user can read, in any version or snapshot, a content that was never
+ * within their reach while they had access, unless a step opted in. Nor can they bring one back.
  */
 import { beforeAll, expect, test } from 'vitest'
 import type { PathEntry } from '../../../src/api-protocol/index.js'
@@ -34,7 +37,7 @@ interface Holder {
   link?: { id: string; entryId: number; isFile: boolean }
 }
 
-interface Entry extends Pick<PathEntry, 'id' | 'path' | 'kind'> {
+interface Entry extends Pick<PathEntry, 'id' | 'path' | 'kind' | 'cid'> {
   /** The ids of the folders above it, from the top down. */
   above: number[]
 }
@@ -54,6 +57,8 @@ const parentOf = (path: string) => path.replace(/\/[^/]*$/, '')
 
 class Household {
   readonly log: string[] = []
+  /** How often a user has tried to read something from the past that they must not see. */
+  forbiddenReads = 0
   readonly #drive = new Drive(peer)
   readonly #top = this.#drive.path
   readonly #owner = peer.client
@@ -66,6 +71,13 @@ class Household {
   /** Each file's location and each holder's access to it, as of the last time that it existed. */
   readonly #lastSeen = new Map<number, Entry>()
   readonly #lastAccess = new Map<string, number>()
+  /** The contents that each user may know, as CIDs. */
+  readonly #known = new Map<string, Set<string>>()
+  /** A device for each user that was paired after their last edit, and so has all their folders. */
+  readonly #newest = new Map<string, Holder>()
+  /** Every location that each content has had. */
+  readonly #places = new Map<string, Entry[]>()
+  readonly #snapshots: { height: number; entries: Entry[] }[] = []
   #files = 0
 
   constructor(seed: number) {
@@ -90,7 +102,13 @@ class Household {
 
   async start(): Promise<void> {
     const paths = ['a/x', 'a/a/x', 'a/b/x', 'a/b/c/y', 'b/x', 'b/a/y', 'c/x']
-    await this.#drive.put(Object.fromEntries(paths.map((path) => [path, path])))
+    const putAll = (age: string) =>
+      this.#drive.put(Object.fromEntries(paths.map((path) => [path, this.#top + age + path])))
+    await putAll('before sharing')
+    await this.#observe()
+    await this.#seal()
+    await this.#owner.namespace.removePath({ path: `${this.#top}/a/b/c`, recursive: true })
+    await putAll('shared')
     const at = (...names: string[]) => names.map((name) => `${this.#top}/${name}`)
     const folders = [
       { paths: at('a', 'a/b', 'a/b/c'), readOnly: { paths: at('a/b') } },
@@ -98,7 +116,9 @@ class Household {
     ]
     for (const [n, name] of this.#users.entries()) {
       await this.#owner.access.setUser({ name, isNew: true, ...folders[n] })
+      this.#known.set(name, new Set())
       const device = await this.#addDevice(name)
+      this.#holders.push(device)
       const laptop = await this.#drive.computer(name, { remote: folders[n]!.paths[0]! })
       await laptop.connect(peer, device.secret)
       this.#laptops.push(laptop)
@@ -111,8 +131,20 @@ class Household {
   async #addDevice(user: string): Promise<Holder> {
     const { secret } = await this.#owner.devices.addAppDevice({ user })
     const holder = { name: `device ${this.#holders.length}`, user, secret }
-    this.#holders.push({ ...holder, client: this.#clientWith(secret) })
-    return holder
+    this.#newest.set(user, { ...holder, client: this.#clientWith(secret) })
+    return this.#newest.get(user)!
+  }
+
+  async #seal(): Promise<void> {
+    const { height } = (await this.#owner.history.seal({})).block!
+    this.#snapshots.push({ height, entries: this.#entries })
+    this.log.push(`owner: seal ${height}`)
+  }
+
+  async #versions() {
+    const pages = await collect(this.#owner.versions.listTrash({ all: true }))
+    const all = pages.flatMap(({ versions }) => versions)
+    return all.filter(({ path }) => path.startsWith(`${this.#top}/`))
   }
 
   async #addToken(): Promise<void> {
@@ -138,6 +170,7 @@ class Household {
 
   /** Takes one random step, and checks the property. */
   async step(): Promise<void> {
+    if (this.#random() < 0.1) await this.#seal()
     const actor = this.#random() < 0.3 ? this.#pick(this.#holders) : undefined
     const client = actor?.client ?? this.#owner
     const source = this.#pick(this.#entries)
@@ -159,43 +192,91 @@ class Household {
       )
     let edited: string | undefined
     let isRename = false
+    let usesPast = false
     const choice = this.#random()
     if (source === undefined || choice < 0.15) {
-      const path = `${anywhere()}/${nameFor('file')}`
+      const isEdit = source?.kind === 'file' && this.#random() < 0.5
+      const path = isEdit ? source.path : `${anywhere()}/${nameFor('file')}`
       await run(`put ${path}`, async () => {
         await client.namespace.mkdir({ path: parentOf(path), parents: true })
-        await client.put({ text: `file ${++this.#files}` }, path)
+        await client.put({ text: `${this.#top} ${++this.#files}` }, path)
       })
-    } else if (choice < 0.35) {
+    } else if (choice < 0.3) {
       isRename = source.kind === 'directory'
       const kept = isRename ? await this.#syncedFiles() : []
       await move(`${parentOf(source.path)}/${nameFor(source.kind)}`)
       if (isRename) expect(await this.#syncedFiles()).toEqual(kept)
-    } else if (choice < 0.5) await move(anywhere(source.kind))
-    else if (choice < 0.62) {
+    } else if (choice < 0.44) await move(anywhere(source.kind))
+    else if (choice < 0.54) {
       const { path } = source
       await run(`remove ${path}`, () => client.namespace.removePath({ path, recursive: true }))
-    } else if (choice < 0.76) {
-      const pages = await collect(this.#owner.versions.listTrash({}))
-      const trash = pages.flatMap(({ versions }) => versions)
-      const past = this.#pick(trash.filter(({ path }) => path.startsWith(`${this.#top}/`)))
+    } else if (choice < 0.62) {
+      usesPast = true
+      const { height, entries } = this.#pick(this.#snapshots)!
+      const path = this.#pick(entries)?.path ?? this.#top
+      await run(`restore ${path} from ${height}`, () =>
+        client.history.restoreHistory({ height, path }),
+      )
+    } else if (choice < 0.74) {
+      usesPast = true
+      const isTrash = this.#random() < 0.6
+      const past = this.#pick(
+        (await this.#versions()).filter((each) => each.isReplaced !== isTrash),
+      )
       const to = this.#random() < 0.5 ? '' : anywhere(past?.kind)
       const request = { path: past?.path ?? source.path, number: past?.number ?? 0, to }
       await run(`restore ${request.path} ${to}`, () => client.versions.restore(request))
-    } else if (choice < 0.84) {
+    } else if (choice < 0.81) {
+      usesPast = true
       await run('undo', () =>
         collect(client.versions.undo({ path: actor?.client ? '' : this.#top })),
       )
-    } else if (choice < 0.9 && this.#holders.length < 9) await this.#addToken()
+    } else if (choice < 0.86 && this.#holders.length < 9) await this.#addToken()
     else edited = await this.#editPerson(run)
+    const known = new Set(usesPast ? this.#known.get(actor?.user ?? '') : [])
+    const oldEntries = this.#entries
     await this.#check({ edited, isRename })
+    if (usesPast && actor?.client && actor.user) {
+      const isBack = ({ cid }: Entry) => !oldEntries.some((old) => old.cid === cid)
+      for (const { cid, path } of this.#entries.filter((each) => each.cid && isBack(each)))
+        expect(known.has(cid), `${actor.name} has brought back ${path}`).toBe(true)
+    }
+    await this.#checkPast()
+  }
+
+  /** Tries to read every version and every file of a snapshot that a user must not know. */
+  async #checkPast(): Promise<void> {
+    const past = [
+      ...(await this.#versions()).flatMap(({ cid, path, formerPath, number }) =>
+        [path, formerPath].filter(Boolean).map((path) => ({ cid, url: `${path}?past=${number}` })),
+      ),
+      ...this.#snapshots.flatMap(({ height, entries }) =>
+        entries.map(({ cid, path }) => ({ cid, url: `${path}?at=${height}` })),
+      ),
+    ]
+    const any = this.#pick(this.#holders.filter(({ user, client }) => user && client))!
+    for (const { name, user, secret, client } of new Set([...this.#newest.values(), any])) {
+      const { paths } = await client!.access.whoAmI({})
+      if (paths.length === 0) continue
+      const isForbidden = ({ cid }: { cid: string }) => cid && !this.#known.get(user!)!.has(cid)
+      const listed = await collect(client!.versions.listTrash({ all: true }))
+      const leaked = listed.flatMap(({ versions }) => versions).filter(isForbidden)
+      expect(leaked, `the trash of ${name}`).toEqual([])
+      for (const { url } of past.filter(isForbidden)) {
+        if (accessAt({ paths }, url.split('?')[0]!) === 'none') continue
+        const request = { method: 'HEAD', headers: { authorization: `Bearer ${secret}` } }
+        const { status } = await fetch(`${peer.node.api.url}/v1/files${url}`, request)
+        expect(status, `${name} reads ${url}`).toBe(404)
+        this.forbiddenReads++
+      }
+    }
   }
 
   /** Returns the user if the edit may have granted something. */
   async #editPerson(run: (text: string, work: () => Promise<unknown>) => Promise<void>) {
     const name = this.#pick(this.#users)!
     const { access } = this.#owner
-    if (this.#random() < 0.4) {
+    if (this.#random() < 0.2) {
       await run(`promote and demote ${name}`, async () => {
         await access.setUser({ name, role: 'admin' })
         await access.setUser({ name, role: 'writer' })
@@ -204,10 +285,26 @@ class Household {
     }
     const change = { path: this.#folder(), access: this.#pick(['read', 'write'] as const)! }
     if (change.path === this.#top) return undefined
-    await run(`grant ${name} ${change.access} ${change.path}`, () =>
-      access.setUser({ name, changes: [change] }),
-    )
+    const { paths } = (await access.listUsers({})).users.find((user) => user.name === name)!
+    const dropped = this.#random() < 0.4 ? this.#pick(paths) : undefined
+    const changes = [...(dropped ? [{ path: dropped, access: 'inherit' as const }] : []), change]
+    // Only one user ever opts in, so that the other one is checked strictly.
+    const showPast = name === this.#users[1] && this.#random() < 0.3 ? [change.path] : []
+    if (showPast.length > 0) this.#optIn(name, change.path)
+    await run(`edit ${name} ${JSON.stringify({ changes, showPast })}`, async () => {
+      await access.setUser({ name, changes, showPast })
+      await this.#addDevice(name)
+    })
     return name
+  }
+
+  /** Lets a user know what has ever been in a folder, or in another one of the same name. */
+  #optIn(user: string, folder: string): void {
+    const { id } = this.#entries.find(({ path }) => path === folder)!
+    const name = folder.slice(folder.lastIndexOf('/'))
+    const isInside = ({ above, path }: Entry) => above.includes(id) || path.includes(`${name}/`)
+    for (const [cid, places] of this.#places)
+      if (places.some(isInside)) this.#known.get(user)!.add(cid)
   }
 
   /** Syncs the laptops, and returns the contents of their files. */
@@ -273,8 +370,8 @@ class Household {
     const entries: Entry[] = []
     const walk = async (path: string, above: number[]) => {
       for (const page of await collect(this.#owner.namespace.listPath({ path }))) {
-        for (const { id, path, kind } of page.entries) {
-          entries.push({ id, path, kind, above })
+        for (const { id, path, kind, cid } of page.entries) {
+          entries.push({ id, path, kind, cid, above })
           if (kind === 'directory') await walk(path, [...above, id])
         }
       }
@@ -282,6 +379,12 @@ class Household {
     await walk(this.#top, [0])
     this.#entries = entries
     const files = entries.filter(({ kind }) => kind === 'file')
+    for (const file of files)
+      this.#places.set(file.cid, [...(this.#places.get(file.cid) ?? []), file])
+    for (const user of (await this.#owner.access.listUsers({})).users) {
+      for (const { cid, path } of files)
+        if (accessAt(user, path) !== 'none') this.#known.get(user.name)?.add(cid)
+    }
     const { tokens } = await this.#owner.access.listTokens({})
     const accessOf = async (holder: Holder): Promise<[Holder, Access]> => {
       const shared = tokens.find(({ id }) => id === holder.link?.id)?.paths[0]
@@ -320,4 +423,5 @@ test.each(SEEDS)('tidying up never widens access, with seed %i', async (seed) =>
     })
   }
   expect(household.log.filter((line) => line.endsWith('done')).length).toBeGreaterThan(STEPS / 4)
+  expect(household.forbiddenReads).toBeGreaterThan(0)
 })
