@@ -417,6 +417,45 @@ describe.skipIf(!hasBrowser)('sharing', () => {
   })
 })
 
+test.skipIf(!hasBrowser).for(['desktop', 'phone'])(
+  'an admin chooses whether a person sees the past (%s)',
+  async (size) => {
+    const node = await spawnNode()
+    await addUser(node, 'kim', ['/kim'])
+    await putFiles(node, { '/trip/plan.txt': 'a plan' })
+    const pastPaths = async () =>
+      (await call(node, 'AccessService/ListUsers')).users[0].pastPaths ?? []
+    const { page, errors } = await openDrive({ node, isPhone: size === 'phone' })
+    await row(page, 'trip').waitFor()
+    await page.goto(`${node.api}/#/trip`)
+    await row(page, 'plan.txt').waitFor()
+    if (size === 'phone') await button(page, 'Details').click()
+    await page.getByRole('complementary').getByRole('button', { name: 'Share' }).click()
+    const dialog = page.getByRole('dialog', { name: 'Share “trip”' })
+    await dialog.getByLabel('Add a person').selectOption('kim')
+    await dialog.getByLabel('Also show versions').check()
+    await button(page, 'Add').last().click()
+    await dialog.getByRole('checkbox', { name: 'kim: Sees the past', checked: true }).waitFor()
+    expect(await pastPaths()).toEqual(['/trip'])
+
+    await page.route('**/ListUsers*', async (route) => {
+      const json = await (await route.fetch()).json()
+      await route.fulfill({ json: { ...json, canHidePast: false } })
+    })
+    await dialog.getByLabel('Add a person').selectOption('New person…')
+    await expectNoBarriers(page)
+    await page.goto(`${node.api}/#system/people`)
+    await page.reload()
+    await page.getByText('They will also see earlier versions').waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+    await page.reload()
+    await page.getByRole('checkbox', { name: 'the past of /trip', checked: true }).click()
+    await expect.poll(pastPaths).toEqual([])
+    await expectNoBarriers(page)
+    expect(errors).toEqual([])
+  },
+)
+
 test.skipIf(!hasBrowser)('the Share dialog does not follow a file to its backup', async () => {
   const node = await spawnNode()
   await putFiles(node, { '/notes.txt': 'first' })

@@ -15,6 +15,7 @@ import { apiErrorOf } from '../api/rpc'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
+import { NewPastChoice, PastChoice, useCanHidePast } from '../people/past-choice'
 import { ACCESS_NAMES, ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, invitePerson } from '../state/access'
 import { nameOf, sentenceOf } from '../state/actions'
@@ -69,6 +70,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
   const users = useQuery(readUsers, path)
   const programs = useQuery((signal) => listPrograms({ signal }), path)
   const { save, question } = useAccessEdit()
+  const canHidePast = useCanHidePast()
   const [login, setLogin] = useState<NewLogin>()
   const [problem, setProblem] = useState<string>()
   const isFolder = kind === 'directory'
@@ -85,11 +87,11 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
       users.read()
     }
   }
-  const add = (name: string, access: Level) =>
+  const add = (name: string, access: Level, showsPast: boolean) =>
     attempt(() =>
       save(
         name,
-        (user) => grant(user, path, access),
+        (user) => ({ ...grant(user, path, access), showPast: showsPast ? [path] : [] }),
         (effect) => effect.path === path && effect.before === 'none',
       ),
     )
@@ -97,11 +99,12 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
     attempt(() => save(name, (user) => grant(user, path, access)))
   const remove = (name: string) =>
     attempt(() => save(name, () => ({ changes: [{ path, access: 'inherit' }] })))
-  const invite = (names: Names, access: Level) =>
+  const invite = (names: Names, access: Level, showsPast: boolean) =>
     attempt(async () => {
       const readOnly = { paths: access === 'read' ? [path] : [] }
       const role = access === 'read' ? 'reader' : 'writer'
-      const answer = await invitePerson({ ...names, role, paths: [path], readOnly })
+      const showPast = showsPast ? [path] : []
+      const answer = await invitePerson({ ...names, role, paths: [path], readOnly, showPast })
       setLogin({ ...answer, ...names })
       return answer
     })
@@ -116,6 +119,7 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
       {isFolder && users.value && (
         <AddPerson
           candidates={all.filter((user) => effectiveAccess(user, path) === 'none')}
+          canHidePast={canHidePast}
           onShare={add}
           onInvite={invite}
         />
@@ -138,8 +142,23 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
             const isAdmin = user.role === 'admin'
             const reason = isAdmin ? 'Has the whole drive' : reasonOf(user, path)
             const isFixed = isAdmin || !isFolder || level === 'none'
+            const past = !isAdmin && level !== 'none' && (
+              <PastChoice
+                user={user}
+                path={path}
+                canHide={canHidePast}
+                onEdit={(edit) => attempt(() => save(user.name, () => edit))}
+              />
+            )
             return (
-              <Line key={user.name} icon="people" name={who} login={user.name} reason={reason}>
+              <Line
+                key={user.name}
+                icon="people"
+                name={who}
+                login={user.name}
+                reason={reason}
+                below={past}
+              >
                 {isFixed ? (
                   isAdmin ? (
                     ROLE_NAMES.admin
@@ -208,10 +227,11 @@ interface LineProps {
   /** Shown beside the name if it differs, because display names need not be unique. */
   login?: string
   reason: string
+  below?: ReactNode
   children: ReactNode
 }
 
-function Line({ icon, name, login = name, reason, children }: LineProps) {
+function Line({ icon, name, login = name, reason, below, children }: LineProps) {
   return (
     <li>
       <Icon name={icon} />
@@ -220,6 +240,7 @@ function Line({ icon, name, login = name, reason, children }: LineProps) {
           {name} {login !== name && <span className="faint">{login}</span>}
         </span>
         <span className="caption own-line">{reason}</span>
+        {below}
       </span>
       <span className="level">{children}</span>
     </li>
@@ -249,18 +270,23 @@ function LevelSelect({
 
 interface AddPersonProps {
   candidates: readonly User[]
+  canHidePast: boolean
   /** Like `onInvite`, returns whether the change was saved. */
-  onShare(name: string, level: Level): Promise<boolean>
-  onInvite(names: Names, level: Level): Promise<boolean>
+  onShare(name: string, level: Level, showsPast: boolean): Promise<boolean>
+  onInvite(names: Names, level: Level, showsPast: boolean): Promise<boolean>
 }
 
-function AddPerson({ candidates, onShare, onInvite }: AddPersonProps) {
+function AddPerson({ candidates, canHidePast, onShare, onInvite }: AddPersonProps) {
   const [chosen, setChosen] = useState('')
   const [names, setNames] = useState(NO_NAMES)
   const [level, setLevel] = useState<Level>('read')
+  const [showsPast, setShowsPast] = useState(false)
   const add = async (event: FormEvent) => {
     event.preventDefault()
-    if (!(await (chosen === NEW_PERSON ? onInvite(names, level) : onShare(chosen, level)))) return
+    const saving =
+      chosen === NEW_PERSON ? onInvite(names, level, showsPast) : onShare(chosen, level, showsPast)
+    if (!(await saving)) return
+    setShowsPast(false)
     setChosen('')
     setNames(NO_NAMES)
   }
@@ -287,6 +313,9 @@ function AddPerson({ candidates, onShare, onInvite }: AddPersonProps) {
       <button type="submit" className="btn main">
         Add
       </button>
+      {chosen !== '' && (
+        <NewPastChoice canHide={canHidePast} isShown={showsPast} onChange={setShowsPast} />
+      )}
     </form>
   )
 }

@@ -16,6 +16,9 @@ import { displayNameOf, readUsers } from './person'
 export interface AccessEdit {
   role?: Role
   changes?: FolderEdit[]
+  /** The folders whose past from before the person had access becomes visible, or hidden. */
+  showPast?: string[]
+  hidePast?: string[]
 }
 
 /** An edit that has been checked against the person's current permissions, but not saved. */
@@ -86,6 +89,7 @@ export interface NewPerson {
   role: Role
   paths: string[]
   readOnly: { paths: string[] }
+  showPast: string[]
 }
 
 /** Creates a person with a generated password. */

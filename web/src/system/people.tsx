@@ -6,6 +6,7 @@ import { listQuotas, type Quota } from '../api/quotas'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
+import { NewPastChoice, PastChoice, useCanHidePast } from '../people/past-choice'
 import { ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, changeOfHeld, invitePerson, keptFoldersOf } from '../state/access'
 import { report } from '../state/actions'
@@ -33,6 +34,7 @@ export function People() {
   const quotas = useQuery((signal) => listQuotas({ signal }), '')
   const [login, setLogin] = useState<NewLogin>()
   const { save, question } = useAccessEdit()
+  const canHidePast = useCanHidePast()
   const showLogin = (shown: NewLogin) => {
     dismissToast()
     setLogin(shown)
@@ -81,6 +83,7 @@ export function People() {
                 <Row
                   key={user.name}
                   user={user}
+                  canHidePast={canHidePast}
                   onEdit={(wanted) => edit(user.name, wanted)}
                   onLogin={showLogin}
                   onChanged={read}
@@ -91,7 +94,11 @@ export function People() {
             </tbody>
           </table>
         )}
-        <Invite onLogin={showLogin} taken={users?.map(({ name }) => name) ?? []} />
+        <Invite
+          canHidePast={canHidePast}
+          onLogin={showLogin}
+          taken={users?.map(({ name }) => name) ?? []}
+        />
       </div>
       <Invitation login={login} onClose={() => setLogin(undefined)} />
       {question}
@@ -136,6 +143,7 @@ function Space({ user, quotas, onChanged }: SpaceProps) {
 
 interface RowProps {
   user: User
+  canHidePast: boolean
   children: ReactNode
   /** Saves an edit, and returns whether it was saved. */
   onEdit(edit: AccessEdit): Promise<boolean>
@@ -143,7 +151,7 @@ interface RowProps {
   onChanged(): void
 }
 
-function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
+function Row({ user, canHidePast, children, onEdit, onLogin, onChanged }: RowProps) {
   const { name, displayName, role } = user
   const who = displayNameOf(user)
   const [isRemoving, setRemoving] = useState(false)
@@ -180,6 +188,16 @@ function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
         ) : (
           <>
             <SavedFolders user={user} onEdit={onEdit} />
+            {user.paths.map((path) => (
+              <PastChoice
+                key={path}
+                user={user}
+                path={path}
+                canHide={canHidePast}
+                showsPath
+                onEdit={onEdit}
+              />
+            ))}
             <LostFolders user={user} onEdit={onEdit} />
             <LinkPermission user={user} onChanged={onChanged} />
           </>
@@ -377,10 +395,15 @@ function LostFolders({ user, onEdit }: Pick<RowProps, 'user' | 'onEdit'>) {
   })
 }
 
-function Invite({ onLogin, taken }: Pick<RowProps, 'onLogin'> & { taken: readonly string[] }) {
+function Invite({
+  canHidePast,
+  onLogin,
+  taken,
+}: Pick<RowProps, 'canHidePast' | 'onLogin'> & { taken: readonly string[] }) {
   const [names, setNames] = useState(NO_NAMES)
   const [role, setRole] = useState<Role>('writer')
   const [edited, setEdited] = useState<FolderLine[]>()
+  const [showsPast, setShowsPast] = useState(false)
   const { name } = names
   const ownFolder = (name: string) => (name === '' ? '' : ownFolderOf(name))
   const lines = edited ?? [{ path: ownFolder(name), isReadOnly: false }]
@@ -397,11 +420,13 @@ function Invite({ onLogin, taken }: Pick<RowProps, 'onLogin'> & { taken: readonl
     if (taken.includes(name)) return showToast(`There is already a person with the login ${name}`)
     // With an empty folder list, the node would grant access to the whole drive.
     if (folders.paths.length === 0) return showToast(`Choose a folder for ${displayNameOf(names)}`)
-    invitePerson({ ...names, role, ...folders }).then((answer) => {
+    const showPast = showsPast && role !== 'admin' ? folders.paths : []
+    invitePerson({ ...names, role, ...folders, showPast }).then((answer) => {
       onLogin({ ...answer, ...names })
       setNames(NO_NAMES)
       setRole('writer')
       setEdited(undefined)
+      setShowsPast(false)
     }, report)
   }
   return (
@@ -422,6 +447,9 @@ function Invite({ onLogin, taken }: Pick<RowProps, 'onLogin'> & { taken: readonl
         <div className="whole-line">
           <span className="caption">Folders</span>
           <PersonFolders label="Folders" role={role} lines={lines} onChange={setEdited} isNew />
+          {role !== 'admin' && (
+            <NewPastChoice canHide={canHidePast} isShown={showsPast} onChange={setShowsPast} />
+          )}
         </div>
         <button type="submit" className="btn main">
           Invite
