@@ -2,7 +2,7 @@
  * Keeps people who have the whole drive from reading its hidden past by CID. Everybody else who
  * doesn't see the whole past is limited to some folders, and can't read by CID at all.
  *
- * The state has no index from a content to its files, but it counts their references. A content is
+ * The state has no index from a CID to its files, but it counts their references. A CID is
  * hidden if the caller's hidden past accounts for all of them.
  */
 import { LRUCache } from 'lru-cache'

@@ -6,8 +6,8 @@
  * Access to a file may grow only if a step grants it, saves over a linked file, or moves the file
  * into another folder in which the holder already had that access.
  *
- * It also covers time. No user can read, in any version or snapshot, a content that was never
- * within their reach while they had access, unless a step opted in. Nor can they bring one back.
+ * It also covers time. No user can read, in any version or snapshot, file data that was never
+ * within their reach while they had access, unless a step opted in. Nor can they bring it back.
  */
 import { beforeAll, expect, test } from 'vitest'
 import type { PathEntry } from '../../../src/api-protocol/index.js'
