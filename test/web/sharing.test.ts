@@ -422,6 +422,7 @@ test.skipIf(!hasBrowser).for(['desktop', 'phone'])(
   async (size) => {
     const node = await spawnNode()
     await addUser(node, 'kim', ['/kim'])
+    await call(node, 'NamespaceService/Mkdir', { path: '/trip' })
     await putFiles(node, { '/trip/plan.txt': 'a plan' })
     const pastPaths = async () =>
       (await call(node, 'AccessService/ListUsers')).users[0].pastPaths ?? []
