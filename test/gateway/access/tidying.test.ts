@@ -8,6 +8,7 @@
  *
  * It also covers time. No user can read, in any version or snapshot, file data that was never
  * within their reach while they had access, unless a step opted in. Nor can they bring it back.
+ * A restore without a destination reveals data only in a folder that has contained it before.
  */
 import { beforeAll, expect, test } from 'vitest'
 import type { PathEntry } from '../../../src/api-protocol/index.js'
@@ -193,6 +194,7 @@ class Household {
     let edited: string | undefined
     let isRename = false
     let usesPast = false
+    let isDefaultRestore = false
     const choice = this.#random()
     if (source === undefined || choice < 0.15) {
       const isEdit = source?.kind === 'file' && this.#random() < 0.5
@@ -212,6 +214,7 @@ class Household {
       await run(`remove ${path}`, () => client.namespace.removePath({ path, recursive: true }))
     } else if (choice < 0.62) {
       usesPast = true
+      isDefaultRestore = true
       const { height, entries } = this.#pick(this.#snapshots)!
       const path = this.#pick(entries)?.path ?? this.#top
       await run(`restore ${path} from ${height}`, () =>
@@ -224,6 +227,7 @@ class Household {
         (await this.#versions()).filter((each) => each.isReplaced !== isTrash),
       )
       const to = this.#random() < 0.5 ? '' : anywhere(past?.kind)
+      isDefaultRestore = to === ''
       const request = { path: past?.path ?? source.path, number: past?.number ?? 0, to }
       await run(`restore ${request.path} ${to}`, () => client.versions.restore(request))
     } else if (choice < 0.81) {
@@ -235,7 +239,16 @@ class Household {
     else edited = await this.#editPerson(run)
     const known = new Set(usesPast ? this.#known.get(actor?.user ?? '') : [])
     const oldEntries = this.#entries
+    const oldKnown = structuredClone(this.#known)
+    const oldPlaces = new Map(this.#places)
     await this.#check({ edited, isRename })
+    for (const { cid, path, above } of isDefaultRestore ? this.#entries : []) {
+      if (![...oldKnown].some(([user, cids]) => !cids.has(cid) && this.#known.get(user)!.has(cid)))
+        continue
+      const folder = above.findLast((id) => oldEntries.some((old) => old.id === id)) ?? 0
+      const isOriginal = oldPlaces.get(cid)!.some((place) => place.above.includes(folder))
+      expect(isOriginal, `the restore has revealed ${path} in another folder`).toBe(true)
+    }
     if (usesPast && actor?.client && actor.user) {
       const isBack = ({ cid }: Entry) => !oldEntries.some((old) => old.cid === cid)
       for (const { cid, path } of this.#entries.filter((each) => each.cid && isBack(each)))
