@@ -17,6 +17,7 @@ import {
   putFiles,
   row,
 } from './browser.js'
+import { append, closeEditor, edit, save, stored } from './editing.js'
 
 afterAll(closeBrowser)
 
@@ -41,6 +42,11 @@ test.skipIf(!hasBrowser)(
     await page.getByText('Your files are stored on the drive’s machine only').waitFor()
     await putFiles(node, { '/later.txt': 'later' })
     await row(page, 'later.txt').waitFor()
+    await edit(page, 'later.txt')
+    await append(page, ' on')
+    await save(page)
+    expect(`${await stored(node, '/later.txt')}`).toBe('later on')
+    await closeEditor(page)
     const path = join(tempDir(), 'film.bin')
     writeFileSync(path, Buffer.alloc(40 * 1024 * 1024, 'film'))
     await dropFiles(row(page, 'plan.txt'), [path])

@@ -5,8 +5,9 @@ import { expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
 import { cleanUp } from '../support/temp.js'
 import { CHROMIUM, hasBrowser, row } from './browser.js'
+import { append, closeEditor, edit, save, stored } from './editing.js'
 
-test.skipIf(!hasBrowser)('without TLS, a user uploads a file and copies its link', async () => {
+test.skipIf(!hasBrowser)('without TLS, a user uploads, edits and shares a file', async () => {
   const node = await spawnNode({ env: { DPS_API_ALLOWED_HOSTS: 'drive.test' } })
   const args = [
     '--no-sandbox',
@@ -21,6 +22,11 @@ test.skipIf(!hasBrowser)('without TLS, a user uploads a file and copies its link
   expect(await page.evaluate('isSecureContext')).toBe(false)
   const file = { name: 'a.txt', mimeType: 'text/plain', buffer: Buffer.from('a') }
   await page.locator('input[type=file]').first().setInputFiles(file)
+  await edit(page, 'a.txt')
+  await append(page, 'b')
+  await save(page)
+  expect(`${await stored(node, '/a.txt')}`).toBe('ab')
+  await closeEditor(page)
   await row(page, 'a.txt').click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
   await page.getByRole('button', { name: 'Create a link' }).click()

@@ -9,6 +9,7 @@ import { Home } from './pages/home'
 import { Login, Unreachable } from './pages/login'
 import { Share } from './pages/share'
 import { Trust } from './pages/trust'
+import { resumeEditing } from './state/editing'
 import { continueAfterLogin, followLogin, hasLoginEnded } from './state/login'
 import { loadPerson, person } from './state/person'
 import { offerSharing, uploadShared } from './state/shared-files'
@@ -61,6 +62,7 @@ export function App() {
   useEffect(() => {
     if (state !== 'open' || link !== undefined) return undefined
     offerSharing()
+    resumeEditing(person.value.user)
     openTransfers(driveOf(person.value.user))
     void uploadShared()
     return followLogin()

@@ -1,6 +1,6 @@
 /** API calls for files, folders and the node's status. */
 import type { ResponseOf } from './messages'
-import { apiErrorOf, call, stream } from './rpc'
+import { ApiError, apiErrorOf, call, request, stream } from './rpc'
 
 export interface Entry {
   /** Absolute path, starting with '/'. It is unique, so lists also use it as their key. */
@@ -308,6 +308,17 @@ export function fileUrl(path: string): string {
   return `/v1/files/${namesOf(path).map(encodeURIComponent).join('/')}`
 }
 
+/**
+ * Fetches a file's bytes.
+ *
+ * @throws ApiError
+ */
+export async function readBytes(url: string, init: RequestInit): Promise<Uint8Array> {
+  const response = await request(url, init)
+  const body = await response.arrayBuffer().catch(() => Promise.reject(ApiError.connectionLost()))
+  return new Uint8Array(body)
+}
+
 /** Splits a path into its non-empty components. */
 export function namesOf(path: string): string[] {
   return path.split('/').filter((name) => name !== '')
@@ -324,15 +335,18 @@ export function parentOf(path: string): string {
 }
 
 /** Returns the download URL of an entry, which may be an earlier version or come from history. */
-export function contentUrl({ path, at, past }: Entry): string {
+export function contentUrl({ path, at, past }: Pick<Entry, 'path' | 'at' | 'past'>): string {
   if (past !== undefined) return `${fileUrl(path)}?past=${past}`
   return `${fileUrl(path)}${at === undefined ? '' : `?at=${at}`}`
 }
+
+/** The properties of an entry that determine its URL. */
+export type EntryAddress = Pick<Entry, 'path' | 'cid' | 'at' | 'past' | 'guestUrl'>
 
 /**
  * Returns the URL for previewing an entry. The CID in the fragment makes the browser refetch the
  * file when its content changes.
  */
-export function viewUrl(entry: Entry): string {
+export function viewUrl(entry: EntryAddress): string {
   return entry.guestUrl ?? `${contentUrl(entry)}#${entry.cid}`
 }

@@ -2,11 +2,11 @@
  * API calls for the thumbnails, previews and capture times that the node derives from photos and
  * videos.
  */
-import { type Entry, viewUrl } from './drive'
+import { type Entry, type EntryAddress, viewUrl } from './drive'
 import { request } from './rpc'
 
 /** Returns the URL of a JPEG thumbnail or preview of the file. */
-export function scaledUrl(entry: Entry, size: 'thumbnail' | 'preview'): string {
+export function scaledUrl(entry: EntryAddress, size: 'thumbnail' | 'preview'): string {
   if (entry.guestUrl !== undefined) return `${entry.guestUrl}?${size}`
   const { pathname, searchParams } = new URL(viewUrl(entry), location.href)
   searchParams.set('cid', entry.cid)

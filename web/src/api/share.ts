@@ -1,5 +1,5 @@
 /** API calls for guests who have opened a shared link. */
-import type { Entry } from './drive'
+import { type Entry, readBytes } from './drive'
 import { request } from './rpc'
 import { sendBody, type UploadOptions } from './upload'
 
@@ -91,7 +91,9 @@ export async function openShare(link: string, password: string): Promise<void> {
   await request(`/v1/share/${link}`, { method: 'POST', body: JSON.stringify({ password }) })
 }
 
-/** Fetches the first 1 KiB of a text file. */
+/** Fetches the first 1 KiB of a text file. Returns an empty string for a binary file. */
 export async function readBeginning(url: string, signal: AbortSignal): Promise<string> {
-  return await (await request(url, { headers: { range: 'bytes=0-1023' }, signal })).text()
+  const bytes = await readBytes(url, { headers: { range: 'bytes=0-1023' }, signal })
+  const { decodeText } = await import('../text/decode')
+  return (await decodeText(bytes, { isPartial: true }))?.text ?? ''
 }

@@ -4,7 +4,7 @@
  * is uploaded again.
  */
 import { fileIdOf } from '../file-id/file-id'
-import { type Entry, fileUrl, mtimeNsOf, statPath } from './drive'
+import { type Entry, fileUrl, mtimeNsOf, readBytes, statPath } from './drive'
 import { uploadOrCopyExisting } from './known'
 import { ApiError, codeOf, errorOf, request } from './rpc'
 
@@ -49,7 +49,8 @@ export async function uploadFile(
   return false
 }
 
-function senderOf({ user }: Pick<UploadOptions, 'user'>) {
+/** Returns the header that makes a request fail if a different user has since logged in. */
+export function senderOf({ user }: Pick<UploadOptions, 'user'>) {
   return { 'dps-expected-user': user || '-' }
 }
 
@@ -79,9 +80,7 @@ export async function hasSameContent(
   if (entry.kind !== 'file' || entry.sizeBytes !== file.size) return false
   if (file.size >= RESUMABLE_BYTES) return entry.cid === (await fileIdOf(file, signal))
   // Compare small files byte by byte, because `fileIdOf` starts a worker thread for each file.
-  const response = await request(fileUrl(entry.path), { signal })
-  const body = await response.arrayBuffer().catch(() => Promise.reject(ApiError.connectionLost()))
-  const stored = new Uint8Array(body)
+  const stored = await readBytes(fileUrl(entry.path), { signal })
   const local = new Uint8Array(await file.arrayBuffer())
   return stored.length === local.length && stored.every((byte, at) => byte === local[at])
 }

@@ -1,9 +1,10 @@
-/** The "Add" button, which uploads files and creates folders. */
+/** The "Add" button, which uploads files, and creates folders and text files. */
 import { useRef } from 'react'
 import { Button } from 'react-aria-components/Button'
 import { Menu, MenuItem, MenuTrigger } from 'react-aria-components/Menu'
 import { Popover } from 'react-aria-components/Popover'
 import { uploadFiles } from '../state/choose-files'
+import { edited } from '../state/editing'
 import { Icon } from '../ui/icons'
 
 interface AddMenuProps {
@@ -11,7 +12,7 @@ interface AddMenuProps {
   onNewFolder(): void
 }
 
-/** Renders the "Add" button and its menu for uploading to `folder` or creating a subfolder. */
+/** Renders the "Add" button and its menu for uploading to `folder` or creating something in it. */
 export function AddMenu({ folder, onNewFolder }: AddMenuProps) {
   const files = useRef<HTMLInputElement>(null)
   const directory = useRef<HTMLInputElement>(null)
@@ -39,6 +40,14 @@ export function AddMenu({ folder, onNewFolder }: AddMenuProps) {
             <MenuItem onAction={onNewFolder}>
               <Icon name="tree" small />
               New folder
+            </MenuItem>
+            <MenuItem onAction={() => edited.set({ folder, extension: '.md' })}>
+              <Icon name="rename" small />
+              New note
+            </MenuItem>
+            <MenuItem onAction={() => edited.set({ folder, extension: '.txt' })}>
+              <Icon name="text" small />
+              New text file
             </MenuItem>
           </Menu>
         </Popover>

@@ -5,6 +5,7 @@
 import { type Entry, parentOf } from '../api/drive'
 import type { Person } from '../api/people'
 import { clipboard } from '../state/clipboard'
+import { edited, isEditable } from '../state/editing'
 import {
   mayChangeAnything,
   mayChangeOwn,
@@ -114,6 +115,14 @@ function allCommands(actions: CommandActions): Definition[] {
       keys: 'Enter',
       isPossible: one,
       run: ([entry]) => actions.open(entry!),
+    },
+    {
+      id: 'edit',
+      needs: [refusalToChange],
+      title: 'Edit',
+      icon: 'text',
+      isPossible: (chosen) => one(chosen) && isEditable(chosen[0]!),
+      run: ([entry]) => edited.set({ path: entry!.path }),
     },
     {
       id: 'download',

@@ -47,6 +47,7 @@ import { Crumbs } from './crumbs'
 import { arePhotos, sortByDay } from './days'
 import { Details } from './details'
 import { Dock } from './dock'
+import { DraftNotes, Editing } from './editing'
 import { Empty } from './empty'
 import { FileArea } from './file-area'
 import { FileList, focusEntry } from './file-list'
@@ -313,6 +314,7 @@ export function Drive() {
           )}
           <ConnectionNote />
           <OwnerAccountNote />
+          <DraftNotes />
           <QuestionNotes />
           {isFolder && !mayChange(who, folder) && <OwnFolders folder={folder} />}
           <Buckets buckets={listing.buckets ?? []} />
@@ -385,6 +387,7 @@ export function Drive() {
       <NamesakeBox />
       <Suspense>{isRelocating && <RelocateDialogs />}</Suspense>
       <CopiesDialog />
+      <Editing />
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}

@@ -1,15 +1,24 @@
 /** The account link and the logout button in the sidebar. */
 import { closeSession } from '../api/session'
-import { report } from '../state/actions'
+import { nameOf, report } from '../state/actions'
+import { drafts, removeDrafts } from '../state/drafts'
 import { isBusy, reloadWithoutAsking } from '../state/leaving'
 import { person, useIsOwner } from '../state/person'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
 
-/** Logs out and reloads the page. Asks for confirmation first if an upload is in progress. */
+/**
+ * Logs out, deletes unsaved text and reloads the page. Asks for confirmation first if that loses
+ * text or interrupts an upload.
+ */
 export async function logOut(): Promise<void> {
   if (isBusy() && !confirm('An upload is still in progress. Log out anyway?')) return
-  await closeSession().then(reloadWithoutAsking, report)
+  const names = drafts.value.map(({ path }) => `“${nameOf(path)}”`).join(', ')
+  if (names && !confirm(`Your unsaved changes to ${names} will be lost. Log out anyway?`)) return
+  await closeSession().then(() => {
+    removeDrafts()
+    reloadWithoutAsking()
+  }, report)
 }
 
 /** Renders a link to the account page and, for everyone except the owner, a logout button. */

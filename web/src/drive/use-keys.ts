@@ -4,6 +4,7 @@ import { setInteractionModality } from 'react-aria/useFocusVisible'
 import { type Entry, parentOf } from '../api/drive'
 import { uploadFiles } from '../state/choose-files'
 import { clipboard, paste } from '../state/clipboard'
+import { edited } from '../state/editing'
 import { person, refusalToChange } from '../state/person'
 import { openFolder, place } from '../state/place'
 import { showToast, undoLast } from '../state/toasts'
@@ -65,7 +66,7 @@ export function useKeys(init: KeysInit): void {
     let typedAt = Number.NEGATIVE_INFINITY
     const onKey = (event: KeyboardEvent) => {
       const { commands, chosen, isOff, onPreview, onHelp } = latest.current
-      if (isOff || isField(event.target)) return
+      if (isOff || edited.value || isField(event.target)) return
       if (event.target === document.body && enterList(event)) return
       const [first] = chosen
       const isTyping = event.timeStamp - typedAt < TYPING_MS
@@ -96,7 +97,7 @@ export function useKeys(init: KeysInit): void {
       event.stopPropagation()
     }
     const onPaste = (event: ClipboardEvent) => {
-      if (latest.current.isOff || isField(event.target)) return
+      if (latest.current.isOff || edited.value || isField(event.target)) return
       const files = [...(event.clipboardData?.files ?? [])]
       const refusal = refusalToChange(person.value, place.value)
       if (refusal && files.length > 0) showToast(refusal)

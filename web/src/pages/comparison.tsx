@@ -6,8 +6,8 @@ import { type ReactNode, useState } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
 import { parseConflictName } from '../../../src/base/conflict-names'
-import { type Details, type Entry, viewUrl } from '../api/drive'
-import { ApiError, request } from '../api/rpc'
+import { type Details, type Entry, readBytes, viewUrl } from '../api/drive'
+import { ApiError } from '../api/rpc'
 import { sizeOf } from '../drive/row'
 import { Content } from '../preview/content'
 import { previewOf } from '../preview/kinds'
@@ -19,6 +19,7 @@ import { mayChange, person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
+import { decodeText } from '../text/decode'
 import { useBackCloses } from '../ui/back'
 import { formatExactTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -33,11 +34,11 @@ interface Side extends Details {
 const PICTURE_BYTES_MAX = 40_000_000
 
 async function withLines(side: Details, signal: AbortSignal): Promise<Side> {
-  if (!['text', 'markdown'].includes(previewOf(side.entry) ?? '')) return side
-  const text = await request(viewUrl(side.entry), { signal })
-    .then((response) => response.text())
+  if (previewOf(side.entry) !== 'text') return side
+  const decoded = await readBytes(viewUrl(side.entry), { signal })
+    .then(decodeText)
     .catch(() => undefined)
-  return { ...side, lines: text?.includes('\0') ? undefined : text?.split('\n') }
+  return { ...side, lines: decoded?.text.split('\n') }
 }
 
 /** Shows a dialog in which the user compares a conflict's versions and keeps one or all of them. */

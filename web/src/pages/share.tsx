@@ -212,7 +212,8 @@ function BackStep({ onBack }: { onBack(): void }) {
   return null
 }
 
-const opensInViewer = (entry: Entry) => isPhotoOrVideo(entry) || entry.companions !== undefined
+const opensInViewer = (entry: Entry) =>
+  isPhotoOrVideo(entry) || previewOf(entry) === 'text' || entry.companions !== undefined
 
 function Tile({ entry, onOpen }: { entry: Entry; onOpen(): void }) {
   const { name, kind, sizeBytes } = entry
@@ -255,7 +256,7 @@ function Picture({ entry, url }: { entry: Entry; url: string }) {
       </>
     )
   }
-  if (kind === 'text' || kind === 'markdown') return <Beginning url={url} />
+  if (kind === 'text') return <Beginning url={url} />
   return <Icon name={kindOfFile(entry.name)} />
 }
 

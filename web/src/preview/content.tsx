@@ -1,16 +1,18 @@
 /** File previews for the details pane and the full-page viewer. */
-import { lazy, Suspense, useEffect, useState } from 'react'
+import { Suspense, useState } from 'react'
 import { type Entry, viewUrl } from '../api/drive'
 import { missingDecoder, scaledUrl } from '../api/pictures'
-import { type ApiError, apiErrorOf, request } from '../api/rpc'
-import { readErrorOf } from '../state/actions'
 import { download } from '../state/download'
 import { useQuery } from '../state/use-query'
 import { Icon, kindOfFile } from '../ui/icons'
-import { previewOf, thumbnailOf } from './kinds'
+import { onDemand } from '../ui/on-demand'
+import { isHeic, previewOf, thumbnailOf } from './kinds'
 import { cancelWhenRemoved, useThumbnail } from './use-thumbnail'
 
-const Markdown = lazy(() => import('./markdown'))
+const TextPreview = onDemand(
+  () => import('./text-preview'),
+  () => <p className="no-preview">The preview couldn’t be loaded. Reload the page.</p>,
+)
 
 interface ContentProps {
   entry: Entry
@@ -44,9 +46,12 @@ export function Content({ entry, isSmall = false, onDownload = download }: Conte
         // The browser's PDF viewer reads these options from the URL fragment.
         <iframe key={url} src={`${url}&navpanes=0`} title={entry.name} />
       )
-    case 'markdown':
     case 'text':
-      return <Text key={url} url={url} isMarkdown={kind === 'markdown'} isSmall={isSmall} />
+      return (
+        <Suspense>
+          <TextPreview key={url} entry={entry} isSmall={isSmall} />
+        </Suspense>
+      )
     default:
       return <NoPreview entry={entry} isSmall={isSmall} />
   }
@@ -105,23 +110,17 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
   )
 }
 
-/**
- * Returns whether a file name has a HEIC extension. Safari is the only major browser that displays
- * HEIC natively.
- */
-const isHeic = ({ name }: Entry) => /\.(hei[cf]|hif)$/i.test(name)
-
 function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
   const [failures, setFailures] = useState(0)
   const [loaded, setLoaded] = useState<string>()
-  const scaled = isSmall ? thumbnailOf(entry) : isHeic(entry) && scaledUrl(entry, 'preview')
+  const scaled = isSmall ? thumbnailOf(entry) : isHeic(entry.name) && scaledUrl(entry, 'preview')
   // Try each source in turn. The last one covers a HEIC file that is named like a JPEG.
   const src = [...new Set([scaled || viewUrl(entry), viewUrl(entry), scaledUrl(entry, 'preview')])][
     failures
   ]
   if (src === undefined) return <NoImage entry={entry} />
   // The node takes seconds to generate a HEIC preview, so show the thumbnail until then.
-  const placeholder = !isSmall && isHeic(entry) && loaded !== src && thumbnailOf(entry)
+  const placeholder = !isSmall && isHeic(entry.name) && loaded !== src && thumbnailOf(entry)
   return (
     <img
       ref={cancelWhenRemoved}
@@ -139,7 +138,7 @@ function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
 
 function NoImage({ entry }: { entry: Entry }) {
   const { value: missing } = useQuery(
-    async (signal) => isHeic(entry) && (await missingDecoder(entry, signal)),
+    async (signal) => isHeic(entry.name) && (await missingDecoder(entry, signal)),
     entry.path,
   )
   return (
@@ -148,35 +147,5 @@ function NoImage({ entry }: { entry: Entry }) {
       <p>This image can’t be displayed.</p>
       {missing && <p>This build of dps-node has no decoder for HEIC photos.</p>}
     </div>
-  )
-}
-
-/** Maximum number of characters of a text file to show in the details pane. */
-const SMALL_CHARACTERS = 1_500
-
-interface TextProps {
-  url: string
-  isMarkdown: boolean
-  isSmall: boolean
-}
-
-function Text({ url, isMarkdown, isSmall }: TextProps) {
-  const [text, setText] = useState<string | ApiError>()
-  useEffect(() => {
-    const reading = new AbortController()
-    request(url, { signal: reading.signal })
-      .then((response) => response.text())
-      .then(setText)
-      .catch((error) => !reading.signal.aborted && setText(apiErrorOf(error)))
-    return () => reading.abort()
-  }, [url])
-  if (text === undefined) return null
-  if (text instanceof Error) return <p className="no-preview">{readErrorOf(text)}</p>
-  const shown = isSmall ? text.slice(0, SMALL_CHARACTERS) : text
-  if (!isMarkdown) return <pre className="text">{shown}</pre>
-  return (
-    <Suspense fallback={null}>
-      <Markdown text={shown} />
-    </Suspense>
   )
 }

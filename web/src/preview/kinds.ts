@@ -5,14 +5,14 @@ import { scaledUrl } from '../api/pictures'
 import { variantsIn } from '../state/photo-copies'
 import { kindOfFile } from '../ui/icons'
 
-export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'markdown' | 'text'
+export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'text'
 
 /**
- * Maximum size of a text file to preview. Larger files would take the browser too long to render.
+ * Maximum size of a text file to preview or edit. Larger files would take the browser too long to render.
  */
-const TEXT_BYTES_MAX = 2_000_000
+export const TEXT_BYTES_MAX = 2_000_000
 
-const IMAGES = /\.(jpe?g|png|gif|webp|avif|hei[cf]|hif|svg|bmp|ico)$/i
+export const IMAGES = /\.(jpe?g|png|gif|webp|avif|hei[cf]|hif|svg|bmp|ico)$/i
 
 /**
  * Returns the kind of preview to use for an entry, based on its name and size, or undefined if it
@@ -27,10 +27,23 @@ export function previewOf({
   const file = kindOfFile(name)
   if (IMAGES.test(name)) return 'image'
   if (file === 'video' || file === 'audio' || file === 'pdf') return file
-  if (sizeBytes > TEXT_BYTES_MAX) return undefined
+  return sizeBytes <= TEXT_BYTES_MAX && textKindOf(name) ? 'text' : undefined
+}
+
+/** Returns how to show the text of a file with this name or path, or undefined if it isn't text. */
+export function textKindOf(name: string): 'markdown' | 'table' | 'text' | undefined {
   if (/\.(md|markdown)$/i.test(name)) return 'markdown'
-  const isText = file === 'code' || /\.(txt|log|csv|tsv|env|gitignore|rtf)$/i.test(name)
-  return isText || !/\.[^.]+$/.test(name) ? 'text' : undefined
+  if (/\.(csv|tsv)$/i.test(name)) return 'table'
+  const isText = kindOfFile(name) === 'code' || /\.(txt|log|env|gitignore|rtf)$/i.test(name)
+  return isText || !/\.[^./]+$/.test(name) ? 'text' : undefined
+}
+
+/**
+ * Returns whether a file name has a HEIC extension. Safari is the only major browser that displays
+ * HEIC natively.
+ */
+export function isHeic(name: string): boolean {
+  return /\.(hei[cf]|hif)$/i.test(name)
 }
 
 /** Returns whether an entry is an image or a video, judging by its extension. */

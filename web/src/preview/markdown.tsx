@@ -1,14 +1,17 @@
 /**
- * Markdown preview, loaded on demand. The text is converted to React elements, never to an HTML
+ * Markdown preview. The text is converted to React elements, never to an HTML
  * string, so a file can't inject scripts or styles into the page. Embedded HTML is displayed as
  * plain text.
  */
 import { lexer, type MarkedToken, type Token, type Tokens } from 'marked'
-import { createElement, Fragment, type ReactNode } from 'react'
+import { createContext, createElement, Fragment, type ReactNode, use, useState } from 'react'
+import { type NotePlace, pictureUrls } from './note-pictures'
+
+const NoteContext = createContext<NotePlace>({ path: '/' })
 
 /** Renders Markdown safely, without raw HTML or remote images. */
-export default function Markdown({ text }: { text: string }) {
-  return <article className="markdown">{all(lexer(text))}</article>
+export function Markdown({ text, note }: { text: string; note: NotePlace }) {
+  return <NoteContext value={note}>{all(lexer(text))}</NoteContext>
 }
 
 function all(tokens: readonly Token[] = []): ReactNode {
@@ -46,8 +49,7 @@ function one(token: MarkedToken): ReactNode {
     case 'link':
       return <Link href={token.href}>{all(token.tokens)}</Link>
     case 'image':
-      // Don't load remote images, because the request would reveal who is reading the file.
-      return <em>{token.text || 'picture'}</em>
+      return <Picture href={token.href} text={token.text || 'picture'} />
     case 'text':
       return 'tokens' in token && token.tokens ? all(token.tokens) : withoutEntities(token.text)
     case 'escape':
@@ -65,6 +67,14 @@ function one(token: MarkedToken): ReactNode {
 function withoutEntities(text: string): string {
   const names: Record<string, string> = { amp: '&', lt: '<', gt: '>', quot: '"', nbsp: '\u00a0' }
   return text.replace(/&(amp|lt|gt|quot|nbsp);/g, (_, name) => names[name]!)
+}
+
+/** Shows a picture, or its description if it is on another site or the reader can't open it. */
+function Picture({ href, text }: { href: string; text: string }) {
+  const [failures, setFailures] = useState(0)
+  const src = pictureUrls(href, use(NoteContext))[failures]
+  if (src === undefined) return <em>{text}</em>
+  return <img src={src} alt={text} loading="lazy" onError={() => setFailures(failures + 1)} />
 }
 
 function Link({ href, children }: { href: string; children: ReactNode }) {

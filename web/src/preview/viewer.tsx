@@ -14,6 +14,7 @@ import { Icon } from '../ui/icons'
 import { FileSwitch } from './companions'
 import { Content } from './content'
 import { pictureOf } from './kinds'
+import { EditButton } from './edit-button'
 import { Stage } from './stage'
 import { isKeyForOthers, ViewerActions } from './viewer-actions'
 
@@ -103,6 +104,7 @@ export function Viewer(props: ViewerProps) {
                     shown={entry.path === pictureOf(latest).path ? latest : entry}
                   />
                 )}
+                <EditButton entry={entry} onEdit={() => onShow(undefined)} />
                 <Step to={before} icon="left" title="Previous file" onShow={onShow} />
                 <Step to={after} icon="right" title="Next file" onShow={onShow} />
                 <button

@@ -1,4 +1,4 @@
-/** Makes the browser ask for confirmation before the user leaves the page during an upload. */
+/** Makes the browser ask for confirmation before the user leaves the page during an upload or an edit. */
 
 const guards = new Set<() => boolean>()
 
@@ -16,7 +16,7 @@ export function guardLeaving(isAtWork: () => boolean): () => void {
   return () => guards.delete(isAtWork)
 }
 
-/** Returns whether leaving the page would interrupt an upload. */
+/** Returns whether leaving the page would interrupt an upload or an edit. */
 export function isBusy(): boolean {
   return [...guards].some((isAtWork) => isAtWork())
 }
