@@ -65,7 +65,12 @@ describe.skipIf(!hasBrowser)('editor', () => {
     await page.getByRole('textbox', { name: 'Find' }).waitFor()
     expect(await barriers(page)).toEqual([])
     await page.keyboard.press('Escape')
-    await append(page, ' Rome')
+    // Typing over several lines must not make the browser insert inline styles.
+    await append(page, '\n**a**\nb')
+    await page.keyboard.press('Shift+ArrowUp')
+    await page.keyboard.press('Shift+Home')
+    await page.keyboard.press('Shift+ArrowLeft')
+    await page.keyboard.type(' Rome')
     await button(page, 'Preview').click()
     await page.getByRole('heading', { name: 'Where to? Rome' }).waitFor()
     await page.goBack()
@@ -239,6 +244,7 @@ describe.skipIf(!hasBrowser)('editor', () => {
     await page.getByRole('alert').getByRole('button', { name: 'Download' }).click()
     expect(readFileSync(await (await download).path(), 'utf8')).toBe(`${'x'.repeat(2000)}a`)
     await textArea(page).press('ControlOrMeta+z')
+    await node.ok(['quota', 'rm', '/home'])
 
     const expire = async (text: string) => {
       await append(page, text)

@@ -9,6 +9,20 @@ import { classHighlighter } from '@lezer/highlight'
 import { textKindOf } from '../preview/kinds'
 import { keepLineEndings } from './line-endings'
 
+/**
+ * Replaces a selection with typed text. Chromium would otherwise try to preserve the selection's
+ * font in an inline style, which the content security policy reports as a violation.
+ */
+const typeOverSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data, cancelable, isComposing }, view) {
+    const { state } = view
+    if (inputType !== 'insertText' || !data || !cancelable || isComposing) return false
+    if (state.readOnly || state.selection.main.empty) return false
+    view.dispatch(state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true })
+    return true
+  },
+})
+
 /** Creates the editor's state for the text of the file at `path`. */
 export function createState(path: string, text: string, { isReadOnly = false } = {}): EditorState {
   const isMarkdown = textKindOf(path) === 'markdown'
@@ -19,6 +33,7 @@ export function createState(path: string, text: string, { isReadOnly = false } =
       keepLineEndings(text),
       EditorState.readOnly.of(isReadOnly),
       history(),
+      typeOverSelection,
       search({ top: true }),
       highlightSpecialChars(),
       EditorView.lineWrapping,
