@@ -38,6 +38,7 @@ test.skipIf(!hasBrowser).each([
     for (const tab of [page, second]) {
       await tab.goto(`${node.api}/#/archive`)
       await tab.getByRole('heading', { name: 'archive', level: 1 }).waitFor()
+      await tab.locator('.search').click()
       await tab.getByRole('searchbox').fill('trip')
       await (isPhone ? row(tab, 'Trip.md').tap() : row(tab, 'Trip.md').dblclick())
       await tab.getByRole('dialog').getByText('Pack the tent.').waitFor()

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The parts of the editor and the text previews that need no browser. */
 import { history, undo } from '@codemirror/commands'
 import { EditorState } from '@codemirror/state'
