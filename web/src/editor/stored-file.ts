@@ -79,7 +79,7 @@ export async function findFile(
   return undefined
 }
 
-/** Returns the hash of a file if it is the edit's own file, with a content that the edit knows. */
+/** Returns the hash of a file if it is the edit's own file, and the edit knows its bytes. */
 export async function knownHashOf(
   file: StoredFile,
   base: EditBase,
