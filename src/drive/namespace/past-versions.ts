@@ -414,6 +414,8 @@ export class PastVersions {
     // The first step of a round never waits, so the rounds end.
     for (let left = steps; left.length > 0; ) {
       const view = await metadata.read(call)
+      // Earlier steps may have moved or restored shared folders.
+      places.forgetReaders()
       const sent: { step: UndoStep; item: RestoreItem; detour?: Detour | undefined }[] = []
       const waiting: (UndoStep & { kind: 'restore' })[] = []
       let hasFolders = false

@@ -38,7 +38,12 @@ export interface RestoredMoment {
   timeMs: number
   /** The state that was sealed at that moment, if there is one. */
   state?: Getter
+  /** If a single version is restored, its path at that moment. Its folders may have moved since. */
+  path?: string
 }
+
+/** The reader that stands for everybody who can read a folder because of its storage policy. */
+export const PUBLIC_READER = 'public policy'
 
 interface Holder {
   credential: Caller
@@ -131,7 +136,7 @@ export class FolderReaders {
     const isPublic = isPublicPolicy(this.#view, folderPolicy(this.#view, nearest).policy)
     const covers = (pattern: string, folder: string) =>
       pattern.endsWith('*') && folder.startsWith(pattern.slice(0, -1))
-    return [...granted, ...(isPublic ? ['public policy'] : []), ...this.#anonymous(names, covers)]
+    return [...granted, ...(isPublic ? [PUBLIC_READER] : []), ...this.#anonymous(names, covers)]
   }
 
   /** Like {@link ofAll}, but includes those who can read only some of the folder's own files. */
@@ -159,15 +164,16 @@ export class FolderReaders {
   }
 
   /**
-   * Checks whether a reader is known to have had access to a path at an earlier moment. For a user,
-   * only a sealed state can show that.
+   * Checks whether a reader is known to have had access to a path at an earlier moment, and may
+   * still see that part of the past. A user may see more of the past than they had access to, so
+   * only a sealed state can show it for them.
    */
   hadAccess(reader: string, path: string, { index, timeMs, state }: RestoredMoment): boolean {
     const holder = this.#holders.get(reader)
     if (holder === undefined || holder.isLink) return false
     const { credential, createdAtMs } = holder
-    if (credential.kind !== 'user')
-      return createdAtMs <= timeMs && pastAccess(this.#view, credential)(path, index)
+    if (!pastAccess(this.#view, credential)(path, index)) return false
+    if (credential.kind !== 'user') return createdAtMs <= timeMs
     const then = state && readUser(state, credential.id)
     if (then === undefined || then.id !== readUser(this.#view, credential.id)?.id) return false
     return isInScope(rightsOfUser(then).paths, path)

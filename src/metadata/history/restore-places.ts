@@ -10,8 +10,10 @@
  * The node decides this before it proposes ordinary commands, so it works at every feature level.
  */
 import { type AbortOptions, DpsError } from '../../base/index.js'
+import { isPublicPolicy } from '../contents/index.js'
 import {
   type DirectoryId,
+  folderPolicies,
   isBucketName,
   leadsToScope,
   NAME_BYTES_MAX,
@@ -27,7 +29,13 @@ import {
 } from '../namespace/index.js'
 import type { CallerOptions, View } from '../state-machine/index.js'
 import { mayWrite, scopeOfCaller } from '../users/index.js'
-import { FolderReaders, folderIdAt, folderIdsAlong, type RestoredMoment } from './readers.js'
+import {
+  FolderReaders,
+  folderIdAt,
+  folderIdsAlong,
+  PUBLIC_READER,
+  type RestoredMoment,
+} from './readers.js'
 
 /**
  * What a restore does about shared namesakes: `avoid` takes detours, `use` writes into them, and
@@ -76,6 +84,11 @@ export class RestorePlaces {
     this.#options = options
   }
 
+  /** Makes the next decision read the permissions again, which have moved along with their folders. */
+  forgetReaders(): void {
+    this.#readers = undefined
+  }
+
   /**
    * Returns the folder that receives the entries of a former folder, or undefined if the caller can
    * write to no suitable one.
@@ -104,10 +117,12 @@ export class RestorePlaces {
     const readers = await this.#readers
     const original = copyOf ? undefined : this.#locationOf(folder)
     const known = new Set(readers.ofAll(copyOf ?? this.#nearestLocation(folder)))
+    if (!copyOf && this.#hasLostPrivatePolicy(folder, moment)) known.delete(PUBLIC_READER)
+    const pathThen = moment.path ?? pathOfNames(folder.names)
     const isKnown = (reader: string) =>
       known.has(reader) ||
       // A deleted folder that the history has brought back has a new id, but its old readers.
-      (!original && !copyOf && readers.hadAccess(reader, pathOfNames(folder.names), moment))
+      (!original && !copyOf && readers.hadAccess(reader, pathThen, moment))
     const isSafe = (names: Names) => readers.ofAny(names).every(isKnown)
     if (original !== undefined && this.#mayWrite(original)) {
       if (there === undefined || hasFollowed) return isSafe(wanted) ? wanted : original
@@ -141,7 +156,11 @@ export class RestorePlaces {
   ): Promise<{ names: Names | undefined; detour?: Detour }> {
     const folder = await this.#folderOf(version)
     const byName = wanted?.slice(0, -1) ?? this.#home(folder)
-    const moment = { index: version.untilIndex, timeMs: version.endedAtMs }
+    const moment = {
+      index: version.untilIndex,
+      timeMs: version.endedAtMs,
+      path: version.path || '/',
+    }
     const hasFollowed = wanted !== undefined
     const chosen = await this.choose(folder, byName, moment, { hasFollowed })
     const detour = detourOf(byName, chosen)
@@ -173,6 +192,16 @@ export class RestorePlaces {
 
   #nearestLocation(folder: FormerFolder): Names {
     return this.#locationOf(folder) ?? this.#nearestLocation(folder.parent ?? ROOT)
+  }
+
+  /** Checks whether a folder was private because of a policy that a recreated one would not have. */
+  #hasLostPrivatePolicy(folder: FormerFolder, moment: RestoredMoment): boolean {
+    if (this.#locationOf(folder) !== undefined) return false
+    for (const state of [this.#now, moment.state ?? this.#now]) {
+      const policy = folder.id === undefined ? undefined : folderPolicies(state).get(folder.id)
+      if (policy !== undefined) return !isPublicPolicy(state, policy)
+    }
+    return this.#hasLostPrivatePolicy(folder.parent ?? ROOT, moment)
   }
 
   #canSee(names: Names): boolean {

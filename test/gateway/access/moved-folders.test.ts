@@ -304,15 +304,77 @@ describe('a restore', () => {
     const [top, shared] = [unique(), unique()]
     await put(`${top}/a/secret`)
     await mkdir(shared)
+    const { client } = await person([top])
     await remove(`${top}/a/secret`)
     const sinceMs = (await trashOf(owner))[0]!.endedAtMs
     await remove(`${top}/a`)
     // The user can't undo this move, because the folder comes from outside.
     await move(shared, `${top}/a`)
     const guest = await link(`${top}/a`)
-    await collect((await person([top])).client.versions.undo({ sinceMs }))
+    await collect(client.versions.undo({ sinceMs }))
     expect(await guest.read('secret')).toBe(404)
     expect(await text(`${top}/a (restored)/secret`)).toBeDefined()
+  })
+
+  test('by undo avoids a namesake that the same undo has moved back', async () => {
+    const [top, shared] = [unique(), unique()]
+    for (const name of ['a', 'other']) await put(`${top}/${name}/in/secret`)
+    await mkdir(shared)
+    await link(shared)
+    const { client } = await person([top])
+    await remove(`${top}/a/in/secret`)
+    const sinceMs = (await trashOf(owner))[0]!.endedAtMs
+    await remove(`${top}/a`)
+    await move(shared, `${top}/a`)
+    await move(`${top}/a`, `${top}/b`)
+    // The undo looks up the readers for this file, before it moves the shared folder.
+    await remove(`${top}/other/in/secret`)
+    await remove(`${top}/other`)
+    await mkdir(shared)
+    await move(shared, `${top}/other`)
+    await collect(client.versions.undo({ sinceMs }))
+    expect(await text(`${top}/a/in/secret`)).toBeUndefined()
+    expect(await text(`${top}/a (restored)/in/secret`)).toBeDefined()
+  })
+
+  test('avoids a namesake of somebody whose earlier access has ended', async () => {
+    const [own, other] = [unique(), unique()]
+    await put(`${own}/secret`)
+    const { name } = await person([own, other])
+    const height = await seal()
+    await owner.access.setUser({ name, paths: [other] })
+    await remove(own)
+    await owner.access.setUser({ name, paths: [own] })
+    const { detours } = await owner.history.restoreHistory({ height, path: own })
+    expect(detours).toMatchObject([{ path: own, to: `${own} (restored)` }])
+  })
+
+  test('avoids a namesake whose token had the same path in another parent', async () => {
+    const [own, shared] = [unique(), unique()]
+    await owner.access.createToken({ paths: [`${shared}/in`] })
+    await put(`${own}/in/secret`)
+    for (const path of [`${own}/in/secret`, `${own}/in`]) await remove(path)
+    await move(`${shared}/in`, `${own}/in`)
+    await remove(shared)
+    await move(own, shared)
+    const { path } = await owner.versions.restore({ path: `${own}/in/secret` })
+    expect(path).toBe(`${shared}/in (restored)/secret`)
+  })
+
+  test("doesn't publish the files of a deleted private folder inside a public one", async () => {
+    const site = unique()
+    const [open, secret] = [`${site}/images/logo`, `${site}/drafts/in/secret`]
+    await mkdir(`${site}/drafts`)
+    await owner.durability.applyPolicy({ path: `${site}/drafts`, policy: '1-copies' })
+    await owner.durability.applyPolicy({ path: site, policy: 'public' })
+    for (const path of [open, secret]) await put(path)
+    const height = await seal()
+    for (const path of [secret, `${site}/drafts`, `${site}/images`]) await remove(path)
+    const { detours } = await owner.history.restoreHistory({ height, path: site })
+    expect(detours).toMatchObject([{ path: `${site}/drafts`, to: '' }])
+    await mkdir(`${site}/drafts/in`)
+    await expect(owner.versions.restore({ path: secret })).rejects.toThrow('other people can read')
+    expect([await text(open), await text(secret)]).toEqual([open, undefined])
   })
 
   test('returns the files of swapped folders to their own', async () => {
