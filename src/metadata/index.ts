@@ -247,6 +247,7 @@ export {
   isUploadPath,
   isVersioned,
   joinPath,
+  keepingPrivate,
   keptAttributes,
   LOCK_MODES,
   lastIrreversible,

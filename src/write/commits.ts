@@ -17,6 +17,7 @@ import {
   extentWith,
   type FileId,
   holdersOf,
+  keepingPrivate,
   type MetadataClient,
   onlyChange,
   type PlacedHolder,
@@ -335,12 +336,16 @@ export class Commits {
     const { metadata, transactions, peerId: by } = this.#components
     const { transaction, isShared, wanted, caller, change, signal } = this.#init
     const { transactionId, clusterId } = transaction
+    // Unlike a stale read, a normal one waits for a replica that is being reopened.
+    const view = await metadata.read({ stale: true, signal }).catch(() => metadata.read({ signal }))
+    const placed = withPlacements(batch)
     const closes = !isShared && this.#isFinishing && this.#waiting.length === 0
     const nextTtlMs = closes ? transactions.nextTtlMs : undefined
     const next = nextTtlMs !== undefined && { nextTtlMs }
     const put = {
       transactionId,
-      ...withPlacements(batch),
+      ...placed,
+      items: keepingPrivate(view, placed.items),
       closes,
       ...next,
       ...(isShared && { change: 0 }),

@@ -166,7 +166,7 @@ export interface PutOptions
     ExpectedVersion {
   /**
    * Name of the storage policy. If it is omitted or `default`, the file inherits the policy of its
-   * folder.
+   * folder. In a public folder, it keeps the own policy of a file that it replaces.
    */
   policy?: string
   /**

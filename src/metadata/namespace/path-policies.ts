@@ -5,7 +5,7 @@
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
-import type { Place } from '../../wire/state/types.js'
+import type { Place, PutItem } from '../../wire/state/types.js'
 import {
   contentOf,
   isPastPolicy,
@@ -17,7 +17,7 @@ import {
   unknownPolicy,
 } from '../contents/index.js'
 import { keyAfter, type View } from '../state-machine/index.js'
-import { DEFAULT_POLICY, folderPolicies, folderPolicy } from './folder-policies.js'
+import { DEFAULT_POLICY, folderPolicies, folderPolicy, SAME_POLICY } from './folder-policies.js'
 import { entryDirectoryOf, entryNameOf, PUBLIC_FILES, publicFilesIn } from './keys.js'
 import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'
 import { isShown, leadsToScope, type ScopeOptions } from './scope.js'
@@ -56,6 +56,24 @@ export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): 
   if (policy !== DEFAULT_POLICY) return policy
   const folder = nearestFolder(view, { ...place, names: place.names.slice(0, -1) })
   return folderPolicy(view, folder.directoryId ?? place.directoryId).policy
+}
+
+/**
+ * Makes the files that would inherit a public policy keep the own policy of any file that they
+ * replace, so that an upload doesn't publish a private file.
+ */
+export function keepingPrivate(view: View, items: readonly PutItem[]): readonly PutItem[] {
+  if (![...folderPolicies(view).values()].some((name) => isPublicPolicy(view, name))) return items
+  return items.map((item) => {
+    const { content, place } = item
+    if (content.kind !== 'file' || content.policy !== DEFAULT_POLICY) return item
+    try {
+      if (!isPublicPolicy(view, policyOfNew(view, place))) return item
+    } catch {
+      // The command reports what is wrong with the place, unless the view is out of date.
+    }
+    return { ...item, content: { ...content, policy: SAME_POLICY } }
+  })
 }
 
 /** Returns the folder at a path or, if there is none, its nearest existing ancestor. */

@@ -64,6 +64,25 @@ test('a device cannot apply a public policy to a path, but can write to paths th
   expect((await owner.publicPaths()).paths).toEqual(['/flyer'])
 })
 
+test('an upload that replaces a private file in a public folder does not publish it', async () => {
+  const { owner, device } = await drive()
+  const path = '/web/site/secret'
+  await owner.put(`${path}?policy=1-copies`)
+  for (const [at, upload] of [
+    (text: string) => owner.put(path, text),
+    (text: string) => device.put(`${path}?policy=default`, text),
+    (text: string) => device.send('PUT', `/dav${path}`, text),
+    (text: string) => owner.client.put({ text }, path),
+  ].entries()) {
+    await upload(`text ${at}`)
+    expect(await owner.send('GET', `/v1/files${path}`, '')).toBe(`text ${at}`)
+    expect(await owner.policyAt(path), `upload ${at}`).toBe('1-copies')
+  }
+  // Elsewhere, a public file doesn't pass its policy on to the upload that replaces it.
+  await owner.put('/flyer', 'new')
+  expect(await owner.policyAt('/flyer')).toBe('default')
+})
+
 test('a device cannot reduce the number of copies of a folder or file', async () => {
   const { owner, device } = await drive()
   await owner.put('/docs/letter')
