@@ -9,6 +9,7 @@ import { claimContents, type PlacementSync } from '../healing/index.js'
 import {
   type Cluster,
   checkExported,
+  checkNoSharedFolders,
   fileIdsOf,
   type History,
   importNamespace,
@@ -84,10 +85,15 @@ export class HistoryArchive {
    *
    * @param path the path of the export file
    * @param under the folder that receives the files
-   * @throws DATA_LOSS if the export is corrupt, or NOT_FOUND if no node has the data of one of its
-   *   files. In both cases the namespace is unchanged.
+   * @param options.intoShared confirms that other people may read the folders that receive files
+   * @throws DATA_LOSS if the export is corrupt, NOT_FOUND if no node has the data of one of its
+   *   files, or the error of {@link checkNoSharedFolders}. In these cases the namespace is unchanged.
    */
-  async import(path: string, under: string, options: AbortOptions = {}): Promise<ImportedHistory> {
+  async import(
+    path: string,
+    under: string,
+    { intoShared, ...options }: AbortOptions & { intoShared?: boolean } = {},
+  ): Promise<ImportedHistory> {
     namesOfPath(under)
     const { memberKeys } = this.#components
     const exported = await ExportedHistory.open(path, memberKeys.keys)
@@ -96,6 +102,8 @@ export class HistoryArchive {
       const block = lastSealed(exported)
       const { metadata, peerId } = this.#components
       const past = new SealedView(exported.pages, block)
+      if (!intoShared)
+        await checkNoSharedFolders(past, await metadata.read(options), under, options)
       const { height, timeMs } = block
       const imported = { height, timeMs, files: 0, failed: 0, failures: [] as string[] }
       const onFailure = ({ content }: PutItem, message: string) => {

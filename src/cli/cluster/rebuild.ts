@@ -44,12 +44,15 @@ export const historyRebuild: CliCommand = async (context, _, { from }) => {
  * Runs `history import`: imports the paths of an exported history into a folder. Exits with code 3
  * if any entry could not be imported.
  */
-export const historyImport: CliCommand = async (context, [file], { to }) => {
+export const historyImport: CliCommand = async (context, [file], { to, intoShared }) => {
   const target = to === undefined ? '/' : clusterPath(String(to))
   const { client } = await context.node()
   const { signal } = context
   const answer = await withFile(context, client, String(file), (path) =>
-    client.history.importHistory({ path, target }, { signal, timeoutMs: REBUILD_TIMEOUT_MS }),
+    client.history.importHistory(
+      { path, target, intoShared: intoShared === true },
+      { signal, timeoutMs: REBUILD_TIMEOUT_MS },
+    ),
   )
   const { height, time, files, failed, failures } = answer
   if (context.json) context.value({ height, time, files, failed, path: target })

@@ -170,7 +170,9 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
       'import <file>',
       'add the files from an exported history to this cluster; existing files are kept',
       'history import history.jsonl --to /old',
-    ).option('--to <path>', 'the folder to import into (default: /)'),
+    )
+      .option('--to <path>', 'the folder to import into (default: /)')
+      .addOption(intoSharedOption()),
     async () => (await rebuilding()).historyImport,
   )
   act(

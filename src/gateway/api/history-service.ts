@@ -99,8 +99,8 @@ export function historyService(
       verb: 'local',
       paths: ({ target }) => [target],
       audit: 'stepwise',
-      async run({ path, target }, { options }) {
-        const imported = await archive.import(path, target, options)
+      async run({ path, target, intoShared }, { options }) {
+        const imported = await archive.import(path, target, { ...options, intoShared })
         return { ...imported, time: new Date(imported.timeMs).toISOString() }
       },
     },

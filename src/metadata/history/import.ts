@@ -21,11 +21,13 @@ import {
   PutBatch,
   type PutContent,
   type PutItem,
+  pathOfNames,
   ROOT_DIRECTORY,
   statEntry,
   walkEntries,
 } from '../namespace/index.js'
 import { refusal, type View } from '../state-machine/index.js'
+import { FolderReaders } from './readers.js'
 
 const TRANSACTION_TTL_MS = 24 * 3600 * 1000
 
@@ -79,6 +81,39 @@ export async function importPins(
 /** Returns whether a node stores a complete replica of every part of a file. */
 function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
   return storedAs(state, fileId).every((stored) => isPlacedOn(state, peerId, stored))
+}
+
+/**
+ * Checks that importing a namespace shows its files only to those who can read the whole target
+ * folder. An import merges folders by name, and can't tell whether they are the same ones.
+ *
+ * @throws FAILED_PRECONDITION if other people can read a folder that would receive entries
+ */
+export async function checkNoSharedFolders(
+  from: View,
+  into: View,
+  under: string,
+  options: AbortOptions,
+): Promise<void> {
+  const target = namesOfPath(under)
+  const readers = await FolderReaders.read(into, options)
+  const known = new Set(readers.ofAll(target))
+  for await (const { folder, entries } of walkEntries(from, ROOT_DIRECTORY, options)) {
+    if (folder.length === 0 || folder[0] === UPLOADS_FOLDER || entries.length === 0) continue
+    const names = importedNames(target, folder)
+    if (readers.ofAny(names).every((reader) => known.has(reader))) continue
+    const elsewhere = isBucketName(names[0]) ? 'rename the bucket' : 'choose a new folder with --to'
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `nothing was imported: other people can read ${pathOfNames(names)}, which may not be the original folder`,
+      { hint: `${elsewhere}, or confirm with --into-shared` },
+    )
+  }
+}
+
+/** Returns the path that an entry gets in the target. Buckets always stay at the top level. */
+function importedNames(target: readonly string[], names: readonly string[]): readonly string[] {
+  return isBucketName(names[0]) ? names : [...target, ...names]
 }
 
 /**
@@ -185,9 +220,7 @@ async function copy(
       const path = [...folder, info.name]
       // Skip unfinished uploads, because no client could resume them.
       if (path[0] === UPLOADS_FOLDER) continue
-      // Buckets always stay at the top level.
-      const above = isBucketName(path[0]) ? [] : names
-      const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }
+      const place = { directoryId: ROOT_DIRECTORY, names: importedNames(names, path) }
       const item = itemOf(info, place)
       if (info.kind === 'file') files++
       const { content } = item

@@ -2,7 +2,13 @@
 export { type CoveredFile, CoveredFiles } from './covered-files.js'
 export { checkExported, fileIdsOf, lastSealed, type SavedHistory } from './export.js'
 export { History } from './history.js'
-export { holdsFiles, holdsPins, importNamespace, importPins } from './import.js'
+export {
+  checkNoSharedFolders,
+  holdsFiles,
+  holdsPins,
+  importNamespace,
+  importPins,
+} from './import.js'
 export { type ContentUse, type KeptFile, KeptFiles } from './kept-files.js'
 export { keyOfWords, secretOfWords, wordsOfKey } from './key-words.js'
 export { MemberKeys } from './member-keys.js'

@@ -1,5 +1,6 @@
 // @module-tag slow
 /** Only admins make paths public, and `status` names them. On a single node. */
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
 import { cli } from '../../cli/support.js'
@@ -7,7 +8,7 @@ import { randomBytes } from '../../support/data.js'
 import { collect } from '../../support/files.js'
 import { startPeer } from '../../support/nodes.js'
 import { sendAsIs } from '../../support/s3-client.js'
-import { cleanUp, eventually } from '../../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../../support/temp.js'
 
 const DENIED = { code: 'PERMISSION_DENIED' }
 
@@ -81,6 +82,25 @@ test('an upload that replaces a private file in a public folder does not publish
   // Elsewhere, a public file doesn't pass its policy on to the upload that replaces it.
   await owner.put('/flyer', 'new')
   expect(await owner.policyAt('/flyer')).toBe('default')
+})
+
+test('an import of a history writes into a shared folder only if that is confirmed', async () => {
+  const { owner, dataDir } = await drive()
+  const run = (...args: string[]) => cli([...args, '--data-dir', dataDir])
+  const file = join(tempDir(), 'history')
+  await owner.put('/docs/secret')
+  await run('history', 'seal')
+  await run('history', 'export', file)
+  await owner.apply('/web/site', 'default')
+  await run('mv', '/docs', '/private')
+  await run('mkdir', '/docs')
+  await run('share', '/docs')
+  const refused = await run('history', 'import', file)
+  expect(refused.stderr).toMatch(/nothing was imported: other people can read \/docs/)
+  expect((await run('ls', '/docs')).stdout).toBe('')
+  expect((await run('history', 'import', file, '--to', '/docs')).code).toBe(0)
+  await run('history', 'import', file, '--into-shared')
+  expect((await run('ls', '/docs')).stdout).toContain('secret')
 })
 
 test('a device cannot reduce the number of copies of a folder or file', async () => {
