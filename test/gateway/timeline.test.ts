@@ -321,3 +321,12 @@ test('photos that no longer fit into the index are still shown and counted', asy
   expect(tilesOf(found)).toEqual([['a/1.jpg', 'b/1.jpg'], ['c/1.jpg']])
   expect(found).toMatchObject({ count: 2, years: [2020, 2001], isPartial: false })
 })
+
+test('a page ends early if its tiles have many copies', async () => {
+  const files = filesOf({ '/a.jpg': { text: 'newest', year: 2021 }, '/z.jpg': { text: 'last' } })
+  for (let at = 0; at <= 2000; at++) files.set(`/copy-${at}.jpg`, { text: 'same' })
+  const { page } = driveWith(files)
+  const first = await page()
+  expect([first.items.length, first.hasMore]).toEqual([2, true])
+  expect(tilesOf(await page({ after: first.items[1] }))).toEqual([['z.jpg']])
+})

@@ -58,6 +58,8 @@ const LISTING_MS = 6_000
 /** Delay before files that couldn't be read are tried again, such as cold or unreachable ones. */
 const RETRY_MS = 60_000
 const ATTEMPTS_MAX = 3
+/** Number of identical copies after which a page ends early, which bounds its size. */
+const PAGE_COPIES_MAX = 2_000
 
 /** A position in a timeline, which is ordered by descending time and then by path. */
 export interface TimelinePlace {
@@ -242,11 +244,17 @@ export class Timelines {
       await this.#hashFiles(index, top.path, walk)
       const found = await this.#collect(index, top.path, walk)
       const years = [...photos.years, ...(photos.items < summary.count ? summary.years : [])]
+      const items: TimelinePage['items'] = []
+      let listed = 0
+      for (const { isIndexed, ...placed } of found.slice(0, walk.limit)) {
+        const copies = isIndexed ? photos.copiesOf(placed.item) : []
+        items.push({ ...placed, copies })
+        listed += copies.length
+        if (listed >= PAGE_COPIES_MAX) break
+      }
       return {
-        items: found.slice(0, walk.limit).map(({ isIndexed, ...placed }) => {
-          return { ...placed, copies: isIndexed ? photos.copiesOf(placed.item) : [] }
-        }),
-        hasMore: found.length > walk.limit,
+        items,
+        hasMore: found.length > items.length,
         count: photos.tiles + Math.max(0, summary.count - photos.items),
         years: [...new Set(years)].sort((a, b) => b - a),
         isPartial: summary.retryAtMs === 0 || !index.top.isComplete || index.hashAtMs === 0,
