@@ -143,7 +143,8 @@ function whyUnreadable({ view }: Branch, { info }: NewerEntry): string | undefin
   return cold && `it is only in the vault ${cold.vault}; add its location to the command`
 }
 
-async function targetFolders(view: View, into: string | undefined, options: AbortOptions) {
+/** Returns the folders to import into, in order. Only one that was chosen can be shared by name. */
+export async function targetFolders(view: View, into: string | undefined, options: AbortOptions) {
   const first = plainPath(into ?? `/recovered-${new Date().toISOString().slice(0, 10)}`)
   const all = Array.from({ length: FOLDERS_MAX }, (_, at) =>
     at === 0 ? first : `${first === '/' ? '/recovered' : first}-${at + 1}`,
