@@ -52,8 +52,8 @@ describe.skipIf(!hasBrowser)('editor', () => {
     expect(await barriers(page)).toEqual([])
     await page.getByLabel('Name', { exact: true }).fill('Trip')
     await button(page, 'Create').click()
-    // The drive's shortcuts would take the question mark, the space and Backspace.
-    await append(page, '# Where to?!')
+    // The drive's shortcuts would take the slash, the question mark, the space and Backspace.
+    await append(page, '# Where to?/')
     await page.keyboard.press('Backspace')
     await page.keyboard.press('ControlOrMeta+s')
     await page.getByText('Saved', { exact: true }).waitFor()

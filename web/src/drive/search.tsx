@@ -4,6 +4,7 @@ import { SEARCH_CHARACTERS_MAX } from '../../../src/base/name-matcher'
 import { SEARCH_RESULTS_MAX } from '../api/drive'
 import { nameOf } from '../state/actions'
 import { Icon } from '../ui/icons'
+import { isForPage } from '../ui/shortcuts'
 import type { SearchResult } from './use-search'
 
 interface SearchProps {
@@ -16,7 +17,7 @@ export function Search({ text, onChange }: SearchProps) {
   const input = useRef<HTMLInputElement>(null)
   useEffect(() => {
     const onKey = (event: globalThis.KeyboardEvent) => {
-      if (event.key !== '/' || event.target instanceof HTMLInputElement) return
+      if (event.key !== '/' || !isForPage(event)) return
       event.preventDefault()
       event.stopPropagation()
       input.current?.focus()

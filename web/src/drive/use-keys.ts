@@ -8,6 +8,7 @@ import { edited } from '../state/editing'
 import { person, refusalToChange } from '../state/person'
 import { openFolder, place } from '../state/place'
 import { showToast, undoLast } from '../state/toasts'
+import { isForPage } from '../ui/shortcuts'
 import { type Command, matchesKeys } from './commands'
 
 interface KeysInit {
@@ -30,12 +31,6 @@ const TYPING_MS = 1000
  * paste event.
  */
 const OTHERS = new Set(['open', 'paste'])
-
-function isField(target: EventTarget | null): boolean {
-  return (
-    target instanceof Element && target.closest('input, textarea, [role="menu"], .box') !== null
-  )
-}
 
 const MOVES = new Set(['ArrowDown', 'ArrowUp', 'Home', 'End', 'PageDown', 'PageUp'])
 
@@ -66,7 +61,7 @@ export function useKeys(init: KeysInit): void {
     let typedAt = Number.NEGATIVE_INFINITY
     const onKey = (event: KeyboardEvent) => {
       const { commands, chosen, isOff, onPreview, onHelp } = latest.current
-      if (isOff || edited.value || isField(event.target)) return
+      if (isOff || edited.value || !isForPage(event)) return
       if (event.target === document.body && enterList(event)) return
       const [first] = chosen
       const isTyping = event.timeStamp - typedAt < TYPING_MS
@@ -97,7 +92,7 @@ export function useKeys(init: KeysInit): void {
       event.stopPropagation()
     }
     const onPaste = (event: ClipboardEvent) => {
-      if (latest.current.isOff || edited.value || isField(event.target)) return
+      if (latest.current.isOff || edited.value || !isForPage(event)) return
       const files = [...(event.clipboardData?.files ?? [])]
       const refusal = refusalToChange(person.value, place.value)
       if (refusal && files.length > 0) showToast(refusal)

@@ -6,15 +6,9 @@ import { starred } from '../state/stars'
 import { useStore } from '../state/store'
 import { showToast, undoLast } from '../state/toasts'
 import { Icon } from '../ui/icons'
+import { isForViewer } from '../ui/shortcuts'
 
 const OFFERED = ['share', 'star', 'unstar', 'remove']
-
-/** Checks whether a key press belongs to a text field, or to a dialog on top of the viewer. */
-export function isKeyForOthers({ target }: KeyboardEvent): boolean {
-  const fields = 'input, textarea, select, [contenteditable]'
-  const isInField = target instanceof Element && target.closest(fields) !== null
-  return isInField || document.querySelector('.viewer-back > .box') !== null
-}
 
 interface ViewerActionsProps {
   commands: readonly Command[]
@@ -31,7 +25,7 @@ export function ViewerActions({ commands, item, shown }: ViewerActionsProps) {
   const chosenFor = ({ id }: Command) => [id === 'remove' ? item : shown]
   const onKey = useEffectEvent((event: KeyboardEvent) => {
     // A key that is held down would delete one photo after another.
-    if (event.repeat || isKeyForOthers(event)) return
+    if (event.repeat || !isForViewer(event)) return
     const command = offered.find(({ keys }) => keys && matchesKeys(event, keys))
     const refusal = command?.refusal(chosenFor(command))
     if (refusal !== undefined) showToast(refusal)

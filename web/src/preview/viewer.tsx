@@ -11,12 +11,13 @@ import { useStore } from '../state/store'
 import { useBackCloses } from '../ui/back'
 import { formatBytes, formatCaptureTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
+import { isForViewer } from '../ui/shortcuts'
 import { FileSwitch } from './companions'
 import { Content } from './content'
 import { EditButton } from './edit-button'
 import { pictureOf } from './kinds'
 import { Stage } from './stage'
-import { isKeyForOthers, ViewerActions } from './viewer-actions'
+import { ViewerActions } from './viewer-actions'
 
 interface ViewerProps {
   /** The file to show, or undefined if the viewer is closed. */
@@ -60,7 +61,7 @@ export function Viewer(props: ViewerProps) {
   useEffect(() => {
     if (item === undefined) return
     const onKey = (event: KeyboardEvent) => {
-      if (isKeyForOthers(event)) return
+      if (!isForViewer(event)) return
       const isInPlayer = event.target instanceof HTMLMediaElement
       if (event.key === 'ArrowLeft' && before && !isInPlayer) onShow(before)
       else if (event.key === 'ArrowRight' && after && !isInPlayer) onShow(after)
