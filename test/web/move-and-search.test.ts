@@ -331,3 +331,15 @@ test.skipIf(!hasBrowser)('shared folders are marked, as far as the user may know
   await expect.poll(marks(page, 'rome')).toHaveLength(2)
   expect(await barriers(page)).toEqual([])
 })
+
+test.skipIf(!hasBrowser)('a dialog that can’t be loaded leaves the drive open', async () => {
+  const { page } = await openAt(await driveWith({ '/in/a.txt': 'a' }), '/in')
+  await page.route(/folder-picker/, (route) => route.abort())
+  await row(page, 'a.txt').click()
+  await button(page, 'Move').click()
+  await page.getByRole('dialog', { name: 'Not available' }).waitFor()
+  await button(page, 'Close').click()
+  await page.getByRole('dialog').waitFor({ state: 'detached' })
+  await page.keyboard.press('Control+x')
+  await said(page, 'To move “a.txt”')
+})

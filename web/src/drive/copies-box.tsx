@@ -3,18 +3,13 @@ import { type FormEvent, useState } from 'react'
 import { type Entry, parentOf } from '../api/drive'
 import { filesOf } from '../state/items'
 import { copiesIn, otherCopiesOf } from '../state/photo-copies'
+import type { Prompted } from '../state/prompt'
 import { plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
-import type { Command } from './commands'
+import type { CopiesQuestion } from './copy-commands'
 
 /** Maximum number of file names in one line of the dialog. */
 const NAMES_MAX = 6
-
-interface CopiesBoxProps {
-  command: Command
-  tiles: readonly Entry[]
-  onClose(): void
-}
 
 /** Returns the entries as one list for each folder. */
 function byFolder(entries: readonly Entry[]): Entry[][] {
@@ -34,10 +29,11 @@ function namesIn(entries: readonly Entry[]): string {
 }
 
 /**
- * Lets the user choose the copies and runs the command. Delete starts with all that the user may
- * delete. Other commands take one copy of each photo, because the copies usually share their name.
+ * Lets the user choose the copies for a command. Delete starts with all that the user may delete.
+ * Other commands take one copy of each photo, because the copies usually share their name.
  */
-export default function CopiesBox({ command, tiles, onClose }: CopiesBoxProps) {
+export default function CopiesBox(props: Prompted<CopiesQuestion, readonly Entry[]>) {
+  const { command, tiles, answer } = props
   const coversAll = command.id === 'remove'
   const isSingle = tiles.length === 1
   const isRadio = isSingle && !coversAll
@@ -62,11 +58,10 @@ export default function CopiesBox({ command, tiles, onClose }: CopiesBoxProps) {
   const count = plural(filesOf(checked.flat()).length, 'file')
   const run = (event: FormEvent) => {
     event.preventDefault()
-    onClose()
-    command.run(checked.flat())
+    answer(checked.flat())
   }
   return (
-    <MessageBox title={title} isOpen onClose={onClose}>
+    <MessageBox title={title} isOpen onClose={() => answer()}>
       <form className="copies-box" onSubmit={run}>
         <h2>{title}</h2>
         <p className="muted">
@@ -104,7 +99,7 @@ export default function CopiesBox({ command, tiles, onClose }: CopiesBoxProps) {
           >
             {verb.includes(' ') ? `${verb} (${count})` : `${verb} ${count}`}
           </button>
-          <button type="button" className="btn" onClick={onClose}>
+          <button type="button" className="btn" onClick={() => answer()}>
             Cancel
           </button>
         </div>

@@ -29,7 +29,7 @@ import { sharedItem } from '../state/links'
 import { mayChange, person } from '../state/person'
 import { historyOf, openFolder, type Page, page, pathWithAncestors, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
-import { choosing, duplicate, nameQuestion } from '../state/relocate'
+import { duplicate, relocateWithPicker } from '../state/relocate'
 import { useFollowSharing } from '../state/sharing'
 import { useFollowStars } from '../state/stars'
 import { PersistentStore, useStore } from '../state/store'
@@ -42,7 +42,7 @@ import { Buckets } from './buckets'
 import { commandsOf } from './commands'
 import { ConnectionNote } from './connection-note'
 import { ContextMenu, type MenuPlace } from './context-menu'
-import { askingAboutCopies, CopiesDialog } from './copy-commands'
+import { askingAboutCopies } from './copy-commands'
 import { Crumbs } from './crumbs'
 import { arePhotos, sortByDay } from './days'
 import { Details } from './details'
@@ -53,8 +53,8 @@ import { FileArea } from './file-area'
 import { FileList, focusEntry } from './file-list'
 import { KeyHelp } from './key-help'
 import { LinkBox } from './link-box'
-import { NamesakeBox } from './namesake-box'
 import { OwnFolders } from './own-folders'
+import { Prompts } from './prompts'
 import { QuotaLine } from './quota-line'
 import { RenamingContext } from './row'
 import { Search, SearchScope } from './search'
@@ -71,7 +71,6 @@ import { type View, ViewSwitch } from './view-switch'
 const Conflicts = lazy(() => import('../pages/conflicts'))
 const Devices = lazy(() => import('../pages/devices'))
 const History = lazy(() => import('../pages/history'))
-const RelocateDialogs = lazy(() => import('./relocate-dialogs'))
 
 const NOTHING: ReadonlySet<string> = new Set()
 const WITHOUT_FILES: readonly Page[] = [
@@ -212,7 +211,7 @@ export function Drive() {
     download,
     share: (entry) => sharedItem.set(entry),
     rename: ({ path }) => setRenamed(path),
-    chooseFolder: (verb, taken) => choosing.set({ verb, items: filesOf(taken) }),
+    chooseFolder: (verb, taken) => void relocateWithPicker({ verb, items: filesOf(taken) }),
     cut: (taken) => take(filesOf(taken), { isCut: true }),
     copy: (taken) => take(filesOf(taken), { isCut: false }),
     paste: () => paste(folder),
@@ -225,14 +224,10 @@ export function Drive() {
     },
   })
   const commands = askingAboutCopies(fileCommands)
-  const isSharing = useStore(sharedItem) !== undefined
-  const isChoosing = useStore(choosing) !== undefined
-  const isRelocating = useStore(nameQuestion) !== undefined || isChoosing
-  const hasDialog = hasHelp || isSharing || isRelocating
   useKeys({
     commands,
     chosen,
-    isOff: !hasFiles || hasDialog || viewed !== undefined || renamed !== undefined,
+    isOff: !hasFiles || renamed !== undefined,
     onPreview: setViewed,
     onHelp: () => setHelp(true),
   })
@@ -384,9 +379,7 @@ export function Drive() {
       />
       <ShareBox />
       <LinkBox />
-      <NamesakeBox />
-      <Suspense>{isRelocating && <RelocateDialogs />}</Suspense>
-      <CopiesDialog />
+      <Prompts />
       <Editing />
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer

@@ -7,16 +7,11 @@ import { edited } from '../state/editing'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
-import { MessageBox } from '../ui/message-box'
-import { onDemand } from '../ui/on-demand'
+import { dialogOnDemand } from '../ui/on-demand'
 
-const Editor = onDemand(
+const Editor = dialogOnDemand(
   () => import('../editor/editor'),
-  () => (
-    <MessageBox title="Editor" isOpen onClose={() => edited.set(undefined)}>
-      <p>The editor couldn’t be loaded. Reload the page when the drive is reachable.</p>
-    </MessageBox>
-  ),
+  () => edited.set(undefined),
 )
 
 /** Shows the editor while a file is open in it. */

@@ -10,7 +10,7 @@ import { nameOf, readErrorOf, sentenceOf, whatOf } from '../state/actions'
 import { folderStore, readFolder } from '../state/folders'
 import { changeableFolders, mayChange, person, refusalToChange } from '../state/person'
 import { pathWithAncestors } from '../state/place'
-import { choosing, type Relocation, refusalToNest, relocate } from '../state/relocate'
+import { type Relocation, refusalToNest } from '../state/relocate'
 import { sharing } from '../state/sharing'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
@@ -18,6 +18,7 @@ import { MessageBox } from '../ui/message-box'
 import { AccessMarks } from './access-marks'
 import { KindGlyph } from './row'
 import { byName } from './sorting'
+import '../styles/relocate.css'
 
 /** Maximum number of folders in the list. The others are found with the filter. */
 const SHOWN_MAX = 200
@@ -38,8 +39,14 @@ function refusalOf(who: Person, relocation: Relocation, folder: string): string 
   return refusalToNest(relocation, folder) ?? refusalToChange(who, folder)
 }
 
-/** Lets the user browse to a folder or create one, and then moves or copies the entries there. */
-export function FolderPicker({ relocation }: { relocation: Relocation }) {
+interface FolderPickerProps {
+  relocation: Relocation
+  /** Called without a folder if the user cancels. */
+  onChoose(folder?: string): void
+}
+
+/** Lets the user browse to a folder or create one. */
+export default function FolderPicker({ relocation, onChoose }: FolderPickerProps) {
   const { verb, items } = relocation
   const who = useStore(person)
   const [folder, setFolder] = useState(() => firstFolder(who, relocation))
@@ -51,15 +58,13 @@ export function FolderPicker({ relocation }: { relocation: Relocation }) {
   const shortcuts = changeableFolders(who)
   const shared = useStore(sharing)
   const sharedAbove = pathWithAncestors(folder).findLast((path) => shared.has(path))
-  const close = () => choosing.set(undefined)
+  const close = () => onChoose()
   const open = (path: string) => {
     setNaming(false)
     setFolder(path)
   }
   const confirm = () => {
-    if (refusal !== undefined) return
-    close()
-    void relocate(verb, items, folder)
+    if (refusal === undefined) onChoose(folder)
   }
   return (
     <MessageBox title={title} isOpen onClose={close}>

@@ -1,10 +1,12 @@
 /** The dialog that asks what to do when a move or copy meets names that already exist. */
 import { nameOf } from '../state/actions'
-import type { Movable, NameQuestion } from '../state/relocate'
+import type { Prompted } from '../state/prompt'
+import type { Movable, NameChoice, NameQuestion } from '../state/relocate'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 import { Name } from './name'
 import { KindGlyph } from './row'
+import '../styles/relocate.css'
 
 const SHOWN_MAX = 4
 
@@ -25,7 +27,7 @@ function aboutReplacing({ clashes, keepsVersions }: NameQuestion): string {
 }
 
 /** Offers to keep both entries, to replace files or to skip. The choice applies to all of them. */
-export function NameClashBox({ question }: { question: NameQuestion }) {
+export default function NameClashBox(question: Prompted<NameQuestion, NameChoice>) {
   const { verb, folder, clashes, hasOthers, keepsVersions, answer } = question
   const what =
     clashes.length === 1

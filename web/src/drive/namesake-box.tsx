@@ -1,20 +1,17 @@
 /** The dialog that asks where a restore should go, if a shared folder has taken the name. */
-import { namesakeQuestion } from '../state/namesakes'
-import { useStore } from '../state/store'
+import type { Detours, Namesakes } from '../api/versions'
+import type { Prompted } from '../state/prompt'
 import { plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 
 const TITLE = 'Restore into a shared folder?'
 const LISTED_MAX = 5
 
-/** Shows the question in `namesakeQuestion`, if there is one. */
-export function NamesakeBox() {
-  const question = useStore(namesakeQuestion)
-  if (question === undefined) return null
-  const { detours, detourCount, answer } = question
+/** Offers to restore beside the shared folders, or into them. */
+export function NamesakeBox({ detours, detourCount, answer }: Prompted<Detours, Namesakes>) {
   const isOne = detourCount === 1
   return (
-    <MessageBox title={TITLE} isOpen onClose={() => answer(undefined)}>
+    <MessageBox title={TITLE} isOpen onClose={() => answer()}>
       <div className="ask-first namesakes">
         <h2>{TITLE}</h2>
         {detours.slice(0, LISTED_MAX).map(({ path, to }) => (

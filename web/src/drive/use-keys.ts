@@ -7,6 +7,7 @@ import { clipboard, paste } from '../state/clipboard'
 import { edited } from '../state/editing'
 import { person, refusalToChange } from '../state/person'
 import { openFolder, place } from '../state/place'
+import { isPrompting } from '../state/prompt'
 import { showToast, undoLast } from '../state/toasts'
 import { isForPage } from '../ui/shortcuts'
 import { type Command, matchesKeys } from './commands'
@@ -14,7 +15,7 @@ import { type Command, matchesKeys } from './commands'
 interface KeysInit {
   commands: readonly Command[]
   chosen: readonly Entry[]
-  /** Disables the shortcuts, for example while a dialog or a text field has the focus. */
+  /** Disables the shortcuts, for example on a page without files. */
   isOff: boolean
   onPreview(entry: Entry): void
   onHelp(): void
@@ -31,6 +32,11 @@ const TYPING_MS = 1000
  * paste event.
  */
 const OTHERS = new Set(['open', 'paste'])
+
+/** Like {@link isForPage}, but also false while the code of a dialog is still loading. */
+function isForList(event: Event): boolean {
+  return isForPage(event) && edited.value === undefined && !isPrompting()
+}
 
 const MOVES = new Set(['ArrowDown', 'ArrowUp', 'Home', 'End', 'PageDown', 'PageUp'])
 
@@ -61,7 +67,7 @@ export function useKeys(init: KeysInit): void {
     let typedAt = Number.NEGATIVE_INFINITY
     const onKey = (event: KeyboardEvent) => {
       const { commands, chosen, isOff, onPreview, onHelp } = latest.current
-      if (isOff || edited.value || !isForPage(event)) return
+      if (isOff || !isForList(event)) return
       if (event.target === document.body && enterList(event)) return
       const [first] = chosen
       const isTyping = event.timeStamp - typedAt < TYPING_MS
@@ -92,7 +98,7 @@ export function useKeys(init: KeysInit): void {
       event.stopPropagation()
     }
     const onPaste = (event: ClipboardEvent) => {
-      if (latest.current.isOff || edited.value || !isForPage(event)) return
+      if (latest.current.isOff || !isForList(event)) return
       const files = [...(event.clipboardData?.files ?? [])]
       const refusal = refusalToChange(person.value, place.value)
       if (refusal && files.length > 0) showToast(refusal)

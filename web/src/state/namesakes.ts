@@ -1,13 +1,9 @@
 /** State of the dialog that asks before a restore writes into a shared folder. */
 import type { Detours, Namesakes } from '../api/versions'
-import { Store } from './store'
+import { Prompt } from './prompt'
 
-export interface NamesakeQuestion extends Detours {
-  /** Closes the dialog. Undefined cancels the restore. */
-  answer(choice: Namesakes | undefined): void
-}
-
-export const namesakeQuestion = new Store<NamesakeQuestion | undefined>(undefined)
+/** Asks where a restore should go. */
+export const namesakePrompt = new Prompt<Detours, Namesakes>()
 
 /**
  * Runs a restore. If it leads into a shared folder that is not the original one, the user first
@@ -20,14 +16,7 @@ export async function restoreWithChoice<T extends Detours>(
 ): Promise<T | undefined> {
   const asked = await restore('ask')
   if (asked.detourCount === 0) return asked
-  namesakeQuestion.value?.answer(undefined)
-  const choice = await new Promise<Namesakes | undefined>((resolve) => {
-    const answer = (chosen: Namesakes | undefined) => {
-      namesakeQuestion.set(undefined)
-      resolve(chosen)
-    }
-    namesakeQuestion.set({ ...asked, answer })
-  })
+  const choice = await namesakePrompt.ask(asked)
   return choice && (await restore(choice))
 }
 

@@ -32,7 +32,7 @@ import { pathsByItem } from './items'
 import { guardLeaving } from './leaving'
 import { person, refusalToChangeAll } from './person'
 import { pathWithAncestors } from './place'
-import { Store } from './store'
+import { Prompt } from './prompt'
 import { dismissToast, showToast } from './toasts'
 
 export type RelocationVerb = 'move' | 'copy'
@@ -63,15 +63,13 @@ export interface NameQuestion {
   hasOthers: boolean
   /** Whether the folder keeps replaced files, or undefined if the node can't say. */
   keepsVersions: boolean | undefined
-  /** Resumes the operation, or cancels it if there is no choice. */
-  answer(choice?: NameChoice): void
 }
 
-/** The entries for which the folder picker is open. */
-export const choosing = new Store<Relocation | undefined>(undefined)
+/** Asks for the destination of a move or copy. */
+export const folderPrompt = new Prompt<Relocation, string>()
 
-/** The open question about names that already exist. */
-export const nameQuestion = new Store<NameQuestion | undefined>(undefined)
+/** Asks what to do about names that already exist. */
+export const namePrompt = new Prompt<NameQuestion, NameChoice>()
 
 interface RelocationStep {
   from: string
@@ -127,6 +125,12 @@ export async function relocate(
   }
 }
 
+/** Opens the folder picker, and then moves or copies the entries to the chosen folder. */
+export async function relocateWithPicker({ verb, items }: Relocation): Promise<void> {
+  const folder = await folderPrompt.ask({ verb, items })
+  if (folder !== undefined) await relocate(verb, items, folder)
+}
+
 /** Copies each entry within its own folder, under the next available name. */
 export async function duplicate(entries: readonly Entry[]): Promise<void> {
   for (const folder of new Set(entries.map(({ path }) => parentOf(path)))) {
@@ -177,8 +181,11 @@ async function plan({ verb, items }: Relocation, folder: string) {
   })
   const clashes = groups.flatMap((group) => group.clashes)
   const free = groups.filter((group) => group.clashes.length === 0)
+  const question = { verb, folder, clashes, hasOthers: free.length > 0 }
   const choice =
-    clashes.length === 0 ? 'both' : await ask({ verb, folder, clashes, hasOthers: free.length > 0 })
+    clashes.length === 0
+      ? 'both'
+      : await namePrompt.ask({ ...question, keepsVersions: await keepsVersions(folder) })
   if (choice === undefined) return undefined
   if (choice === 'replace' && !(await keepsVersions(folder)))
     throw new ApiError(
@@ -205,18 +212,6 @@ async function plan({ verb, items }: Relocation, folder: string) {
       to,
       versionTo: existing.get(to)?.version ?? 0,
     }))
-  })
-}
-
-async function ask(about: Omit<NameQuestion, 'answer' | 'keepsVersions'>) {
-  const question = { ...about, keepsVersions: await keepsVersions(about.folder) }
-  return new Promise<NameChoice | undefined>((resolve) => {
-    nameQuestion.value?.answer()
-    const answer = (choice?: NameChoice) => {
-      nameQuestion.set(undefined)
-      resolve(choice)
-    }
-    nameQuestion.set({ ...question, answer })
   })
 }
 

@@ -1,18 +1,16 @@
 /** Makes the file commands ask which copies they cover, if a tile stands for identical photos. */
-import { lazy, Suspense } from 'react'
 import type { Entry } from '../api/drive'
-import { Store, useStore } from '../state/store'
+import { Prompt } from '../state/prompt'
 import type { Command } from './commands'
 
-const CopiesBox = lazy(() => import('./copies-box'))
-
 /** A command that waits for the user to confirm its files. */
-interface CopiesQuestion {
+export interface CopiesQuestion {
   readonly command: Command
   readonly tiles: readonly Entry[]
 }
 
-const copiesQuestion = new Store<CopiesQuestion | undefined>(undefined)
+/** Asks which copies a command covers. */
+export const copiesPrompt = new Prompt<CopiesQuestion, readonly Entry[]>()
 
 /** The commands that don't ask, because they change no file or report their files themselves. */
 const IMMEDIATE = ['open', 'details', 'download', 'share', 'star', 'unstar', 'rename']
@@ -21,19 +19,11 @@ const IMMEDIATE = ['open', 'details', 'download', 'share', 'star', 'unstar', 're
 export function askingAboutCopies(commands: readonly Command[]): Command[] {
   return commands.map((command) => {
     if (IMMEDIATE.includes(command.id)) return command
-    const run = (tiles: readonly Entry[]) =>
-      tiles.some(({ copies }) => copies)
-        ? copiesQuestion.set({ command, tiles })
-        : command.run(tiles)
+    const run = async (tiles: readonly Entry[]) => {
+      const hasCopies = tiles.some(({ copies }) => copies)
+      const chosen = hasCopies ? await copiesPrompt.ask({ command, tiles }) : tiles
+      if (chosen !== undefined) command.run(chosen)
+    }
     return { ...command, run }
   })
-}
-
-/** Shows the dialog for {@link copiesQuestion}, if there is one. */
-export function CopiesDialog() {
-  const question = useStore(copiesQuestion)
-  const close = () => copiesQuestion.set(undefined)
-  return (
-    <Suspense fallback={null}>{question && <CopiesBox {...question} onClose={close} />}</Suspense>
-  )
 }
