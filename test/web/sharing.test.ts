@@ -511,7 +511,10 @@ describe.skipIf(!hasBrowser)('the past and links', () => {
     const { page } = await openDrive({ node })
     await row(page, 'docs').waitFor()
     await page.getByRole('searchbox').fill('nothing like this')
-    await page.getByRole('complementary').getByText('No search results').waitFor()
+    const details = page.getByRole('complementary')
+    await details.getByText('No matches').waitFor()
+    expect(await details.getByRole('heading').allTextContents()).toEqual(['Search results'])
+    expect(await details.getByRole('button', { name: 'Share' }).count()).toBe(0)
 
     await page.goto(`${node.api}/#history/`)
     await page.getByText('Nothing has changed since then').waitFor()
@@ -521,6 +524,29 @@ describe.skipIf(!hasBrowser)('the past and links', () => {
       'Changed',
       'Unchanged',
     ])
+  })
+
+  test('History claims nothing about a hidden past or an unknown present', async () => {
+    const node = await spawnNode()
+    await addUser(node, 'kim', ['/kim'])
+    await call(node, 'NamespaceService/Mkdir', { path: '/trip' })
+    await putFiles(node, { '/kim/a.txt': 'a', '/kim/b.txt': 'b' })
+    await call(node, 'HistoryService/Seal')
+    await call(node, 'AccessService/SetUser', { name: 'kim', paths: ['/kim', '/trip'] })
+    const { page } = await openPage(`${node.api}/#history/trip`)
+    await logIn(page, 'kim', 'a long password')
+    await page.getByText('didn’t exist at that time, or you had no access to it').waitFor()
+
+    // The viewer must not step from the past to a current file, which it could delete.
+    await page.goto(`${node.api}/#history/kim`)
+    await page.getByText('Nothing has changed since then').waitFor()
+    await button(page, 'a.txt').click()
+    expect(await button(page, 'Next file').isDisabled()).toBe(true)
+    await button(page, 'Close').click()
+
+    await page.route(/FollowChanges/, (route) => route.abort())
+    await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')))
+    await page.getByText('couldn’t compare with now').waitFor()
   })
 
   test('a viewer is offered links only once an admin allows them', async () => {

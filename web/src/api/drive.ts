@@ -334,6 +334,11 @@ export function parentOf(path: string): string {
   return `/${namesOf(path).slice(0, -1).join('/')}`
 }
 
+/** Returns false for an earlier version, and for an entry that was read from history. */
+export function isPresent({ at, past }: Entry): boolean {
+  return at === undefined && past === undefined
+}
+
 /** Returns the download URL of an entry, which may be an earlier version or come from history. */
 export function contentUrl({ path, at, past }: Pick<Entry, 'path' | 'at' | 'past'>): string {
   if (past !== undefined) return `${fileUrl(path)}?past=${past}`

@@ -65,9 +65,10 @@ export function Details(props: DetailsProps) {
 
 const PICTURES_MAX = 4
 
-/** Summarizes a multiple selection, or the whole folder when nothing is selected. */
+/** Summarizes a multiple selection, or the folder or search results if nothing is selected. */
 function Several({ title, entries, isKnown, isSearch, chosen }: DetailsProps) {
   const isFolder = chosen.length === 0
+  const heading = isSearch ? 'Search results' : title
   const shown = filesOf(isFolder ? entries : chosen)
   const folders = shown.filter(({ kind }) => kind === 'directory').length
   const counts = [
@@ -85,13 +86,13 @@ function Several({ title, entries, isKnown, isSearch, chosen }: DetailsProps) {
         </div>
       )}
       <section>
-        <h2 className="lead">{isFolder ? title : `${chosen.length} selected`}</h2>
+        <h2 className="lead">{isFolder ? heading : `${chosen.length} selected`}</h2>
         <p className="small muted">
           {shown.length === 0
-            ? isKnown && (isSearch ? 'No search results' : 'Empty')
-            : `${isSearch && isFolder ? 'Search results: ' : ''}${counts.join(', ')} · ${totalOf(shown)}`}
+            ? isKnown && (isSearch ? 'No matches' : 'Empty')
+            : `${counts.join(', ')} · ${totalOf(shown)}`}
         </p>
-        {isFolder && <ShareButton />}
+        {isFolder && !isSearch && <ShareButton />}
       </section>
       {isFolder && entries.length > 0 && (
         <p className="hint">Select a file to see its preview, versions and copies.</p>

@@ -11,7 +11,7 @@ import {
   useRef,
   useState,
 } from 'react'
-import { type Entry, joinPath, parentOf } from '../api/drive'
+import { type Entry, isPresent, joinPath, parentOf } from '../api/drive'
 import { Account } from '../pages/account'
 import { Links } from '../pages/links'
 import { OwnerAccountNote } from '../pages/owner-account'
@@ -384,7 +384,7 @@ export function Drive() {
       <KeyHelp commands={commands} isOpen={hasHelp} onClose={() => setHelp(false)} />
       <Viewer
         entry={viewed}
-        files={viewed && viewed.past === undefined ? entries.filter(isNextTo(viewed)) : []}
+        files={viewed && isPresent(viewed) ? entries.filter(isNextTo(viewed)) : []}
         onNearEnd={timeline.more}
         onShow={setViewed}
         commands={commands}

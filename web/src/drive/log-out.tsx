@@ -12,7 +12,7 @@ import { Icon } from '../ui/icons'
  * text or interrupts an upload.
  */
 export async function logOut(): Promise<void> {
-  if (isBusy() && !confirm('An upload is still in progress. Log out anyway?')) return
+  if (isBusy() && !confirm('An upload, move or copy is still in progress. Log out anyway?')) return
   const names = drafts.value.map(({ path }) => `“${nameOf(path)}”`).join(', ')
   if (names && !confirm(`Your unsaved changes to ${names} will be lost. Log out anyway?`)) return
   await closeSession().then(() => {

@@ -18,11 +18,17 @@ function describe({ kind, sizeBytes, changedAt }: Movable): string {
 /** Explains what replacing does, or why it isn't offered. */
 function aboutReplacing({ clashes, keepsVersions }: NameQuestion): string {
   const replaceable = clashes.filter(({ isReplaceable }) => isReplaceable).length
-  if (replaceable === 0) return 'Folders are never replaced or merged.'
+  const hasFolders = clashes.some(({ item, existing }) =>
+    [item.kind, existing.kind].includes('directory'),
+  )
+  const reason = hasFolders
+    ? 'Folders are never replaced or merged'
+    : 'Symbolic links and the selected files themselves are never replaced'
+  if (replaceable === 0) return `${reason}.`
   if (keepsVersions === undefined) return 'To replace files, update the drive first.'
   if (!keepsVersions)
     return 'Files can’t be replaced, because this folder keeps no earlier versions.'
-  const rest = replaceable < clashes.length ? ' Folders are never replaced, so both are kept.' : ''
+  const rest = replaceable < clashes.length ? ` ${reason}, so both are kept.` : ''
   return `A replaced file is kept as an earlier version.${rest}`
 }
 

@@ -8,6 +8,7 @@ import { KindGlyph } from '../drive/row'
 import { sortEntries } from '../drive/sorting'
 import { nameOf, readErrorOf, report, reportReadError } from '../state/actions'
 import { folderStore, readFolder, refreshAround } from '../state/folders'
+import { connection } from '../state/follow'
 import { detoursText, restoreWithChoice } from '../state/namesakes'
 import { mayUse, person } from '../state/person'
 import { addressOf, historyOf } from '../state/place'
@@ -74,9 +75,12 @@ export default function History({ folder, onOpen }: HistoryProps) {
   const block = blocks?.[index]
   const past = usePast(folder, block?.height)
   const who = useStore(person)
+  // Without the change stream, the cached listing may be outdated.
+  const isFollowed = useStore(connection) === 'here'
   const since = useMemo(
-    () => past && sinceThen(past.entries, now, (path) => mayUse(who, path)),
-    [past, now, who],
+    () =>
+      past && sinceThen(past.entries, isFollowed ? now : undefined, (path) => mayUse(who, path)),
+    [past, now, isFollowed, who],
   )
 
   const bringBack = async (path: string) => {
@@ -97,6 +101,8 @@ export default function History({ folder, onOpen }: HistoryProps) {
 
   if (blocks === undefined) return null
   if (block === undefined) return <NoHistory onSeal={() => seal().then(read, report)} />
+  // The node reports a past that is hidden from the user as missing.
+  const orHidden = who.role === 'admin' ? '' : ', or you had no access to it'
   const show = (position: number) => setHeight(blocks[position]?.height)
   return (
     <>
@@ -148,7 +154,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
             <Icon name="history" />
             <b>
               {past.error.code === 'not_found'
-                ? `“${nameOf(folder)}” didn’t exist at that time`
+                ? `“${nameOf(folder)}” didn’t exist at that time${orHidden}`
                 : 'Couldn’t load this point in history'}
             </b>
             {past.error.code !== 'not_found' && <p>{readErrorOf(past.error)}</p>}

@@ -20,18 +20,19 @@ const TOTALS = ['changed', 'moved', 'deleted', 'not compared']
  * Works out what has happened to a folder's entries since an earlier state. A subfolder is compared
  * by its version, which changes whenever anything below it does.
  *
- * @param now the folder's current listing
+ * @param now the folder's current listing, or undefined if it is not known
  * @param isOwn checks whether the user can see everything below a path
  * @returns `of`, which describes what happened to one entry, and `parts`, which are totals such as
  *   `4 changed` and `1 deleted`. They are undefined while the listing is loading
  */
 export function sinceThen(
   entries: readonly Entry[],
-  now: Folder,
+  now: Folder | undefined,
   isOwn: (path: string) => boolean,
 ): { of(entry: Entry): Since; parts?: string[] } {
-  const isGone = now.error?.code === 'not_found'
-  if (now.error && !isGone) return { of: () => UNKNOWN, parts: ['couldn’t compare with now'] }
+  const isGone = now?.error?.code === 'not_found'
+  if (now === undefined || (now.error && !isGone))
+    return { of: () => UNKNOWN, parts: ['couldn’t compare with now'] }
   if (!now.isComplete && !isGone) return { of: () => LOADING }
   const current = new Map((isGone ? [] : now.entries).map((entry) => [entry.path, entry]))
   const of = ({ path, kind, cid, version, currentPath }: Entry): Since => {

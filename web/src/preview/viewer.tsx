@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'react'
 import { Dialog } from 'react-aria-components/Dialog'
 import { Modal, ModalOverlay } from 'react-aria-components/Modal'
-import type { Entry } from '../api/drive'
+import { type Entry, isPresent } from '../api/drive'
 import type { Command } from '../drive/commands'
 import { ToastRegion } from '../drive/toast-region'
 import { leaving } from '../state/actions'
@@ -50,7 +50,7 @@ export function Viewer(props: ViewerProps) {
   const before = files[index - 1]
   const after = index === -1 ? undefined : files[index + 1]
   // An earlier version has the path of the current file, which the commands would act on.
-  const isCurrent = item?.past === undefined && item?.at === undefined
+  const isCurrent = item !== undefined && isPresent(item)
   const isDeleted = useStore(leaving).has(item?.path ?? '') && isCurrent
   const successor = useRef<Entry>(undefined)
   useEffect(() => {

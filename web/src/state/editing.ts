@@ -1,5 +1,5 @@
 /** Tracks what the text editor has open. The editor itself is loaded on demand. */
-import type { Entry } from '../api/drive'
+import { type Entry, isPresent } from '../api/drive'
 import { previewOf } from '../preview/kinds'
 import { ownDraftKey, removeDrafts } from './drafts'
 import { Store } from './store'
@@ -14,7 +14,7 @@ export const edited = new Store<EditTarget | undefined>(undefined)
 
 /** Returns whether an entry is the current version of a text file in the drive. */
 export function isEditable(entry: Entry): boolean {
-  return previewOf(entry) === 'text' && (entry.at ?? entry.past ?? entry.guestUrl) === undefined
+  return previewOf(entry) === 'text' && isPresent(entry) && entry.guestUrl === undefined
 }
 
 /**
