@@ -343,3 +343,29 @@ test.skipIf(!hasBrowser)('a dialog that can’t be loaded leaves the drive open'
   await page.keyboard.press('Control+x')
   await said(page, 'To move “a.txt”')
 })
+
+test.skipIf(!hasBrowser)('an action covers search results from several folders', async () => {
+  const node = await driveWith({ '/plans/plan 1': 'a', '/z/plan 5': 'b' })
+  const { page } = await openAt(node, '/')
+  const selectAll = async (text: string, count: number) => {
+    await page.getByRole('searchbox').fill(text)
+    await page.getByText('Results from the whole drive').waitFor()
+    await expect.poll(() => page.getByRole('row').count()).toBe(count)
+    await row(page, 'plan 1').click()
+    await page.keyboard.press('Control+a')
+  }
+  await selectAll('plan?[0-9]', 2)
+  await page.keyboard.press('Control+d')
+  await said(page, 'Copied 2 items')
+  const copies = () => textsOf(node, '/plans/plan 2', '/z/plan 6')
+  expect(await copies()).toEqual(['a', 'b'])
+  await button(page, 'Undo').click()
+  await expect.poll(copies).toEqual([null, null])
+
+  // The first file is deleted with its folder, which must not stop the deletion of the second.
+  await selectAll('plan', 3)
+  await page.keyboard.press('Delete')
+  await expect.poll(() => textsOf(node, '/plans/plan 1', '/z/plan 5')).toEqual([null, null])
+  await button(page, 'Undo').click()
+  await expect.poll(() => page.getByRole('row').count()).toBe(3)
+})

@@ -23,6 +23,7 @@ import { filesOf, pathsByItem } from './items'
 import { detoursText, restoreWithChoice } from './namesakes'
 import { displayNameOf, person, readUsers } from './person'
 import { otherCopiesOf } from './photo-copies'
+import { outermost } from './place'
 import { Store } from './store'
 import { dismissToast, showToast, toast } from './toasts'
 
@@ -264,7 +265,7 @@ async function removeAll(paths: readonly string[]): Promise<number[]> {
   hide(paths)
   const changes: number[] = []
   try {
-    for (const path of paths) {
+    for (const path of outermost(paths)) {
       const change = await removePath(path)
       if (change !== undefined) changes.push(change)
       else showToast(`“${nameOf(path)}” was permanently deleted because the trash is turned off`)

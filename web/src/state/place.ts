@@ -2,7 +2,7 @@
  * Client-side routing. The current page and folder are stored in the URL fragment, so that the back
  * button and bookmarks work without the browser sending the path to the server.
  */
-import { joinPath, namesOf } from '../api/drive'
+import { joinPath, namesOf, parentOf } from '../api/drive'
 import { Store } from './store'
 
 /**
@@ -96,4 +96,10 @@ export function pathWithAncestors(path: string): string[] {
 export function includesAny(outer: readonly string[], inner: Iterable<string>): boolean {
   const all = new Set(outer)
   return [...inner].some((path) => pathWithAncestors(path).some((above) => all.has(above)))
+}
+
+/** Leaves out the paths that are inside another one of them, as search results can be. */
+export function outermost(paths: readonly string[]): string[] {
+  const all = new Set(paths)
+  return paths.filter((path) => !pathWithAncestors(parentOf(path)).some((above) => all.has(above)))
 }

@@ -31,7 +31,7 @@ import { folderStore, refreshAround } from './folders'
 import { pathsByItem } from './items'
 import { guardLeaving } from './leaving'
 import { person, refusalToChangeAll } from './person'
-import { pathWithAncestors } from './place'
+import { outermost, pathWithAncestors } from './place'
 import { Prompt } from './prompt'
 import { dismissToast, showToast } from './toasts'
 
@@ -131,11 +131,19 @@ export async function relocateWithPicker({ verb, items }: Relocation): Promise<v
   if (folder !== undefined) await relocate(verb, items, folder)
 }
 
-/** Copies each entry within its own folder, under the next available name. */
+/** Copies each entry within its own folder, under the next available name, as one change to undo. */
 export async function duplicate(entries: readonly Entry[]): Promise<void> {
-  for (const folder of new Set(entries.map(({ path }) => parentOf(path)))) {
-    const inside = entries.filter(({ path }) => parentOf(path) === folder)
-    await relocate('copy', inside, folder)
+  const folders = [...new Set(entries.map(({ path }) => parentOf(path)))]
+  const groups: RelocationStep[][] = []
+  dismissToast()
+  try {
+    for (const folder of folders) {
+      const items = entries.filter(({ path }) => parentOf(path) === folder)
+      for (const group of (await plan({ verb: 'copy', items }, folder)) ?? []) groups.push(group)
+    }
+    await execute('copy', groups, folders[0]!)
+  } catch (error) {
+    report(error)
   }
 }
 
@@ -145,8 +153,8 @@ export async function duplicate(entries: readonly Entry[]): Promise<void> {
  */
 function entriesToMove(items: readonly Movable[], folder: string): Movable[] {
   const moved = items.filter(({ path }) => parentOf(path) !== folder)
-  const paths = new Set(moved.map(({ path }) => path))
-  return moved.filter(({ path }) => !pathWithAncestors(parentOf(path)).some((up) => paths.has(up)))
+  const paths = new Set(outermost(moved.map(({ path }) => path)))
+  return moved.filter(({ path }) => paths.has(path))
 }
 
 /** Returns a folder's current entries by path. */
@@ -221,7 +229,7 @@ async function execute(verb: RelocationVerb, groups: readonly RelocationStep[][]
   const steps = groups.flat()
   const sources = steps.map(({ from }) => from)
   const hidden = isMove ? sources : []
-  const touched = [...hidden, steps[0]!.to]
+  const touched = [...hidden, ...steps.map(({ to }) => to)]
   const changes: number[] = []
   let failure: string | undefined
   hide(hidden)
