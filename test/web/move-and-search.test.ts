@@ -369,3 +369,23 @@ test.skipIf(!hasBrowser)('an action covers search results from several folders',
   await button(page, 'Undo').click()
   await expect.poll(() => page.getByRole('row').count()).toBe(3)
 })
+
+test.skipIf(!hasBrowser)('an open search is not repeated for unrelated changes', async () => {
+  const node = await driveWith({ '/in/a.txt': '', '/out/plan.txt': '' })
+  const { page } = await openAt(node, '/in')
+  // Once the list has followed a change, the start of the change stream can't repeat the search.
+  await row(page, 'a.txt').waitFor()
+  await putFiles(node, { '/in/b.txt': '' })
+  await row(page, 'b.txt').waitFor()
+  let searches = 0
+  page.on('request', (request) => {
+    if (request.url().endsWith('/SearchPaths') && request.postData()?.includes('"plan"')) searches++
+  })
+  await page.getByRole('searchbox').fill('plan')
+  await row(page, 'plan.txt').waitFor()
+  for (const path of ['/in/c.txt', '/in/d.txt', '/in/e.txt'])
+    await Promise.all([page.waitForResponse(/ListPath/), putFiles(node, { [path]: '' })])
+  await node.ok(['rm', '-r', '/out'])
+  await page.getByText('No results for “plan”').waitFor()
+  expect(searches).toBe(2)
+})

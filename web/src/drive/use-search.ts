@@ -2,9 +2,8 @@
 import { useEffect, useMemo, useState } from 'react'
 import { searchMatcher } from '../../../src/base/name-matcher'
 import { type Entry, joinPath, parentOf, SEARCH_RESULTS_MAX, searchPaths } from '../api/drive'
-import type { ApiError } from '../api/rpc'
-import { changeListeners } from '../state/changes'
-import { refresher } from '../state/refresher'
+import { type ApiError, apiErrorOf } from '../api/rpc'
+import { liveSearch } from '../state/live-search'
 
 /** Debounce delay between the last keystroke and sending the search to the node. */
 const PAUSE_MS = 150
@@ -28,6 +27,15 @@ interface NodeMatches {
 
 const NO_MATCHES: NodeMatches = { key: '', entries: [] }
 
+/** Returns a function that tests whether a search in `folder` finds a path. */
+function pathMatcher(folder: string, text: string): (path: string) => boolean {
+  const isWanted = searchMatcher(text)
+  const prefix = joinPath(folder, '')
+  return (path) =>
+    path.startsWith(prefix) &&
+    isWanted(path.slice(path.lastIndexOf('/') + 1), () => parentOf(path).slice(folder.length))
+}
+
 /**
  * Filters the visible entries locally, and adds the node's matches, which follow later changes.
  *
@@ -42,31 +50,28 @@ export function useSearch(folder: string, entries: readonly Entry[], text: strin
     if (!isUsed) return setBelow(NO_MATCHES)
     const searching = new AbortController()
     const { signal } = searching
-    const search = refresher(
-      () =>
-        searchPaths(folder, text, { signal }).then(
-          (entries) => signal.aborted || setBelow({ key, entries }),
-          (error) => signal.aborted || setBelow((before) => ({ ...before, key, error })),
-        ),
-      { signal, pauseFactor: 3 },
-    )
-    const timer = setTimeout(search, PAUSE_MS)
-    changeListeners.add(search)
+    const search = async () => {
+      try {
+        const entries = await searchPaths(folder, text, { signal })
+        if (!signal.aborted) setBelow({ key, entries })
+        return entries.map(({ path }) => path)
+      } catch (error) {
+        if (!signal.aborted) setBelow((before) => ({ ...before, key, error: apiErrorOf(error) }))
+        return undefined
+      }
+    }
+    const isMatch = pathMatcher(folder, text)
+    const timer = setTimeout(liveSearch(search, { isMatch, signal }), PAUSE_MS)
     return () => {
-      changeListeners.delete(search)
       clearTimeout(timer)
       searching.abort()
     }
   }, [folder, text, key, isUsed])
   const found = useMemo(() => {
     if (!isUsed) return entries
-    const isWanted = searchMatcher(text)
-    const prefix = joinPath(folder, '')
+    const isMatch = pathMatcher(folder, text)
     // The visible entries come last and win, because only they have the sizes of folders.
-    const matches = [...below.entries, ...entries].filter(
-      ({ name, path }) =>
-        path.startsWith(prefix) && isWanted(name, () => parentOf(path).slice(folder.length)),
-    )
+    const matches = [...below.entries, ...entries].filter(({ path }) => isMatch(path))
     return [...new Map(matches.map((entry) => [entry.path, entry])).values()]
   }, [folder, entries, below, text, isUsed])
   const isCurrent = isUsed && below.key === key
