@@ -151,6 +151,7 @@ test.skipIf(!hasBrowser)('replacing a file never loses it', async () => {
     '/in/cache/a.txt': 'cached',
   })
   await call(node, 'VersionsService/SetUndoWindow', { path: '/in/cache', windowMs: 0, force: true })
+  const [, link] = /#share=(\S+)/.exec((await node.ok(['share', '/in/box/a.txt'])).stdout)!
   const { page } = await openAt(node, '/in')
   const both = () => textsOf(node, '/in/a.txt', '/in/box/a.txt')
   const drag = (folder: string) => row(page, 'a.txt').dragTo(row(page, folder))
@@ -161,7 +162,7 @@ test.skipIf(!hasBrowser)('replacing a file never loses it', async () => {
   await button(page, 'Cancel').click()
 
   await drag('box')
-  await button(page, 'Replace').waitFor()
+  await page.getByText('Anyone who has a link to it will see the new file').waitFor()
   expect(await barriers(page)).toEqual([])
   await putFiles(node, { '/in/box/a.txt': 'edited' })
   await button(page, 'Replace').click()
@@ -172,6 +173,7 @@ test.skipIf(!hasBrowser)('replacing a file never loses it', async () => {
   await button(page, 'Replace').click()
   await said(page, 'The replaced file is kept as an earlier version')
   expect(await both()).toEqual([null, 'new'])
+  expect(await (await fetch(`${node.api}/v1/shared/${link}`)).text()).toBe('new')
   const { versions } = await call(node, 'VersionsService/ListVersions', { path: '/in/box/a.txt' })
   expect(
     await (

@@ -291,6 +291,12 @@ test.skipIf(!hasBrowser)(
     expect(await namesIn(node, YEAR)).toEqual(filesOfDay(1, 2, 3))
 
     await row(page, 'IMG_3.jpg').click()
+    await button(page, 'Move').click()
+    await page.getByRole('radio', { name: ALBUM }).check()
+    await button(page, 'Move 2 files').click()
+    await page.getByText('Already in “Summer”').waitFor()
+    await button(page, 'Cancel').click()
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
     await page.keyboard.press('Control+x')
     await page.getByRole('radio', { name: ALBUM }).check()
     await page.keyboard.press('Enter')

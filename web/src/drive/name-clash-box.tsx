@@ -2,6 +2,8 @@
 import { nameOf } from '../state/actions'
 import type { Prompted } from '../state/prompt'
 import type { Movable, NameChoice, NameQuestion } from '../state/relocate'
+import { type SharedWith, sharing } from '../state/sharing'
+import { useStore } from '../state/store'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 import { Name } from './name'
@@ -16,7 +18,10 @@ function describe({ kind, sizeBytes, changedAt }: Movable): string {
 }
 
 /** Explains what replacing does, or why it isn't offered. */
-function aboutReplacing({ clashes, keepsVersions }: NameQuestion): string {
+function aboutReplacing(
+  { clashes, keepsVersions }: NameQuestion,
+  shared: ReadonlyMap<string, SharedWith>,
+): string {
   const replaceable = clashes.filter(({ isReplaceable }) => isReplaceable).length
   const hasFolders = clashes.some(({ item, existing }) =>
     [item.kind, existing.kind].includes('directory'),
@@ -29,12 +34,17 @@ function aboutReplacing({ clashes, keepsVersions }: NameQuestion): string {
   if (!keepsVersions)
     return 'Files can’t be replaced, because this folder keeps no earlier versions.'
   const rest = replaceable < clashes.length ? ` ${reason}, so both are kept.` : ''
-  return `A replaced file is kept as an earlier version.${rest}`
+  const hasLink = clashes.some(
+    ({ existing, isReplaceable }) => isReplaceable && shared.get(existing.path)?.links,
+  )
+  const link = hasLink ? ' Anyone who has a link to it will see the new file.' : ''
+  return `A replaced file is kept as an earlier version.${link}${rest}`
 }
 
 /** Offers to keep both entries, to replace files or to skip. The choice applies to all of them. */
 export default function NameClashBox(question: Prompted<NameQuestion, NameChoice>) {
   const { verb, folder, clashes, hasOthers, keepsVersions, answer } = question
+  const shared = useStore(sharing)
   const what =
     clashes.length === 1
       ? `“${clashes[0]!.existing.name}” already exists`
@@ -64,7 +74,7 @@ export default function NameClashBox(question: Prompted<NameQuestion, NameChoice
           )}
         </ul>
         <p className="small muted">
-          If you keep both, a number is added to the new name. {aboutReplacing(question)}
+          If you keep both, a number is added to the new name. {aboutReplacing(question, shared)}
         </p>
         <footer>
           <button type="button" className="btn" onClick={() => answer()}>
