@@ -6,7 +6,7 @@ import type { CommandContext } from '../api/context.js'
 import { count, shown } from '../output/format.js'
 import { answerTo, isInteractive } from '../questions.js'
 
-type DetourPaths = Pick<RestoreDetour, 'path' | 'to'>
+type DetourPaths = Pick<RestoreDetour, 'path' | 'to'> & { isFile?: boolean }
 
 /**
  * Runs a restore, and says where it went if it has avoided a shared folder. On a terminal, it first
@@ -25,14 +25,16 @@ export async function restoreWithChoice<T>(
     const { detours, detourCount = detours.length } = detoursOf(response)
     for (const detour of detours) context.noteAsIs(textOf(detour))
     const more = detourCount - detours.length
-    if (more > 0) context.noteAsIs(`the same applies to ${count(more, 'other folder')}`)
+    if (more > 0) context.noteAsIs(`the same applies to ${count(more, 'other path')}`)
     return detourCount
   }
   let choice: Namesakes = intoShared ? 'use' : 'avoid'
   if (!intoShared && isInteractive(context)) {
     const asked = await restore('ask')
     if (report(asked, offerText) === 0) return asked
-    const answer = await answerTo(context, 'restore into the shared folder instead? [y/N/q] ')
+    const hasFiles = detoursOf(asked).detours.some(({ isFile }) => isFile)
+    const where = hasFiles ? 'under the shared name' : 'into the shared folder'
+    const answer = await answerTo(context, `restore ${where} instead? [y/N/q] `)
     if (/^q/i.test(answer)) throw new DpsError('CANCELLED', 'nothing was changed')
     choice = /^y(es)?$/i.test(answer) ? 'use' : 'avoid'
   }
@@ -41,8 +43,8 @@ export async function restoreWithChoice<T>(
   return response
 }
 
-function reasonOf({ path }: DetourPaths): string {
-  return `${shown(path)} is not the original folder, and other people can read it`
+function reasonOf({ path, isFile }: DetourPaths): string {
+  return `${shown(path)} is not the original ${isFile ? 'file' : 'folder'}, and other people can read it`
 }
 
 function offerText(detour: DetourPaths): string {

@@ -242,17 +242,19 @@ export class PastVersions {
       pastAccess(view, call.caller)(version.path || '/', version.untilIndex)
     const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
     const wanted = to !== undefined || hasFollowed || !isWritable ? placeOf(to ?? path) : undefined
-    const { names, detour } =
+    const places = new RestorePlaces(view, { ...call, namesakes })
+    let { names, detour } =
       to !== undefined && plainPath(to) !== plainPath(path)
         ? { names: wanted!.names, detour: undefined }
-        : await new RestorePlaces(view, { ...call, namesakes }).chooseForVersion(
-            version,
-            wanted?.names,
-          )
+        : await places.chooseForVersion(version, wanted?.names)
     if (detour && namesakes === 'ask') return { path: '', version: 0, replaced: false, detour }
     // The name that a moved file once had may belong to another file by now.
-    const isTaken = detour && names && hasFollowed && entryAt(view, names) !== undefined
+    const isTaken = detour && !detour.isFile && names && hasFollowed && entryAt(view, names)
     if (names === undefined || isTaken) throw noSafePlace(detour!)
+    // A folder can't replace another entry, so it returns beside it.
+    const mayRename =
+      version.entry.kind === 'directory' && to === undefined && expected === undefined
+    if (mayRename && entryAt(view, names)) names = (await places.unusedName(names)) ?? names
     if (!isWritable) {
       const copy = await this.#restoreCopy(view, version, pathOfNames(names), expected, call)
       return { ...copy, ...(detour && { detour }) }
@@ -332,7 +334,7 @@ export class PastVersions {
       const moves = batch.filter((step) => step.kind === 'moveBack')
       const entries =
         moves.length > 0
-          ? await Promise.all(moves.map((move) => this.#moveBack(move, progress, call)))
+          ? await Promise.all(moves.map((move) => this.#moveBack(move, progress, places, call)))
           : await this.#restoreAll(batch, places, progress, call)
       for (const [at, entry] of entries.entries()) {
         const { error } = entry
@@ -425,8 +427,16 @@ export class PastVersions {
         if (step.kind !== 'restore') continue
         const { past, expected } = step
         const item = { past: past.number, expected }
-        if (!isHomeless(view, past)) sent.push({ step, item })
-        else if (hasFolders) {
+        if (!isHomeless(view, past)) {
+          // Only a file that is about to take a vacant name can meet the link of another one.
+          const isVacant = past.entry.kind === 'file' && !past.isReplaced
+          const { names, detour } = isVacant ? await places.chooseForVersion(past) : {}
+          if (!detour?.isFile) sent.push({ step, item })
+          else if (names) {
+            const moved = { expected: 0, place: pinnedPlace(view, names) }
+            sent.push({ step, item: { ...item, ...moved }, detour })
+          } else outcomes.set(step, { change: noUndoPlace(detour), detour })
+        } else if (hasFolders) {
           // An earlier step may bring the folder back. If it doesn't, this one is tried again.
           const place = { directoryId: past.directoryId, names: [past.name] }
           sent.push({ step, item: { ...item, place } })
@@ -455,22 +465,26 @@ export class PastVersions {
   async #moveBack(
     step: UndoStep & { kind: 'moveBack' },
     progress: UndoProgress,
+    places: RestorePlaces,
     call: AbortOptions,
   ): Promise<UndoneEntry> {
-    const { from, to, path, timeMs, expected } = step
+    const { from, path, timeMs, expected } = step
     const { metadata } = this.#components
     const moved = { change: 'moved' as const, changedAtMs: timeMs, movedTo: path }
+    const { to, detour } = await places.chooseForMove(step)
     try {
       const expectedFrom = expected === undefined ? {} : { expectedFrom: expected }
-      const places = { from, to, into: false, expectedTo: 0, ...expectedFrom }
-      const done = await metadata.execute({ type: 'rename', ...places, by: UNDO_AUTHOR }, call)
+      if (detour?.to === '') throw noSafePlace(detour)
+      const move = { from, to, into: false, expectedTo: 0, ...expectedFrom }
+      const done = await metadata.execute({ type: 'rename', ...move, by: UNDO_AUTHOR }, call)
       progress.record(step, done.version)
     } catch (error) {
       if (!(error instanceof DpsError) || !REFUSALS.has(error.code)) throw error
       progress.record(step, undefined)
       return { path, ...moved, error }
     }
-    return { path: pathAt(await metadata.read({ ...call, stale: true }), to) ?? path, ...moved }
+    const now = await metadata.read({ ...call, stale: true })
+    return { path: pathAt(now, to) ?? path, ...moved, ...(detour && { detour }) }
   }
 
   /** Checks whether a quota applies to a path. */

@@ -139,6 +139,17 @@ export class FolderReaders {
     return [...granted, ...(isPublic ? [PUBLIC_READER] : []), ...this.#anonymous(names, covers)]
   }
 
+  /** Returns who was given exactly this path, and not a folder above it. */
+  ofPath(names: readonly string[]): string[] {
+    return this.#granted.get(pathPrefix(pathNames(pathOfNames(names)).join('/'))) ?? []
+  }
+
+  /** Checks whether a reader is a link that already existed at an earlier moment. */
+  wasLink(reader: string, { timeMs }: RestoredMoment): boolean {
+    const holder = this.#holders.get(reader)
+    return holder?.isLink === true && holder.createdAtMs < timeMs
+  }
+
   /** Like {@link ofAll}, but includes those who can read only some of the folder's own files. */
   ofAny(names: readonly string[]): string[] {
     const reaches = (pattern: string, folder: string) =>

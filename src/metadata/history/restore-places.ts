@@ -5,10 +5,11 @@
  * A restore goes by name unless that leads into a *shared namesake*: a different folder than the
  * original one, which other people can read. It then takes a *detour* to the original folder or,
  * if that is gone, to a new folder. A folder that the caller can't see counts as gone, so that the
- * result reveals nothing about it.
+ * result reveals nothing about it. A different file that was shared by itself is avoided likewise.
  *
  * The node decides this before it proposes ordinary commands, so it works at every feature level.
  */
+import { posix } from 'node:path'
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { isPublicPolicy } from '../contents/index.js'
 import {
@@ -53,6 +54,8 @@ export interface Detour {
   path: string
   /** Empty if the caller can't write to any suitable folder, so that nothing is restored. */
   to: string
+  /** True if both paths are those of a single file. */
+  isFile?: boolean
 }
 
 /** A folder as it was at the moment that is restored. The root has no parent. */
@@ -113,8 +116,7 @@ export class RestorePlaces {
       return wanted
     // The command refuses this, in words that don't reveal the path.
     if (!this.#canSee(wanted)) return wanted
-    this.#readers ??= FolderReaders.read(now, this.#options)
-    const readers = await this.#readers
+    const readers = await this.#readReaders()
     const original = copyOf ? undefined : this.#locationOf(folder)
     const known = new Set(readers.ofAll(copyOf ?? this.#nearestLocation(folder)))
     if (!copyOf && this.#hasLostPrivatePolicy(folder, moment)) known.delete(PUBLIC_READER)
@@ -144,7 +146,56 @@ export class RestorePlaces {
   }
 
   /**
-   * Like {@link choose}, for a past version.
+   * Returns the path for a file whose folder has been chosen, or undefined if there is none. A link
+   * to a file shows whatever has its name, so a name that was shared for another file is avoided.
+   */
+  async chooseName(
+    file: { id: number; fileId?: Uint8Array | undefined },
+    wanted: Names,
+    moment: RestoredMoment,
+  ): Promise<Names | undefined> {
+    if (this.#options.namesakes === 'use' || !this.#canSee(wanted)) return wanted
+    const readers = await this.#readReaders()
+    const path = pathOfNames(wanted)
+    const isKnown = (reader: string) =>
+      (moment.path ?? path) === path &&
+      (readers.wasLink(reader, moment) || readers.hadAccess(reader, path, moment))
+    if (readers.ofPath(wanted).every(isKnown)) return wanted
+    const there = this.#entryAt(wanted)
+    if (there?.kind === 'directory' || there?.id === file.id) return wanted
+    return await this.unusedName(wanted, file)
+  }
+
+  /**
+   * Returns a path beside `taken` that has no entry and was not shared, or undefined if the caller
+   * can write to none.
+   *
+   * @param file set for a file, whose copy from an earlier restore is then reused
+   */
+  async unusedName(
+    taken: Names,
+    file?: { fileId?: Uint8Array | undefined },
+  ): Promise<Names | undefined> {
+    const readers = await this.#readReaders()
+    const extension = file ? posix.extname(taken.at(-1)!) : ''
+    for (let attempt = 1; attempt < NEW_NAMES_MAX; attempt++) {
+      const names = [...taken.slice(0, -1), newName(taken.at(-1)!, attempt, extension)]
+      const entry = this.#entryAt(names)
+      const isCopy =
+        entry?.kind === 'file' && file?.fileId && Buffer.compare(entry.fileId, file.fileId) === 0
+      if (entry !== undefined && !isCopy) continue
+      if (this.#mayWrite(names) && readers.ofPath(names).length === 0) return names
+    }
+    return undefined
+  }
+
+  #readReaders(): Promise<FolderReaders> {
+    this.#readers ??= FolderReaders.read(this.#now, this.#options)
+    return this.#readers
+  }
+
+  /**
+   * Like {@link choose} and {@link chooseName}, for a past version.
    *
    * @param wanted defaults to the version's folder or, if that was removed, to its place in the
    *   nearest folder above it that still exists
@@ -165,7 +216,27 @@ export class RestorePlaces {
     const chosen = await this.choose(folder, byName, moment, { hasFollowed })
     const detour = detourOf(byName, chosen)
     const name = detour ? version.name : (wanted?.at(-1) ?? version.name)
-    return { names: chosen && [...chosen, name], ...(detour && { detour }) }
+    const placed = chosen && [...chosen, name]
+    if (placed === undefined || version.entry.kind !== 'file')
+      return { names: placed, ...(detour && { detour }) }
+    const names = await this.chooseName(version.entry, placed, moment)
+    const either = detour ?? fileDetourOf(placed, names)
+    return { names, ...(either && { detour: either }) }
+  }
+
+  /** Like {@link chooseName}, for an entry whose move at `timeMs` is being undone. */
+  async chooseForMove(move: {
+    from: Place
+    to: Place
+    timeMs: number
+  }): Promise<{ to: Place; detour?: Detour | undefined }> {
+    const [from, to] = [move.from, move.to].map((place) => pathAt(this.#now, place))
+    const entry = from === undefined ? from : this.#entryAt(namesInPath(from))
+    if (entry?.kind !== 'file' || to === undefined) return move
+    const wanted = namesInPath(to)
+    const names = await this.chooseName(entry, wanted, { index: 0, timeMs: move.timeMs })
+    const detour = fileDetourOf(wanted, names)
+    return { to: detour && names ? pinnedPlace(this.#now, names) : move.to, detour }
   }
 
   #placeOfParent(parent: FormerFolder, moment: RestoredMoment) {
@@ -214,9 +285,13 @@ export class RestorePlaces {
 
   /** Checks that no file or symlink has a path. */
   #isFree(names: Names): boolean {
-    const parent = folderIdAt(this.#now, names.slice(0, -1))
-    const entry = parent === undefined ? parent : readEntry(this.#now, parent, names.at(-1)!)
+    const entry = this.#entryAt(names)
     return entry === undefined || entry.kind === 'directory'
+  }
+
+  #entryAt(names: Names) {
+    const parent = folderIdAt(this.#now, names.slice(0, -1))
+    return parent === undefined ? parent : readEntry(this.#now, parent, names.at(-1)!)
   }
 
   /** Returns the folder that a version was in, with the folders above it as far as they are known. */
@@ -271,11 +346,17 @@ export function detourOf(wanted: Names, chosen: Names | undefined): Detour | und
   return path === to ? undefined : { path, to }
 }
 
+/** Like {@link detourOf}, for a result of {@link RestorePlaces.chooseName}. */
+export function fileDetourOf(wanted: Names, chosen: Names | undefined): Detour | undefined {
+  const detour = detourOf(wanted, chosen)
+  return detour && { ...detour, isFile: true }
+}
+
 /** Returns the FAILED_PRECONDITION error for a detour that leads nowhere. */
-export function noSafePlace({ path }: Pick<Detour, 'path'>): DpsError {
+export function noSafePlace({ path, isFile }: Pick<Detour, 'path' | 'isFile'>): DpsError {
   return new DpsError(
     'FAILED_PRECONDITION',
-    `nothing was restored into ${path}: it is not the original folder, and other people can read it`,
+    `nothing was restored into ${path}: it is not the original ${isFile ? 'file' : 'folder'}, and other people can read it`,
     { hint: 'choose another destination with --to, or confirm with --into-shared' },
   )
 }
@@ -291,16 +372,17 @@ export function pinnedPlace(now: View, names: Names): Place {
     : { directoryId, names: names.slice(-1) }
 }
 
-/** Returns `photos`, `photos (restored)`, `photos (restored 2)` and so on. */
-function newName(name: string, attempt: number): string {
+/** Returns `photos`, `photos (restored)`, `photos (restored 2)` and so on, with `extension` last. */
+function newName(name: string, attempt: number, extension = ''): string {
   if (attempt === 0) return name
   const number = attempt === 1 ? [] : [attempt]
   if (isBucketName(name)) {
     const suffix = ['', 'restored', ...number].join('-')
     return name.slice(0, BUCKET_NAME_CHARS_MAX - suffix.length) + suffix
   }
-  const suffix = ` (${['restored', ...number].join(' ')})`
-  const characters = [...name]
+  const suffix = ` (${['restored', ...number].join(' ')})${extension}`
+  if (Buffer.byteLength(suffix) > NAME_BYTES_MAX) return newName(name, attempt)
+  const characters = [...name.slice(0, name.length - extension.length)]
   while (Buffer.byteLength(characters.join('') + suffix) > NAME_BYTES_MAX) characters.pop()
   return characters.join('') + suffix
 }

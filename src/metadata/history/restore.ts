@@ -28,6 +28,7 @@ import {
   type Detour,
   detourOf,
   type FormerFolder,
+  fileDetourOf,
   formerFolder,
   type NamesakeOptions,
   noSafePlace,
@@ -194,10 +195,18 @@ async function* placedEntries(
   const placed = (info: EntryInfo, names: readonly string[]) => [
     { info, names, folder: folderIdAt(now, names.slice(0, -1)) },
   ]
+  const chooseName = async (info: EntryInfo, wanted: readonly string[], isTop: boolean) => {
+    if (info.kind !== 'file' || (isTop && home === undefined)) return wanted
+    const chosen = await places.chooseName(info, wanted, moment)
+    const detour = fileDetourOf(wanted, chosen)
+    if (detour !== undefined) onDetour(detour, isTop)
+    return chosen
+  }
   if (entry.directoryId === undefined) {
     const above = to.names.slice(0, -1)
-    const chosen = home ? await choose(home, above, true) : above
-    if (chosen !== undefined) yield placed(entry, [...chosen, to.names.at(-1)!])
+    const folder = home ? await choose(home, above, true) : above
+    const chosen = folder && (await chooseName(entry, [...folder, to.names.at(-1)!], true))
+    if (chosen !== undefined) yield placed(entry, chosen)
     return
   }
   const top: FormerFolder = { id: entry.directoryId, names: to.names, parent: home }
@@ -213,7 +222,8 @@ async function* placedEntries(
       for (const info of entries) {
         const wanted = [...names, info.name]
         if (info.directoryId === undefined) {
-          page.push({ info, names: wanted, folder })
+          const chosen = await chooseName(info, wanted, false)
+          if (chosen !== undefined) page.push({ info, names: chosen, folder })
           continue
         }
         const former = { id: info.directoryId, names: [...parent.names, info.name], parent }

@@ -300,6 +300,54 @@ describe('a restore', () => {
     expect(entries).toMatchObject([{ path: `${intoShared ? photos : safe}/secret`, error: '' }])
   })
 
+  const restores: Record<string, (top: string, height: number, sinceMs: number) => unknown> = {
+    'of its folder': (top, height) => owner.history.restoreHistory({ height, path: top }),
+    'of its path': (top, height) => owner.history.restoreHistory({ height, path: `${top}/n.txt` }),
+    'from the trash': (top) => owner.versions.restore({ path: `${top}/n.txt` }),
+    'by undo': (path, _, sinceMs) => collect(owner.versions.undo({ sinceMs, path })),
+    'by undoing a move': (path, _, sinceMs) => collect(owner.versions.undo({ sinceMs, path })),
+  }
+  test.each(Object.keys(restores))("%s keeps a file away from another file's link", async (how) => {
+    const top = unique()
+    await put(`${top}/n.txt`, 'secret')
+    const height = await seal()
+    await put(`${top}/marker`)
+    await remove(`${top}/marker`)
+    const sinceMs = (await trashOf(owner))[0]!.endedAtMs
+    await (how.endsWith('move') ? move(`${top}/n.txt`, `${top}/kept.txt`) : remove(`${top}/n.txt`))
+    await put(`${top}/n.txt`, 'harmless')
+    const guest = await link(`${top}/n.txt`)
+    await restores[how]!(top, height, sinceMs)
+    expect(await guest.read()).not.toBe('secret')
+    expect(await text(`${top}/n (restored).txt`)).toBe('secret')
+  })
+
+  test('of a file keeps the link that it had, and those to its later versions', async () => {
+    const top = unique()
+    await put(`${top}/edited`, 'old')
+    await put(`${top}/deleted`, 'old')
+    const early = await link(`${top}/deleted`)
+    const height = await seal()
+    await put(`${top}/edited`, 'new')
+    const late = await link(`${top}/edited`)
+    await remove(`${top}/deleted`)
+    await put(`${top}/deleted`, 'saved by an editor')
+    await owner.history.restoreHistory({ height, path: top })
+    expect([await early.read(), await late.read()]).toEqual(['old', 'old'])
+  })
+
+  test('of a deleted folder goes beside the one that has taken its name', async () => {
+    const top = unique()
+    await put(`${top}/tax/secret`)
+    await remove(`${top}/tax`)
+    await mkdir(`${top}/tax`)
+    const guest = await link(`${top}/tax`)
+    const { path } = await owner.versions.restore({ path: `${top}/tax` })
+    expect(path).toBe(`${top}/tax (restored)`)
+    expect(await guest.read('secret')).toBe(404)
+    expect(await text(`${path}/secret`)).toBeDefined()
+  })
+
   test('by undo avoids a namesake that keeps the original folder from coming back', async () => {
     const [top, shared] = [unique(), unique()]
     await put(`${top}/a/secret`)

@@ -4,30 +4,34 @@ import type { Prompted } from '../state/prompt'
 import { plural } from '../ui/format'
 import { MessageBox } from '../ui/message-box'
 
-const TITLE = 'Restore into a shared folder?'
 const LISTED_MAX = 5
 
 /** Offers to restore beside the shared folders, or into them. */
 export function NamesakeBox({ detours, detourCount, answer }: Prompted<Detours, Namesakes>) {
   const isOne = detourCount === 1
+  const hasFiles = detours.some(({ isFile }) => isFile)
+  const title = hasFiles ? 'Restore under a shared name?' : 'Restore into a shared folder?'
+  const shared = hasFiles ? 'under the shared name' : 'into the shared folder'
   return (
-    <MessageBox title={TITLE} isOpen onClose={() => answer()}>
+    <MessageBox title={title} isOpen onClose={() => answer()}>
       <div className="ask-first namesakes">
-        <h2>{TITLE}</h2>
-        {detours.slice(0, LISTED_MAX).map(({ path, to }) => (
+        <h2>{title}</h2>
+        {detours.slice(0, LISTED_MAX).map(({ path, to, isFile }) => (
           <p key={path}>
-            <b>{path}</b> is not the folder that these files were in, and other people can read it.{' '}
+            <b>{path}</b> is not the{' '}
+            {isFile ? 'file that had this name then' : 'folder that these files were in'}, and other
+            people can read it.{' '}
             {to === '' ? (
-              'You have no other place for them here.'
+              `You have no other place for ${isFile ? 'it' : 'them'} here.`
             ) : (
               <>
-                They can go to <b>{to}</b> instead.
+                {isFile ? 'The earlier one' : 'They'} can go to <b>{to}</b> instead.
               </>
             )}
           </p>
         ))}
         {detourCount > LISTED_MAX && (
-          <p>The same applies to {plural(detourCount - LISTED_MAX, 'other folder')}.</p>
+          <p>The same applies to {plural(detourCount - LISTED_MAX, 'other item')}.</p>
         )}
         <div className="flex">
           {!(isOne && detours[0]!.to === '') && (
@@ -36,7 +40,7 @@ export function NamesakeBox({ detours, detourCount, answer }: Prompted<Detours, 
             </button>
           )}
           <button type="button" className="btn line danger" onClick={() => answer('use')}>
-            Restore into the shared {isOne ? 'folder' : 'folders'}
+            Restore {isOne ? shared : `${shared}s`}
           </button>
         </div>
       </div>

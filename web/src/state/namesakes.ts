@@ -23,5 +23,5 @@ export async function restoreWithChoice<T extends Detours>(
 /** Returns the end of a toast that says where a restore went instead, or '' without a detour. */
 export function detoursText({ detours: [first], detourCount }: Detours): string {
   if (first === undefined) return ''
-  return `, using ${first.to} instead of ${first.path}${detourCount > 1 ? ' and other shared folders' : ''}`
+  return `, using ${first.to} instead of ${first.path}${detourCount > 1 ? ' and other shared items' : ''}`
 }
