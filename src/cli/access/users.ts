@@ -375,9 +375,9 @@ function jsonOf(user: User, quotas: readonly Quota[]) {
   const { name, displayName, role, paths, readOnlyPaths, hasPassword, createdAtMs } = user
   const optional = {
     ...(displayName !== '' && { displayName }),
+    ...(user.suspended.length > 0 && { suspendedPaths: user.suspended.map(({ path }) => path) }),
     ...(user.mayLinkReadOnly && { mayLinkReadOnly: true }),
     ...(user.pastPaths.length > 0 && { pastPaths: user.pastPaths }),
-    ...(user.suspended.length > 0 && { suspendedPaths: user.suspended.map(({ path }) => path) }),
   }
   const found = quotaOf(user, quotas)
   const quota = found === undefined ? null : quotaJson(found)
