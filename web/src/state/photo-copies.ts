@@ -4,9 +4,7 @@
  */
 import { roleOf, VARIANT_ROLES } from '../../../src/base/photo-items'
 import type { Entry } from '../api/drive'
-import type { Person } from '../api/people'
 import { filesOf } from './items'
-import { mayChange } from './person'
 
 /** Returns a tile's copies as separate entries, starting with the one that it shows. */
 export function copiesIn({ copies = [], moreCopies, ...shown }: Entry): Entry[] {
@@ -22,20 +20,6 @@ export function otherCopiesOf(tiles: readonly Pick<Entry, 'copies' | 'moreCopies
   return count === 0
     ? ''
     : `${count.toLocaleString('en-US')} identical ${count === 1 ? 'copy' : 'copies'}`
-}
-
-/**
- * Makes a tile show a copy that the user may change, if there is one, so that the permissions of the
- * tile are the best that the user has. It keeps its place in the timeline.
- */
-export function withOwnCopyFirst(tile: Entry, who: Person): Entry {
-  if (tile.copies === undefined || mayChange(who, tile.path)) return tile
-  const all = copiesIn(tile)
-  const own = all.find(({ path }) => mayChange(who, path))
-  if (own === undefined) return tile
-  const { takenAt, changedAt, moreCopies = 0 } = tile
-  const time = takenAt === undefined ? { changedAt } : { takenAt }
-  return { ...own, ...time, moreCopies, copies: all.filter((copy) => copy !== own) }
 }
 
 /** Returns an entry's files, followed by the edited, RAW and Live files that only a copy has. */

@@ -1,10 +1,12 @@
 /** Loads a timeline page by page, and keeps the loaded part up to date. */
 import { useEffect, useMemo, useRef, useState } from 'react'
+import type { Entry } from '../api/drive'
+import type { Person } from '../api/people'
 import { type ApiError, apiErrorOf } from '../api/rpc'
 import { readTimeline, type TimelinePage, type TimelineSource } from '../api/timeline'
 import { leaving } from './actions'
-import { person } from './person'
-import { copiesIn, withOwnCopyFirst } from './photo-copies'
+import { mayChange, person } from './person'
+import { copiesIn } from './photo-copies'
 import { Store, useStore } from './store'
 
 const PAGE_ITEMS = 100
@@ -151,4 +153,18 @@ export function useTimeline(source: TimelineSource | undefined, changes?: unknow
     }),
     [loaded, loader],
   )
+}
+
+/**
+ * Makes a tile show a copy that the user may change, if there is one, so that the permissions of the
+ * tile are the best that the user has. It keeps its place in the timeline.
+ */
+function withOwnCopyFirst(tile: Entry, who: Person): Entry {
+  if (tile.copies === undefined || mayChange(who, tile.path)) return tile
+  const all = copiesIn(tile)
+  const own = all.find(({ path }) => mayChange(who, path))
+  if (own === undefined) return tile
+  const { takenAt, changedAt, moreCopies = 0 } = tile
+  const time = takenAt === undefined ? { changedAt } : { takenAt }
+  return { ...own, ...time, moreCopies, copies: all.filter((copy) => copy !== own) }
 }
