@@ -101,7 +101,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
 
   if (blocks === undefined) return null
   if (block === undefined) return <NoHistory onSeal={() => seal().then(read, report)} />
-  // The node reports a past that is hidden from the user as missing.
+  // The node also responds with "not found" if this snapshot of the folder is hidden.
   const orHidden = who.role === 'admin' ? '' : ', or you had no access to it'
   const show = (position: number) => setHeight(blocks[position]?.height)
   return (
