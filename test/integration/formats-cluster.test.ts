@@ -128,13 +128,14 @@ describe.each(fixtureNames('cluster'))('format: %s', (name) => {
       'pin ls -l': '/files/letters',
       'cat /files/letters/removed --at 1': 'removed',
       'quota ls': '/files',
-      'alerts ls': '127.0.0.1',
       'device ls': 'laptop',
       audit: 'mira',
       ...facts.outputs,
     }
     for (const [command, part] of Object.entries(answers))
       expect(await home.ok(command), command).toContain(part)
+    // It exits with 3 once the node has tried the recorded webhook, which no longer exists.
+    expect((await home.run('alerts ls')).stdout).toContain('127.0.0.1')
 
     for (const path of ['ä.txt', 'removed']) await home.ok(`restore /files/letters/${path}`)
     await home.put({ 'synced/added': 'added' })
