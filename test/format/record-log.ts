@@ -250,7 +250,8 @@ async function objects(log: Recorder): Promise<void> {
   await run({ type: 'describeObject', place: key, details: detailsOf('2') })
   await run({ type: 'remove', place: key, recursive: false, by })
   const { past } = log
-  await run({ type: 'stackMarker', past })
+  const { newest } = await run({ type: 'stackMarker', past })
+  await run({ type: 'stackMarker', past, drop: newest - 1 })
   await run({ type: 'removeVersion', place: key, expected: 0, seen: [], past, isLatest: false, by })
   await run({ type: 'firstMarker', place: { directoryId, names: ['never'] } })
   const policy = { text: '{}', grants: [{ action: 'GetObject' as const, pattern: '*' }] }

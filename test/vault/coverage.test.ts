@@ -144,6 +144,7 @@ test('the largest version of an object fits into a sealed row, with its newest d
     isUndone: false,
     change: large,
     untilIndex: large,
+    currentUntilIndex: large,
     endedAtMs: large,
     endedBy: by,
     endedActor: by + by,

@@ -2,6 +2,7 @@
 import {
   type CallerOptions,
   type EntryInfo,
+  endOf,
   entryIn,
   isKeptVersion,
   isOnlyMarker,
@@ -142,7 +143,7 @@ async function versionsWith(
   }
   if (info !== undefined) addObject(info)
   const couldRead = pastAccess(view, caller && { ...caller, needs: 'read' })
-  for (const each of past.filter(({ path, untilIndex }) => couldRead(path, untilIndex))) {
+  for (const each of past.filter((each) => couldRead(each.path, endOf(each)))) {
     const { entry, number, isReplaced, untilIndex } = each
     if (untilIndex <= versioning![0]! || (entry.kind !== 'file' && !isOnlyMarker(each))) continue
     const isKept = isKeptVersion(versioning, each)

@@ -34,6 +34,7 @@ import {
   authorOf,
   type Detour,
   type DirectoryId,
+  endOf,
   historyUntilMs,
   infoOf,
   isKeptVersion,
@@ -232,14 +233,13 @@ export class PastVersions {
     const versions = await versionsOfPath(view, path, { ...call, mayUse, caller: reader })
     const couldRead = pastAccess(view, reader)
     const isWanted = (each: NumberedVersion) =>
-      (number === undefined || each.number === number) &&
-      couldRead(each.path || '/', each.untilIndex)
+      (number === undefined || each.number === number) && couldRead(each.path || '/', endOf(each))
     const found = versions.find(({ version }) => isWanted(version))
     const version = found?.version ?? (await fromEndedFolder(view, path, isWanted, call))
     if (version === undefined) throw noVersion(plainPath(path), number)
     const isWritable =
       mayWrite(view, call.caller, found?.ownPath ?? path, 0) &&
-      pastAccess(view, call.caller)(version.path || '/', version.untilIndex)
+      pastAccess(view, call.caller)(version.path || '/', endOf(version))
     const hasFollowed = found?.path === plainPath(path) && found.ownPath !== found.path
     const wanted = to !== undefined || hasFollowed || !isWritable ? placeOf(to ?? path) : undefined
     const places = new RestorePlaces(view, { ...call, namesakes })

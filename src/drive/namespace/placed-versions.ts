@@ -5,6 +5,7 @@
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
 import {
   type CallerOptions,
+  endOf,
   FileTrail,
   type NumberedVersion,
   pastAccess,
@@ -58,7 +59,7 @@ function placing(view: View, { mayUse = () => true, caller }: PathRights) {
   return (version: NumberedVersion): PlacedVersion[] => {
     const owner = trail.ownerOf(version)
     const ownPath = pathOf(version)
-    if (!mayUse(ownPath || '/') || !couldUse(version.path || '/', version.untilIndex)) return []
+    if (!mayUse(ownPath || '/') || !couldUse(version.path || '/', endOf(version))) return []
     const hasMoved = owner.directoryId !== version.directoryId || owner.name !== version.name
     const path = hasMoved ? pathOf(owner) : ownPath
     return [

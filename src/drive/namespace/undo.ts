@@ -27,6 +27,7 @@ import {
   type DirectoryId,
   type EntryInfo,
   type Expected,
+  endOf,
   entryIn,
   identityOf,
   infoOf,
@@ -599,7 +600,8 @@ class Plan {
     return isThere === undefined ? (now?.version ?? 0) : isThere ? undefined : 0
   }
 
-  #isWanted(slot: Slot, { movedFrom, index }: ChangeNote): boolean {
+  #isWanted(slot: Slot, { movedFrom, index, isRestored }: ChangeNote): boolean {
+    if (isRestored) return false
     const slots = [slot, ...(movedFrom ? [movedFrom] : [])]
     return (
       slots.some((each) => this.#isChosen(this.#pathOf(each))) &&
@@ -619,7 +621,7 @@ class Plan {
    */
   #isWantedEnd(past: NumberedVersion): boolean {
     const path = this.#endedAt(past)
-    const isOwn = this.#mayChange(path) && this.#couldChange(past.path || '/', past.untilIndex)
+    const isOwn = this.#mayChange(path) && this.#couldChange(past.path || '/', endOf(past))
     return isOwn && (this.#isChosen(path) || this.#isChosen(past.path))
   }
 

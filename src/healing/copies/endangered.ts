@@ -9,6 +9,7 @@ import {
   coldVaultOf,
   contentOf,
   copiesCount,
+  endOf,
   entriesInScope,
   extentWith,
   type FileId,
@@ -194,7 +195,8 @@ export async function* lostVersions(
         if (!isBelow || (await judge(fileId, entry.policy!))?.state !== 'lost') continue
         // Moving a folder into the scope must not reveal its earlier history.
         const ownPath = kept.endedPathOf(file) ?? file.path
-        if (!(caller ? couldRead(ownPath, file.untilIndex) : isInScope(scope, ownPath))) continue
+        if (!(caller ? couldRead(ownPath, endOf(file.version ?? file)) : isInScope(scope, ownPath)))
+          continue
         const { id, version, sizeBytes, sha256 } = entry
         yield { id, version: kind === 'file' ? version : 0, sizeBytes, ...(sha256 && { sha256 }) }
       }

@@ -13,7 +13,7 @@ import {
 } from '../contents/index.js'
 import { type KeptFile, KeptFiles } from '../history/index.js'
 import { readNode } from '../members/index.js'
-import { clusterPins, ROOT_DIRECTORY } from '../namespace/index.js'
+import { clusterPins, endOf, ROOT_DIRECTORY } from '../namespace/index.js'
 import type { CallerOptions, Getter, View } from '../state-machine/index.js'
 import { pastAccess } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
@@ -68,9 +68,9 @@ export async function onlyCopiesOf(
   const kept = await KeptFiles.read(view, options)
   for await (const page of kept.all()) {
     for (const file of page) {
-      const { fileId, kind, names, path, untilIndex } = file
+      const { fileId, kind, names, path, version = file } = file
       if (names.length === 0 || !needsNode(fileId)) continue
-      if (!couldRead(kept.endedPathOf(file) ?? path, untilIndex)) onlyCopies++
+      if (!couldRead(kept.endedPathOf(file) ?? path, endOf(version))) onlyCopies++
       else add(kind === 'file' ? current : others, path + SUFFIXES[kind])
     }
   }

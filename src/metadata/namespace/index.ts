@@ -199,6 +199,7 @@ export {
 export { UndoWindows, undoWindows } from './undo-windows.js'
 export { chargedFolders, usageOf } from './usage.js'
 export {
+  endOf,
   isKeptVersion,
   isOnlyMarker,
   isVersioned,

@@ -18,6 +18,7 @@ import { isBucketName, s3BucketName } from './bucket-names.js'
 import { entryKey, entryRange } from './keys.js'
 import type { NamespaceTree } from './records.js'
 import type { DirectoryId } from './types.js'
+import { endOf } from './versioning.js'
 import { checkAttached, isAttached, pathOf } from './walk.js'
 
 type ScopeFolders = Folders & Pick<CallerRights, 'foldersAt'>
@@ -207,7 +208,7 @@ export class FolderScope {
    * since.
    */
   checkPast(past: PastVersion): void {
-    const then = this.#at(past.untilIndex)
+    const then = this.#at(endOf(past))
     then.#checkWritable(past.path)
     if (past.entry.kind === 'directory') then.#checkNothingReadOnlyIn(past.path)
     if (isAttached(this.#tree, past.directoryId)) this.checkEntry(past)

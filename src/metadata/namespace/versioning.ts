@@ -57,3 +57,11 @@ export function isKeptVersion(
   const madeAt = entry.kind === 'file' ? (entry.origin?.index ?? 0) : 0
   return isVersioned(versioning, madeAt) || isVersioned(versioning, untilIndex)
 }
+
+/**
+ * Returns the log index of the command after which a past version was no longer current. Check
+ * permissions against this, because `untilIndex` can move to a later delete marker.
+ */
+export function endOf(past: Pick<PastVersion, 'untilIndex' | 'currentUntilIndex'>): number {
+  return past.currentUntilIndex ?? past.untilIndex
+}

@@ -9,7 +9,7 @@ import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { DeleteMarker, PastVersion } from '../../../wire/state/types.js'
 import { LATER_MARKERS_MAX } from '../limits.js'
-import { isOnlyMarker } from '../versioning.js'
+import { endOf, isOnlyMarker } from '../versioning.js'
 import { checkNames, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceTransaction } from './transaction.js'
@@ -23,6 +23,8 @@ export const stackMarker = namespaceCommand({
   tag: 167,
   request: wire.StackMarker,
   result: wire.MarkerResult,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: (tx, { past: number, drop }) => {
     const past = tx.pastVersion(number)
@@ -35,7 +37,7 @@ export const stackMarker = namespaceCommand({
     }
     // Dropping the last marker can restore the object, so that case is left to `removeVersion`.
     if (markers.length === 0) throw versionsChanged()
-    tx.changePastVersion(number, withMarkers(past, markers))
+    setMarkers(tx, number, past, markers)
     return { newest: markers.at(-1)!.index }
   },
 })
@@ -99,13 +101,13 @@ export function moveMarkers(tx: NamespaceTransaction, from: number, to?: number)
   const ended = tx.pastVersion(from)
   if (ended === undefined || ended.isReplaced) return
   if (isOnlyMarker(ended)) tx.takePastVersion(from)
-  else tx.changePastVersion(from, withMarkers(ended, []))
+  else setMarkers(tx, from, ended, [])
   const target = to === undefined ? undefined : tx.pastVersion(to)
   if (target === undefined) return
   const own = markersOf(target)
   const { endedBy, endedActor, change } = own.length === 0 ? ended : target
   const markers = [...own, ...markersOf(ended)].slice(-1 - LATER_MARKERS_MAX)
-  tx.changePastVersion(to!, withMarkers({ ...target, endedBy, endedActor, change }, markers))
+  setMarkers(tx, to!, { ...target, endedBy, endedActor, change }, markers)
 }
 
 /** Returns the delete markers of a past version, oldest first. */
@@ -116,6 +118,21 @@ function markersOf({
   laterMarkers = [],
 }: PastVersion): DeleteMarker[] {
   return isReplaced ? [] : [{ index: untilIndex, timeMs: endedAtMs }, ...laterMarkers]
+}
+
+/**
+ * Replaces the delete markers of a past version. The first marker becomes its end, so version 2 of
+ * the commands keeps the original end, which decides who may see it.
+ */
+function setMarkers(
+  tx: NamespaceTransaction,
+  number: number,
+  past: PastVersion,
+  markers: readonly DeleteMarker[],
+): void {
+  const changed = withMarkers(past, markers)
+  const keepsEnd = tx.commandVersion >= 2 && changed.untilIndex !== past.untilIndex
+  tx.changePastVersion(number, { ...changed, ...(keepsEnd && { currentUntilIndex: endOf(past) }) })
 }
 
 function withMarkers(

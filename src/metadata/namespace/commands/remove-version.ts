@@ -17,6 +17,8 @@ export const removeVersion = namespaceCommand({
   type: 'removeVersion',
   tag: 166,
   request: wire.RemoveVersion,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: applyRemoveVersion,
 })

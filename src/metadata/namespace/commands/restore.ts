@@ -41,6 +41,8 @@ export const restore = namespaceCommand({
   tag: 59,
   request: wire.Restore,
   result: wire.PutResult,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: (tx, { items, by }) => {
     checkAuthor(by)
@@ -93,6 +95,7 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
   if (past.entry.kind === 'directory') {
     tx.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
     holdFolder(tx, past.entry.directoryId, owedMs)
+    if (isElsewhere && tx.commandVersion >= 2) tx.noteRestored(past, spot)
   }
   disposeEntry(tx, spot, { by, isReplaced, isUndone: true })
   tx.noteMoveInto(spot.directoryId)

@@ -25,6 +25,7 @@
 
 import { assert, UPLOADS_FOLDER } from '../../../base/index.js'
 import type {
+  ChangeNote,
   DirectoryRecord,
   EntryName,
   NamespaceEntry,
@@ -156,6 +157,8 @@ export class NamespaceTransaction implements NamespaceTree {
   /** The caller's display name, as recorded in file versions. */
   readonly actor: string | undefined
   readonly storesErrorKinds: boolean
+  /** The version of the command that is being applied. */
+  readonly commandVersion: number
   readonly #records: RecordTransaction
   readonly ledger: LedgerTransaction
   /** The storage policies of folders, including this command's changes. */
@@ -196,6 +199,7 @@ export class NamespaceTransaction implements NamespaceTree {
     this.isDevice = rights?.isDevice ?? false
     this.actor = rights?.actor
     this.storesErrorKinds = context.storesErrorKinds ?? false
+    this.commandVersion = context.commandVersion
     this.#records = new RecordTransaction(view)
     this.ledger = new LedgerTransaction(this.#records, context)
     this.version = index
@@ -832,8 +836,18 @@ export class NamespaceTransaction implements NamespaceTree {
     if (added.length === 0) return
     const note = { ...author, index: this.version, timeMs: this.nowMs, added }
     const movedFrom = move && { directoryId: move.from.directoryId, name: move.from.name }
-    const keptSinceMs = this.confirmedMs - windows.longestMs
-    new NotesTransaction(this.#records).add(movedFrom ? { ...note, movedFrom } : note, keptSinceMs)
+    this.#addNote(movedFrom ? { ...note, movedFrom } : note)
+  }
+
+  /** Records where a folder was before this command restored it to another location. */
+  noteRestored({ directoryId, name }: EntryName, to: EntryName): void {
+    const { version: index, nowMs: timeMs } = this
+    const moved = { added: [this.#noted(to)], movedFrom: { directoryId, name }, isRestored: true }
+    this.#addNote({ index, timeMs, by: '', change: index, ...moved })
+  }
+
+  #addNote(note: ChangeNote): void {
+    new NotesTransaction(this.#records).add(note, this.confirmedMs - this.windows.longestMs)
   }
 
   /** Removes an entry that was added at a log index from the change notes, if it is recent. */
