@@ -434,6 +434,11 @@ export class FilesService {
     if (!(await references.isPublicRoot(cid))) await network.forget([cid])
   }
 
+  /** Checks whether this node serves a CID to peers outside the cluster. */
+  isPublic(cid: CID, options: AbortOptions = {}): Promise<boolean> {
+    return this.#components.references.isPublicNow(cid, options)
+  }
+
   /**
    * Removes a pin at a person's request, and tells other peers to stop repairing its copies.
    *

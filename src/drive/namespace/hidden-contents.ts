@@ -2,15 +2,23 @@
  * Keeps people who have the whole drive from reading its hidden past by CID. Everybody else who
  * doesn't see the whole past is limited to some folders, and can't read by CID at all.
  *
+ * They may read what is public, and what the drive keeps outside of their hidden past. Any other
+ * CID is refused, because it may be a chunk of a hidden file, data that awaits garbage collection,
+ * or somebody's folder that lists those.
+ *
  * The state has no index from a CID to its files, but it counts their references. A CID is
  * hidden if the caller's hidden past accounts for all of them.
  */
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
+import { formatCid } from '../../content/index.js'
 import {
   type Caller,
   contentOf,
+  type DirectoryId,
+  detachedDirectories,
+  endOf,
   namedReferences,
   pastAccess,
   pastKeyOf,
@@ -20,6 +28,7 @@ import {
   type View,
   walkEntries,
 } from '../../metadata/index.js'
+import type { FilesService } from '../../publishing/index.js'
 import type { CallOptions } from '../../read/index.js'
 
 /** Number of people whose counts are cached. Each needs memory for every file hidden from them. */
@@ -34,9 +43,14 @@ interface HiddenCounts {
   counts: Promise<ReadonlyMap<string, number>>
 }
 
-/** Decides whether a content exists only in the part of the past that is hidden from a caller. */
+interface HiddenContentsComponents {
+  metadata: Pick<StateClient, 'read'>
+  files: Pick<FilesService, 'isPublic'>
+}
+
+/** Decides which CIDs a caller may read, if part of the past is hidden from them. */
 export class HiddenContents {
-  readonly #metadata: Pick<StateClient, 'read'>
+  readonly #components: HiddenContentsComponents
   readonly #cache = new LRUCache<string, HiddenCounts>({
     max: CACHED_MAX,
     ttl: CACHED_MS,
@@ -44,27 +58,32 @@ export class HiddenContents {
     updateAgeOnGet: true,
   })
 
-  constructor(metadata: Pick<StateClient, 'read'>) {
-    this.#metadata = metadata
+  constructor(components: HiddenContentsComponents) {
+    this.#components = components
   }
 
   /**
    * Checks that a caller with access to the whole drive may read a CID.
-   * @throws PERMISSION_DENIED if only the past from before they had access contains it
+   * @throws NOT_FOUND otherwise. The error doesn't reveal whether the hidden past contains it
    */
   async check(cid: CID, { caller, signal }: CallOptions): Promise<void> {
     if (caller === undefined) return
-    const view = await this.#metadata.read({ stale: true, signal })
-    const references = () => namedReferences(contentOf(view, cid.bytes))
-    if (seesWholePast(view, caller) || references() === 0) return
-    const isHiddenAsOf = async (index: number) => {
-      const counts = await this.#counts(view, caller, index)
-      return (counts.get(keyOf(cid.bytes)) ?? 0) >= references()
+    const { metadata, files } = this.#components
+    const local = await metadata.read({ stale: true, signal })
+    if (seesWholePast(local, caller)) return
+    const isVisible = async (view: View, leastIndex: number) => {
+      const references = () => namedReferences(contentOf(view, cid.bytes))
+      if (references() === 0) return false
+      const counts = await this.#counts(view, caller, leastIndex)
+      return references() > (counts.get(keyOf(cid.bytes)) ?? 0)
     }
     // The hidden past only shrinks, so outdated counts are good enough to allow a read.
-    if (!(await isHiddenAsOf(0)) || !(await isHiddenAsOf(view.appliedIndex))) return
-    throw new DpsError('PERMISSION_DENIED', 'this file was removed before you had access', {
-      hint: 'an admin can restore it',
+    if ((await isVisible(local, 0)) || (await files.isPublic(cid, signal && { signal }))) return
+    // The file may have just been stored through another member.
+    const latest = await metadata.read({ signal, onStale: () => {} })
+    if (await isVisible(latest, latest.appliedIndex)) return
+    throw new DpsError('NOT_FOUND', `none of the files that you may read is ${formatCid(cid)}`, {
+      hint: 'an admin can fetch it from other peers, or read it if it was removed before you had access',
     })
   }
 
@@ -84,14 +103,21 @@ async function countHidden(view: View, caller: Caller): Promise<Map<string, numb
   const counts = new Map<string, number>()
   const add = (fileId: Uint8Array) =>
     counts.set(keyOf(fileId), (counts.get(keyOf(fileId)) ?? 0) + 1)
+  const folders = new Set<DirectoryId>()
   for await (const page of pastVersions(view)) {
-    for (const { entry, path, untilIndex } of page) {
-      if (couldRead(path || '/', untilIndex)) continue
+    for (const version of page) {
+      const { entry, path, isHistoryOnly } = version
+      // An S3 version that only the history keeps no longer records when it ended.
+      if (!isHistoryOnly && couldRead(path || '/', endOf(version))) continue
       if (entry.kind === 'file') add(entry.fileId)
-      if (entry.kind !== 'directory') continue
-      for await (const { entries } of walkEntries(view, entry.directoryId, { isRemoved: true })) {
-        for (const { fileId } of entries) if (fileId) add(fileId)
-      }
+      if (entry.kind === 'directory') folders.add(entry.directoryId)
+    }
+  }
+  // A folder that was dropped from the trash keeps its files until the leader has pruned it.
+  for (const id of await detachedDirectories(view, Number.POSITIVE_INFINITY)) folders.add(id)
+  for (const id of folders) {
+    for await (const { entries } of walkEntries(view, id, { isRemoved: true })) {
+      for (const { fileId } of entries) if (fileId) add(fileId)
     }
   }
   return counts

@@ -138,7 +138,7 @@ export interface NamespaceComponents {
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader' | 'isIntact' | 'copiesOnline'>
-  files: Pick<FilesService, 'open' | 'complete'>
+  files: Pick<FilesService, 'open' | 'complete' | 'isPublic'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
   garbageBudget: GarbageBudget
@@ -195,7 +195,7 @@ export class Namespace {
     this.sync = new Sync({ ...shared, uploads: this.uploads })
     this.#putComponents = { ...shared, drafts, uploads: this.uploads }
     this.past = new PastVersions(components)
-    this.hidden = new HiddenContents(components.metadata)
+    this.hidden = new HiddenContents(components)
     this.stars = new Stars(components.metadata)
     const { metadata, files } = components
     this.sha1 = new Sha1Hasher({ metadata, files, running, namespace: this })
