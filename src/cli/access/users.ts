@@ -171,8 +171,14 @@ async function change(
   )
   const user = answer.user!
   noteCreated(context, answer)
-  if (canHidePast) notePast(context, user)
-  else if (user.role !== 'admin' && !options.showPast && (isNew || named.length > 0)) {
+  if (canHidePast) {
+    notePast(context, user)
+    if (options.showPast) {
+      context.note(
+        'that is everything that was at these paths, even in a deleted folder of the same name, but not the time before a folder was moved or renamed',
+      )
+    }
+  } else if (user.role !== 'admin' && !options.showPast && (isNew || named.length > 0)) {
     context.noteAsIs(
       `warning: ${name} also sees the earlier versions, trash and history of these folders, because not all machines run dps-node 0.5.0 or later`,
     )

@@ -16,7 +16,6 @@ import * as wire from '../../wire/state/messages.js'
 import type { FormerPath, Grant, NamespaceEntry } from '../../wire/state/types.js'
 import {
   type DirectoryId,
-  isInScope,
   keepDirectory,
   ROOT_DIRECTORY,
   readEntry,
@@ -34,6 +33,7 @@ import {
 } from '../state-machine/index.js'
 import { fitsInRecord } from './limits.js'
 import { isDisplaced } from './links.js'
+import { innermostGrant } from './past-reach.js'
 import { rightsOfUser, S3_KEYS, storedRights, TOKENS, tokenKey, USERS, userKey } from './records.js'
 
 const GRANTS = recordCodec('the grants of a holder', wire.Grants)
@@ -319,9 +319,7 @@ export function isMissing(state: Getter, path: string): boolean {
  * contains it. A grant that is derived from another one therefore covers the same past.
  */
 export function inheritedPaths(sources: readonly Grant[], path: string): FormerPath[] {
-  const [source] = sources
-    .filter((grant) => !grant.isSuspended && isInScope([grant.path], path))
-    .sort((a, b) => b.path.length - a.path.length)
+  const source = innermostGrant(sources, path)
   return (source?.formerPaths ?? []).map((each) => ({
     ...each,
     path: each.path && movedPath(path, source!.path, each.path),

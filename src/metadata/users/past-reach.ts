@@ -43,12 +43,17 @@ export function turningPoints({ formerPaths, sinceIndex, earlierReach = [] }: Gr
   ]
 }
 
-/** Returns the granted folders whose past is visible from before the holder had access. */
+/**
+ * Returns the folders whose past is visible from before the holder had access. They include those
+ * that a wider folder has replaced, under the paths that they had when they were granted.
+ */
 export function pathsWithPast(grants: readonly Grant[]): string[] {
   const shown = giving(grants).flatMap((grant) => (coversWholePast(grant) ? grant.path : []))
-  return grants.flatMap(({ path, isSuspended }) =>
-    !isSuspended && isInScope(shown, path) ? path : [],
-  )
+  const granted = grants.filter(({ path, isSuspended }) => !isSuspended && isInScope(shown, path))
+  const replaced = giving(grants)
+    .flatMap((grant) => (!coversWholePast(grant) && grant.earlierReach) || [])
+    .filter(({ afterIndex }) => afterIndex === 0)
+  return [...new Set([...granted, ...replaced].map(({ path }) => path))]
 }
 
 /** Returns the latest start of the grants that hide their past, or 0 if there are none. */
@@ -70,7 +75,7 @@ export interface GrantEdit {
 /**
  * Adds the fields that limit its past to one of a user's grants after an edit. A folder that the
  * user keeps also keeps its start. If the edit replaces a folder with a wider or narrower one, the
- * part that they have in common keeps it too.
+ * part that they have in common keeps it too, and an opt-in stays with that part.
  */
 export function withStart(grant: Grant, edit: GrantEdit): Grant {
   const { path } = grant
@@ -80,12 +85,12 @@ export function withStart(grant: Grant, edit: GrantEdit): Grant {
   const isHidden = edit.hidePast?.includes(path) ?? false
   const sinceIndex = old && !isHidden ? old.sinceIndex : (old?.sinceIndex ?? edit.index)
   if (sinceIndex === undefined) return grant
-  const isShown = old
-    ? old.showsPast
-    : dropped.some((each) => coversWholePast(each) && isInScope([each.path], path))
+  // The new grant has the former paths of this one, so no other one may vouch for their past.
+  const outer = innermostGrant(edit.before, path)
+  const isShown = old ? old.showsPast : outer && dropped.includes(outer) && coversWholePast(outer)
   const showsPast = !isHidden && (isShown || edit.showPast?.includes(path))
   const replaced = dropped.flatMap((each) => {
-    if (isInScope([path], each.path)) return reachOf(each)
+    if (isInScope([path], each.path)) return [...shownPastOf(each), ...reachOf(each)]
     return isInScope([each.path], path) ? overlap(namesOf(grant), reachOf(each)) : []
   })
   const untilStart = overlap(replaced, [{ path: '/', afterIndex: 0, untilIndex: sinceIndex }])
@@ -99,6 +104,13 @@ export function withStart(grant: Grant, edit: GrantEdit): Grant {
     ...(showsPast && { showsPast }),
     ...(earlierReach.length > 0 && { earlierReach }),
   }
+}
+
+/** Returns the innermost grant that is in effect and contains a path. */
+export function innermostGrant(grants: readonly Grant[], path: string): Grant | undefined {
+  return grants
+    .filter((grant) => !grant.isSuspended && isInScope([grant.path], path))
+    .sort((a, b) => b.path.length - a.path.length)[0]
 }
 
 function coversWholePast({ sinceIndex, showsPast }: Grant): boolean {
@@ -122,6 +134,12 @@ function reachOf(grant: Grant): ReachSpan[] {
   const { sinceIndex: afterIndex = 0, earlierReach = [] } = grant
   const started = { path: '/', afterIndex, untilIndex: Number.MAX_SAFE_INTEGER }
   return [...earlierReach, ...overlap(namesOf(grant), [started])]
+}
+
+/** Returns the part of the past from before a grant's start that an admin has chosen to show. */
+function shownPastOf(grant: Grant): ReachSpan[] {
+  const before = { path: '/', afterIndex: 0, untilIndex: grant.sinceIndex ?? 0 }
+  return grant.showsPast ? overlap(namesOf(grant), [before]) : []
 }
 
 /** Returns the paths and periods that both lists cover. */

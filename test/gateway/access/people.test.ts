@@ -133,6 +133,7 @@ test('user: --show-past and --hide-past apply to the named folders, or else to a
   expect(await pastAfter('user set ann --show-past')).toEqual(['/ann', '/photos'])
   expect(await pastAfter('user set ann --add-path /ann --hide-past')).toEqual(['/photos'])
   expect(await pastAfter('user add bob --show-past')).toEqual(['/bob'])
+  expect((await run('user set bob --show-past')).stderr).toContain('but not the time before')
   expect((await run('user add mum --role admin --show-past')).stderr).toContain('always sees')
   expect((await run('audit')).stdout).toContain('past of /photos shown')
 })
