@@ -269,7 +269,8 @@ export class History {
       const lost = this.#components.reportedLost?.()
       const states = keptStates(view, store, options.caller)
       const found = await inTurns(findMissing(store, states, view, lost), options)
-      return { ...found, unreadStates: retainedBlocks(view).length - found.states }
+      const unreadStates = readableBlocks(view, options.caller).length - found.states
+      return { ...found, unreadStates }
     } finally {
       done()
     }
@@ -555,10 +556,14 @@ function visibleBlock(
   return scope.length === 0 ? undefined : { ...block, isPartlyHidden: true }
 }
 
+/** Returns the retained blocks whose states the caller may read in full, oldest first. */
+function readableBlocks(view: View, caller: Caller | undefined) {
+  return retainedBlocks(view).filter(({ index }) => pastScope(view, caller, index) === undefined)
+}
+
 /** Returns the retained states that this node has and the caller may read in full, oldest first. */
 function keptStates(view: View, store: PageStore, caller: Caller | undefined): KeptState[] {
-  return retainedBlocks(view).flatMap(({ height, timeMs, index }) => {
-    if (pastScope(view, caller, index) !== undefined) return []
+  return readableBlocks(view, caller).flatMap(({ height, timeMs, index }) => {
     const version = store.versions.find((stored) => stored.index === index)
     return version === undefined ? [] : [{ height, timeMs, version }]
   })

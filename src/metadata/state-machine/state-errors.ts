@@ -54,7 +54,7 @@ const BUDGETS: Record<string, BudgetTexts> = {
     hint: (path) =>
       `empty the trash, including earlier versions: dps-node trash empty --all ${path}`,
     hintBelow: (path) =>
-      `empty your trash, including earlier versions (only an admin can delete those that came with a moved folder): dps-node trash empty --all ${path}`,
+      `empty your trash, including earlier versions (only an admin can delete those from before you had access, or that came with a moved folder): dps-node trash empty --all ${path}`,
   },
   history: {
     limit: 'the limit for its files and their entire history',
