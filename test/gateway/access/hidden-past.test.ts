@@ -3,6 +3,7 @@
 import { beforeAll, describe, expect, test } from 'vitest'
 import type { Init, SetUserRequest } from '../../../src/api-protocol/index.js'
 import { ApiClient } from '../../../src/client/index.js'
+import { cidOf as cidOfChunk, formatCid, sha256 } from '../../../src/content/index.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
 import { S3Client, valuesOf } from '../../support/s3-client.js'
@@ -65,6 +66,9 @@ async function person(paths: string[], more: Init<SetUserRequest> = {}) {
 }
 
 describe.each(['a folder', 'the whole drive'])('a new person with %s', (reach) => {
+  /** Somebody who is limited to a folder can't use CIDs at all. */
+  const refusal = reach === 'a folder' ? DENIED : MISSING
+
   /** Deletes one file, moves one away and redacts a third, and only then shares their folder. */
   async function tidyAndShare() {
     const trip = unique()
@@ -88,9 +92,9 @@ describe.each(['a folder', 'the whole drive'])('a new person with %s', (reach) =
       expect(await get(`/v1/${route}${trip}/plan?past=${past}`)).toBe(404)
     }
     for (const cid of cids) {
-      expect(await get(`/v1/content/${cid}`)).toBe(403)
-      await expect(client.content.readSmallFiles({ cids: [cid] })).rejects.toMatchObject(DENIED)
-      await expect(client.content.stat({ cid })).rejects.toMatchObject(DENIED)
+      expect(await get(`/v1/content/${cid}`)).toBe(refusal === DENIED ? 403 : 404)
+      await expect(client.content.readSmallFiles({ cids: [cid] })).rejects.toMatchObject(refusal)
+      await expect(client.content.stat({ cid })).rejects.toMatchObject(refusal)
     }
     expect(await trash()).toEqual([])
     expect(await collect(client.history.listBlocks({}))).toEqual([])
@@ -99,6 +103,8 @@ describe.each(['a folder', 'the whole drive'])('a new person with %s', (reach) =
     await expect(collect(listing)).rejects.toMatchObject(MISSING)
     await expect(collect(client.history.exportHistory({}))).rejects.toMatchObject(DENIED)
     await expect(client.history.findInHistory({ path: `${trip}/plan` })).rejects.toThrow()
+    if (reach === 'the whole drive')
+      expect(await client.history.checkSealedContents({})).toMatchObject({ unreadStates: 0 })
 
     const after = await seal()
     await put(`${trip}/plan`, 'third')
@@ -120,7 +126,7 @@ describe.each(['a folder', 'the whole drive'])('a new person with %s', (reach) =
     ])
       await expect(attempt()).rejects.toMatchObject(MISSING)
     const naming = client.namespace.putContent({ cid, path: `${trip}/y` })
-    await expect(naming).rejects.toMatchObject(DENIED)
+    await expect(naming).rejects.toMatchObject(refusal)
     await client.edit.closeFile({ handle, discard: true })
     const undone = await collect(client.versions.undo({ path: trip, sinceMs: 1 }))
     const paths = undone.flatMap(({ entries }) => entries.map(({ path }) => path))
@@ -162,10 +168,27 @@ test('somebody with the whole drive reads a CID while a file that they may see h
   const cid = await cidOf(`${top}/gone`)
   await remove(`${top}/gone`)
   const { get, client } = await person(['/'])
-  expect(await get(`/v1/content/${cid}`)).toBe(403)
+  expect(await get(`/v1/content/${cid}`)).toBe(404)
   expect((await client.cluster.onlyCopies({})).examples.join()).not.toMatch(/trash|earlier/)
   await owner.versions.restore({ path: `${top}/gone` })
   expect(await get(`/v1/content/${cid}`)).toBe(`${top}/gone`)
+})
+
+test('somebody with the whole drive reads no dropped data or chunks by CID, but what is published', async () => {
+  const top = unique()
+  for (const name of ['dropped', 'trashed']) await put(`${top}/${name}`)
+  const dropped = await cidOf(`${top}/dropped`)
+  const chunk = formatCid(cidOfChunk('chunk', sha256(Buffer.from(`${top}/trashed`))))
+  for (const name of ['dropped', 'trashed']) await remove(`${top}/${name}`)
+  await owner.versions.emptyTrash({ path: `${top}/dropped`, force: true })
+  const { get } = await person(['/'])
+  const unlimited = holderOf((await owner.access.createToken({ paths: ['/'] })).secret)
+  for (const cid of [dropped, chunk]) {
+    expect(await unlimited.get(`/v1/content/${cid}`)).toContain(top)
+    expect(await get(`/v1/content/${cid}`)).toBe(404)
+  }
+  const { cid } = await owner.publish({ text: `published ${top}` })
+  expect(await get(`/v1/content/${cid}`)).toBe(`published ${top}`)
 })
 
 test('admins and tokens for no user see the whole past, and what a person creates does not', async () => {
@@ -221,6 +244,19 @@ test('an opt-in stays with a narrower folder, and does not spread to a wider one
   expect((await edit({ paths: [`${top}/in`] })).pastPaths).toEqual([`${top}/in`])
   await edit({ paths: [top, `${top}/in`] })
   expect(await (await pair()).trash()).toEqual(['inside'])
+  expect((await edit({ paths: [top] })).pastPaths).toEqual([`${top}/in`])
+  expect(await (await pair()).trash()).toEqual(['inside'])
+  expect((await edit({ hidePast: [top] })).pastPaths).toEqual([])
+  expect(await (await pair()).trash()).toEqual([])
+})
+
+test('an opt-in does not pass to a folder that was moved in from elsewhere', async () => {
+  const [top, away] = [unique(), unique()]
+  await discard(`${away}/sub/secret`)
+  const { edit, pair } = await person([top, away], { showPast: [top] })
+  await move(away, `${top}/in`)
+  await edit({ paths: [`${top}/in`, `${top}/in/sub`] })
+  expect(await (await pair()).trash()).toEqual([])
 })
 
 test('an opt-in does not show the snapshots of another folder that had the name', async () => {
@@ -243,6 +279,22 @@ test('a folder that is moved out and back hides the time in between, even from u
   expect(await trash()).toEqual(['first'])
   expect(await get(`/v1/files${top}/in/secret?at=${height}`)).toBe(404)
   await expect(collect(client.versions.undo({ change }))).rejects.toMatchObject(MISSING)
+})
+
+test('undo reveals no earlier names in a private folder that was restored into a shared one', async () => {
+  const [top, away] = [unique(), unique()]
+  const { client } = await person([top])
+  await put(`${away}/secret name`)
+  const { version: change } = await move(`${away}/secret name`, `${away}/plain`)
+  await remove(away)
+  await owner.versions.restore({ path: away, to: `${top}/in` })
+  await expect(collect(client.versions.undo({ change }))).rejects.toMatchObject(MISSING)
+  const { version: later } = await move(`${top}/in/plain`, `${top}/in/renamed`)
+  await collect(client.versions.undo({ change: later }))
+  expect(
+    JSON.stringify(await collect(client.versions.undo({ path: `${top}/in`, sinceMs: 1 }))),
+  ).not.toMatch(/secret/)
+  expect(await cidOf(`${top}/in/plain`)).not.toBe('')
 })
 
 test("a person's S3 key neither lists, reads nor uncovers earlier versions", async () => {
@@ -270,4 +322,27 @@ test("a person's S3 key neither lists, reads nor uncovers earlier versions", asy
   await s3.send('DELETE', `/kept/gone?versionId=${marker}`)
   expect((await s3.send('GET', '/kept/gone')).status).toBe(404)
   expect((await admin.send('GET', `/kept/plan?versionId=${ids[1]}`)).text).toBe('secret')
+})
+
+test('a hidden S3 version stays hidden when it takes over a later delete marker', async () => {
+  const admin = new S3Client(await owner.s3.createKey({}))
+  const send = async (...request: Parameters<S3Client['send']>) =>
+    (await admin.send(...request)).headers.get('x-amz-version-id')!
+  const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+  await send('PUT', '/marked')
+  await send('PUT', '/marked?versioning', { body })
+  const plan = await send('PUT', '/marked/plan', { body: 'secret' })
+  const redacted = await send('PUT', '/marked/plan', { body: 'redacted' })
+  const gone = await send('PUT', '/marked/gone', { body: 'secret' })
+  const marker = await send('DELETE', '/marked/gone')
+  const { name: user, trash } = await person(['/marked'])
+  const s3 = new S3Client(await owner.s3.createKey({ user }))
+  for (const key of ['plan', 'gone']) await send('DELETE', `/marked/${key}`)
+  await send('DELETE', `/marked/plan?versionId=${redacted}`)
+  await send('DELETE', `/marked/gone?versionId=${marker}`)
+  for (const url of [`/marked/plan?versionId=${plan}`, `/marked/gone?versionId=${gone}`]) {
+    expect((await admin.send('GET', url)).text).toBe('secret')
+    expect.soft((await s3.send('GET', url)).status, url).toBe(404)
+  }
+  expect(await trash()).toEqual([])
 })

@@ -14,6 +14,7 @@ import { beforeAll, expect, test } from 'vitest'
 import type { PathEntry } from '../../../src/api-protocol/index.js'
 import { accessAt, rankOf, toDpsError } from '../../../src/base/index.js'
 import { ApiClient } from '../../../src/client/index.js'
+import { isInScope } from '../../../src/metadata/index.js'
 import { generator } from '../../metadata/random.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
@@ -60,6 +61,8 @@ class Household {
   readonly log: string[] = []
   /** How often a user has tried to read something from the past that they must not see. */
   forbiddenReads = 0
+  /** The URL parameters with which a user has read the past. Otherwise a 404 would prove nothing. */
+  readonly readWith = new Set<string>()
   readonly #drive = new Drive(peer)
   readonly #top = this.#drive.path
   readonly #owner = peer.client
@@ -78,6 +81,8 @@ class Household {
   readonly #newest = new Map<string, Holder>()
   /** Every location that each content has had. */
   readonly #places = new Map<string, Entry[]>()
+  /** Every path that each folder has had. */
+  readonly #folderPaths = new Map<number, Set<string>>()
   readonly #snapshots: { height: number; entries: Entry[] }[] = []
   #files = 0
 
@@ -275,12 +280,16 @@ class Household {
       const listed = await collect(client!.versions.listTrash({ all: true }))
       const leaked = listed.flatMap(({ versions }) => versions).filter(isForbidden)
       expect(leaked, `the trash of ${name}`).toEqual([])
-      for (const { url } of past.filter(isForbidden)) {
-        if (accessAt({ paths }, url.split('?')[0]!) === 'none') continue
-        const request = { method: 'HEAD', headers: { authorization: `Bearer ${secret}` } }
-        const { status } = await fetch(`${peer.node.api.url}/v1/files${url}`, request)
-        expect(status, `${name} reads ${url}`).toBe(404)
+      const request = { method: 'HEAD', headers: { authorization: `Bearer ${secret}` } }
+      const read = (url: string) => fetch(`${peer.node.api.url}/v1/files${url}`, request)
+      const own = past.filter(({ url }) => accessAt({ paths }, url.split('?')[0]!) !== 'none')
+      for (const { url } of own.filter(isForbidden)) {
+        expect((await read(url)).status, `${name} reads ${url}`).toBe(404)
         this.forbiddenReads++
+      }
+      for (const { url } of own.filter(({ cid }) => cid)) {
+        const [, parameter = ''] = /\?(\w+)=/.exec(url)!
+        if (!this.readWith.has(parameter) && (await read(url)).ok) this.readWith.add(parameter)
       }
     }
   }
@@ -311,11 +320,10 @@ class Household {
     return name
   }
 
-  /** Lets a user know what has ever been in a folder, or in another one of the same name. */
+  /** Lets a user know what has ever been at a path that a folder has had. */
   #optIn(user: string, folder: string): void {
     const { id } = this.#entries.find(({ path }) => path === folder)!
-    const name = folder.slice(folder.lastIndexOf('/'))
-    const isInside = ({ above, path }: Entry) => above.includes(id) || path.includes(`${name}/`)
+    const isInside = ({ path }: Entry) => isInScope([...this.#folderPaths.get(id)!], path)
     for (const [cid, places] of this.#places)
       if (places.some(isInside)) this.#known.get(user)!.add(cid)
   }
@@ -392,6 +400,8 @@ class Household {
     await walk(this.#top, [0])
     this.#entries = entries
     const files = entries.filter(({ kind }) => kind === 'file')
+    for (const { id, path } of entries.filter(({ kind }) => kind === 'directory'))
+      this.#folderPaths.set(id, new Set(this.#folderPaths.get(id)).add(path))
     for (const file of files)
       this.#places.set(file.cid, [...(this.#places.get(file.cid) ?? []), file])
     for (const user of (await this.#owner.access.listUsers({})).users) {
@@ -437,4 +447,5 @@ test.each(SEEDS)('tidying up never widens access, with seed %i', async (seed) =>
   }
   expect(household.log.filter((line) => line.endsWith('done')).length).toBeGreaterThan(STEPS / 4)
   expect(household.forbiddenReads).toBeGreaterThan(0)
+  expect(household.readWith.size).toBeGreaterThan(0)
 })
