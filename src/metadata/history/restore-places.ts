@@ -14,6 +14,7 @@ import { type AbortOptions, DpsError } from '../../base/index.js'
 import { isPublicPolicy } from '../contents/index.js'
 import {
   type DirectoryId,
+  endOf,
   folderPolicies,
   isBucketName,
   leadsToScope,
@@ -208,7 +209,7 @@ export class RestorePlaces {
     const folder = await this.#folderOf(version)
     const byName = wanted?.slice(0, -1) ?? this.#home(folder)
     const moment = {
-      index: version.untilIndex,
+      index: endOf(version),
       timeMs: version.endedAtMs,
       path: version.path || '/',
     }
