@@ -18,7 +18,7 @@ import { useByline } from '../ui/use-byline'
 import { FolderLimit } from './folder-limit'
 import { PhotoDetails } from './photo-details'
 import { PublicAccess } from './public-access'
-import { Glyph, sizeOf } from './row'
+import { Glyph, itemsOf, sizeOf } from './row'
 import { totalOf } from './selection-bar'
 import { ShareButton } from './share-box'
 import { Versions } from './versions'
@@ -134,8 +134,9 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
       <section>
         <h2 className="lead">{entry.name}</h2>
         <p className="small muted">
-          {kindName(entry)} · {entry.kind === 'directory' && `${plural(entry.entries, 'item')} · `}
-          {sizeOf(entry)}
+          {[kindName(entry), entry.kind === 'directory' && itemsOf(entry), sizeOf(entry)]
+            .filter(Boolean)
+            .join(' · ')}
           <br />
           <span title={formatExactTime(entry.changedAt)}>
             Changed {formatTimeInSentence(entry.changedAt)} {byline}

@@ -1,8 +1,10 @@
 /** The content of a row in the list view. */
+
 import { createContext, type KeyboardEvent, useContext, useRef } from 'react'
 import { type Entry, parentOf } from '../api/drive'
 import { useThumbnail } from '../preview/use-thumbnail'
 import { nameOf } from '../state/actions'
+import { mayUse, person } from '../state/person'
 import { place } from '../state/place'
 import { starred } from '../state/stars'
 import { useStore } from '../state/store'
@@ -21,6 +23,14 @@ export interface Renaming {
 export const RenamingContext = createContext<Renaming>({ path: undefined, end: () => {} })
 
 /**
+ * Formats the number of items in a folder. Returns '' for a folder that only leads to the user's
+ * own, because the node doesn't reveal its count.
+ */
+export function itemsOf({ path, entries }: Entry): string {
+  return entries > 0 || mayUse(person.value, path) ? plural(entries, 'item') : ''
+}
+
+/**
  * Formats an entry's size for display. Falls back to the item count for folders without a known
  * size.
  */
@@ -29,15 +39,16 @@ export function sizeOf(entry: Entry): string {
   if (kind === 'symlink') return ''
   // Only folder listings include the total size of a folder.
   if (kind === 'directory' && sizeBytes === 0) {
-    return entry.entries === 0 ? 'Empty' : plural(entry.entries, 'item')
+    const items = itemsOf(entry)
+    return items && entry.entries === 0 ? 'Empty' : items
   }
   return `${sizeIsPartial ? 'over ' : ''}${formatBytes(sizeBytes)}`
 }
 
 function underline(entry: Entry): string {
   const time = formatTime(entry.changedAt)
-  const size = entry.kind === 'directory' ? plural(entry.entries, 'item') : sizeOf(entry)
-  return `${time} · ${size}`
+  const size = entry.kind === 'directory' ? itemsOf(entry) : sizeOf(entry)
+  return size ? `${time} · ${size}` : time
 }
 
 /** Shows an entry's thumbnail, or an icon for its type if there is no thumbnail. */

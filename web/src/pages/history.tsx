@@ -4,7 +4,7 @@ import { type Entry, listFolderAt } from '../api/drive'
 import { type Block, listBlocks, restoreAt, seal } from '../api/history'
 import type { ApiError } from '../api/rpc'
 import { RestoreButton } from '../drive/restore-button'
-import { KindGlyph } from '../drive/row'
+import { itemsOf, KindGlyph } from '../drive/row'
 import { sortEntries } from '../drive/sorting'
 import { nameOf, readErrorOf, report, reportReadError } from '../state/actions'
 import { folderStore, readFolder, refreshAround } from '../state/folders'
@@ -253,9 +253,7 @@ function PastEntry({ entry, since, onOpen, onBringBack, onCopy }: PastEntryProps
         </button>
       )}
       <span className="changed">{formatTime(entry.changedAt)}</span>
-      <span className="size">
-        {isFolder ? plural(entry.entries, 'item') : formatBytes(entry.sizeBytes)}
-      </span>
+      <span className="size">{isFolder ? itemsOf(entry) : formatBytes(entry.sizeBytes)}</span>
       <span className={since.isSame ? 'state faint' : 'state'}>{since.text}</span>
       {!since.isSame && (
         <RestoreButton path={path} isNamed onRestore={() => onBringBack(path)} onCopy={onCopy} />
