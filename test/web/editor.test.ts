@@ -1,7 +1,7 @@
 // @module-tag full
 /** Creating, editing and previewing text files. */
 import { readFileSync } from 'node:fs'
-import type { Page } from 'playwright-core'
+import type { Locator, Page } from 'playwright-core'
 import { afterAll, describe, expect, test } from 'vitest'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import {
@@ -40,6 +40,20 @@ const unexpected = (errors: string[]) =>
 const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le')
 const latin1 = (text: string) => Buffer.from(text, 'latin1')
 const PICTURE = '<svg xmlns="http://www.w3.org/2000/svg" width="64" height="48"/>'
+const LINES = Array.from({ length: 200 }, (_, at) => `line ${at + 1}\n\n`).join('')
+
+/** Returns which ends of a run of elements can't be scrolled into view. */
+function hiddenEnds(elements: Locator): Promise<string[]> {
+  return elements.evaluateAll((all) =>
+    (['start', 'end'] as const).filter((block) => {
+      const element = all.at(block === 'start' ? 0 : -1)!
+      element.scrollIntoView({ block })
+      const { left, width, top, bottom } = element.getBoundingClientRect()
+      const y = block === 'start' ? top + 2 : bottom - 2
+      return !element.contains(document.elementFromPoint(left + width / 2, y))
+    }),
+  )
+}
 
 describe.skipIf(!hasBrowser)('editor', () => {
   test('creates a note, never over an existing file, and asks before discarding', async () => {
@@ -227,6 +241,51 @@ describe.skipIf(!hasBrowser)('editor', () => {
     expect(await storage(next)).not.toContain('draft')
   })
 
+  test('a draft is offered with its time after its file has moved', async () => {
+    const { node, page, read } = await openWith({ '/a.txt': 'a' })
+    const context = page.context()
+    await edit(page, 'a.txt')
+    await context.setOffline(true)
+    await append(page, ' offline')
+    await page.keyboard.press('ControlOrMeta+s')
+    await alert(page, 'not responding')
+    const url = page.url()
+    await page.close()
+    await node.ok(['mv', '/a.txt', '/b.txt'])
+    await putFiles(node, { '/a.txt': 'another file' })
+    await context.setOffline(false)
+    const next = await context.newPage()
+    await next.goto(url)
+    await next.getByText(/unsaved changes to a\.txt \(\w+, \d\d:\d\d\)/).waitFor()
+    await edit(next, 'b.txt')
+    await next.getByRole('dialog').getByText('unsaved changes to b.txt').waitFor()
+    await button(next, 'Continue editing').click()
+    await textArea(next).getByText('a offline').waitFor()
+    await save(next)
+    expect([await read('/a.txt'), await read('/b.txt')]).toEqual(['another file', 'a offline'])
+  })
+
+  test('comparing and saving a copy follow a file that was renamed after a conflict', async () => {
+    const { node, page, read } = await openWith({ '/shop.md': LINES })
+    await edit(page, 'shop.md')
+    await append(page, 'mine')
+    await putFiles(node, { '/shop.md': `${LINES}theirs` })
+    await button(page, 'Save').click()
+    await alert(page, 'the file has changed')
+    await node.ok(['mv', '/shop.md', '/list.md'])
+    await button(page, 'Compare').click()
+    await expect.poll(() => page.locator('mark').allTextContents()).toEqual(['theirs\n', 'mine\n'])
+    await page.getByRole('dialog', { name: 'Edit list.md' }).waitFor()
+    for (const side of await page.locator('.marked').all())
+      expect(await hiddenEnds(side.locator('> *'))).toEqual([])
+    await button(page, 'Preview').click()
+    expect(await hiddenEnds(page.getByRole('dialog').locator('.markdown > *'))).toEqual([])
+    await node.ok(['mv', '/list.md', '/food.md'])
+    await save(page, 'Save as a copy')
+    expect(await read('/food 2.md')).toBe(`${LINES}mine`)
+    expect((await requestFile(node, '/shop.md')).status).toBe(404)
+  })
+
   test('text survives a full folder and an expired session, but not a change of user', async () => {
     const node = await spawnNode()
     await node.ok(['mkdir', '/home'])
@@ -295,6 +354,36 @@ describe.skipIf(!hasBrowser)('editor', () => {
 })
 
 describe.skipIf(!hasBrowser)('text previews', () => {
+  test('readers and guests can scroll through a long text, and correct its encoding', async () => {
+    const node = await spawnNode()
+    await node.ok(['mkdir', '-p', '/h/tax'])
+    await putFiles(node, {
+      '/h/tax/long.txt': LINES,
+      '/h/tax/long.md': LINES,
+      '/h/tax/polish.txt': latin1(`Za\xbf\xf3\xb3\xe6 g\xea\x9cl\xb9${'\n'.repeat(200)}`),
+    })
+    const password = await addUser(node, 'mira', ['--path', '/h/tax', '--role', 'reader'])
+    const [link] = /http\S+#share=\S+/.exec((await node.ok(['share', '/h/tax'])).stdout)!
+    for (const isGuest of [false, true]) {
+      const url = isGuest ? `${node.api}/${new URL(link).hash}` : `${node.api}/#/h/tax`
+      const { page } = await openPage(url, { isPhone: isGuest })
+      if (!isGuest) await logIn(page, 'mira', password)
+      const viewer = page.getByRole('dialog')
+      const text = viewer.locator('pre.text, .markdown')
+      for (const name of ['long.txt', 'long.md', 'polish.txt']) {
+        await page.keyboard.press('Escape')
+        await (isGuest ? page.getByText(name, { exact: true }).click() : row(page, name).dblclick())
+        await text.waitFor()
+        await expect.poll(() => hiddenEnds(text), { message: name }).toEqual([])
+        expect(await viewer.getByLabel('Encoding').count()).toBe(name === 'polish.txt' ? 1 : 0)
+      }
+      await viewer.getByLabel('Encoding').press('ArrowLeft')
+      await viewer.getByLabel('Encoding').selectOption('windows-1250')
+      await viewer.getByText('Zażółć gęślą').waitFor()
+      expect(await barriers(page)).toEqual([])
+    }
+  })
+
   test('users and guests see any encoding, tables, and only the pictures that they may', async () => {
     const node = await spawnNode()
     for (const folder of ['/in', '/private']) await node.ok(['mkdir', folder])
@@ -339,3 +428,19 @@ describe.skipIf(!hasBrowser)('text previews', () => {
     }
   })
 })
+
+test.skipIf(!hasBrowser)(
+  'a folder that only leads to a user’s own is not called empty',
+  async () => {
+    const node = await spawnNode()
+    await node.ok(['mkdir', '-p', '/h/tax/2026'])
+    const password = await addUser(node, 'mira', ['--path', '/h/tax', '--role', 'reader'])
+    const { page } = await openPage(`${node.api}/#/h/tax`)
+    await logIn(page, 'mira', password)
+    expect(await row(page, '2026').textContent()).toMatch(/0 items.*Empty/)
+    await page.goto(`${node.api}/#/`)
+    await row(page, 'h').click()
+    await page.getByRole('heading', { name: 'h', exact: true }).waitFor()
+    expect(await page.locator('body').textContent()).not.toMatch(/0 items|Empty/)
+  },
+)

@@ -1,11 +1,11 @@
 /** The entrances to the text editor. */
 import { Suspense } from 'react'
-import type { Entry } from '../api/drive'
 import { nameOf } from '../state/actions'
 import { drafts, removeDraft } from '../state/drafts'
 import { edited } from '../state/editing'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
+import { formatExactTime, formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { dialogOnDemand } from '../ui/on-demand'
 
@@ -21,28 +21,37 @@ export function Editing() {
 }
 
 /** Lists the unsaved texts in this browser, or only those of one file, and offers to reopen them. */
-export function DraftNotes({ of, except }: { of?: Pick<Entry, 'path'>; except?: string }) {
+export function DraftNotes({
+  of,
+  except,
+}: {
+  of?: { path: string; id: number | undefined }
+  except?: string
+}) {
   const all = useStore(drafts).filter(({ user }) => user === person.value.user)
   if (useStore(edited) && !of) return null
   const discard = (key: string, path: string) => {
     if (confirm(`Discard your unsaved changes to “${nameOf(path)}”?`)) removeDraft(key)
   }
   return all
-    .filter(({ key, path }) => !of || (of.path === path && key !== except))
-    .map(({ key, path }) => (
+    .filter(({ path, id }) => !of || of.path === path || (id !== undefined && of.id === id))
+    .filter(({ key }) => key !== except)
+    .map(({ key, path, keptAt }) => (
       <div key={key} className="note offer" role="status">
         <Icon name="rename" small />
         <p className="grow">
-          This browser has unsaved changes to <b title={path}>{nameOf(path)}</b>.
+          This browser has unsaved changes to{' '}
+          <b title={of?.path ?? path}>{nameOf(of?.path ?? path)}</b> (
+          <span title={formatExactTime(keptAt)}>{formatTimeInSentence(keptAt)}</span>).
         </p>
         <span className="buttons">
-          <button type="button" className="btn tiny" onClick={() => discard(key, path)}>
+          <button type="button" className="btn tiny" onClick={() => discard(key, of?.path ?? path)}>
             Discard
           </button>
           <button
             type="button"
             className="btn tiny line"
-            onClick={() => edited.set({ draftKey: key })}
+            onClick={() => edited.set({ draftKey: key, movedTo: of?.path })}
           >
             Continue editing
           </button>

@@ -99,17 +99,29 @@ export class TextEdit {
     return edit
   }
 
-  /** Takes over a stored draft. This needs no connection, unless an encoder has to be loaded. */
-  static async resume(key: string): Promise<TextEdit> {
+  /**
+   * Takes over a stored draft. This needs no connection, unless an encoder has to be loaded.
+   *
+   * @param movedTo the file's current path, if the caller knows it
+   */
+  static async resume(key: string, movedTo?: string): Promise<TextEdit> {
     const draft = readDraft(key)
     if (draft?.user !== person.value.user)
       throw new ApiError('not_found', 'these changes have been saved or discarded in another tab')
-    const { base, text, format } = draft
+    const { text, format } = draft
+    const base = { ...draft.base, path: movedTo ?? draft.base.path }
     const edit = new TextEdit(base, createState(base.path, text), await FormatEncoder.load(format))
     // The draft gets a new key, because another tab may still write to the old one.
     removeDraft(key)
     edit.#keepDraft()
+    // This only updates the name that is shown. A save looks for the file again.
+    withTimeout((signal) => edit.locate(signal)).catch(() => {})
     return edit
+  }
+
+  /** The file's id, which survives renames. Undefined until a new file has been read back. */
+  get fileId(): number | undefined {
+    return this.#base.id
   }
 
   /** The document, with its selection and undo history. */
@@ -150,6 +162,18 @@ export class TextEdit {
   close(): void {
     this.#isClosed = true
     this.#keepDraft()
+  }
+
+  /** Returns the stored file as it is now, and follows it if it has moved. */
+  async locate(signal: AbortSignal): Promise<StoredFile | undefined> {
+    const base = this.#base
+    const file = await findFile(base, signal)
+    const isUndisturbed = base === this.#base && !this.status.value.isSaving
+    if (file !== undefined && file.path !== base.path && isUndisturbed) {
+      this.#base = { ...base, path: file.path }
+      this.#keepDraft()
+    }
+    return file
   }
 
   /** Replaces the document with the loaded bytes in another encoding. */
@@ -290,7 +314,13 @@ export class TextEdit {
     if (this.#isUnsaved && !this.#isClosed) {
       const { format } = this.#encoder
       const text = textOf(this.#state)
-      const draft: TextDraft = { user: this.#user, base: this.#base, text, format }
+      const draft: TextDraft = {
+        user: this.#user,
+        base: this.#base,
+        text,
+        format,
+        keptAt: Date.now(),
+      }
       isKept = writeDraft(this.draftKey, draft)
     } else removeDraft(this.draftKey)
     this.#report({ ...status, isKept })

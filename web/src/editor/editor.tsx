@@ -6,6 +6,7 @@ import { Modal, ModalOverlay } from 'react-aria-components/Modal'
 import { ApiError } from '../api/rpc'
 import { matchesKeys } from '../drive/commands'
 import { DraftNotes } from '../drive/editing'
+import { EncodingSelect, encodingName } from '../preview/encoding-select'
 import { textKindOf } from '../preview/kinds'
 import { RenderedText } from '../preview/text-preview'
 import { nameOf, readErrorOf, report } from '../state/actions'
@@ -19,17 +20,8 @@ import { MessageBox } from '../ui/message-box'
 import { TextEdit } from './edit'
 import { lineEndingsOf } from './line-endings'
 import { NewFile } from './new-file'
-import { Differences, encodingName, SaveNote, Warning } from './notes'
+import { Differences, SaveNote, Warning } from './notes'
 import '../styles/editor.css'
-
-/** The encodings that a user can choose if the detected one is wrong. */
-const ENCODINGS = [
-  'utf-8',
-  ...[1250, 1251, 1252, 1253, 1254, 1255, 1256, 1257, 1258, 874].map((page) => `windows-${page}`),
-  ...[2, 5, 7, 15].map((part) => `iso-8859-${part}`),
-  ...['koi8-r', 'koi8-u', 'ibm866', 'macintosh'],
-  ...['shift_jis', 'euc-jp', 'gb18030', 'big5', 'euc-kr'],
-]
 
 /** The edit of each target. The component is mounted again after a new login, and finds it here. */
 const edits = new WeakMap<EditTarget, Promise<TextEdit>>()
@@ -41,7 +33,9 @@ export default function Editor({ target }: { target: EditTarget }) {
     if ('folder' in target) return
     const opening =
       edits.get(target) ??
-      ('path' in target ? TextEdit.open(target.path) : TextEdit.resume(target.draftKey))
+      ('path' in target
+        ? TextEdit.open(target.path)
+        : TextEdit.resume(target.draftKey, target.movedTo))
     edits.set(target, opening)
     opening.then(
       (edit) => edited.value === target && setOpen({ target, edit }),
@@ -137,7 +131,7 @@ function OpenEditor({ edit }: { edit: TextEdit }) {
                 <Icon name="close" />
               </button>
             </header>
-            {!isUnsaved && <DraftNotes of={file} except={edit.draftKey} />}
+            {!isUnsaved && <DraftNotes of={{ path, id: edit.fileId }} except={edit.draftKey} />}
             {edit.state.readOnly && (
               <Warning>
                 <b>This file can’t be edited as {encodingName(status.encoding)},</b> because saving
@@ -209,16 +203,6 @@ function TextArea({ edit }: { edit: TextEdit }) {
 function Encoding({ edit, encoding }: { edit: TextEdit; encoding: string }) {
   if (!edit.canDecodeAgain) return <span>{encodingName(encoding)}</span>
   return (
-    <select
-      aria-label="Encoding"
-      value={encoding}
-      onChange={({ target }) => edit.decodeAgain(target.value).catch(report)}
-    >
-      {[...new Set([...ENCODINGS, encoding])].map((each) => (
-        <option key={each} value={each}>
-          {encodingName(each)}
-        </option>
-      ))}
-    </select>
+    <EncodingSelect encoding={encoding} onChange={(next) => edit.decodeAgain(next).catch(report)} />
   )
 }

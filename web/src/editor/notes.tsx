@@ -1,5 +1,7 @@
 /** The editor's messages about a failed save, each with a way to keep the text. */
 import type { ReactNode } from 'react'
+import { ApiError } from '../api/rpc'
+import { encodingName } from '../preview/encoding-select'
 import { MarkedText } from '../preview/marked-text'
 import { nameOf, sentenceOf } from '../state/actions'
 import { useQuery } from '../state/use-query'
@@ -7,11 +9,6 @@ import { decodeText } from '../text/decode'
 import { Icon } from '../ui/icons'
 import type { EditStatus, TextEdit } from './edit'
 import { readContent, type StoredFile } from './stored-file'
-
-/** Returns an encoding's name as people write it, such as "UTF-8" or "Windows-1252". */
-export function encodingName(encoding: string): string {
-  return encoding.toUpperCase().replace('WINDOWS', 'Windows').replace('SHIFT_', 'Shift ')
-}
 
 type Action = readonly [label: string, run: () => unknown]
 
@@ -101,7 +98,9 @@ export function SaveNote({ edit, status, isComparing, onCompare }: SaveNoteProps
 /** Shows the stored file beside the edited text, and highlights the lines that differ. */
 export function Differences({ edit, theirs }: { edit: TextEdit; theirs: StoredFile }) {
   const { value: stored, error } = useQuery(async (signal) => {
-    const decoded = await decodeText(await readContent(theirs, signal))
+    const file = await edit.locate(signal)
+    if (!file) throw new ApiError('not_found', 'this file has been moved or deleted')
+    const decoded = await decodeText(await readContent(file, signal))
     return (decoded?.text ?? 'This is not a text file.').split(/\r\n?|\n/)
   }, theirs.cid)
   const own = edit.state.doc.toJSON()

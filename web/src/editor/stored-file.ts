@@ -52,6 +52,9 @@ export async function readContent(file: StoredFile, signal: AbortSignal): Promis
   return bytes
 }
 
+/** Number of recently changed files that are checked for a file with a new name and new content. */
+const RECENT_FILES_MAX = 1_000
+
 /**
  * Returns the entry at an edit's path or, if that is vacant, the file in the place that it has moved
  * to. An entry that has taken the path wins, because many editors rename the old version.
@@ -68,8 +71,10 @@ export async function findFile(
     return undefined
   })
   if (file !== undefined || id === undefined || cid === undefined) return file
-  // The API can't look up an id, but a moved file usually keeps its content or its name.
-  for (const wanted of [{ cid }, { text: nameOf(path).replace(/[[\]{}*\\]/g, '?') }]) {
+  // The API can't look up an id, but a moved file usually keeps its content or its name. If it
+  // has kept neither, it is among the files that changed last.
+  const text = nameOf(path).replace(/[[\]{}*\\]/g, '?')
+  for (const wanted of [{ cid }, { text }, { newest: true, limit: RECENT_FILES_MAX }]) {
     for await (const { entries } of stream('NamespaceService/SearchPaths', wanted, { signal })) {
       const moved = entries.find((entry) => entry.id === id)
       if (moved !== undefined) return statFile(moved.path, signal)

@@ -3,8 +3,9 @@ import { memo, useEffect, useState } from 'react'
 import { type Entry, readBytes, viewUrl } from '../api/drive'
 import { type ApiError, apiErrorOf } from '../api/rpc'
 import { readErrorOf } from '../state/actions'
-import { decodeText } from '../text/decode'
+import { type DecodedText, decodeAs, decodeText } from '../text/decode'
 import { CsvTable } from './csv-table'
+import { EncodingSelect } from './encoding-select'
 import { textKindOf } from './kinds'
 import { Markdown } from './markdown'
 import type { NotePlace } from './note-pictures'
@@ -16,19 +17,37 @@ const SMALL_CHARACTERS = 1_500
 /** Fetches a file, and shows it with {@link RenderedText}. */
 export default function TextPreview({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
   const url = viewUrl(entry)
-  const [read, setRead] = useState<{ text: string | undefined } | ApiError>()
+  const [read, setRead] = useState<
+    { bytes: Uint8Array; decoded: DecodedText | undefined } | ApiError
+  >()
+  const [chosen, setChosen] = useState<{ encoding: string; text: string }>()
   useEffect(() => {
     const reading = new AbortController()
     readBytes(url, { signal: reading.signal })
-      .then(async (bytes) => setRead({ text: (await decodeText(bytes))?.text }))
+      .then(async (bytes) => setRead({ bytes, decoded: await decodeText(bytes) }))
       .catch((error) => !reading.signal.aborted && setRead(apiErrorOf(error)))
     return () => reading.abort()
   }, [url])
   if (read === undefined) return null
   if (read instanceof Error) return <p className="no-preview">{readErrorOf(read)}</p>
-  if (read.text === undefined)
+  if (read.decoded === undefined)
     return <p className="no-preview">No preview available. Download the file to open it.</p>
-  return <RenderedText file={entry} text={read.text} isSmall={isSmall} />
+  const { text, format } = read.decoded
+  const isCertain = format.hasBom || (format.encoding === 'utf-8' && !text.includes('\ufffd'))
+  return (
+    <>
+      {!isSmall && !isCertain && (
+        <div className="guessed-encoding small">
+          Wrong characters?
+          <EncodingSelect
+            encoding={(chosen ?? format).encoding}
+            onChange={(encoding) => setChosen({ encoding, text: decodeAs(read.bytes, encoding) })}
+          />
+        </div>
+      )}
+      <RenderedText file={entry} text={chosen?.text ?? text} isSmall={isSmall} />
+    </>
+  )
 }
 
 interface RenderedTextProps {

@@ -26,13 +26,15 @@ export interface TextDraft {
   readonly base: EditBase
   readonly text: string
   readonly format: TextFormat
+  /** When the draft was last written, in milliseconds since the epoch. */
+  readonly keptAt: number
 }
 
 const PREFIX = 'draft '
 /** Key in session storage, which is separate for each tab. */
 const OWN_DRAFT = 'own draft'
 
-/** The keys of the stored drafts, each with its user and path. */
+/** The keys of the stored drafts, each with what is needed to offer it. */
 export const drafts = new Store(listDrafts())
 
 addEventListener('storage', () => drafts.set(listDrafts()))
@@ -41,8 +43,12 @@ function listDrafts() {
   const keys = tryStorage(() => Object.keys(localStorage)) ?? []
   return keys.sort().flatMap((key) => {
     const draft = key.startsWith(PREFIX) ? readDraft(key) : undefined
-    return draft?.base ? { key, user: draft.user, path: draft.base.path } : []
+    return draft?.base ? summaryOf(key, draft) : []
   })
+}
+
+function summaryOf(key: string, { user, base, keptAt }: TextDraft) {
+  return { key, user, path: base.path, id: base.id, keptAt }
 }
 
 /** Returns undefined if the browser denies storage, or if it is full. */
@@ -79,7 +85,7 @@ export function writeDraft(key: string, draft: TextDraft): boolean {
     return false
   }
   const others = drafts.value.filter((each) => each.key !== key)
-  drafts.set([...others, { key, user: draft.user, path: draft.base.path }])
+  drafts.set([...others, summaryOf(key, draft)])
   return true
 }
 

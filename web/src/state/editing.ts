@@ -7,7 +7,7 @@ import { Store } from './store'
 /** An existing file, a stored draft, or a file that the user has yet to name. */
 export type EditTarget =
   | { readonly path: string }
-  | { readonly draftKey: string }
+  | { readonly draftKey: string; readonly movedTo?: string | undefined }
   | { readonly folder: string; readonly extension: '.md' | '.txt' }
 
 export const edited = new Store<EditTarget | undefined>(undefined)
