@@ -349,7 +349,9 @@ describe.skipIf(!hasBrowser)('editor', () => {
     await other.getByTitle('Log out mira').click()
     await other.getByLabel('Password').waitFor()
     expect(questions).toEqual(['Your unsaved changes to “a.txt” will be lost. Log out anyway?'])
-    expect(await storage(other)).not.toContain('secret')
+    // The tab with the editor must not store its text again when it notices the logout.
+    await page.getByLabel('Password').waitFor()
+    await expect.poll(() => storage(page)).not.toContain('secret')
   })
 })
 

@@ -78,10 +78,9 @@ function OpenEditor({ edit }: { edit: TextEdit }) {
     const flush = () => edit.flush()
     // Phones discard hidden pages without any other event.
     document.addEventListener('visibilitychange', flush)
-    const unguard = guardLeaving(() => {
-      edit.keep()
-      return edit.status.value.isUnsaved
-    })
+    const keep = () => edit.keep()
+    addEventListener('beforeunload', keep)
+    const unguard = guardLeaving(() => edit.status.value.isUnsaved)
     // On the window, because a button that disappears takes the focus with it.
     const onKey = (event: globalThis.KeyboardEvent) => {
       if (!matchesKeys(event, 'Ctrl S')) return
@@ -92,6 +91,7 @@ function OpenEditor({ edit }: { edit: TextEdit }) {
     return () => {
       flush()
       unguard()
+      removeEventListener('beforeunload', keep)
       document.removeEventListener('visibilitychange', flush)
       removeEventListener('keydown', onKey, { capture: true })
     }
