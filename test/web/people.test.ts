@@ -313,9 +313,8 @@ test.skipIf(!hasBrowser)(
   'users change their password and revoke logins and tokens, even on a phone',
   async () => {
     const node = await spawnNode()
-    const { password } = JSON.parse(
-      (await node.ok(['user', 'add', 'mira', '--role', 'reader', '--path', '/', '--json'])).stdout,
-    )
+    const add = 'user add mira --role reader --path / --allow-links --json'
+    const { password } = JSON.parse((await node.ok(add.split(' '))).stdout)
     const openAccount = async (size = {}) => {
       const opened = await openPage(`${node.api}/#account`, size)
       await opened.page.getByLabel('Name').fill('mira')
