@@ -46,6 +46,7 @@ test('text: a cut character or a stray byte does not turn UTF-8 into a legacy en
 
 test('text: a binary file is not text', async () => {
   expect(await decodeText(Buffer.from('7f454c46020101000000000000000000', 'hex'))).toBeUndefined()
+  expect(await decodeText(Buffer.from('0001000200ff', 'hex')), '16-bit numbers').toBeUndefined()
 })
 
 test('text: a character is never replaced by a similar one', async () => {

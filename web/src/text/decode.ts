@@ -71,8 +71,9 @@ function guessUtf16(bytes: Uint8Array): string | undefined {
     (side) => sample.filter((byte, at) => byte === 0 && at % 2 === side).length,
   )
   if (bytes.length % 2 !== 0 || Math.max(even, odd) < sample.length / 20) return undefined
-  if (odd > 10 * even) return 'utf-16le'
-  return even > 10 * odd ? 'utf-16be' : undefined
+  const encoding = odd > 10 * even ? 'utf-16le' : even > 10 * odd ? 'utf-16be' : undefined
+  // An array of small 16-bit numbers has the same zeros, but decodes to control characters.
+  return encoding && !/[^\P{Cc}\s]/u.test(decodeAs(sample, encoding)) ? encoding : undefined
 }
 
 /** Returns false for invalid bytes, and for an encoding that browsers don't support. */
