@@ -236,7 +236,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
     {},
     {
       get: (_, name: string) =>
-        name === 'stars'
+        name === 'stars' || name === 'hidden'
           ? service
           : ['stop', 'onChange', 'user'].includes(name)
             ? () => {}
