@@ -50,6 +50,7 @@ export { connect, EmbeddedPeer, startPeer } from './library/index.js'
 export {
   createNode,
   type DpsNode,
+  type KeptScratch,
   type Mode,
   type NodeSettings,
   type SwarmState,

@@ -9,6 +9,8 @@
  * const node = await createNode(settings)
  * await node.start()
  */
+
+export type { KeptScratch } from '../localfs/index.js'
 export { createNode } from './create.js'
 export type { DpsNode, SwarmState } from './node.js'
 export {
