@@ -60,7 +60,10 @@ test('packing: each patch applies to the only copy of its package, whose version
     const parts = basename(file, '.patch').split('+')
     const version = parts.pop()
     const name = parts.join('/')
-    expect(manifest.dependencies[name].replace(/^npm:.+@/, ''), name).toBe(version)
+    expect(
+      (manifest.dependencies[name] ?? manifest.devDependencies[name]).replace(/^npm:.+@/, ''),
+      name,
+    ).toBe(version)
     const copies = Object.keys(packages).filter((path) => path.endsWith(`node_modules/${name}`))
     expect(
       copies.map((path) => packages[path].version),
