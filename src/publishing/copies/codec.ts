@@ -1,7 +1,7 @@
 /** Signs, encodes and validates the messages of `protos/dps/exchange/v1/copies.proto`. */
 import type { CID } from 'multiformats/cid'
 import { DpsError, decodeMessage, wireBytes } from '../../base/index.js'
-import { cidOfBytes } from '../../content/index.js'
+import { cidOf, cidOfBytes, sha256 } from '../../content/index.js'
 import { type Challenge, decodeChallenge, encodeChallenge } from '../../healing/index.js'
 import { isSignedBy } from '../../signed-history/index.js'
 import { CheckCopyReply, CheckCopyRequest, Order, SignedOrder } from '../../wire/exchange/copies.js'
@@ -21,6 +21,17 @@ export interface OrderTerms {
   sizeBytes: number
   expiresAtMs: number
   isTtl: boolean
+  isEnded?: boolean
+  label?: string
+  publishedAtMs?: number
+  version?: number
+}
+
+/** Identifies a publication whose CID can change. */
+export interface PublicationName {
+  /** The publisher's peer id. */
+  publisher: string
+  label: string
 }
 
 /** An order whose signature has been verified. */
@@ -38,6 +49,11 @@ export interface CopyAnswer {
   proofs?: Uint8Array
   /** Bytes that it would still store for this publisher, if it accepts a copy. */
   freeBytes?: number
+}
+
+/** Returns the key under which the peers that know a name announce it in the DHT. */
+export function nameKey({ publisher, label }: PublicationName): CID {
+  return cidOf('chunk', sha256(Buffer.from(`dps-name:${publisher}:${label}`)))
 }
 
 /** Signs an order with the publisher's Ed25519 key. */
@@ -63,7 +79,7 @@ export function decodeOrder(received: Uint8Array): CopyOrder {
   const { cid, ...terms } = decodeMessage('order', () => Order.decode(order))
   if (!isSignedBy(signedText(order), { signer: terms.publisher, signature }))
     throw bad('its publisher has not signed it')
-  const numbers = [terms.sequence, terms.sizeBytes, terms.expiresAtMs]
+  const numbers = [terms.sequence, terms.sizeBytes, terms.expiresAtMs, terms.publishedAtMs]
   if (terms.copies > COPIES_MAX || !numbers.every(Number.isSafeInteger))
     throw bad('a number is too large')
   return { ...terms, cid: cidOfBytes(cid), bytes }
