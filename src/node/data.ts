@@ -3,6 +3,7 @@
  * chunks with other nodes.
  */
 
+import { join } from 'node:path'
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES } from '../content/index.js'
 import {
@@ -23,8 +24,10 @@ import {
   FilesService,
   IpfsContents,
   ipfsAnnouncer,
+  NameResolver,
   PrivacyGuard,
   pinAnnouncer,
+  SeenNames,
 } from '../publishing/index.js'
 import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
 import { type Environment, tableOf } from './environment.js'
@@ -234,7 +237,10 @@ function swarmOf(
     },
     { strategy },
   )
-  return { discovery, client, network, reputation, offers, parts: [client, discovery] as Part[] }
+  const seen = new SeenNames(join(settings.dataDir, 'seen-names'))
+  const resolver = new NameResolver({ host, discovery, seen, log })
+  const parts: Part[] = [client, discovery, resolver]
+  return { discovery, client, network, reputation, offers, resolver, parts }
 }
 
 /** Creates the service that keeps copies of publications on independent peers. */

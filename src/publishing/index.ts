@@ -11,6 +11,8 @@
  */
 export { ClusterPins } from './cluster-pins.js'
 export { CopyKeeper, type CopyKeeperComponents } from './copies/keeper.js'
+export { endOfName, type NameResolution, NameResolver } from './copies/name-resolver.js'
+export { SeenNames } from './copies/seen-names.js'
 export { ExposedPins } from './exposed-pins.js'
 export { BitswapBlocks } from './ipfs/bitswap-blocks.js'
 export { BitswapServer } from './ipfs/bitswap-server.js'

@@ -6,7 +6,7 @@ import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
-import { TICKET_PREFIX, type TicketPublisher } from './ticket.js'
+import { TICKET_PREFIX, type Ticket, type TicketPublisher } from './ticket.js'
 
 export interface Target {
   /** The CID in canonical form. */
@@ -22,6 +22,12 @@ export interface Target {
    * any text, including a path.
    */
   ticketName?: string
+}
+
+/** A named ticket with a path. Its CID is unknown until the name has been resolved. */
+export interface NamedTarget extends Omit<Target, 'cid' | 'ref' | 'publisher'> {
+  label: string
+  publisher: TicketPublisher
 }
 
 /** Minimum length of a CID. A shorter argument is probably a file name. */
@@ -40,9 +46,16 @@ const PASTED_TICKET = new RegExp(
  * Parses a CID or ticket with an optional path after it. Callers must handle namespace paths before
  * calling this.
  *
- * @throws INVALID_ARGUMENT if `given` is not a CID or a ticket
+ * @throws INVALID_ARGUMENT if `given` is not a CID or a ticket, or is a named ticket
  */
 export async function parseTarget(given: string): Promise<Target> {
+  const target = await parseAnyTarget(given)
+  if ('label' in target) throw hasNoCid(target)
+  return target
+}
+
+/** Like {@link parseTarget}, but also accepts a named ticket. */
+export async function parseAnyTarget(given: string): Promise<Target | NamedTarget> {
   const text = (PASTED_TICKET.exec(given)?.[1] ?? given.trimStart()).replace(/^ipfs:\/\//, '/ipfs/')
   const [root = '', ...names] = text.replace(/^\/ipfs\//, '').split('/')
   // Accept "cid/" and "cid//a", which come from shell completion and typing.
@@ -51,8 +64,9 @@ export async function parseTarget(given: string): Promise<Target> {
     throw usageError(`${shown(given)}: "." and ".." are not allowed after a CID`)
   }
   if (root.startsWith(TICKET_PREFIX)) {
-    const { cid, name, publisher } = (await import('./ticket-codec.js')).parseTicket(root)
-    return { cid, names: path, ref: [cid, ...path].join('/'), publisher, ticketName: name }
+    const { cid, label, name, ...peers } = (await import('./ticket-codec.js')).parseTicket(root)
+    const common = { ...peers, names: path, ticketName: name }
+    return label ? { ...common, label } : { ...common, cid, ref: [cid, ...path].join('/') }
   }
   if (root.length < CID_CHARACTERS_MIN && !given.startsWith('ipfs://')) {
     throw usageError(
@@ -75,10 +89,20 @@ export async function canonicalCid(text: string): Promise<string> {
       `look up the file's CID with: dps-node stat ${shellWord(text)}`,
     )
   }
-  if (text.startsWith(TICKET_PREFIX))
-    return (await import('./ticket-codec.js')).parseTicket(text).cid
+  if (text.startsWith(TICKET_PREFIX)) {
+    const ticket = (await import('./ticket-codec.js')).parseTicket(text)
+    if (ticket.label) throw hasNoCid(ticket)
+    return ticket.cid
+  }
   const { canonical } = await import('./cid.js')
   return canonical(text)
+}
+
+function hasNoCid({ label = '' }: Pick<Ticket, 'label'>) {
+  return usageError(
+    `this ticket follows the name "${shown(label)}", but this command takes the CID of one version`,
+    'look up the CID of the newest version with: dps-node stat TICKET',
+  )
 }
 
 /** Returns `given` if it is a path on the drive, and throws a usage error otherwise. */

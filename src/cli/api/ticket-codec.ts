@@ -34,9 +34,10 @@ const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
  * Encodes a ticket as text, keeping only the most useful of the publisher's addresses. The given
  * addresses may end with the publisher's peer id.
  */
-export function formatTicket({ cid, name, publisher }: Ticket): string {
+export function formatTicket({ cid, label, name, publisher }: Ticket): string {
   const message = TicketMessage.encode({
-    cid: wireBytes(parseCid(cid).bytes),
+    // A named ticket has no CID, so that 0.4.0 can't mistake an old version for the newest.
+    ...(label ? { label } : { cid: wireBytes(parseCid(cid).bytes) }),
     name,
     peerId: wireBytes(base58btc.baseDecode(publisher.peerId)),
     addrs: usefulAddrs(publisher.addrs).map((addr) => wireBytes(multiaddr(addr).bytes)),
@@ -61,12 +62,12 @@ function decode(encoded: string): Ticket | undefined {
   const bytes = base58btc.baseDecode(encoded)
   const message = bytes.subarray(0, -CHECKSUM_BYTES)
   if (Buffer.compare(checksumOf(message), bytes.subarray(message.length)) !== 0) return undefined
-  const { cid, name, peerId, addrs } = TicketMessage.decode(message, {
+  const { cid, label, name, peerId, addrs } = TicketMessage.decode(message, {
     limits: { addrs: ADDRS_MAX },
   })
   const texts = addrs.map((addr) => attempt(() => multiaddr(addr).toString()) ?? '')
   return {
-    cid: formatCid(parseCid(CID.decode(cid).toString())),
+    ...(label ? { cid: '', label } : { cid: formatCid(parseCid(CID.decode(cid).toString())) }),
     name,
     publisher: {
       peerId: base58btc.baseEncode(Multihash.decode(peerId).bytes),

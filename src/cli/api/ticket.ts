@@ -13,8 +13,13 @@ export interface TicketPublisher {
 }
 
 export interface Ticket {
-  /** The CID in canonical form. */
+  /** The CID in canonical form. It is empty in a named ticket. */
   cid: string
+  /**
+   * Set in a named ticket, which leads to the newest version that the publisher has published under
+   * this label. In a parsed ticket it is untrusted.
+   */
+  label?: string
   /**
    * The name of the file or folder, which may be empty. In a parsed ticket it is untrusted and can
    * be any text, including a path.

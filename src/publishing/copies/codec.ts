@@ -4,12 +4,21 @@ import { DpsError, decodeMessage, wireBytes } from '../../base/index.js'
 import { cidOf, cidOfBytes, sha256 } from '../../content/index.js'
 import { type Challenge, decodeChallenge, encodeChallenge } from '../../healing/index.js'
 import { isSignedBy } from '../../signed-history/index.js'
-import { CheckCopyReply, CheckCopyRequest, Order, SignedOrder } from '../../wire/exchange/copies.js'
+import {
+  CheckCopyReply,
+  CheckCopyRequest,
+  Order,
+  ResolveNameReply,
+  ResolveNameRequest,
+  SignedOrder,
+} from '../../wire/exchange/copies.js'
 
 const COPIES_MAX = 100
 /** Maximum number of ranges in one challenge. Each makes the holder read a whole chunk. */
 export const CHALLENGE_RANGES = 8
 const ORDER_BYTES_MAX = 512
+/** The method that asks a peer for the newest order of a name. */
+export const RESOLVE_NAME = 'resolve-name'
 const STATES = ['accepts', 'fetching', 'holds'] as const
 
 /** What a publisher orders. See the message `Order` for the meaning of the fields. */
@@ -85,6 +94,17 @@ export function decodeOrder(received: Uint8Array): CopyOrder {
   return { ...terms, cid: cidOfBytes(cid), bytes }
 }
 
+/**
+ * Decodes a `SignedOrder` and verifies that it is a version of this name.
+ *
+ * @throws INVALID_ARGUMENT if it is invalid, or belongs to another name
+ */
+export function decodeOrderOf(name: PublicationName, received: Uint8Array): CopyOrder {
+  const order = decodeOrder(received)
+  if (order.label && order.label === name.label && order.publisher === name.publisher) return order
+  throw bad('it belongs to another name')
+}
+
 /** The prefix keeps the signature from being valid for anything else that the key signs. */
 function signedText(order: Uint8Array): string {
   return `dps-copy-order:${Buffer.from(order).toString('hex')}`
@@ -130,6 +150,21 @@ export function decodeAnswer(bytes: Uint8Array): CopyAnswer {
   const state = STATES[wire.state]
   if (state === undefined) throw bad('the reply has an unknown state')
   return { ...wire, state, order: wire.order.length > 0 ? decodeOrder(wire.order) : undefined }
+}
+
+/** Encodes a `resolve-name` request. */
+export function encodeNameRequest({ publisher, label }: PublicationName): Uint8Array {
+  return ResolveNameRequest.encode({ publisher, label })
+}
+
+/**
+ * Decodes the response to a `resolve-name` request. Returns undefined if the peer has no order.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed, or its order is invalid or belongs to another name
+ */
+export function decodeNameReply(name: PublicationName, bytes: Uint8Array): CopyOrder | undefined {
+  const { order } = decodeMessage('resolve-name reply', () => ResolveNameReply.decode(bytes))
+  return order.length > 0 ? decodeOrderOf(name, order) : undefined
 }
 
 function bad(what: string): DpsError {
