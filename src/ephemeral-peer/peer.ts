@@ -50,10 +50,10 @@ const FETCHER_BLOCKS_BYTES = 32 * 2 ** 20
  */
 const QUIET_MS = 1_000
 const QUIET_POLL_MS = 100
-/**
- * How long a fetcher waits for a ticket's publisher to respond before searching the local network.
- */
+/** How long a fetcher waits for a ticket's peers to respond before searching the local network. */
 const PUBLISHER_FIRST_MS = 10_000
+/** How long a search waits for the first of a ticket's peers before it asks the others it knows. */
+const FIRST_CONNECTION_MS = 1_000
 
 export interface TemporaryPeerInit {
   role: 'publisher' | 'fetcher'
@@ -68,6 +68,8 @@ export interface TemporaryPeerInit {
 export interface TemporaryFetchOptions extends Required<AbortOptions> {
   /** The publisher given in a ticket. It is tried before searching for other providers. */
   publisher?: PeerAddress | undefined
+  /** The holders given in a ticket. They are dialled at the same time as the publisher. */
+  holders?: readonly PeerAddress[] | undefined
   /** The fetch fails if no peer responds for this many milliseconds. */
   timeoutMs: number
   outage?: OutagePolicy | undefined
@@ -89,6 +91,8 @@ export class TemporaryPeer {
   readonly #server: ChunkServer
   readonly #dht: DhtClient
   readonly #sessions: FetchSession[] = []
+  /** The running dials of a ticket's peers, by peer id. */
+  readonly #dials = new Map<string, Promise<void>>()
   #servedAtMs = Number.NEGATIVE_INFINITY
 
   /** Creates a peer with a new identity. It doesn't listen until it is started. */
@@ -143,9 +147,10 @@ export class TemporaryPeer {
    *
    * @param publisher the publisher given in a ticket. mDNS stays off while it is connected, because
    *   otherwise every fetcher in a classroom would connect to all the others
+   * @param holders the holders given in that ticket, which are dialled at the same time
    * @throws the errors of `Host.start`
    */
-  async start(publisher?: PeerAddress): Promise<void> {
+  async start(publisher?: PeerAddress, holders: readonly PeerAddress[] = []): Promise<void> {
     const { host } = this
     await this.#server.start()
     await host.start()
@@ -154,9 +159,19 @@ export class TemporaryPeer {
     }
     if (publisher === undefined) return searchUnlessConnected()
     host.onDisconnect(searchUnlessConnected)
-    withDeadline(PUBLISHER_FIRST_MS, 'the publisher', (signal) =>
-      host.introduce(publisher.peerId, publisher.addrs, { signal }),
-    ).catch(searchUnlessConnected)
+    this.#dial(publisher).catch(searchUnlessConnected)
+    for (const holder of holders) this.#dial(holder).catch(() => {})
+  }
+
+  /** Connects to a peer of a ticket, or joins the attempt that is already running. */
+  #dial({ peerId, addrs }: PeerAddress): Promise<void> {
+    const dial =
+      this.#dials.get(peerId) ??
+      withDeadline(PUBLISHER_FIRST_MS, 'the peer', (signal) =>
+        this.host.introduce(peerId, addrs, { signal }),
+      ).finally(() => this.#dials.delete(peerId))
+    this.#dials.set(peerId, dial)
+    return dial
   }
 
   /**
@@ -234,15 +249,21 @@ export class TemporaryPeer {
    */
   open(
     root: CID,
-    { publisher, timeoutMs, outage, signal }: TemporaryFetchOptions,
+    { publisher, holders = [], timeoutMs, outage, signal }: TemporaryFetchOptions,
   ): TemporaryReader {
     const { host } = this
     const [client, hashes, reputation] = [this.#client, this.#hashes, new Reputation()]
     const search = { host, discovery: this.#dht, client, reputation }
+    const dial = (peer: PeerAddress) => this.#dial(peer)
     async function* findProviders(cid: CID, options: AbortOptions): AsyncGenerator<FoundProvider> {
       if (publisher !== undefined && cid.equals(root)) {
         await host.learn(publisher.peerId, publisher.addrs, options)
-        yield publisher
+        if (holders.length > 0) {
+          const first = Promise.any([publisher, ...holders].map(dial))
+          await withDeadline(FIRST_CONNECTION_MS, 'the peers', () => first, options).catch(() => {})
+        }
+        // The search below asks the holders that respond. A silent publisher must not delay them.
+        if (holders.length === 0 || host.isConnected(publisher.peerId)) yield publisher
       }
       yield* providersOf(cid, search, options)
     }

@@ -115,6 +115,16 @@ export interface PublishSummary {
   /** One result for each attempt to create a copy on another peer. */
   copies: CopyResult[]
   copiesWanted: number
+  /** A few other peers that have proven a copy of each root, for its ticket. Omitted if none has. */
+  holders?: HolderOfRoot[]
+}
+
+/** A peer that keeps a copy of a published file or folder. */
+export interface HolderOfRoot {
+  cid: string
+  peerId: string
+  /** Its multiaddrs, without the peer id. The one most likely to work comes first. */
+  addrs: string[]
 }
 
 /** The result of asking one peer to store a copy. Also used for a peer that already has a copy. */

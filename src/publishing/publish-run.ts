@@ -68,7 +68,7 @@ export interface PublishRunComponents {
    */
   network: FilesNetwork
   /** Keeps copies on other peers. If omitted, none are made. */
-  orders?: Pick<CopyKeeper, 'issue'> | undefined
+  orders?: Pick<CopyKeeper, 'issue' | 'reachableHolders'> | undefined
   /** Called with each manifest that is not stored because of `onlyHash`. */
   onManifest?: ((block: ManifestBlock) => void) | undefined
 }
@@ -266,6 +266,7 @@ export class PublishRun {
         copies.push(...(await orders.issue(wish, { signal })))
       }
     }
+    const holders = live ? cids.flatMap((cid) => orders?.reachableHolders(cid) ?? []) : []
     await push({
       type: 'summary',
       root: root === undefined ? '' : formatCid(root),
@@ -277,6 +278,7 @@ export class PublishRun {
       announced,
       copies,
       copiesWanted,
+      ...(holders.length > 0 && { holders }),
     })
   }
 

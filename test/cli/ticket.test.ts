@@ -1,8 +1,11 @@
 import fc from 'fast-check'
+import { base58btc } from 'multiformats/bases/base58'
 import { expect, test } from 'vitest'
 import { parseTarget } from '../../src/cli/api/target.js'
 import { formatTicket, parseTicket, usefulAddrs } from '../../src/cli/api/ticket-codec.js'
 import { nameOfTarget, refuseOverwrite } from '../../src/cli/local/get-place.js'
+import { sha256 } from '../../src/content/index.js'
+import { TicketMessage } from '../../src/wire/ticket/ticket.js'
 
 const cid = 'zaXvQRbz4Ws7cfcRu8eZnvGgqZWFLyk19WcuKMY1d9qjWVR5g'
 const peerId = '12D3KooWLnyrRUws4ncecfWYeb4Z8DaKvik4WKqdiANVJZbopRkk'
@@ -42,6 +45,44 @@ test('ticket: contains the addresses that another machine can reach, best first'
     ['192.168.1.5', 'fd00::5', '172.17.0.1', '172.18.0.1'].map(tcp),
   )
   expect(usefulAddrs([tcp('127.0.0.1')])).toEqual([tcp('127.0.0.1')])
+})
+
+const holderOf = (n: number, ...addrs: string[]) => ({
+  peerId: peerId.slice(0, -1) + n,
+  addrs: addrs.length > 0 ? addrs : [`/ip4/10.0.0.${n}/tcp/4101`],
+})
+
+test('ticket: names holders, and stays short whatever addresses they report', () => {
+  const dialled = '/ip6/2001:db8::1/tcp/4101'
+  const many = [1, 2, 3, 4, 5].map((n) => `/ip4/10.0.1.${n}/tcp/4101`)
+  const holders = [
+    holderOf(1, dialled, ...many),
+    holderOf(2, `/dns4/${'x'.repeat(5000)}/tcp/1`),
+    holderOf(3, '/unix/socket'),
+    ...[4, 5, 6, 7, 8].map((n) => holderOf(n)),
+  ]
+  const text = formatTicket({ ...ticket, holders })
+  expect(text.length).toBeLessThan(480)
+  expect(parseTicket(text)).toEqual({
+    ...ticket,
+    holders: [holderOf(1, dialled, many[0]!), holderOf(4), holderOf(5)],
+  })
+  // Holders never push a ticket over the length that every version accepts.
+  const long = { ...ticket, name: 'x'.repeat(2850) }
+  expect(parseTicket(formatTicket({ ...long, holders }))).toEqual(long)
+})
+
+test('ticket: a reader dials a bounded number of holders, and skips the unusable ones', () => {
+  const text = formatTicket({ ...ticket, holders: [holderOf(1), holderOf(2)] })
+  const wire = TicketMessage.decode(base58btc.baseDecode(text.slice(4)).subarray(0, -4))
+  const [first, fifth] = wire.holders as [(typeof wire.holders)[0], (typeof wire.holders)[0]]
+  const crowded = { ...first, addrs: Array(20).fill(first.addrs[0]) }
+  const holders = [{ ...first, peerId: Uint8Array.of(255) }, wire, crowded, first, fifth]
+  const message = TicketMessage.encode({ ...wire, holders })
+  const bytes = Buffer.concat([message, sha256(message).subarray(0, 4)])
+  expect(parseTicket(`dps1${base58btc.baseEncode(bytes)}`).holders).toEqual([
+    holderOf(1, ...Array(4).fill(holderOf(1).addrs[0])),
+  ])
 })
 
 test.for([

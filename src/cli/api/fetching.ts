@@ -66,22 +66,26 @@ export async function needsTemporaryPeer(
 }
 
 /**
- * Asks the node to connect to a ticket's publisher in the background. A failure only prints a note,
- * because other peers may have the file too.
+ * Asks the node to connect to a ticket's publisher and holders, all at once and in the background. If
+ * none of them responds, it only prints a note, because other peers may have the file too.
  */
 export async function introducePublisher(
   context: CommandContext,
-  { publisher, cid }: Pick<Target, 'publisher' | 'cid'>,
+  { publisher, holders = [], cid }: Pick<Target, 'publisher' | 'holders' | 'cid'>,
 ): Promise<void> {
   if (publisher === undefined) return
   const { client } = await context.node()
   const ended = new AbortController()
   context.onClose(async () => ended.abort())
-  client.node.swarmIntroduce({ ...publisher, cid }, { signal: ended.signal }).catch((error) => {
+  const dials = [publisher, ...holders].map((peer) =>
+    client.node.swarmIntroduce({ ...peer, cid }, { signal: ended.signal }),
+  )
+  Promise.any(dials).catch(({ errors: [error] }: AggregateError) => {
     if (ended.signal.aborted) return
     const { message } = context.explain(error)
+    const others = holders.length > 0 ? ' or to a holder in the ticket' : ''
     context.noteAsIs(
-      `note: could not connect to the publisher (${message}); searching for other peers`,
+      `note: could not connect to the publisher (${message})${others}; searching for other peers`,
     )
   })
 }

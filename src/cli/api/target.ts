@@ -6,7 +6,7 @@ import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
-import { TICKET_PREFIX, type Ticket, type TicketPublisher } from './ticket.js'
+import { TICKET_PREFIX, type Ticket, type TicketPeer } from './ticket.js'
 
 export interface Target {
   /** The CID in canonical form. */
@@ -16,7 +16,9 @@ export interface Target {
   /** The CID and path joined in the form that the API accepts: `<cid>/a/b`. */
   ref: string
   /** The peer that published the CID. Set only if the target was a ticket. */
-  publisher?: TicketPublisher
+  publisher?: TicketPeer
+  /** The other peers that the ticket names, if the target was one. They are untrusted. */
+  holders?: TicketPeer[]
   /**
    * The file or folder name stored in the ticket, if the target was one. It is untrusted and can be
    * any text, including a path.
@@ -27,7 +29,7 @@ export interface Target {
 /** A named ticket with a path. Its CID is unknown until the name has been resolved. */
 export interface NamedTarget extends Omit<Target, 'cid' | 'ref' | 'publisher'> {
   label: string
-  publisher: TicketPublisher
+  publisher: TicketPeer
 }
 
 /** Minimum length of a CID. A shorter argument is probably a file name. */

@@ -11,9 +11,9 @@ import * as Multihash from 'multiformats/hashes/digest'
 import { wireBytes } from '../../base/index.js'
 import { formatCid, parseCid, sha256 } from '../../content/index.js'
 import { isLoopback } from '../../parsing/index.js'
-import { TicketMessage } from '../../wire/ticket/ticket.js'
+import { TicketHolder, TicketMessage } from '../../wire/ticket/ticket.js'
 import { usageError } from '../output/errors.js'
-import { TICKET_PREFIX, type Ticket } from './ticket.js'
+import { TICKET_PREFIX, type Ticket, type TicketPeer } from './ticket.js'
 
 const CHECKSUM_BYTES = 4
 const ADDRS_MAX = 8
@@ -27,26 +27,59 @@ const PRINTED_ADDRS_MAX = 4
  * time.
  */
 const CHARACTERS_MAX = 4096
+/** Maximum number of holders, and of addresses of each, that a ticket makes its reader dial. */
+const HOLDERS_MAX = 4
+const HOLDER_ADDRS_MAX = 4
+const PRINTED_HOLDER_ADDRS_MAX = 2
+/** Maximum total size, in bytes, of the holders in a ticket. It adds about 300 characters. */
+const HOLDERS_BYTES_MAX = 220
 /** Matches the multiaddrs that may be dialed from a ticket: direct TCP and QUIC addresses. */
 const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
 
 /**
- * Encodes a ticket as text, keeping only the most useful of the publisher's addresses. The given
- * addresses may end with the publisher's peer id.
+ * Encodes a ticket as text, keeping only the most useful addresses, and as many holders as leave it
+ * short. The given addresses may end with a peer id.
  */
-export function formatTicket({ cid, label, name, publisher }: Ticket): string {
-  const message = TicketMessage.encode({
+export function formatTicket({ cid, label, name, publisher, holders = [] }: Ticket): string {
+  const fields = {
     // A named ticket has no CID, so that 0.4.0 can't mistake an old version for the newest.
     ...(label ? { label } : { cid: wireBytes(parseCid(cid).bytes) }),
     name,
-    peerId: wireBytes(base58btc.baseDecode(publisher.peerId)),
-    addrs: usefulAddrs(publisher.addrs).map((addr) => wireBytes(multiaddr(addr).bytes)),
-  })
-  return TICKET_PREFIX + base58btc.baseEncode(Buffer.concat([message, checksumOf(message)]))
+    ...encodePeer(publisher.peerId, usefulAddrs(publisher.addrs)),
+  }
+  const textWith = (holders: TicketHolder[]) => {
+    const message = TicketMessage.encode({ ...fields, holders })
+    return base58btc.baseEncode(Buffer.concat([message, checksumOf(message)]))
+  }
+  const text = textWith(printedHolders(holders))
+  return TICKET_PREFIX + (text.length > CHARACTERS_MAX ? textWith([]) : text)
+}
+
+/** Encodes the holders that fit. A holder chooses its own addresses, which may be long. */
+function printedHolders(holders: readonly TicketPeer[]): TicketHolder[] {
+  let leftBytes = HOLDERS_BYTES_MAX
+  const printed: TicketHolder[] = []
+  for (const { peerId, addrs } of holders) {
+    // The first address is the one that has worked for the publisher.
+    const best = [...new Set([...usefulAddrs(addrs.slice(0, 1)), ...usefulAddrs(addrs)])]
+    const holder = encodePeer(peerId, best.slice(0, PRINTED_HOLDER_ADDRS_MAX))
+    const { length } = TicketHolder.encode(holder)
+    if (best.length === 0 || length > leftBytes) continue
+    leftBytes -= length
+    printed.push(holder)
+  }
+  return printed.slice(0, HOLDERS_MAX)
+}
+
+function encodePeer(peerId: string, addrs: readonly string[]): TicketHolder {
+  return {
+    peerId: wireBytes(base58btc.baseDecode(peerId)),
+    addrs: addrs.map((addr) => wireBytes(multiaddr(addr).bytes)),
+  }
 }
 
 /**
- * Parses an untrusted ticket, dropping addresses of unsupported kinds.
+ * Parses an untrusted ticket, dropping addresses of unsupported kinds and unusable holders.
  *
  * @throws INVALID_ARGUMENT if the ticket is truncated or malformed
  */
@@ -62,17 +95,29 @@ function decode(encoded: string): Ticket | undefined {
   const bytes = base58btc.baseDecode(encoded)
   const message = bytes.subarray(0, -CHECKSUM_BYTES)
   if (Buffer.compare(checksumOf(message), bytes.subarray(message.length)) !== 0) return undefined
-  const { cid, label, name, peerId, addrs } = TicketMessage.decode(message, {
-    limits: { addrs: ADDRS_MAX },
+  const wire = TicketMessage.decode(message, { limits: { addrs: ADDRS_MAX } })
+  const { cid, label, name } = wire
+  const publisher = decodePeer(wire)
+  const seen = new Set([publisher.peerId])
+  const holders = wire.holders.slice(0, HOLDERS_MAX).flatMap(({ peerId, addrs }) => {
+    const holder = attempt(() => decodePeer({ peerId, addrs: addrs.slice(0, HOLDER_ADDRS_MAX) }))
+    if (holder === undefined || holder.addrs.length === 0 || seen.has(holder.peerId)) return []
+    seen.add(holder.peerId)
+    return [holder]
   })
-  const texts = addrs.map((addr) => attempt(() => multiaddr(addr).toString()) ?? '')
   return {
     ...(label ? { cid: '', label } : { cid: formatCid(parseCid(CID.decode(cid).toString())) }),
     name,
-    publisher: {
-      peerId: base58btc.baseEncode(Multihash.decode(peerId).bytes),
-      addrs: texts.filter((addr) => DIRECT_ADDR.test(addr)),
-    },
+    publisher,
+    ...(holders.length > 0 && { holders }),
+  }
+}
+
+function decodePeer({ peerId, addrs }: TicketHolder): TicketPeer {
+  const texts = addrs.map((addr) => attempt(() => multiaddr(addr).toString()) ?? '')
+  return {
+    peerId: base58btc.baseEncode(Multihash.decode(peerId).bytes),
+    addrs: texts.filter((addr) => DIRECT_ADDR.test(addr)),
   }
 }
 

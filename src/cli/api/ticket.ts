@@ -6,9 +6,10 @@
 /** The prefix of every ticket. No CID starts with it. */
 export const TICKET_PREFIX = 'dps1'
 
-export interface TicketPublisher {
+/** The publisher or a holder, as a ticket names it. */
+export interface TicketPeer {
   peerId: string
-  /** The multiaddrs at which the publisher can be dialed. */
+  /** The multiaddrs at which the peer can be dialed. */
   addrs: string[]
 }
 
@@ -25,5 +26,7 @@ export interface Ticket {
    * be any text, including a path.
    */
   name: string
-  publisher: TicketPublisher
+  publisher: TicketPeer
+  /** Other peers that had a copy when the ticket was printed. In a parsed ticket they are untrusted. */
+  holders?: TicketPeer[]
 }

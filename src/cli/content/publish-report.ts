@@ -6,7 +6,7 @@
 import { posix } from 'node:path'
 import type { Added, Copy, Excluded, PublishEvent } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
-import type { TicketPublisher } from '../api/ticket.js'
+import type { TicketPeer } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, grouped, shown, transferred } from '../output/format.js'
@@ -48,6 +48,8 @@ export class PublishReport {
   #sum = { root: '', files: 0, sizeBytes: 0, newBytes: 0, failed: 0, announced: true }
   #copies: Pick<Copy, 'peerId' | 'where' | 'error' | 'code'>[] = []
   readonly #excluded: Excluded = { ignored: 0, hidden: 0, paths: [] }
+  /** The holders of each root, by CID. */
+  readonly #holders = new Map<string, TicketPeer[]>()
   #copiesWanted = 0
   #copiesMissing = 0
   #summarisedRoots = 0
@@ -98,7 +100,7 @@ export class PublishReport {
    *   them
    */
   async printTickets(
-    publisher: TicketPublisher,
+    publisher: TicketPeer,
     options: { name: string | undefined; isBundled: boolean; isNeeded?: boolean },
   ): Promise<void> {
     const { name, isBundled, isNeeded } = options
@@ -108,7 +110,11 @@ export class PublishReport {
     const { formatTicket } = await import('../api/ticket-codec.js')
     for (const root of isBundled ? this.roots.slice(-1) : this.roots) {
       const named = { cid: root.cid, name: name ?? root.name }
-      const ticket = formatTicket({ ...named, publisher })
+      const ticket = formatTicket({
+        ...named,
+        publisher,
+        holders: this.#holders.get(root.cid) ?? [],
+      })
       if (context.json) context.value({ event: 'ticket', ...named, ticket })
       else if (isQuiet) context.noteAsIs(`ticket ${ticket}`)
       else if (!context.out.isTTY) context.line(`ticket ${ticket}`)
@@ -217,6 +223,8 @@ export class PublishReport {
         this.#excluded.ignored += ignored
         this.#excluded.hidden += hidden
         this.#excluded.paths.push(...paths)
+        for (const { cid } of event.value.holders) this.#holders.set(cid, [])
+        for (const { cid, ...holder } of event.value.holders) this.#holders.get(cid)!.push(holder)
         const made = copies.filter(({ error }) => error === '').length
         // The copies are listed for all roots of the call, but wanted for each.
         const total = copiesWanted * Math.max(1, this.roots.length - this.#summarisedRoots)

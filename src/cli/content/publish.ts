@@ -13,7 +13,7 @@ import {
   type Options,
 } from '../api/context.js'
 import { hasNetworkFlags, isClosedToStrangers, ticketNeedsTemporaryPeer } from '../api/fetching.js'
-import type { TicketPublisher } from '../api/ticket.js'
+import type { TicketPeer } from '../api/ticket.js'
 import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
 import { usageError } from '../output/errors.js'
@@ -220,7 +220,7 @@ function cannotPublish(why: string): DpsError {
 async function publisherOf(
   context: CommandContext,
   { client, offline }: Connection,
-): Promise<TicketPublisher | undefined> {
+): Promise<TicketPeer | undefined> {
   const id = offline ? undefined : await client.node.id({}, { signal: context.signal })
   if (id !== undefined && id.addrs.length > 0 && !id.isClosed) return id
   if (context.settings.publish.store) return undefined

@@ -92,15 +92,17 @@ export async function catAsTemporaryPeer(
 }
 
 /** Starts the temporary peer and loads the target's manifest. */
-async function find(context: CommandContext, { cid, names, publisher }: Target) {
+async function find(context: CommandContext, target: Target) {
+  const { cid, names, publisher, holders = [] } = target
   const { signal, settings } = context
   context.progress.waiting('looking for peers that have it')
   const peer = await createTemporaryPeer(context, { role: 'fetcher' })
-  await peer.start(publisher)
+  await peer.start(publisher, holders)
   const timeoutMs = outageTimeoutMs(context)
   const onOutage = () => context.noteAsIs(`note: ${outageNotice(timeoutMs).message}`)
   const reader = peer.open(parseCid(cid), {
     publisher,
+    holders,
     timeoutMs: settings.get.timeoutMs,
     outage: timeoutMs > 0 ? { timeoutMs, onOutage } : undefined,
     signal,
@@ -116,7 +118,7 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
   try {
     return { peer, reader, found: await reader.resolve(parseCid(cid), names) }
   } catch (error) {
-    throw reader.peers().length === 0 ? searchError(peer, publisher, error) : error
+    throw reader.peers().length === 0 ? searchError(peer, target, error) : error
   } finally {
     clearTimeout(notice)
   }
@@ -126,7 +128,8 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
  * Creates an error that explains why no peer provided the target's root block. Unrelated errors are
  * returned unchanged.
  */
-function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], cause: unknown) {
+function searchError({ host }: TemporaryPeer, target: Target, cause: unknown) {
+  const { publisher, holders = [] } = target
   const { code, message } = toDpsError(cause)
   if (code !== 'NOT_FOUND' && code !== 'UNAVAILABLE') return cause
   if (publisher === undefined) {
@@ -137,9 +140,14 @@ function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], ca
   const what = host.isConnected(publisher.peerId)
     ? 'the publisher no longer offers it'
     : `the publisher is not responding at ${publisher.addrs.join(', ') || 'any address'}`
+  const ofHolders = holders.map(({ peerId, addrs }) =>
+    host.isConnected(peerId)
+      ? `, the holder ${peerId} did not send it`
+      : `, the holder at ${addrs.join(', ')} is not responding`,
+  )
   return new DpsError(
     code,
-    `${what}, and no other peer has it. Also tried: ${host.describeSearch()}`,
+    `${what}${ofHolders.join('')}, and no other peer has it. Also tried: ${host.describeSearch()}`,
     {
       cause,
       hint: 'check that publish is still running, that both machines are on the same network, and that no firewall blocks it',

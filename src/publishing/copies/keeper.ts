@@ -27,7 +27,7 @@ import {
 import { formatCid } from '../../content/index.js'
 import type { ChunkClient } from '../../exchange/index.js'
 import type { Fact } from '../../health/index.js'
-import type { CopyResult } from '../../ingest/index.js'
+import type { CopyResult, HolderOfRoot } from '../../ingest/index.js'
 import { type Call, CallClient, CallServer, type Host } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import {
@@ -52,6 +52,7 @@ const START_MS = MINUTE_MS
 /** A transfer may take this long, plus its time at the lowest expected speed, and at most a day. */
 const TRANSFER_MS = 10 * MINUTE_MS
 const TRANSFER_BYTES_PER_MS = 20
+const TICKET_HOLDERS_MAX = 3
 const FAILED_PEERS_MAX = 1_000
 /** Each check may read several chunks. */
 const IN_FLIGHT_PER_PEER_MAX = 4
@@ -189,6 +190,27 @@ export class CopyKeeper implements Part {
       copiesWanted: Math.max(0, ...orders.map(({ order }) => order.copies)),
       holders: [...new Map(newestLast)].map(([peerId, atMs]) => this.#copyOn(peerId, atMs)),
     }
+  }
+
+  /** Returns a few holders of a CID whose addresses are known, the connected ones first. */
+  reachableHolders(cid: CID): HolderOfRoot[] {
+    const host = this.#components.swarm?.host
+    const { holders } = this.describe(cid)
+    if (host === undefined || holders.length === 0) return []
+    const [peers, known] = [host.peers(), host.known()]
+    return holders
+      .sort((a, b) => Number(b.where !== '') - Number(a.where !== ''))
+      .map(({ peerId }) => {
+        const isIt = (peer: { peerId: string }) => peer.peerId === peerId
+        const peer = peers.find(isIt)
+        // The remote port of an inbound connection is not one that the peer listens on.
+        const dialled =
+          peer?.direction === 'outbound' ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
+        const others = [...host.addrsFor(peerId, host.peerId), ...(known.find(isIt)?.addrs ?? [])]
+        return { cid: formatCid(cid), peerId, addrs: [...new Set([...dialled, ...others])] }
+      })
+      .filter(({ addrs }) => addrs.length > 0)
+      .slice(0, TICKET_HOLDERS_MAX)
   }
 
   /**
