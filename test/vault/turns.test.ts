@@ -138,42 +138,64 @@ function countChunkReads(): () => number {
   return () => blobs.mock.calls.filter(([, { sizeBytes }]) => sizeBytes >= MIB / 32).length
 }
 
-test('a rebuilt cluster takes a snapshot while a large download is stuck, and then resumes the download', async () => {
-  const home = await Home.with({ large: BACK })
-  await home.peer.node.stop()
-  const { read } = FolderStore.prototype
-  const stuck: (() => void)[] = []
-  let isCongested = true
-  const reads = vi.spyOn(FolderStore.prototype, 'read')
-  const timeOut = () => {
-    isCongested = false
-    for (const fail of stuck) fail()
-  }
-  onTestFinished(() => {
-    timeOut()
-    reads.mockRestore()
+/** Decides whether the scheduled recall, or the one that a command waits for, gets its turn first. */
+function orderRecalls({ isAskedFirst }: { isAskedFirst: boolean }): void {
+  const { take } = Turns.prototype
+  let hasBegun = false
+  const spy = vi.spyOn(Turns.prototype, 'take')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(async function (this: Turns<Contender>, contender, options) {
+    const isRecall = contender.task === 'recall'
+    if (isRecall && contender.isAsked === isAskedFirst) hasBegun = true
+    while (isRecall && !hasBegun) await delay(20, options)
+    return take.call(this, contender, options)
   })
-  reads.mockImplementation(async function (this: FolderStore, ...call) {
-    const [, start, end, { signal }] = call
-    if (!isCongested || end - start < MIB / 4) return read.apply(this, call)
-    await raceSignal(new Promise<void>((resolve) => stuck.push(resolve)), signal)
-    throw new DpsError('UNAVAILABLE', 'the request has timed out')
-  })
-  const next = new Home(await startPeer('next'), home)
-  const rebuilding = next.run(`vault rebuild ${home.place.location}`)
-  await eventually('the download has begun', async () => stuck.length > 0)
-  const { length } = stuck
-  await next.ok('vault take-over v')
-  await eventually('the recall has restarted', async () => stuck.length > length)
-  await next.put({ note: 'text' }, '/new')
-  expect(await next.json('vault run')).toMatchObject({ complete: true })
-  expect((await next.restore('/new')).tree).toEqual({ 'new/note': 'text' })
+}
 
-  const chunkReads = countChunkReads()
-  timeOut()
-  expect(await rebuilding).toMatchObject({ code: 0 })
-  expect(chunkReads(), 'the download was repeated in runs').toBe(0)
-})
+test.each([
+  { first: 'the schedule', isAskedFirst: false },
+  { first: 'the command', isAskedFirst: true },
+])(
+  'a rebuilt cluster takes a snapshot while a large download for $first is stuck, and then resumes the download',
+  async (order) => {
+    const home = await Home.with({ large: BACK })
+    await home.peer.node.stop()
+    orderRecalls(order)
+    const { read } = FolderStore.prototype
+    const stuck: (() => void)[] = []
+    let isCongested = true
+    const reads = vi.spyOn(FolderStore.prototype, 'read')
+    const timeOut = () => {
+      isCongested = false
+      for (const fail of stuck) fail()
+    }
+    onTestFinished(() => {
+      timeOut()
+      reads.mockRestore()
+    })
+    reads.mockImplementation(async function (this: FolderStore, ...call) {
+      const [, start, end, { signal }] = call
+      if (!isCongested || end - start < MIB / 4) return read.apply(this, call)
+      await raceSignal(new Promise<void>((resolve) => stuck.push(resolve)), signal)
+      throw new DpsError('UNAVAILABLE', 'the request has timed out')
+    })
+    const next = new Home(await startPeer('next'), home)
+    const rebuilding = next.run(`vault rebuild ${home.place.location}`)
+    await eventually('the download has begun', async () => stuck.length > 0)
+    const { length } = stuck
+    await next.ok('vault take-over v')
+    await eventually('the recall has restarted', async () => stuck.length > length)
+    await next.put({ note: 'text' }, '/new')
+    expect(await next.json('vault run')).toMatchObject({ complete: true })
+    expect((await next.restore('/new')).tree).toEqual({ 'new/note': 'text' })
+
+    const chunkReads = countChunkReads()
+    timeOut()
+    const { code, stderr } = await rebuilding
+    expect(code, stderr).toBe(0)
+    expect(chunkReads(), 'the download was repeated in runs').toBe(0)
+  },
+)
 
 test('the first backup downloads only the beginning of a large file as its sample', async () => {
   const traffic = new Traffic()

@@ -4,6 +4,7 @@
  * writer of an S3 vault goes offline, the Raft leader takes over its role.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import {
   type AbortOptions,
   DpsError,
@@ -164,15 +165,38 @@ export class Vaults implements Part {
 
   /**
    * Runs a task on the vault's writer, and returns its report. The task waits for its turn if
-   * another one is running.
+   * another one is running. A change of the vault's settings or writer aborts the task, except that
+   * a recall then continues, because a take-over is expected during a rebuild.
    *
    * @throws NOT_FOUND if the vault doesn't exist
    * @throws UNAVAILABLE if the store is unreachable or the node with the vault's folder is offline
    * @throws any other error from the store
    */
   async run(request: VaultTaskRequest, options: AbortOptions = {}): Promise<VaultReport> {
-    const { metadata, client, isConnected, peerId } = this.#components
-    const view = await metadata.read(options)
+    const { metadata } = this.#components
+    const setupIn = (view: Getter) => {
+      const { id, writer, settings } = vaultNamed(view, request.name)
+      return { id, writer, settings }
+    }
+    for (;;) {
+      const view = await metadata.read(options)
+      const before = setupIn(view)
+      try {
+        return await this.#runOnWriter(view, request, options)
+      } catch (error) {
+        if (request.task !== 'recall') throw error
+        const after = await metadata.read(options).then(setupIn, () => before)
+        if (isDeepStrictEqual(before, after)) throw error
+      }
+    }
+  }
+
+  async #runOnWriter(
+    view: Getter,
+    request: VaultTaskRequest,
+    options: AbortOptions,
+  ): Promise<VaultReport> {
+    const { client, isConnected, peerId } = this.#components
     const vault = vaultNamed(view, request.name)
     if (client !== undefined && isConnected(vault.writer))
       return client.run(vault, request, options)
