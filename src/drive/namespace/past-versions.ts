@@ -332,6 +332,8 @@ export class PastVersions {
     for (const next of batchesOf(steps)) {
       const batch = next.map((step) => progress.resolve(step))
       const moves = batch.filter((step) => step.kind === 'moveBack')
+      // Earlier batches may have moved shared files and folders.
+      if (moves.length > 0) places.forgetReaders()
       const entries =
         moves.length > 0
           ? await Promise.all(moves.map((move) => this.#moveBack(move, progress, places, call)))

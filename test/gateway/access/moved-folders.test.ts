@@ -322,6 +322,23 @@ describe('a restore', () => {
     expect(await text(`${top}/n (restored).txt`)).toBe('secret')
   })
 
+  test('by undo keeps a file away from a link that the same undo has moved back', async () => {
+    const top = unique()
+    for (const name of ['a/n.txt', 'other', 'marker']) await put(`${top}/${name}`, 'secret')
+    await remove(`${top}/marker`)
+    const sinceMs = (await trashOf(owner))[0]!.endedAtMs
+    await move(`${top}/a/n.txt`, `${top}/a/kept.txt`)
+    await put(`${top}/a/n.txt`, 'harmless')
+    const guest = await link(`${top}/a/n.txt`)
+    await remove(`${top}/a/n.txt`)
+    for (const [from, to] of ['ab', 'bc']) await move(`${top}/${from}`, `${top}/${to}`)
+    // The undo looks up the readers for this file, before it moves the folder.
+    await move(`${top}/other`, `${top}/renamed`)
+    await collect(owner.versions.undo({ sinceMs, path: top }))
+    expect(await guest.read()).not.toBe('secret')
+    expect(await text(`${top}/a/n (restored).txt`)).toBe('secret')
+  })
+
   test('of a file keeps the link that it had, and those to its later versions', async () => {
     const top = unique()
     await put(`${top}/edited`, 'old')
