@@ -168,7 +168,7 @@ function decisions() {
 const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
 
 test('docs: examples of stored and transmitted data use the current format version', () => {
-  for (const page of ['docs/internals/formats.md', 'docs/how-to/recovery.md']) {
+  for (const page of ['docs/internals/formats.md', 'docs/internals/corner-cases.md']) {
     const numbers = readFileSync(join(ROOT, page), 'utf8').match(
       /(?<="(?:dataFormat|format)":)\d+/g,
     )
