@@ -225,8 +225,11 @@ export class Timelines {
     const listing = isCurrent ? known : await this.#list(top.path, top, walk)
     const key = JSON.stringify([top.id, isInScope(walk.scope, top.path) || walk.scope])
     const index = this.#indexes.get(key) ?? {
-      ...{ photos: new IdenticalPhotos(), top: undefined, queue: new SerialQueue() },
-      ...{ hashAtMs: 0, unreadable: new Set<string>() },
+      photos: new IdenticalPhotos(),
+      top: undefined,
+      queue: new SerialQueue(),
+      hashAtMs: 0,
+      unreadable: new Set<string>(),
     }
     this.#indexes.set(key, index)
     return await index.queue.run(async () => {
