@@ -27,6 +27,7 @@ import {
   NameResolver,
   PrivacyGuard,
   pinAnnouncer,
+  pinExpiry,
   SeenNames,
 } from '../publishing/index.js'
 import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
@@ -133,6 +134,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ...vaultReading.parts,
     ...(swarm?.parts ?? []),
     files,
+    ...(swarm ? [pinExpiry({ references, network, log })] : []),
     orders,
     ...paths.parts,
   ]

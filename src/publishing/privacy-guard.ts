@@ -11,6 +11,7 @@ import { type AbortOptions, batches, DpsError, Limit } from '../base/index.js'
 import {
   cidOf,
   compareDigests,
+  digestKey,
   digestOf,
   eachOnce,
   formatCid,
@@ -21,7 +22,7 @@ import {
 } from '../content/index.js'
 import type { ChunkClient } from '../exchange/index.js'
 import { isPrivate, isPublic, type StateReader } from '../metadata/index.js'
-import type { ChunkStore, References } from '../store/index.js'
+import { type ChunkStore, claimsOf, OWNER, type References } from '../store/index.js'
 import { storedBlocks } from './stored-blocks.js'
 
 const LOOKUP_BLOCKS = 512
@@ -34,7 +35,7 @@ const MEMBER_TIMEOUT_MS = 10_000
 
 export interface PrivacyGuardComponents {
   store: Pick<ChunkStore, 'get'>
-  references: Pick<References, 'pinOf' | 'settle' | 'areReferenced' | 'arePublic'>
+  references: Pick<References, 'pinOf' | 'settle' | 'areReferenced' | 'arePublic' | 'endedPins'>
   /** Undefined if this node runs without a network. */
   client: Pick<ChunkClient, 'has' | 'retrieve'> | undefined
   metadata: StateReader
@@ -65,6 +66,7 @@ export class PrivacyGuard {
    *
    * @param options.sources the peers that have sent parts of it
    * @param options.from the peer at whose request it is pinned. It is not told why that fails
+   * @param options.by who claims the pin, if it is not the owner
    * @throws FAILED_PRECONDITION if a block is private, and no peer outside the cluster sends it
    */
   async check(
@@ -72,8 +74,13 @@ export class PrivacyGuard {
     {
       sources = [],
       from,
+      by = OWNER,
       ...options
-    }: AbortOptions & { sources?: readonly string[]; from?: string | undefined } = {},
+    }: AbortOptions & {
+      sources?: readonly string[]
+      from?: string | undefined
+      by?: string | undefined
+    } = {},
   ): Promise<void> {
     const { references, isMember } = this.#components
     const view = await this.#view()
@@ -82,7 +89,10 @@ export class PrivacyGuard {
     await references.settle(options)
     let strangers = [...new Set([from ?? [], sources].flat())].filter((id) => !isMember(id))
     const limit = new Limit(REQUESTS_AT_ONCE)
-    const requireSent = async (cids: CID[]) => {
+    let ended: Set<string> | undefined
+    const requireSent = async (secrets: CID[]) => {
+      if (secrets.length > 0) ended ??= await this.#endedBlocks(root, by, options)
+      const cids = secrets.filter((cid) => !ended?.has(digestKey(digestOf(cid))))
       if (strangers.length === 0 && cids.length > 0 && !cids[0]!.equals(root))
         strangers = await this.#strangersWith(root, options)
       let isRefused = false
@@ -111,6 +121,27 @@ export class PrivacyGuard {
           await requireSent(await this.#withoutPublic(below, options))
       }
     }
+  }
+
+  /**
+   * Returns the blocks of the ended pins that a claimant may make public again without sending them:
+   * those of its own copies. The owner may use anybody's copies, and revive its own pin of `root`.
+   */
+  async #endedBlocks(root: CID, by: string, options: AbortOptions): Promise<Set<string>> {
+    const { store, references } = this.#components
+    const keys = new Set<string>()
+    const skip = eachOnce()
+    const walk = { ...options, skip, onUnreadable: () => {} }
+    for await (const pin of references.endedPins()) {
+      const endedBy = claimsOf(pin)[0]!.by
+      if (by === OWNER ? endedBy === OWNER && !pin.cid.equals(root) : endedBy !== by) continue
+      if (kindOf(pin.cid) === 'chunk') keys.add(digestKey(digestOf(pin.cid)))
+      else {
+        for await (const { digest } of treeBlocks(pin.cid, storedBlocks(store), walk))
+          keys.add(digestKey(digest))
+      }
+    }
+    return keys
   }
 
   /** Returns the state of this node's replica, or undefined if it has none. */

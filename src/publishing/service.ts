@@ -352,16 +352,17 @@ export class FilesService {
       > = {},
     call: CallOptions = {},
   ): AsyncIterable<FetchEvent> {
-    const { name = '', ttlMs = 0, sizeBytesMax = Infinity, approve: check, ...options } = pin
+    const { name = '', ttlMs = 0, sizeBytesMax = Infinity, approve: check, ...rest } = pin
+    const { claim, ...options } = rest
     const { privacy } = this.#components
     const { from } = options
     // A peer that offers the content may show that it has its own copy of a private file.
     if (from === undefined) await privacy?.checkRoot(cid)
     const approve: FetchPin['approve'] = async (peers, signal) => {
-      await privacy?.check(cid, { sources: peers, from, signal })
+      await privacy?.check(cid, { sources: peers, from, by: claim?.by, signal })
       await check?.(peers, signal)
     }
-    const fetchPin = { name, ttlMs, sizeBytesMax, approve }
+    const fetchPin = { name, ttlMs, claim, sizeBytesMax, approve }
     yield* this.#fetcher.fetch(cid, { ...options, ...call, pin: fetchPin })
   }
 

@@ -18,7 +18,7 @@ import {
   openRoot,
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
-import type { ChunkStore, Lease, References } from '../store/index.js'
+import type { ChunkStore, Lease, PinClaim, References } from '../store/index.js'
 import { CacheWrites, ignoreDiskFull, NOT_CACHED, notingFetches } from './cache-writes.js'
 import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
@@ -66,6 +66,8 @@ export interface FetcherComponents extends FetchRunComponents {
 export interface FetchPin {
   name: string
   ttlMs?: number
+  /** Who wants the pin, if it is not the owner. See `PinOptions.claim`. */
+  claim?: PinClaim | undefined
   /** The fetch fails with RESOURCE_EXHAUSTED, before any chunk is stored, if the content is larger. */
   sizeBytesMax?: number
   /**

@@ -3,8 +3,8 @@
  * waiting for space.
  *
  * A background run frees all garbage and trims the cache to its size limit, oldest chunks first. A
- * manual run, or any run on a nearly full disk, frees the whole cache as well. Runs become more
- * frequent while files change or space is short, and an idle node aligns them with its other
+ * manual run, or any run on a nearly full disk, frees the whole cache and all ended pins as well.
+ * Runs become more frequent while files change or space is short, and an idle node aligns them with its other
  * periodic work so that its disks can sleep. Only one collection runs at a time.
  *
  * {@link GarbageSearch} nominates the candidates. Because deleting a chunk cannot be undone, the
@@ -99,6 +99,7 @@ export interface CollectorComponents extends GarbageComponents {
       References,
       | 'sweep'
       | 'expire'
+      | 'dropEnded'
       | 'former'
       | 'releaseFormer'
       | 'keepsFormer'
@@ -445,6 +446,7 @@ export class Collector implements Part {
     await references.expire({ signal }).catch(ignoreDiskFull)
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()
     if (!dryRun) await references.endShares({ signal }).catch(ignoreDiskFull)
+    if (!dryRun) await this.#dropEnded('a full collection was requested')
     progress.total = (await store.stats({ signal })).chunks
     const onChecked = (chunks: number) => progress.add(chunks)
     return this.#sweep(async (sweep) => {
@@ -472,6 +474,13 @@ export class Collector implements Part {
     })
   }
 
+  async #dropEnded(reason: string): Promise<void> {
+    const dropped = await this.#components.references.dropEnded().catch(ignoreDiskFull)
+    if (!dropped?.length) return
+    const cids = dropped.slice(0, LOGGED_CIDS).map(formatCid)
+    this.#log.info({ copies: dropped.length, cids, reason }, 'released ended copies')
+  }
+
   #search(init: Omit<GarbageSearchInit, 'isFull'>, isFull = this.isNearlyFull): GarbageSearch {
     return new GarbageSearch(this.#components, { ...init, isFull })
   }
@@ -483,6 +492,8 @@ export class Collector implements Part {
     const { store, references, check } = this.#components
     await check?.({ signal })
     await references.expire({ signal }).catch(ignoreDiskFull)
+    if (isPressed || this.isNearlyFull || this.#components.isLowOnSpace?.())
+      await this.#dropEnded('the disk is short of space')
     return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
       const isFull = isPressed || this.isNearlyFull

@@ -13,7 +13,13 @@ import {
 import { eachOnce, formatCid, treeBlocks } from '../../content/index.js'
 import { type Challenge, encodeProofs, prove } from '../../healing/index.js'
 import type { FetchPin } from '../../read/index.js'
-import type { ChunkStore, References } from '../../store/index.js'
+import {
+  type ChunkStore,
+  claimsOf,
+  copyName,
+  type PinClaim,
+  type References,
+} from '../../store/index.js'
 import { storedBlocks } from '../stored-blocks.js'
 import type { CopyAnswer, CopyOrder } from './codec.js'
 import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
@@ -23,6 +29,8 @@ import type { CopySurvey } from './survey.js'
 export const ORDER_MS = 30 * DAY_MS
 /** How far the publisher's clock may be ahead. */
 const CLOCK_AHEAD_MS = 25 * HOUR_MS
+/** How long after its expiry a publisher still tries to deliver a withdrawal to an offline holder. */
+const OWED_MS = 365 * DAY_MS
 const PUBLIC_WAIT_MS = 5_000
 /** The least that a copy counts towards the quota, which bounds the number of orders too. */
 const CHARGED_BYTES_MIN = 64 * 1024
@@ -32,7 +40,10 @@ const TIE_PAUSE_MS = 2_000
 export interface CopyHolderComponents {
   book: OrderBook
   store: Pick<ChunkStore, 'get' | 'quarantine' | 'stats'>
-  references: Pick<References, 'pin' | 'pinOf' | 'arePublic' | 'isPublicNow'>
+  references: Pick<
+    References,
+    'pin' | 'pinOf' | 'endPin' | 'assignClaims' | 'arePublic' | 'isPublicNow'
+  >
   clock: Pick<Clock, 'now'>
   /** Checks whether this node stores copies for a publisher. */
   isAllowed(publisher: string): boolean
@@ -57,15 +68,53 @@ export class CopyHolder {
   }
 
   /**
-   * Responds to a check, and adopts the order if it replaces one that this node keeps.
+   * Brings the pins in line with the orders, after a crash between the two writes or a time under 0.4.0.
+   * Call it once the book is loaded.
+   */
+  async start(): Promise<void> {
+    const { book, peerId } = this.#components
+    for (const { order } of book.list()) {
+      if (order.publisher === peerId) continue
+      await this.#assignClaims(order.cid)
+      await this.#endIfWithdrawn(order)
+    }
+  }
+
+  /** 0.4.0 didn't record who wants a pin, but named it after the publisher if it had none before. */
+  async #assignClaims(cid: CID): Promise<void> {
+    const { book, references, peerId } = this.#components
+    const pin = await references.pinOf(cid)
+    if (pin === undefined || pin.claims !== undefined) return
+    const orders = book.list(cid).flatMap(({ order }) => (order.publisher === peerId ? [] : order))
+    const isCopy = orders.some(({ publisher }) => pin.name === copyName(publisher))
+    const [own] = claimsOf(pin) as [PinClaim]
+    const claims = orders.flatMap((order) =>
+      isCopy || !this.#isOver(order) ? { ...own, by: order.publisher } : [],
+    )
+    // A copy can't have outlasted its --ttl unless somebody else wanted it.
+    const outlasts = (order: CopyOrder) => order.isTtl && own.expiresAt === undefined
+    const isOwn = !isCopy || orders.every(outlasts)
+    if (claims.length > 0) await references.assignClaims(cid, isOwn ? [own, ...claims] : claims)
+  }
+
+  /**
+   * Responds to a check, and adopts the order if it replaces one that this node keeps. The response to an
+   * order that ends a publication is `holds` only if this node still serves it for another reason.
    *
    * @throws the errors of {@link store} if this node neither has a copy nor would store one
    */
   async answer(shown: CopyOrder, challenge: Challenge, options: AbortOptions): Promise<CopyAnswer> {
     const { store, references } = this.#components
+    const arriving = this.#fetching.get(keyOf(shown))
+    if (arriving && shown.sequence > arriving.order.sequence) arriving.order = shown
     const record = (await this.recordOf(shown)) && (await this.adopt(shown))
     const order = record && record.order.sequence > shown.sequence ? record.order : undefined
-    if (record !== undefined && (await references.pinOf(shown.cid)) !== undefined) {
+    const holds =
+      record !== undefined &&
+      (shown.isEnded && order === undefined
+        ? await references.isPublicNow(shown.cid, options)
+        : await this.#holds(record))
+    if (holds) {
       // A proof for any other block would reveal that this node has it.
       const digests = challenge.ranges.map(({ digest }) => digest)
       const arePublic = await references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
@@ -84,24 +133,55 @@ export class CopyHolder {
    * is no longer pinned. Until then it counts towards the quota, and can be renewed.
    */
   async recordOf(order: CopyOrder): Promise<OrderRecord | undefined> {
-    const { book, references, clock } = this.#components
+    const { book, references, clock, peerId } = this.#components
     const record = book.get(order)
-    if (record === undefined || record.order.expiresAtMs > clock.now()) return record
+    if (record === undefined) return undefined
+    const { isEnded, publisher, expiresAtMs } = record.order
+    const isOwed = isEnded && publisher === peerId && record.holders.size > 0
+    if (expiresAtMs + (isOwed ? OWED_MS : 0) > clock.now()) return record
     if ((await references.pinOf(order.cid)) !== undefined) return record
     await book.delete(record)
     return undefined
   }
 
-  /** Stores an order unless a newer one is known, and extends the pin of its content to match. */
+  /** Stores an order unless a newer one is known, and extends or ends the pin of its content to match. */
   async adopt(order: CopyOrder): Promise<OrderRecord> {
     const { book, references, isAllowed, peerId } = this.#components
-    const isNewer = order.sequence > (book.get(order)?.order.sequence ?? 0)
-    const isForeign = order.publisher !== peerId && isAllowed(order.publisher)
-    if (isNewer && isForeign && this.isActive(order)) {
-      const pin = await references.pinOf(order.cid)
-      if (pin?.expiresAt !== undefined) await references.pin(order.cid, this.#ttlOf(order))
-    }
-    return await book.put(order)
+    if (order.publisher === peerId) return await book.put(order)
+    const known = book.get(order)
+    const isRenewal = order.sequence > (known?.order.sequence ?? 0) && this.isActive(order)
+    // What is published again after its end must be admitted like a new copy.
+    if (
+      isRenewal &&
+      known !== undefined &&
+      this.#isOver(known.order) &&
+      !(await this.#holds(known))
+    )
+      return known
+    const pin = isRenewal && isAllowed(order.publisher) && (await references.pinOf(order.cid))
+    const claim = claimOf(order)
+    const isSame = ({ by, expiresAt }: PinClaim) => by === claim.by && expiresAt === claim.expiresAt
+    if (pin && !claimsOf(pin).some(isSame)) await references.pin(order.cid, { claim })
+    const record = await book.put(order)
+    await this.#endIfWithdrawn(record.order)
+    return record
+  }
+
+  async #endIfWithdrawn({ cid, publisher, isEnded }: CopyOrder): Promise<void> {
+    if (isEnded) await this.#components.references.endPin(cid, publisher)
+  }
+
+  /** Checks whether this node keeps a copy under this order. */
+  async #holds({ order }: OrderRecord): Promise<boolean> {
+    const pin = order.isEnded ? undefined : await this.#components.references.pinOf(order.cid)
+    // A pin expires only by a confirmed clock, so it may outlast the order.
+    const isClaimed = pin?.expiresAt === order.expiresAtMs
+    return pin !== undefined && (isClaimed || !this.#isOver(order))
+  }
+
+  /** Checks whether the publisher wants its content to be served no longer. */
+  #isOver({ isEnded, isTtl, expiresAtMs }: CopyOrder): boolean {
+    return isEnded === true || (isTtl && expiresAtMs <= this.#components.clock.now())
   }
 
   /** Checks whether an order has neither expired nor been withdrawn. */
@@ -136,7 +216,8 @@ export class CopyHolder {
     const isRepair = by !== order.publisher
     const isPinned = (await references.pinOf(cid)) !== undefined
     await this.#admitting.run(async () => {
-      if (this.#fetching.has(keyOf(order)) || (isRepair && isPinned && book.get(order)))
+      const known = book.get(order)
+      if (this.#fetching.has(keyOf(order)) || (isRepair && known && (await this.#holds(known))))
         throw new DpsError('ALREADY_EXISTS', 'this node already has a copy, or is fetching one')
       await this.#reserve(order, order.sizeBytes)
     })
@@ -152,11 +233,13 @@ export class CopyHolder {
         await this.#admitting.run(() => this.#reserve(order, storedBytes))
         if (isRepair) await this.#requireShortage(() => newSurvey(order, signal), signal)
       }
-      const pin = { ...this.#ttlOf(order), sizeBytesMax: order.sizeBytes, approve }
-      const kept = await keep(isPinned ? pin : { ...pin, name: `copy for ${order.publisher}` })
+      const pin = { claim: claimOf(order), sizeBytesMax: order.sizeBytes, approve }
+      const kept = await keep(isPinned ? pin : { ...pin, name: copyName(order.publisher) })
       const record = await book.put(order)
       record.chargedBytes = this.#fetching.get(keyOf(order))!.chargedBytes
       await book.save(record)
+      // A withdrawal may have arrived during the transfer.
+      await this.adopt(this.#fetching.get(keyOf(order))!.order)
       // The sender checks the copy next, and only public blocks are proven.
       await references.isPublicNow(cid, { signal })
       return kept
@@ -168,7 +251,8 @@ export class CopyHolder {
   async #reserve(order: CopyOrder, sizeBytes: number): Promise<void> {
     const chargedBytes = Math.max(CHARGED_BYTES_MIN, sizeBytes)
     await this.#admit(order, chargedBytes)
-    this.#fetching.set(keyOf(order), { order, chargedBytes })
+    const newest = this.#fetching.get(keyOf(order))?.order ?? order
+    this.#fetching.set(keyOf(order), { order: newest, chargedBytes })
   }
 
   async #storedBytes(cid: CID, signal: AbortSignal): Promise<number> {
@@ -200,10 +284,6 @@ export class CopyHolder {
     }
   }
 
-  #ttlOf({ isTtl, expiresAtMs }: CopyOrder): { ttlMs: number } {
-    return { ttlMs: isTtl ? Math.max(1, expiresAtMs - this.#components.clock.now()) : 0 }
-  }
-
   /** Checks whether this node would store a copy, and returns the bytes that it has for it. */
   async #admit(order: CopyOrder, sizeBytes = order.sizeBytes): Promise<number> {
     const { references, clock, isAllowed, peerId } = this.#components
@@ -222,7 +302,7 @@ export class CopyHolder {
         'the clock of the publisher or of this node is wrong',
       )
     const isPinned = (await references.pinOf(cid)) !== undefined
-    if (known !== undefined && !isPinned)
+    if (known !== undefined && !this.#isOver(known) && !isPinned)
       throw new DpsError(
         'PERMISSION_DENIED',
         `the owner of this node has unpinned ${formatCid(cid)}`,
@@ -251,6 +331,10 @@ export class CopyHolder {
     }
     return Math.max(0, Math.floor(Math.min(diskBytes, quotaLeftBytes)))
   }
+}
+
+function claimOf({ publisher, isTtl, expiresAtMs }: CopyOrder): PinClaim {
+  return { by: publisher, ...(isTtl && { expiresAt: expiresAtMs }) }
 }
 
 function unneeded(): DpsError {

@@ -135,6 +135,7 @@ export class CopyKeeper implements Part {
   /** Loads the orders and, if there is a network, starts serving checks and making repairs. */
   async start(): Promise<void> {
     await this.#book.load(this.#log)
+    await this.#holder.start().catch((err) => this.#log.warn({ err }, 'could not update the pins'))
     await this.#calls?.start()
     await this.#server?.start()
     if (this.#calls !== undefined) this.#worker.start()
@@ -175,8 +176,17 @@ export class CopyKeeper implements Part {
   /** Ends the repairs of a CID that this node has published. Returns false if there were none. */
   async withdraw(cid: CID): Promise<boolean> {
     const record = this.#book.get({ cid, publisher: this.#components.peerId })
-    if (record === undefined || !this.#holder.isActive(record.order)) return false
-    await this.#sign({ ...record.order, copies: 0 })
+    if (record === undefined || record.order.copies === 0) return false
+    const { isTtl, expiresAtMs } = record.order
+    const nowMs = this.#components.clock.now()
+    // Without a --ttl, the holders keep their copies even after the order has expired.
+    if (isTtl && expiresAtMs <= nowMs) return false
+    const ending = {
+      copies: 0,
+      isEnded: true,
+      expiresAtMs: Math.max(expiresAtMs, nowMs + ORDER_MS),
+    }
+    await this.#sign({ ...record.order, ...ending })
     this.#progressOf(record).shortAt = undefined
     this.#schedule(record, 0)
     return true
@@ -257,13 +267,13 @@ export class CopyKeeper implements Part {
   /** Signs and stores a new order of this node. */
   async #sign(wanted: Omit<OrderTerms, 'publisher' | 'sequence'>): Promise<OrderRecord> {
     const { peerId: publisher, clock, sign } = this.#components
-    const { cid, copies, sizeBytes, expiresAtMs, isTtl } = wanted
+    const { cid, copies, sizeBytes, expiresAtMs, isTtl, isEnded = false } = wanted
     // The time keeps the sequence rising even if the data directory was restored from a backup.
     const sequence = Math.max(
       clock.now(),
       (this.#book.get({ cid, publisher })?.order.sequence ?? 0) + 1,
     )
-    const terms = { cid, publisher, sequence, copies, sizeBytes, expiresAtMs, isTtl }
+    const terms = { cid, publisher, sequence, copies, sizeBytes, expiresAtMs, isTtl, isEnded }
     return await this.#book.put(await signOrder(terms, sign))
   }
 

@@ -2,11 +2,17 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import type { Lease } from '../lease.js'
+import type { PinClaim } from './pin-claims.js'
 
 export interface PinOptions extends AbortOptions {
   name?: string
   /** Lifetime of the pin, in milliseconds. If it is 0 or absent, the pin never expires. */
   ttlMs?: number
+  /**
+   * Who wants the pin and until when, instead of the owner and `ttlMs`. It replaces that party's
+   * earlier claim, even a longer one.
+   */
+  claim?: PinClaim | undefined
   /** Records that a person has published it, or that it was found to include nothing private. */
   isIntended?: boolean
   /**

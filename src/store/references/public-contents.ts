@@ -60,6 +60,8 @@ export class PublicContents {
    */
   #changes = 1
   #settled = 0
+  /** The last change that removed a pin. An earlier process may have left one uncounted. */
+  #removal = 1
   #isStarted = false
   /** True if a change may be waiting for the worker's timer before its references are counted. */
   #isDeferred = false
@@ -117,9 +119,11 @@ export class PublicContents {
    * Notifies the worker that the public roots have changed.
    *
    * @param isUrgent false defers the counting by a few seconds, unless a lookup needs it sooner
+   * @param isRemoval makes all lookups wait for the counting
    */
-  changed({ isUrgent = true } = {}): void {
+  changed({ isUrgent = true, isRemoval = false } = {}): void {
     this.#changes++
+    if (isRemoval) this.#removal = this.#changes
     if (isUrgent) this.#wake()
     else {
       this.#isDeferred = true
@@ -134,7 +138,8 @@ export class PublicContents {
 
   /**
    * Checks whether each chunk is public. If counting is still in progress, it waits up to `waitMs`
-   * for chunks that are not yet known to be public, and then treats them as private.
+   * for chunks that are not yet known to be public, and then treats them as private. It waits as
+   * long for the removal of a pin to be counted.
    */
   async includes(
     digests: readonly Digest[],
@@ -147,9 +152,10 @@ export class PublicContents {
       const round = isSettled
         ? undefined
         : new Promise<void>((resolve) => this.#waiting.push(resolve))
+      const mayBeStale = this.#isStarted && this.#settled < this.#removal
       const found = await this.#lookUp(digests)
       const leftMs = deadline - performance.now()
-      if (round === undefined || leftMs <= 0 || found.every(Boolean)) return found
+      if (round === undefined || leftMs <= 0 || (!mayBeStale && found.every(Boolean))) return found
       if (this.#isDeferred) this.#wake()
       await withDeadline(Math.ceil(leftMs), 'counting', () => round, { signal }).catch(() => {})
       signal?.throwIfAborted()
@@ -176,6 +182,7 @@ export class PublicContents {
       if (this.#counts.needsRecount) continue
       this.#settled = changes
       this.#isIncomplete = unreadable.length > 0
+      this.#notifyWaiting()
     }
     this.#notifyWaiting()
   }

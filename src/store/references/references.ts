@@ -38,6 +38,7 @@ import { IncompleteContents } from './incomplete.js'
 import { type LeaseInit, Leases } from './leases.js'
 import { type MetaDb, textTable } from './meta.js'
 import type { PinOptions, PlaceOptions, ReleaseOptions, UnplaceOptions } from './options.js'
+import { claimedBy, claimsOf, copyName, ENDED_AT, OWNER, type PinClaim } from './pin-claims.js'
 import { PublicContents } from './public-contents.js'
 import { Readers } from './readers.js'
 import { type MetaBatch, ReferenceCounts, ROUND_ITEMS_MAX } from './reference-counts.js'
@@ -84,6 +85,8 @@ export interface ReferencesInit {
  * reached, the sweep stops freeing chunks.
  */
 const NEW_REFERENCES_MAX = 100_000
+/** Pause before due pins are checked again, if the clock is in doubt or the disk is full. */
+const EXPIRY_RETRY_MS = 1_000
 /**
  * Key ranges of the short-lived rows (leases and pending count updates) that also protect chunks.
  * These rows are not mirrored, so their tables are verified instead.
@@ -109,6 +112,7 @@ export class References implements Part {
   readonly #meta: MetaDb
   readonly #store: ReferencesComponents['store']
   readonly #clock: Clock
+  readonly #log: Log
   readonly #serves: boolean
   readonly #roots: Roots
   readonly #public: PublicContents
@@ -139,6 +143,12 @@ export class References implements Part {
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
   readonly #onShare = new Set<(cid: CID) => Promise<void>>()
+  readonly #onUnpin = new Set<Parameters<References['onUnpin']>[0]>()
+  /** No pin expires before this time, in milliseconds since the epoch. */
+  #nextExpiryMs = 0
+  /** Both clocks at the last attempt to remove due pins that has left some behind. */
+  #expiryTried: { nowMs: number; monotonicMs: number } | undefined
+  #expiring: Promise<void> | undefined
   #sweeps = 0
 
   constructor(
@@ -154,6 +164,7 @@ export class References implements Part {
     this.#meta = meta
     this.#store = store
     this.#clock = clock
+    this.#log = log
     this.#serves = serves
     const roots = new Roots(meta, clock)
     this.#roots = roots
@@ -205,6 +216,7 @@ export class References implements Part {
   /** Stops background counting and waits for pending changes to finish. */
   async stop(): Promise<void> {
     await this.#public.stop()
+    await this.#expiring
     await this.#settling.settled()
     await this.#changing.settled()
   }
@@ -221,17 +233,90 @@ export class References implements Part {
     return this.#addRoots(lease, async () => {
       const now = this.#clock.now()
       const before = await this.pinOf(cid)
+      const earlier = before === undefined ? [] : this.#liveClaims(before)
+      const wanted = options.claim ?? { by: OWNER, ...(ttlMs !== 0 && { expiresAt: now + ttlMs }) }
+      const endOf = ({ expiresAt = Infinity }: Pick<PinClaim, 'expiresAt'>) => expiresAt
+      const own = options.claim ? undefined : earlier.find(({ by }) => by === OWNER)
+      const claim = own !== undefined && endOf(own) > endOf(wanted) ? own : wanted
       const row: PinRow = {
         name: name || (before?.name ?? ''),
         createdAt: before?.createdAt ?? now,
         ...((isIntended || before?.isIntended) && { isIntended: true }),
+        ...claimedBy([...earlier.filter(({ by }) => by !== claim.by), claim]),
       }
-      const forEver = ttlMs === 0 || (before !== undefined && before.expiresAt === undefined)
-      if (!forEver) row.expiresAt = Math.max(now + ttlMs, before?.expiresAt ?? 0)
-      await this.#setPin(cid, row)
-      const isLonger = ttlMs !== 0 && (forEver || row.expiresAt! > now + ttlMs)
-      return isLonger ? before : undefined
+      await this.#setPin(cid, withTrueName(row, before))
+      return endOf(row) > endOf(wanted) ? before : undefined
     })
+  }
+
+  #liveClaims(pin: Pin): PinClaim[] {
+    const { createdAt } = pin
+    return claimsOf(pin).filter((claim) => !this.#roots.isExpired({ ...claim, createdAt }))
+  }
+
+  /**
+   * Removes one party's claim to a pin, and resolves once that is durable. If nobody else wants the pin,
+   * it is ended: it is no longer public, but keeps its chunks until {@link dropEnded} is called.
+   *
+   * @returns whether the party had a claim
+   */
+  endPin(cid: CID, by: string): Promise<boolean> {
+    return this.#change(async () => {
+      const pin = await this.pinOf(cid)
+      if (pin === undefined || !claimsOf(pin).some((claim) => claim.by === by)) return false
+      const { cid: _, claims: __, expiresAt: ___, ...rest } = pin
+      const others = this.#liveClaims(pin).filter((claim) => claim.by !== by)
+      const claims = others.length > 0 ? others : [{ by, expiresAt: ENDED_AT }]
+      await this.#setPin(cid, withTrueName({ ...rest, ...claimedBy(claims) }, pin))
+      return true
+    })
+  }
+
+  /** Records who wants a pin that has no claims yet, because 0.4.0 has written it. */
+  assignClaims(cid: CID, claims: PinClaim[]): Promise<void> {
+    return this.#change(async () => {
+      const row = await this.#roots.pinRow(cid)
+      if (row !== undefined && row.claims === undefined) await this.#setPin(cid, { ...row, claims })
+    })
+  }
+
+  /** Lists the pins that {@link endPin} has ended, and whose chunks are still kept. */
+  async *endedPins(): AsyncGenerator<Pin> {
+    for await (const cid of this.#roots.endedPins()) {
+      const row = await this.#roots.pinRow(cid)
+      if (row?.expiresAt === ENDED_AT) yield { cid, ...row }
+    }
+  }
+
+  /**
+   * Releases the chunks of ended pins to the garbage collector.
+   *
+   * @param cids the pins to release. The default is all ended pins
+   * @returns the CIDs of the released pins
+   */
+  async dropEnded(
+    cids: AsyncIterable<CID> | Iterable<CID> = this.#roots.endedPins(),
+  ): Promise<CID[]> {
+    const dropped: CID[] = []
+    for await (const cid of cids) {
+      await this.#change(async () => {
+        if ((await this.#roots.pinRow(cid))?.expiresAt !== ENDED_AT) return
+        await this.#setPin(cid, undefined)
+        dropped.push(cid)
+      })
+    }
+    return dropped
+  }
+
+  /**
+   * Registers a listener that is awaited whenever a pin has been removed or ended, or has expired. It
+   * must not reject or change any roots.
+   *
+   * @returns a function that removes the listener
+   */
+  onUnpin(listener: (cid: CID, isStillPublicRoot: boolean) => Promise<void> | void): () => void {
+    this.#onUnpin.add(listener)
+    return () => void this.#onUnpin.delete(listener)
   }
 
   #addRoots<T>(lease: Lease | undefined, work: () => Promise<T>): Promise<T> {
@@ -248,31 +333,38 @@ export class References implements Part {
    * Removes a pin, and resolves once the change is durable. It also stops sharing a fetched copy,
    * so that peers outside the cluster can read it only if it is reachable from another public root.
    *
-   * @returns whether the CID was pinned
+   * @returns whether the CID had a pin, which may be an ended one
    */
   unpin(cid: CID, { signal }: AbortOptions = {}): Promise<boolean> {
     signal?.throwIfAborted()
     return this.#change(async () => {
-      const before = await this.pinOf(cid)
+      const before = await this.#roots.pinRow(cid)
       await this.#setPin(cid, undefined)
-      return before !== undefined
+      return (
+        before !== undefined && (before.expiresAt === ENDED_AT || !this.#roots.isExpired(before))
+      )
     })
   }
 
   /**
    * Writes or removes a pin, and updates the file count.
    *
-   * @param row undefined removes the pin and stops sharing the object
+   * @param row undefined removes the pin. That, like ending it, also stops sharing the object
    */
   async #setPin(cid: CID, row: PinRow | undefined): Promise<void> {
     const before = await this.#roots.pinRow(cid)
     const [placement] = await this.placements([cid])
     const files = isFile(placement) ? 0 : Number(row !== undefined) - Number(before !== undefined)
+    const isRemoval = row === undefined || row.expiresAt === ENDED_AT
     const set = (batch: MetaBatch) => {
       this.#roots.setPin(batch, cid, before, row)
-      if (row === undefined) this.#roots.deleteShared(batch, cid)
+      if (isRemoval) this.#roots.deleteShared(batch, cid)
     }
-    await this.#write([cid], set, { files })
+    if (!isRemoval) this.#nextExpiryMs = Math.min(this.#nextExpiryMs, row.expiresAt ?? Infinity)
+    await this.#write([cid], set, { files, isRemoval })
+    if (!isRemoval) return
+    const [isPublic = false] = await this.#roots.arePublic([digestOf(cid)])
+    for (const listener of this.#onUnpin) await listener(cid, isPublic)
   }
 
   /** Lists the unexpired pins, sorted by the string form of their CIDs. */
@@ -346,6 +438,7 @@ export class References implements Part {
 
   /** Checks whether a CID is itself a public root, and not merely reachable from one. */
   async isPublicRoot(cid: CID): Promise<boolean> {
+    await this.expireDue()
     const [isPublic = false] = await this.#roots.arePublic([digestOf(cid)])
     return isPublic
   }
@@ -356,18 +449,20 @@ export class References implements Part {
    * @param options.waitMs how long to wait for recent changes to be counted. A chunk that is not
    *   known to be public by then is treated as private
    */
-  arePublic(
+  async arePublic(
     digests: readonly Digest[],
     options: AbortOptions & { waitMs: number },
   ): Promise<boolean[]> {
+    await this.expireDue()
     return this.#public.includes(digests, options)
   }
 
   /**
    * Checks whether peers outside the cluster may read a CID, after counting all recent changes.
-   * Unlike {@link arePublic}, it doesn't report what has just been unpinned.
+   * Unlike {@link arePublic}, it waits for as long as that takes.
    */
   async isPublicNow(cid: CID, options: AbortOptions = {}): Promise<boolean> {
+    await this.expireDue()
     await this.#public.settle(options)
     return (await this.arePublic([digestOf(cid)], { ...options, waitMs: 0 }))[0]!
   }
@@ -432,7 +527,7 @@ export class References implements Part {
   async #write(
     cids: readonly CID[],
     into: (batch: MetaBatch, cid: CID) => void,
-    { changesPublic = true, files = 0, isUrgent = true } = {},
+    { changesPublic = true, files = 0, isUrgent = true, isRemoval = false } = {},
   ): Promise<void> {
     // Read the count every time, because a failed write may still have reached the disk.
     const before = files === 0 ? 0 : await this.#roots.files()
@@ -446,7 +541,7 @@ export class References implements Part {
     }
     this.incomplete.noteSequence(batch, this.#store)
     await batch.write({ sync: true })
-    if (changesPublic) this.#public.changed({ isUrgent })
+    if (changesPublic) this.#public.changed({ isUrgent, isRemoval })
   }
 
   /**
@@ -568,10 +663,12 @@ export class References implements Part {
    */
   async countKeptRoots({ signal }: AbortOptions = {}): Promise<number> {
     let files = await this.#roots.files()
-    for await (const cid of this.#roots.duePins()) {
-      signal?.throwIfAborted()
-      const [pin, [placement]] = await Promise.all([this.pinOf(cid), this.placements([cid])])
-      if (pin === undefined && !isFile(placement)) files--
+    for (const cids of [this.#roots.endedPins(), this.#roots.duePins()]) {
+      for await (const cid of cids) {
+        signal?.throwIfAborted()
+        const [pin, [placement]] = await Promise.all([this.pinOf(cid), this.placements([cid])])
+        if (pin === undefined && !isFile(placement)) files--
+      }
     }
     return Math.max(0, files)
   }
@@ -791,14 +888,46 @@ export class References implements Part {
    */
   async expire(options: AbortOptions = {}): Promise<number> {
     await this.#leases.expire()
+    return await this.#expirePins(options)
+  }
+
+  /**
+   * Removes the pins that have expired, so that they are no longer public. It costs nothing unless one
+   * is due. Every lookup of public chunks calls it, because timers don't notice a sleep or a clock step.
+   * Never rejects.
+   */
+  expireDue(): Promise<void> | undefined {
+    const nowMs = this.#clock.now()
+    if (this.#expiring !== undefined || nowMs < this.#nextExpiryMs) return this.#expiring
+    const monotonicMs = this.#clock.monotonicMs()
+    const tried = this.#expiryTried
+    const passedMs = tried && Math.max(nowMs - tried.nowMs, monotonicMs - tried.monotonicMs)
+    if ((passedMs ?? Infinity) < EXPIRY_RETRY_MS) return undefined
+    const expire = async () => {
+      await this.#expirePins()
+      await this.#changing.run(async () => {
+        this.#nextExpiryMs = await this.#roots.nextExpiry()
+      })
+    }
+    this.#expiring = expire()
+      .catch((err) => this.#log.debug({ err }, 'could not remove the expired pins'))
+      .finally(() => {
+        this.#expiryTried = this.#nextExpiryMs <= nowMs ? { nowMs, monotonicMs } : undefined
+        this.#expiring = undefined
+      })
+    return this.#expiring
+  }
+
+  async #expirePins(options: AbortOptions = {}): Promise<number> {
     for await (const cid of this.#roots.misdatedPins()) await this.#redate(cid)
     let expired = 0
     for await (const cid of this.#roots.duePins()) {
       options.signal?.throwIfAborted()
       if ((await this.pinOf(cid)) !== undefined) continue
       await this.#change(async () => {
-        // The pin may have been renewed in the meantime.
-        if ((await this.pinOf(cid)) !== undefined) return
+        // The pin may have been renewed, ended or removed in the meantime.
+        const row = await this.#roots.pinRow(cid)
+        if (row === undefined || row.expiresAt === ENDED_AT || !this.#roots.isExpired(row)) return
         await this.#setPin(cid, undefined)
         expired++
       })
@@ -812,11 +941,13 @@ export class References implements Part {
       const pin = await this.pinOf(cid)
       const createdAt = this.#clock.now()
       if (pin?.expiresAt === undefined || !isWrongDate(pin.createdAt, createdAt)) return
-      // The pin may have been extended after the clock was corrected.
-      const isExtended = pin.createdAt < EARLIEST_MS && pin.expiresAt >= EARLIEST_MS
-      const expiresAt = isExtended ? pin.expiresAt : createdAt + pin.expiresAt - pin.createdAt
+      const claims = claimsOf(pin).map(({ by, expiresAt = Infinity }) => {
+        // Only the owner's times come from this clock, which may have been corrected in between.
+        const isRight = by !== OWNER || (pin.createdAt < EARLIEST_MS && expiresAt >= EARLIEST_MS)
+        return { by, expiresAt: isRight ? expiresAt : createdAt + expiresAt - pin.createdAt }
+      })
       const { cid: _, ...row } = pin
-      await this.#setPin(cid, { ...row, createdAt, expiresAt })
+      await this.#setPin(cid, { ...row, createdAt, ...claimedBy(claims) })
     })
   }
 
@@ -870,6 +1001,15 @@ export const PLACED_BY = 'placed-by'
 /** Checks whether this node has ever tracked the placements of a cluster. */
 export function wasInCluster(meta: MetaDb): Promise<boolean> {
   return textTable(meta, 'refs-flags').has(PLACED_BY)
+}
+
+/** Renames a pin that is named after a publisher who no longer wants it. */
+function withTrueName(row: PinRow, before: PinRow | undefined): PinRow {
+  const claims = claimsOf(row)
+  const isNamesake = ({ by }: PinClaim) => row.name === copyName(by)
+  if (!before?.claims?.some(isNamesake) || claims.some(isNamesake)) return row
+  const other = claims.find(({ by }) => by !== OWNER)
+  return { ...row, name: other === undefined ? '' : copyName(other.by) }
 }
 
 function countDistinct(cids: readonly CID[], isCounted: (at: number) => boolean): number {

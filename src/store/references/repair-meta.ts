@@ -30,6 +30,7 @@ import {
   textTable,
   UNCONFIRMED_FILE,
 } from './meta.js'
+import { claimedBy, claimsOf, ENDED_AT } from './pin-claims.js'
 import { PLACED_BY, RECOUNT } from './references.js'
 import { type PinRow, Roots, rowOf } from './roots.js'
 import { type RootRow, readRootsCopy } from './roots-copy.js'
@@ -201,11 +202,15 @@ async function copyPins(from: MetaDb, to: MetaDb): Promise<void> {
     const cid = attempt(() => parseCid(key))
     if (cid === undefined) continue
     const rows = texts.flatMap((text) => attempt(() => rowOf(key, text)) ?? [])
-    const { expiresAt, ...forEver }: PinRow = rows[0] ?? { name: '', createdAt: 0 }
+    const row: PinRow = rows[0] ?? { name: '', createdAt: 0 }
+    const { expiresAt, ...rest } = row
+    const forEver = { ...rest, ...claimedBy(claimsOf(row).map(({ by }) => ({ by }))) }
     // Keep the expiry time only if both copies agree, because a corrupt date must not expire the
     // pin.
-    const isSure = rows.length === 2 && texts[0] === texts[1] && expiresAt !== undefined
-    roots.setPin(batch, cid, undefined, { ...forEver, ...(isSure && { expiresAt }) })
+    const isSure = rows.length === 2 && texts[0] === texts[1]
+    // An ended pin must not become public again.
+    const isEnded = expiresAt === ENDED_AT && rows.every((each) => each.expiresAt === ENDED_AT)
+    roots.setPin(batch, cid, undefined, isSure || isEnded ? row : forEver)
     pins++
   }
   roots.setFiles(batch, pins)

@@ -38,6 +38,7 @@ import {
 } from '../../content/index.js'
 import { HeldContents } from './held-contents.js'
 import { bothCopies, bytesTable, type MetaDb, textTable } from './meta.js'
+import { ENDED_AT, type PinClaim } from './pin-claims.js'
 import type { MetaBatch, RootDigest } from './reference-counts.js'
 
 export interface Pin {
@@ -52,6 +53,8 @@ export interface Pin {
    * for that.
    */
   isIntended?: boolean
+  /** Who wants the pin. Absent if only the owner does, and in pins that 0.4.0 has written. */
+  claims?: PinClaim[]
 }
 
 export type PinRow = Omit<Pin, 'cid'>
@@ -234,10 +237,23 @@ export class Roots {
 
   /**
    * Lists the pins whose expiry time has passed according to the local clock. Use {@link isExpired}
-   * to confirm.
+   * to confirm. Ended pins are not included.
    */
   duePins(): AsyncGenerator<CID> {
-    return this.#pinsBetween(EXPIRES, timeKey(EXPIRES, this.#clock.now() + 1))
+    const nowMs = this.#clock.now()
+    return this.#pinsBetween(timeKey(EXPIRES, ENDED_AT + 1), timeKey(EXPIRES, nowMs + 1))
+  }
+
+  /** Lists the pins that have been ended. See {@link ENDED_AT}. */
+  endedPins(): AsyncGenerator<CID> {
+    return this.#pinsBetween(EXPIRES, timeKey(EXPIRES, ENDED_AT + 1))
+  }
+
+  /** Returns the earliest expiry time of a pin that has not been ended, or infinity. */
+  async nextExpiry(): Promise<number> {
+    const range = { gte: timeKey(EXPIRES, ENDED_AT + 1), limit: 1 }
+    const [key] = await this.#pinTimes.keys(range).all()
+    return key === undefined ? Infinity : Number.parseInt(key.slice(1, 1 + TIME_DIGITS), 16)
   }
 
   /**
@@ -260,7 +276,8 @@ export class Roots {
    * Checks whether a pin has expired. A pin that was created while the clock was wrong doesn't
    * count as expired.
    */
-  isExpired({ createdAt, expiresAt }: PinRow): boolean {
+  isExpired({ createdAt, expiresAt }: Pick<PinRow, 'createdAt' | 'expiresAt'>): boolean {
+    if (expiresAt === ENDED_AT) return true
     if (expiresAt === undefined || isWrongDate(createdAt, this.#clock.now())) return false
     return expiresAt <= confirmedNow(this.#clock, createdAt)
   }
@@ -413,7 +430,10 @@ export class Roots {
     })
   }
 
-  /** Checks whether each digest is a public root: a pin, a public placement or a shared copy. */
+  /**
+   * Checks whether each digest is a public root: a pin that has not been ended, a public placement or
+   * a shared copy.
+   */
   async arePublic(digests: readonly Digest[]): Promise<boolean[]> {
     const cids = bothKinds(digests)
     const [pins, placed, shared] = await Promise.all([
@@ -422,7 +442,7 @@ export class Roots {
       this.#shared.getMany(cids.map(({ bytes }) => bytes)),
     ])
     const isPublic = (at: number) =>
-      isThere(pins[at]) || placed[at]?.isPublic === true || isThere(shared[at])
+      isServed(pins[at]) || placed[at]?.isPublic === true || isThere(shared[at])
     return eitherKind(digests, isPublic)
   }
 
@@ -443,7 +463,8 @@ export class Roots {
 
   /** Lists every public root, for a recount. */
   async *allPublic(): AsyncGenerator<RootDigest> {
-    for await (const { cid } of this.allPins()) yield rootDigest(cid)
+    for await (const { cid, expiresAt } of this.allPins())
+      if (expiresAt !== ENDED_AT) yield rootDigest(cid)
     for await (const { cid, isPublic } of this.placed()) if (isPublic) yield rootDigest(cid)
     for await (const cids of this.shared()) yield* cids.map(rootDigest)
   }
@@ -476,6 +497,15 @@ function placementOf(row: Uint8Array): Placement {
   return { isPublic: (flags & FLAG.public) !== 0, isSegment: (flags & FLAG.segment) !== 0 }
 }
 
+/** A corrupt row counts as served, because throwing would stop the counting of all others. */
+function isServed(text: string | undefined): boolean {
+  try {
+    return text !== undefined && rowOf('', text).expiresAt !== ENDED_AT
+  } catch {
+    return true
+  }
+}
+
 function isThere(row: unknown): boolean {
   return row !== undefined
 }
@@ -488,12 +518,13 @@ function isThere(row: unknown): boolean {
 export function rowOf(key: string, text: string): PinRow {
   try {
     const row = JSON.parse(text) as Partial<PinRow>
-    const { name = '', createdAt = 0, expiresAt, isIntended } = row
+    const { name = '', createdAt = 0, expiresAt, isIntended, claims } = row
     return {
       name,
       createdAt,
       ...(expiresAt !== undefined && { expiresAt }),
       ...(isIntended && { isIntended }),
+      ...(claims && { claims }),
     }
   } catch (error) {
     throw new DpsError('DATA_LOSS', `the pin for ${key} is damaged`, { cause: error })
