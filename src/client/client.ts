@@ -181,6 +181,15 @@ export interface UploadOptions extends TransferOptions<PublishEvent> {
    */
   ttlMs?: number
   /**
+   * Moves the node's name with this label to the content. Without `replicate` or `ttlMs`, the name
+   * keeps its earlier number of copies or its earlier end.
+   */
+  label?: string
+  /** With `label`, drops the earlier number of copies. */
+  clearsReplicate?: boolean
+  /** With `label`, drops the earlier end. */
+  clearsTtl?: boolean
+  /**
    * Includes a folder's hidden entries (names that start with a dot), unless a `.dpsignore` file
    * excludes them.
    * @default false

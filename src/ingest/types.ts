@@ -30,6 +30,15 @@ export interface PublishOptions {
   ttlMs?: number
   /** Name of the pin. Defaults to the name of the published file or folder. */
   name?: string
+  /**
+   * Moves this node's name with this label to the content. Without `replicate` or `ttlMs`, the name
+   * keeps its earlier number of copies or its earlier end.
+   */
+  label?: string
+  /** With `label`, drops the earlier number of copies. */
+  clearsReplicate?: boolean
+  /** With `label`, drops the earlier end. */
+  clearsTtl?: boolean
   /** Reads all files, including those that are unchanged since they were last read. */
   forceRead?: boolean
   /** Computes the total number of bytes, so that progress events can report it. */
@@ -115,6 +124,8 @@ export interface PublishSummary {
   /** One result for each attempt to create a copy on another peer. */
   copies: CopyResult[]
   copiesWanted: number
+  /** The name that has moved to `root`, if the options had a label. */
+  named?: NameStatus
   /** A few other peers that have proven a copy of each root, for its ticket. Omitted if none has. */
   holders?: HolderOfRoot[]
 }
@@ -125,6 +136,23 @@ export interface HolderOfRoot {
   peerId: string
   /** Its multiaddrs, without the peer id. The one most likely to work comes first. */
   addrs: string[]
+}
+
+/** The newest version of a name that this node knows. */
+export interface NameStatus {
+  /** The publisher's peer id. */
+  publisher: string
+  label: string
+  cid: string
+  /** Counts the versions of the name, from 1. */
+  version: number
+  publishedAtMs: number
+  /** Number of copies that the publisher wants on other peers. */
+  copies: number
+  /** When the name expires, in milliseconds since the Unix epoch, or 0 if it never does. */
+  endsAtMs: number
+  /** After a publish, whether the name already led to this content. */
+  isUnchanged?: boolean
 }
 
 /** The result of asking one peer to store a copy. Also used for a peer that already has a copy. */

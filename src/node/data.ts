@@ -5,7 +5,7 @@
 
 import { join } from 'node:path'
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
-import { DIGEST_BYTES } from '../content/index.js'
+import { DIGEST_BYTES, type Digest } from '../content/index.js'
 import {
   ChunkClient,
   ChunkServer,
@@ -70,7 +70,8 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const { store, references, hashes, known } = storage
   const vaultReading = vaultReadingParts(environment, init)
   const wrapSession: SessionWrapper = (root, open) => vaultReading.reads.session(root, open)
-  const swarm = host && swarmOf(environment, { ...init, host }, wrapSession)
+  const isNameKey = (digest: Digest): boolean => orders.names.announces(digest)
+  const swarm = host && swarmOf(environment, { ...init, host, isNameKey }, wrapSession)
   const network = swarm?.network ?? offlineNetwork(settings.dataDir, wrapSession)
   const shared = { store, references, known, hashes, network, peerId }
   const { metadata, cluster, clock, feed, history, memberKeys } = metadataParts
@@ -199,7 +200,7 @@ type Online = DataPlaneInit & { host: Host }
 /** Creates the services that find other nodes with a given CID and fetch chunks from them. */
 function swarmOf(
   environment: Environment,
-  { storage, host, metadataParts }: Online,
+  { storage, host, metadataParts, isNameKey }: Online & { isNameKey(digest: Digest): boolean },
   wrapSession: SessionWrapper,
 ) {
   const { settings, log, metrics, userDelays } = environment
@@ -209,7 +210,10 @@ function swarmOf(
     {
       host,
       table: tableOf(environment, 'provide'),
-      holds: (hashes) => store.has(hashes.map((hash) => hash.subarray(-DIGEST_BYTES))),
+      holds: async (hashes) => {
+        const digests = hashes.map((hash) => hash.subarray(-DIGEST_BYTES))
+        return (await store.has(digests)).map((isStored, i) => isStored || isNameKey(digests[i]!))
+      },
       log,
       metrics,
     },

@@ -30,6 +30,7 @@ import {
   type LocalEntry,
   type LocalFile,
   LocalFiles,
+  type NameStatus,
   ProgressReporter,
   type PublishEvent,
   PublishFilter,
@@ -68,7 +69,7 @@ export interface PublishRunComponents {
    */
   network: FilesNetwork
   /** Keeps copies on other peers. If omitted, none are made. */
-  orders?: Pick<CopyKeeper, 'issue' | 'reachableHolders'> | undefined
+  orders?: Pick<CopyKeeper, 'issue' | 'reachableHolders' | 'names'> | undefined
   /** Called with each manifest that is not stored because of `onlyHash`. */
   onManifest?: ((block: ManifestBlock) => void) | undefined
 }
@@ -107,6 +108,7 @@ export class PublishRun {
   #below: number[] = []
   #sizeBytes = 0
   #newBytes = 0
+  #named: NameStatus | undefined
 
   constructor(components: PublishRunComponents, init: PublishRunInit) {
     const { options, chunking, push, lease } = init
@@ -236,6 +238,8 @@ export class PublishRun {
       await store.barrier({ signal })
       if (options.noPin) {
         await references.share([item.cid])
+      } else if (options.label !== undefined) {
+        this.#named = await this.#moveName(options.label, item, options.name ?? name)
       } else {
         const earlier = await references.pin(item.cid, {
           name: options.name ?? name,
@@ -250,6 +254,17 @@ export class PublishRun {
     await push(addedEvent(item, name))
   }
 
+  #moveName(label: string, { cid, sizeBytes }: Item, name: string): Promise<NameStatus> {
+    const { references, orders } = this.#components
+    const { options, signal, lease } = this.#init
+    const copies = options.replicate || (options.clearsReplicate ? 0 : undefined)
+    const ttlMs = options.ttlMs || (options.clearsTtl ? 0 : undefined)
+    const pin = async (ttlMs: number) => {
+      await references.pin(cid, { name, ttlMs, isIntended: true, ...(lease && { lease }) })
+    }
+    return orders!.names.publish({ label, cid, sizeBytes, copies, ttlMs }, pin, { signal })
+  }
+
   /** Announces the roots, replicates them to peers if requested, and emits the summary event. */
   async finish(): Promise<void> {
     const cids = this.#roots.map(({ cid }) => cid)
@@ -258,12 +273,13 @@ export class PublishRun {
     const { options, signal, push } = this.#init
     const live = !options.onlyHash && root !== undefined
     const announced = live && (await network.announce(cids, ANNOUNCE_WAIT_MS, signal))
-    const copiesWanted = options.replicate ?? 0
+    const named = this.#named
+    const copiesWanted = named?.copies ?? options.replicate ?? 0
     const copies: CopyResult[] = []
     if (live && copiesWanted > 0 && orders !== undefined) {
       for (const { cid, sizeBytes } of this.#roots) {
         const wish = { cid, sizeBytes, copies: copiesWanted, ttlMs: options.ttlMs ?? 0 }
-        copies.push(...(await orders.issue(wish, { signal })))
+        copies.push(...(await orders.issue({ ...wish, label: named?.label }, { signal })))
       }
     }
     const holders = live ? cids.flatMap((cid) => orders?.reachableHolders(cid) ?? []) : []
@@ -278,6 +294,7 @@ export class PublishRun {
       announced,
       copies,
       copiesWanted,
+      ...(named && { named }),
       ...(holders.length > 0 && { holders }),
     })
   }

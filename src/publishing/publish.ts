@@ -1,6 +1,12 @@
 /** Publishes content: stores, pins and announces it. */
 import { basename, resolve as resolvePath } from 'node:path'
-import { type RunningOperations, streamEvents, toDpsError } from '../base/index.js'
+import {
+  checkNameLabel,
+  DpsError,
+  type RunningOperations,
+  streamEvents,
+  toDpsError,
+} from '../base/index.js'
 import { compareNames, readableName } from '../content/index.js'
 import {
   checkSource,
@@ -46,6 +52,8 @@ export class Publisher {
     signal?: AbortSignal,
   ): AsyncGenerator<PublishEvent> {
     const work = async (run: PublishRun) => {
+      if (options.label !== undefined && sources.length !== 1)
+        throw new DpsError('INVALID_ARGUMENT', 'a label names exactly one file or folder')
       const opened = []
       for (const source of sources) opened.push(await checkSource(source, options.recursive))
       if (options.total) run.expect(opened)
@@ -113,6 +121,11 @@ export class Publisher {
   ): Promise<void> {
     const { references, known } = this.#components
     const chunking = chunkingOf(options)
+    if (options.label !== undefined) {
+      checkNameLabel(options.label)
+      if (options.noPin || options.onlyHash || this.#components.orders === undefined)
+        throw new DpsError('INVALID_ARGUMENT', 'a label needs content that is stored and pinned')
+    }
     // Take a lease even if nothing will be pinned, because the garbage collector must not free what
     // a running publish has stored.
     const lease = options.onlyHash

@@ -116,7 +116,7 @@ export interface FilesComponents {
   hashes: HashPool
   network: FilesNetwork
   /** Keeps copies of publications on other peers. If omitted, none are made. */
-  orders?: Pick<CopyKeeper, 'issue' | 'reachableHolders' | 'withdraw' | 'describe'>
+  orders?: Pick<CopyKeeper, 'issue' | 'reachableHolders' | 'names' | 'withdraw' | 'describe'>
   /** Keeps pins from exposing private files. If omitted, nothing is private. */
   privacy?: Pick<PrivacyGuard, 'checkRoot' | 'check'>
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */

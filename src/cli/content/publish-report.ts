@@ -4,12 +4,12 @@
  */
 
 import { posix } from 'node:path'
-import type { Added, Copy, Excluded, PublishEvent } from '../../api-protocol/index.js'
+import type { Added, Copy, Excluded, NameStatus, PublishEvent } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { TicketPeer } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
-import { count, entries, grouped, shown, transferred } from '../output/format.js'
+import { count, entries, grouped, localMinute, shown, transferred } from '../output/format.js'
 
 /** Codes of the notices that don't affect the exit code. */
 const HARMLESS = ['SKIPPED', 'KEPT']
@@ -40,6 +40,8 @@ export interface PublishReportInit {
  */
 export class PublishReport {
   added = 0
+  /** The name that has moved to the last root, if there is one. */
+  named: NameStatus | undefined
   /** The top-level files and folders that were published, excluding the folders' contents. */
   readonly roots: Pick<Added, 'cid' | 'name' | 'kind' | 'sizeBytes'>[] = []
   readonly #context: CommandContext
@@ -109,7 +111,8 @@ export class PublishReport {
     if (isQuiet && !isNeeded) return
     const { formatTicket } = await import('../api/ticket-codec.js')
     for (const root of isBundled ? this.roots.slice(-1) : this.roots) {
-      const named = { cid: root.cid, name: name ?? root.name }
+      const label = this.named && { label: this.named.label }
+      const named = { cid: root.cid, name: name ?? root.name, ...label }
       const ticket = formatTicket({
         ...named,
         publisher,
@@ -119,7 +122,8 @@ export class PublishReport {
       else if (isQuiet) context.noteAsIs(`ticket ${ticket}`)
       else if (!context.out.isTTY) context.line(`ticket ${ticket}`)
       else {
-        const what = named.name === '' ? 'it' : shown(named.name)
+        const it = named.name === '' ? 'it' : shown(named.name)
+        const what = label ? `the newest version of ${it}` : it
         context.line(`\nAnyone on your network can fetch ${what} with this ticket:\n`)
         // A local path to the program would be meaningless on another machine.
         const program = /[/\\]/.test(context.io.program) ? 'dps-node' : context.io.program
@@ -140,10 +144,18 @@ export class PublishReport {
       const replicas = this.#copiesWanted > 0 ? { copiesWanted: this.#copiesWanted, copies } : {}
       const totals = { files, sizeBytes, newBytes, failed, announced }
       const excluded = this.#excluded.paths.length > 0 ? { excluded: this.#excluded } : {}
-      context.value({ event: 'summary', root, ...totals, ...excluded, ...replicas })
+      context.value({
+        event: 'summary',
+        root,
+        ...totals,
+        ...excluded,
+        ...replicas,
+        ...(this.named && { named: this.named }),
+      })
     } else {
       if (this.#init.style === 'root' && root !== '') context.line(root)
       this.#printExcluded()
+      this.#printName()
       this.#printCopies()
       const { style, verb } = this.#init
       const elapsedMs = performance.now() - this.#startedAtMs
@@ -152,6 +164,19 @@ export class PublishReport {
       if (failed > 0) context.note(`${entries(failed)} could not be ${verb}`)
     }
     return this.#partly || failed > 0 || this.#copiesMissing > 0 ? EXIT_PARTIAL : 0
+  }
+
+  #printName(): void {
+    if (this.named === undefined || this.#init.style !== 'full') return
+    const { label, version, isUnchanged, copies, endsAtMs } = this.named
+    const terms = [
+      isUnchanged
+        ? `${label} is unchanged, at version ${version}`
+        : `${label} is now at version ${version}`,
+      ...(copies > 0 ? [`it wants ${count(copies, 'copy', 'copies')} on other peers`] : []),
+      ...(endsAtMs > 0 ? [`it ends at ${localMinute(endsAtMs)}`] : []),
+    ]
+    this.#context.noteAsIs(terms.join('; '))
   }
 
   #printExcluded(): void {
@@ -208,6 +233,7 @@ export class PublishReport {
         break
       case 'summary': {
         this.#summaries++
+        this.named ??= event.value.named
         const { root, files, sizeBytes, newBytes, failed, announced, copies, copiesWanted } =
           event.value
         const sum = this.#sum

@@ -4,7 +4,7 @@
  * temporary peer.
  */
 
-import { DpsError, toDpsError } from '../../base/index.js'
+import { checkNameLabel, DpsError, toDpsError } from '../../base/index.js'
 import {
   type CliCommand,
   type CommandContext,
@@ -38,6 +38,7 @@ export const publish: CliCommand = async (context, [given], options) => {
       'fastcdc chooses its own sizes: omit one of the two options',
     )
   }
+  const naming = namingOf(context, options)
   const sources: PathSource[] = []
   for (const path of paths) {
     if (path !== '-')
@@ -68,7 +69,7 @@ export const publish: CliCommand = async (context, [given], options) => {
     )
   }
   const connection = await context.node()
-  let isBundled = report.bundles(paths.length)
+  let isBundled = naming ? paths.length > 1 : report.bundles(paths.length)
   const policy = options.policy as string | undefined
   if (policy !== undefined) {
     if (!settings.pin || settings.ttlMs > 0) {
@@ -91,8 +92,12 @@ export const publish: CliCommand = async (context, [given], options) => {
     if (found.needed > 1) isBundled = false
   }
   // Only a running node can replicate to peers, so fail before storing anything.
-  if (connection.offline && settings.replicate > 0) throw noNodeError(context.settings.dataDir)
+  if (connection.offline && (settings.replicate > 0 || naming))
+    throw noNodeError(context.settings.dataDir)
   const publisher = await publisherOf(context, connection)
+  if (naming && publisher === undefined) {
+    throw new DpsError('FAILED_PRECONDITION', '--as requires a node that other peers can reach')
+  }
   const wire: WireOptions = {
     chunkSizeBytes: settings.chunkSizeBytes,
     chunker: settings.chunker,
@@ -102,6 +107,8 @@ export const publish: CliCommand = async (context, [given], options) => {
     replicate: isBundled ? 0 : settings.replicate,
     ttlMs: settings.ttlMs,
     name: isBundled ? '' : (name ?? ''),
+    // The parts of a named bundle get no pins, because those would outlive its version.
+    ...(isBundled ? naming && { noPin: true } : naming),
   }
   context.progress.start('publishing')
   const forceRead = options.forceRead === true
@@ -144,17 +151,23 @@ export const publish: CliCommand = async (context, [given], options) => {
   }
   const bundle = isBundled ? report.bundle(name) : undefined
   if (bundle !== undefined) {
-    const options = { ...wire, name: bundle.name, replicate: settings.replicate }
+    const whole = { name: bundle.name, replicate: settings.replicate, noPin: !settings.pin }
+    const options = { ...wire, ...whole, ...naming }
     const request = { entries: bundle.entries, options }
     const call = { signal: context.signal }
     await report.follow(connection.client.content.publishDirectory(request, call))
     if (policy !== undefined)
       await pinContent(context, report.roots.at(-1)!.cid, { name: bundle.name, policy })
   }
+  if (naming && report.named === undefined) {
+    throw new DpsError('UNIMPLEMENTED', 'it was published without a name: the node is too old', {
+      hint: 'update the node to version 0.5.0 or later, and restart it',
+    })
+  }
   if (publisher !== undefined) {
-    await report.printTickets(publisher, { name, isBundled })
+    await report.printTickets(publisher, { name, isBundled, isNeeded: naming !== undefined })
     const isPlain =
-      policy === undefined && settings.replicate + settings.ttlMs === 0 && !options.ipfs
+      policy === undefined && settings.replicate + settings.ttlMs === 0 && !options.ipfs && !naming
     if (report.isForPeople && isPlain && !settings.store) context.noteAsIs(`note: ${WEB_HINT}`)
   } else if (report.isForPeople) {
     context.note(
@@ -167,6 +180,29 @@ export const publish: CliCommand = async (context, [given], options) => {
 }
 
 /**
+ * Returns the options with which `--as` moves a name, or undefined without that flag.
+ *
+ * @throws a usage error if the label is not valid, or another option rules out a name
+ */
+function namingOf({ settings, sources }: CommandContext, options: Options) {
+  const label = options.as as string | undefined
+  if (label === undefined) return undefined
+  checkNameLabel(label)
+  if (options.onlyHash === true || !settings.publish.pin) {
+    const other = options.onlyHash === true ? '--only-hash' : '--no-pin'
+    throw usageError(`--as keeps the newest version pinned, so it can't be used with ${other}`)
+  }
+  if (options.policy !== undefined) {
+    throw usageError(
+      "--policy would keep every version, so it can't be used with --as",
+      'to keep copies of the newest version on other machines, use: --replicate N',
+    )
+  }
+  const isFlag = (key: string) => sources.get(`publish.${key}`) === 'flag'
+  return { label, clearsReplicate: isFlag('replicate'), clearsTtl: isFlag('ttl') }
+}
+
+/**
  * Decides whether a temporary peer publishes, by the same rule by which one fetches a ticket.
  *
  * @throws a usage error if an option needs a node and there is none to use, or if the node's mode
@@ -176,6 +212,7 @@ async function usesTemporaryPeer(context: CommandContext, options: Options): Pro
   const { settings, sources } = context
   const isFlag = (key: string) => sources.get(`publish.${key}`) === 'flag'
   const [needsNode] = Object.entries({
+    '--as': options.as !== undefined,
     '--store': isFlag('store'),
     '--policy': options.policy !== undefined,
     '--ipfs': options.ipfs === true,

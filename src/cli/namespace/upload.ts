@@ -50,6 +50,9 @@ export interface WireOptions {
   replicate: number
   ttlMs: number
   name: string
+  label?: string
+  clearsReplicate?: boolean
+  clearsTtl?: boolean
 }
 
 interface NewEntry {
@@ -209,7 +212,9 @@ class PathUpload {
     const options = this.#options
     if (isRoot) return { ...options, name: options.name === '' ? readableName(name) : options.name }
     // Pinning the root also protects everything below it.
-    return { ...options, name: readableName(name), noPin: true, replicate: 0, ttlMs: 0 }
+    const { chunkSizeBytes, chunker, onlyHash } = options
+    const chunking = { chunkSizeBytes, chunker, onlyHash }
+    return { ...chunking, name: readableName(name), noPin: true, replicate: 0, ttlMs: 0 }
   }
 
   /**

@@ -88,6 +88,10 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       )
       .option('--policy <name>', CARE)
       .option('--name <name>', 'name for the ticket and the pin (default: the file name)')
+      .option(
+        '--as <label>',
+        'print a ticket that always leads to the newest version published with this label',
+      )
       .option('--ipfs', 'also serve it to IPFS clients, and print its IPFS CID')
       .option(
         '--serve',

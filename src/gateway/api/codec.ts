@@ -119,6 +119,7 @@ export function entryFromWire(entry: Entry): DirectoryEntry {
 export function publishOptionsFromWire(options: PublishOptions | undefined): DomainPublishOptions {
   if (options === undefined) return {}
   const { chunkSizeBytes, chunker, onlyHash, noPin, replicate, ttlMs, name, forceRead } = options
+  const { label, clearsReplicate, clearsTtl } = options
   return {
     ...(chunkSizeBytes > 0 && { chunkSizeBytes }),
     ...(chunker !== '' && { chunker }),
@@ -128,6 +129,7 @@ export function publishOptionsFromWire(options: PublishOptions | undefined): Dom
     ...(ttlMs > 0 && { ttlMs }),
     ...(name !== '' && { name }),
     ...(forceRead && { forceRead }),
+    ...(label !== '' && { label, clearsReplicate, clearsTtl }),
   }
 }
 

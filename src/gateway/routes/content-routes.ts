@@ -4,7 +4,8 @@
  * `GET|HEAD /v1/content/<cid>[/path]?timeoutMs=&filename=&download=` supports ranges and ETags.
  *
  * `POST /v1/content?name=&chunkSizeBytes=&chunker=&onlyHash=&noPin=&replicate=&ttlMs=&progressHz=`
- * publishes the request body. The response has one line of JSON per event. If a failure occurs
+ * publishes the request body. It also takes `label`, `clearsReplicate` and `clearsTtl`.
+ * The response has one line of JSON per event. If a failure occurs
  * after the first event, it is reported as the last line.
  */
 
@@ -105,11 +106,15 @@ const UPLOAD_PARAMETERS = [
   'noPin',
   'replicate',
   'ttlMs',
+  'label',
+  'clearsReplicate',
+  'clearsTtl',
   'progressHz',
 ]
 
 function uploadOptions(query: URLSearchParams): PublishOptions {
   const name = query.get('name')
+  const label = query.get('label')
   const chunker = query.get('chunker')
   const chunkSizeBytes = parseCount(query.get('chunkSizeBytes'), 'chunkSizeBytes')
   const replicate = parseCount(query.get('replicate'), 'replicate')
@@ -122,5 +127,10 @@ function uploadOptions(query: URLSearchParams): PublishOptions {
     noPin: flag(query.get('noPin'), 'noPin'),
     ...(replicate && { replicate }),
     ...(ttlMs && { ttlMs }),
+    ...(label && {
+      label,
+      clearsReplicate: flag(query.get('clearsReplicate'), 'clearsReplicate'),
+      clearsTtl: flag(query.get('clearsTtl'), 'clearsTtl'),
+    }),
   }
 }

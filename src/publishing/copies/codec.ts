@@ -152,9 +152,37 @@ export function decodeAnswer(bytes: Uint8Array): CopyAnswer {
   return { ...wire, state, order: wire.order.length > 0 ? decodeOrder(wire.order) : undefined }
 }
 
-/** Encodes a `resolve-name` request. */
-export function encodeNameRequest({ publisher, label }: PublicationName): Uint8Array {
-  return ResolveNameRequest.encode({ publisher, label })
+/**
+ * Encodes a `resolve-name` request.
+ *
+ * @param order the caller's order, if it keeps the name
+ */
+export function encodeNameRequest(
+  { publisher, label = '' }: Pick<OrderTerms, 'publisher' | 'label'>,
+  order?: CopyOrder,
+): Uint8Array {
+  return ResolveNameRequest.encode({
+    publisher,
+    label,
+    ...(order && { order: wireBytes(order.bytes) }),
+  })
+}
+
+/**
+ * Decodes a `resolve-name` request.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed, or its order is invalid or belongs to another name
+ */
+export function decodeNameRequest(bytes: Uint8Array): { name: PublicationName; order?: CopyOrder } {
+  const { order, ...name } = decodeMessage('resolve-name request', () =>
+    ResolveNameRequest.decode(bytes),
+  )
+  return { name, ...(order.length > 0 && { order: decodeOrderOf(name, order) }) }
+}
+
+/** Encodes the response to a `resolve-name` request. */
+export function encodeNameReply(order: CopyOrder | undefined): Uint8Array {
+  return ResolveNameReply.encode(order ? { order: wireBytes(order.bytes) } : {})
 }
 
 /**

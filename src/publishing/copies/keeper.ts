@@ -36,9 +36,11 @@ import {
   decodeOrder,
   encodeAnswer,
   type OrderTerms,
+  RESOLVE_NAME,
   signOrder,
 } from './codec.js'
 import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from './holder.js'
+import { Names, type NamesComponents } from './names.js'
 import { OrderBook, type OrderRecord } from './order-book.js'
 import { type CopyFacts, type PeerFinding, planCopies, provenCopies } from './plan.js'
 import { COPIES_PROTOCOL, CopySurvey, METHOD, type SurveyComponents } from './survey.js'
@@ -62,7 +64,8 @@ export interface CopyKeeperComponents extends Omit<CopyHolderComponents, 'book' 
   table: Pick<Table, 'put' | 'del' | 'iterator'>
   /** Undefined if this node runs without a network. It can then only withdraw orders. */
   swarm:
-    | (Pick<SurveyComponents, 'discovery' | 'reputation'> & { host: Host; client: ChunkClient })
+    | (Pick<SurveyComponents, 'discovery' | 'reputation'> &
+        NamesComponents['swarm'] & { host: Host; client: ChunkClient })
     | undefined
   /** Signs with this node's key. */
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
@@ -74,6 +77,8 @@ export interface CopyKeeperComponents extends Omit<CopyHolderComponents, 'book' 
 export interface CopyWish extends Pick<OrderTerms, 'cid' | 'copies' | 'sizeBytes'> {
   /** Lifetime of the copies in milliseconds, or 0 to keep them. */
   ttlMs: number
+  /** If set, the copies are made for the order that `Names.publish` has signed. */
+  label?: string | undefined
 }
 
 /** The state of one order in this run of the node. */
@@ -90,6 +95,7 @@ interface Progress {
 /** Issues and withdraws orders, repairs their copies, and serves the checks of other peers. */
 export class CopyKeeper implements Part {
   readonly serviceId = 'copy-keeper'
+  readonly names: Names
   readonly #components: CopyKeeperComponents
   readonly #graceMs: number
   readonly #log: Log
@@ -121,8 +127,12 @@ export class CopyKeeper implements Part {
       maxBodyBytes: 0,
       maxInFlightPerPeer: IN_FLIGHT_PER_PEER_MAX,
     }
-    const handlers = { [METHOD.checkCopy]: (call: Call) => this.#answer(call) }
+    const handlers = {
+      [METHOD.checkCopy]: (call: Call) => this.#answer(call),
+      [RESOLVE_NAME]: (call: Call) => this.names.answer(call),
+    }
     this.#calls = streams && new CallClient({ streams, log }, init)
+    this.names = new Names({ ...components, book: this.#book, calls: this.#calls, log })
     this.#server = streams && new CallServer({ streams, log }, { ...init, handlers })
     this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#step(signal), {
       name: this.serviceId,
@@ -138,11 +148,13 @@ export class CopyKeeper implements Part {
     await this.#holder.start().catch((err) => this.#log.warn({ err }, 'could not update the pins'))
     await this.#calls?.start()
     await this.#server?.start()
+    this.names.start()
     if (this.#calls !== undefined) this.#worker.start()
   }
 
   /** Cancels running repairs, and stops serving checks. */
   async stop(): Promise<void> {
+    await this.names.stop()
     await this.#worker.stop()
     await this.#running.stop()
     await this.#server?.stop()
@@ -155,11 +167,13 @@ export class CopyKeeper implements Part {
    *
    * @returns the holders, and if there are too few, the reason for each other peer
    */
-  issue({ ttlMs, ...wish }: CopyWish, options: AbortOptions = {}): Promise<CopyResult[]> {
+  issue({ ttlMs, label, ...wish }: CopyWish, options: AbortOptions = {}): Promise<CopyResult[]> {
     return this.#running.run(options.signal, async (signal) => {
       const expiresAtMs = this.#components.clock.now() + (ttlMs || ORDER_MS)
-      const record = await this.#sign({ ...wish, expiresAtMs, isTtl: ttlMs > 0 })
-      if (this.#calls === undefined) return []
+      const record = label
+        ? this.#book.get({ ...wish, label, publisher: this.#components.peerId })
+        : await this.#sign({ ...wish, expiresAtMs, isTtl: ttlMs > 0 })
+      if (record === undefined || this.#calls === undefined) return []
       this.#schedule(record, this.#graceMs / 2)
       const survey = await this.#survey(record, signal)
       const { missing, targets } = planCopies(this.#factsOf(record, survey, Infinity))
@@ -251,7 +265,9 @@ export class CopyKeeper implements Part {
       const { cid, copies, publisher } = record.order
       const { shortAt } = this.#progressOf(record)
       const isOwn = publisher === this.#components.peerId && this.#holder.isActive(record.order)
-      return isOwn && shortAt !== undefined ? [{ cid: formatCid(cid), copies, shortAt }] : []
+      return isOwn && shortAt !== undefined && !this.#book.isSuperseded(record.order)
+        ? [{ cid: formatCid(cid), copies, shortAt }]
+        : []
     })
     const [worst] = short.sort((a, b) => a.shortAt - b.shortAt)
     if (worst === undefined) return []
@@ -306,6 +322,7 @@ export class CopyKeeper implements Part {
     const isPinned = (await references.pinOf(cid)) !== undefined
     const progress = this.#progressOf(record)
     if ((await this.#holder.recordOf(record.order)) === undefined) return
+    if (this.#book.isSuperseded(record.order)) return
     if (isOwn && copies === 0) return await this.#spreadWithdrawal(record, signal)
     if (!isPinned) progress.shortAt = undefined
     const mayRenew = isOwn && !isTtl
@@ -320,7 +337,8 @@ export class CopyKeeper implements Part {
     const leftMs = order.expiresAtMs - clock.now()
     const isRenewalDue = leftMs < ORDER_MS - RENEW_MS || leftMs > ORDER_MS + RENEW_MS
     if (isOwn && order.copies > 0 && !order.isTtl && isRenewalDue && isInformed) {
-      await this.#sign({ ...order, expiresAtMs: clock.now() + ORDER_MS })
+      if (order.label) await this.names.renew(order)
+      else await this.#sign({ ...order, expiresAtMs: clock.now() + ORDER_MS })
       return this.#schedule(record, 0)
     }
     if (record.shortSinceMs === undefined || !this.#holder.isActive(order)) return

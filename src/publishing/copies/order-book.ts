@@ -2,6 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import { SerialQueue, type Table } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
+import type { PeerAddress } from '../../exchange/index.js'
 import type { Log } from '../../observability/index.js'
 import { type CopyOrder, decodeOrder } from './codec.js'
 
@@ -23,12 +24,33 @@ interface OrderRow {
   chargedBytes: number
 }
 
-/** The orders, all of which are also held in memory. There is one for each CID and publisher. */
+/** The newest known order of a name, whose content may be missing here. */
+export interface NameRecord {
+  order: CopyOrder
+  /** Set if a person has asked this node to follow the name. */
+  follow?: { sizeBytesMax: number; peers: PeerAddress[]; sinceMs: number } | undefined
+  /** Whether the owner of this node has unpinned the name. Its order still prevents a rollback. */
+  isUnpinned?: boolean | undefined
+}
+
+type OrderId = Pick<CopyOrder, 'cid' | 'publisher' | 'label'>
+
+const NAME_ROW = 'name '
+
+/**
+ * The orders, all of which are also held in memory. There is one for each CID, publisher and label.
+ * A name has one for each version that this node keeps, and also a {@link NameRecord}.
+ */
 export class OrderBook {
   readonly #table: Pick<Table, 'put' | 'del' | 'iterator'>
-  /** The records by CID, and then by publisher. */
+  /** The records by CID, and then by key. */
   readonly #records = new Map<string, Map<string, OrderRecord>>()
+  readonly #names = new Map<string, NameRecord>()
+  /** The records of named orders, by name. */
+  readonly #versions = new Map<string, Set<OrderRecord>>()
   readonly #writes = new SerialQueue()
+  /** Called when a name has a newer order, or another version has been stored. */
+  onName: (record: NameRecord) => void = () => {}
 
   /** @param table its `put` must be durable */
   constructor(table: Pick<Table, 'put' | 'del' | 'iterator'>) {
@@ -37,10 +59,19 @@ export class OrderBook {
 
   /** Reads all orders. A corrupt row is skipped, which ends only this node's part in its repairs. */
   async load(log: Log): Promise<void> {
+    const misplaced: { key: string; order: CopyOrder }[] = []
     for await (const [key, value] of this.#table.iterator({})) {
       try {
         const row = JSON.parse(Buffer.from(value).toString()) as OrderRow
         const order = decodeOrder(Buffer.from(row.order, 'base64'))
+        if (key.startsWith(NAME_ROW)) {
+          const { follow, isUnpinned } = row as Omit<NameRecord, 'order'>
+          this.#names.set(idOfName(order), { order, follow, isUnpinned })
+          continue
+        }
+        // Version 0.4.0 leaves the label out of the key.
+        if (key !== keyOf(order)) misplaced.push({ key, order })
+        if (order.sequence < (this.get(order)?.order.sequence ?? 0)) continue
         this.#index({
           ...row,
           order,
@@ -51,11 +82,20 @@ export class OrderBook {
         log.warn({ err, key }, 'skipped a corrupt order for copies')
       }
     }
+    try {
+      for (const { key, order } of misplaced) {
+        await this.save(this.get(order)!)
+        await this.#table.del(key)
+      }
+      for (const { order } of this.list()) if (order.label) await this.putName(order)
+    } catch (err) {
+      log.warn({ err }, 'could not update the orders of names')
+    }
   }
 
-  /** Returns the record for this CID and publisher, even if its order has expired. */
-  get({ cid, publisher }: Pick<CopyOrder, 'cid' | 'publisher'>): OrderRecord | undefined {
-    return this.#records.get(formatCid(cid))?.get(publisher)
+  /** Returns the record for this CID, publisher and label, even if its order has expired. */
+  get(id: OrderId): OrderRecord | undefined {
+    return this.#records.get(formatCid(id.cid))?.get(keyOf(id))
   }
 
   /** Lists the records of one CID, or all of them. */
@@ -71,8 +111,65 @@ export class OrderBook {
     const record = known ?? { order, holders: new Map(), shortSinceMs: undefined, chargedBytes: 0 }
     record.order = order
     this.#index(record)
-    await this.save(record)
+    await Promise.all([order.label && this.#moveName(order), this.save(record)])
+    if (order.label) this.onName(this.name(order)!)
     return record
+  }
+
+  /** Returns the record of a name, or undefined if this node has never kept it. */
+  name(name: Pick<OrderId, 'publisher' | 'label'>): NameRecord | undefined {
+    return this.#names.get(idOfName(name))
+  }
+
+  /** Lists the records of all names. */
+  names(): NameRecord[] {
+    return [...this.#names.values()]
+  }
+
+  /** Lists the records of the versions of a name, newest first. */
+  versions(name: Pick<OrderId, 'publisher' | 'label'>): OrderRecord[] {
+    const versions = [...(this.#versions.get(idOfName(name)) ?? [])]
+    return versions.sort((a, b) => b.order.sequence - a.order.sequence)
+  }
+
+  /** Checks whether an order is a version of a name that has since moved to another CID. */
+  isSuperseded(order: CopyOrder): boolean {
+    const newest = this.name(order)?.order
+    return (
+      newest !== undefined && newest.sequence >= order.sequence && !newest.cid.equals(order.cid)
+    )
+  }
+
+  /** Durably stores the order of a name without a version, unless a newer one is known. */
+  async putName(order: CopyOrder): Promise<NameRecord> {
+    if (await this.#moveName(order)) this.onName(this.name(order)!)
+    return this.name(order)!
+  }
+
+  /** Durably stores the current state of a name. */
+  saveName(record: NameRecord): Promise<void> {
+    return this.#writes.run(async () => {
+      if (this.name(record.order) !== record) return
+      const order = Buffer.from(record.order.bytes).toString('base64')
+      // Version 0.4.0 reads this row as an order without a copy.
+      const row: OrderRow = { ...record, order, holders: [], chargedBytes: 0 }
+      await this.#table.put(NAME_ROW + idOfName(record.order), Buffer.from(JSON.stringify(row)))
+    })
+  }
+
+  /** Forgets a name that has no versions left. */
+  deleteName({ order }: NameRecord): Promise<void> {
+    this.#names.delete(idOfName(order))
+    return this.#writes.run(() => this.#table.del(NAME_ROW + idOfName(order)))
+  }
+
+  async #moveName(order: CopyOrder): Promise<boolean> {
+    const known = this.name(order)
+    if (known !== undefined && known.order.sequence >= order.sequence) return false
+    const record = Object.assign(known ?? {}, { order })
+    this.#names.set(idOfName(order), record)
+    await this.saveName(record)
+    return true
   }
 
   /** Durably stores the current state of a record. */
@@ -88,20 +185,37 @@ export class OrderBook {
 
   /** Forgets an order. Its content stays pinned. */
   delete({ order }: OrderRecord): Promise<void> {
+    this.#dropVersion(order)
     const group = this.#records.get(formatCid(order.cid))
-    group?.delete(order.publisher)
+    group?.delete(keyOf(order))
     if (group?.size === 0) this.#records.delete(formatCid(order.cid))
     return this.#writes.run(() => this.#table.del(keyOf(order)))
   }
 
   #index(record: OrderRecord): void {
-    const key = formatCid(record.order.cid)
+    const { order } = record
+    this.#dropVersion(order)
+    const key = formatCid(order.cid)
     const group = this.#records.get(key) ?? new Map()
-    this.#records.set(key, group.set(record.order.publisher, record))
+    this.#records.set(key, group.set(keyOf(order), record))
+    if (!order.label) return
+    const id = idOfName(order)
+    this.#versions.set(id, (this.#versions.get(id) ?? new Set<OrderRecord>()).add(record))
+  }
+
+  #dropVersion(order: CopyOrder): void {
+    const versions = this.#versions.get(idOfName(order))
+    versions?.delete(this.get(order)!)
+    if (versions?.size === 0) this.#versions.delete(idOfName(order))
   }
 }
 
 /** Returns the key that identifies an order and all of its renewals. */
-export function keyOf({ cid, publisher }: Pick<CopyOrder, 'cid' | 'publisher'>): string {
-  return `${formatCid(cid)} ${publisher}`
+export function keyOf({ cid, publisher, label }: OrderId): string {
+  return `${formatCid(cid)} ${publisher}${label ? ` ${label}` : ''}`
+}
+
+/** Returns the key that identifies a name. */
+export function idOfName({ publisher, label = '' }: Pick<OrderId, 'publisher' | 'label'>): string {
+  return `${publisher} ${label}`
 }

@@ -1,0 +1,49 @@
+/** The decisions about names that need no I/O. */
+import type { CID } from 'multiformats/cid'
+import type { CopyOrder, OrderTerms } from './codec.js'
+import { endOfName } from './name-resolver.js'
+
+/** What a person has asked for with `publish --as`. */
+export interface NameWish {
+  label: string
+  cid: CID
+  sizeBytes: number
+  /** Number of copies on other peers. Undefined keeps the earlier number. */
+  copies: number | undefined
+  /** Lifetime of the name in milliseconds, or 0 for no end. Undefined keeps the earlier end. */
+  ttlMs: number | undefined
+}
+
+/** The terms of an order before it is signed. */
+export type NameTerms = Omit<OrderTerms, 'publisher' | 'sequence'>
+
+/**
+ * Returns the terms with which a name moves. A name that has ended starts again without its earlier
+ * copies and end, and unchanged content is not a new version.
+ *
+ * @param time.orderMs lifetime of an order without a TTL
+ */
+export function termsOfMove(
+  previous: CopyOrder | undefined,
+  { copies, ttlMs, ...wish }: NameWish,
+  { nowMs, orderMs }: { nowMs: number; orderMs: number },
+): NameTerms {
+  const live = previous && endOfName(previous, nowMs) === undefined ? previous : undefined
+  const same = live?.cid.equals(wish.cid) ? live : undefined
+  const keptEndMs = ttlMs === undefined && live?.isTtl ? live.expiresAtMs : undefined
+  const endMs = ttlMs ? nowMs + ttlMs : keptEndMs
+  return {
+    ...wish,
+    copies: copies ?? live?.copies ?? 0,
+    isTtl: endMs !== undefined,
+    expiresAtMs: endMs ?? nowMs + orderMs,
+    version: same?.version ?? (previous?.version ?? 0) + 1,
+    // The minimum corrects the time of a clock that was ahead.
+    publishedAtMs: Math.min(nowMs, same?.publishedAtMs ?? nowMs),
+  }
+}
+
+/** Returns the sequence of an order that a person has asked for. */
+export function sequenceAfter(previous: CopyOrder | undefined, nowMs: number): number {
+  return Math.max(nowMs, (previous?.sequence ?? 0) + 1)
+}
