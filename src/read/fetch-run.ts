@@ -80,11 +80,12 @@ export class FetchRun {
   reportsFolder = false
   fetchedBytes = 0
   chunks = 0
+  /** Loads a block, and stores it under the lease. */
+  readonly load: LoadManifest
   readonly #components: FetchRunComponents
   readonly #session: ContentSession
   readonly #lease: Lease
   readonly #push: (event: FetchEvent) => Promise<void> | undefined
-  readonly #load: LoadManifest
   readonly #limit = new Limit(FILES_AT_ONCE)
   readonly #progress: () => void
   #doneBytes = 0
@@ -101,7 +102,7 @@ export class FetchRun {
     this.#session = session
     this.#lease = lease
     this.#push = push
-    this.#load = load
+    this.load = load
     this.#progress = everyMs(PROGRESS_EVERY_MS, () => {
       push({ type: 'progress', doneBytes: this.#doneBytes, totalBytes: this.#totalBytes })
     })
@@ -115,14 +116,14 @@ export class FetchRun {
   async root(cid: CID, signal: AbortSignal): Promise<FetchedRoot> {
     if (kindOf(cid) === 'chunk') {
       const [here] = await this.#components.store.has([digestOf(cid)], { lease: this.#lease })
-      const bytes = await this.#load(cid, { signal })
+      const bytes = await this.load(cid, { signal })
       if (!here) this.fetchedBytes = bytes.length
       return { kind: 'file', sizeBytes: bytes.length }
     }
-    const root = await openRoot(cid, this.#load, { signal })
+    const root = await openRoot(cid, this.load, { signal })
     this.#totalBytes = root.sizeBytes
     await this.#refuseWhatCannotFit(cid, root.sizeBytes)
-    if (root.kind === 'file') await this.#file(cid, root, { signal, load: this.#load })
+    if (root.kind === 'file') await this.#file(cid, root, { signal, load: this.load })
     else await this.#directory(cid, signal)
     this.#push({ type: 'progress', doneBytes: root.sizeBytes, totalBytes: root.sizeBytes })
     return { kind: root.kind, sizeBytes: root.sizeBytes }
@@ -164,7 +165,7 @@ export class FetchRun {
       this.#push({ type: 'folder', cid: formatCid(cid), sizeBytes, storedBytes })
     })
     try {
-      for await (const { entry, isRepeated } of walkFolder(cid, this.#load, options)) {
+      for await (const { entry, isRepeated } of walkFolder(cid, this.load, options)) {
         if (isRepeated) {
           walkedBytes += entry.sizeBytes
           this.#doneBytes += entry.sizeBytes
@@ -233,8 +234,8 @@ export class FetchRun {
   #keeping(root: CID): LoadManifest {
     let kept: Promise<Uint8Array> | undefined
     return (cid, options) => {
-      if (!cid.equals(root)) return this.#load(cid, options)
-      kept ??= Promise.resolve(this.#load(cid, options))
+      if (!cid.equals(root)) return this.load(cid, options)
+      kept ??= Promise.resolve(this.load(cid, options))
       return kept
     }
   }
@@ -312,7 +313,7 @@ export class FetchRun {
     const { hashes, slabs } = this.#components
     const whole = chunks > 1 ? hashes.stream() : undefined
     try {
-      await fetchInRuns(fileChunks(cid, this.#load, { signal }), slabs, {
+      await fetchInRuns(fileChunks(cid, this.load, { signal }), slabs, {
         signal,
         fill: (run, signal) => this.#run(run, signal),
         consume: (bytes) => whole?.update(bytes),

@@ -7,6 +7,7 @@ import {
   everyMs,
   type RunningOperations,
   streamEvents,
+  toDpsError,
 } from '../base/index.js'
 import {
   decodeManifest,
@@ -62,6 +63,14 @@ export interface FetcherComponents extends FetchRunComponents {
   isCacheable?(root: CID): Promise<boolean>
 }
 
+/** Watches a fetch, and fails it by rejecting. The blocks of a fetch that doesn't fit are not kept. */
+export interface FetchGuard {
+  /** Called before any chunk is fetched. `load` fetches and stores manifests. */
+  inspect(load: LoadManifest, signal: AbortSignal): Promise<void>
+  /** Called for each block that a peer has sent, before it is stored. */
+  onFetched(cid: CID, bytes: number): Promise<void>
+}
+
 /** How to pin what a fetch has stored. */
 export interface FetchPin {
   name: string
@@ -70,6 +79,7 @@ export interface FetchPin {
   claim?: PinClaim | undefined
   /** The fetch fails with RESOURCE_EXHAUSTED, before any chunk is stored, if the content is larger. */
   sizeBytesMax?: number
+  guard?: FetchGuard | undefined
   /**
    * Called when everything is stored. It prevents the pin by rejecting.
    *
@@ -144,7 +154,9 @@ export class Fetcher {
           ...requestIdsOf(options),
         })
         const reused = new ReusedChunks(offer)
-        const session = reused.offering(notingFetches(opened, everyMs(NOTE_EVERY_MS, note)))
+        const guard = options.pin?.guard
+        const noting = notingFetches(opened, everyMs(NOTE_EVERY_MS, note))
+        const session = reused.offering(guard ? guarded(noting, guard) : noting)
         try {
           const run = new FetchRun(
             (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
@@ -161,6 +173,7 @@ export class Fetcher {
           run.sizeBytesMax = options.pin?.sizeBytesMax
           run.maxEntries = options.maxEntries
           run.reportsFolder = options.reportsFolder === true
+          await guard?.inspect(run.load, signal)
           const { kind, sizeBytes } = await run.root(cid, signal)
           await store.barrier({ signal })
           // Pin while the lease still protects the chunks, because garbage collection may start at
@@ -174,7 +187,8 @@ export class Fetcher {
           else if (cache?.isFull || !references.leaseWithId(lease.id)) await push(NOT_CACHED)
           // Never announce on a caller's behalf: a reader could otherwise publish a private file by
           // fetching each of its chunks.
-          else if (options.caller === undefined) await this.#announceCopy(cid, reused)
+          else if (options.caller === undefined)
+            await this.#announceCopy(cid, reused, session.peers().length > 0)
           await push({
             type: 'summary',
             cid: formatCid(cid),
@@ -191,8 +205,9 @@ export class Fetcher {
           }
           await lease.release().catch(ignoreDiskFull)
         } catch (error) {
+          const isTooLarge = guard && toDpsError(error).code === 'RESOURCE_EXHAUSTED'
           // Keep the lease, so that the next attempt finds the chunks fetched so far.
-          await lease.suspend().catch(ignoreDiskFull)
+          await (isTooLarge ? lease.release() : lease.suspend()).catch(ignoreDiskFull)
           throw error
         } finally {
           session.close()
@@ -239,10 +254,12 @@ export class Fetcher {
    * Announces a complete copy to the swarm, unless it may contain private chunks. That check runs
    * in the background.
    */
-  async #announceCopy(cid: CID, reused: ReusedChunks): Promise<void> {
+  async #announceCopy(cid: CID, reused: ReusedChunks, hasFetched: boolean): Promise<void> {
     const { references, network, running, isOfCluster } = this.#components
     const announce = () => network.announceCopy(cid).catch(ignoreDiskFull)
     if (reused.isEmpty || (await isOfCluster?.(cid))) return announce()
+    // What was only read here stays public for as long as its pin does, and no longer.
+    if (!hasFetched) return
     const announceIfPublic = async (signal: AbortSignal) => {
       if (await reused.arePublic(references, { signal })) await announce()
     }
@@ -351,6 +368,15 @@ export class Fetcher {
       store.put([{ digest, kind: kindOf(cid), bytes }], { isCache: true }).then(arrived, arrived),
     )
   }
+}
+
+function guarded(session: ContentSession, guard: FetchGuard): ContentSession {
+  const fetch: ContentSession['fetch'] = async (ref, into, options) => {
+    const bytes = await session.fetch(ref, into, options)
+    await guard.onFetched(ref.cid, bytes.length)
+    return bytes
+  }
+  return { ...session, fetch }
 }
 
 function withHas(

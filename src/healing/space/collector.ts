@@ -100,6 +100,7 @@ export interface CollectorComponents extends GarbageComponents {
       | 'sweep'
       | 'expire'
       | 'dropEnded'
+      | 'endedBytes'
       | 'former'
       | 'releaseFormer'
       | 'keepsFormer'
@@ -447,6 +448,7 @@ export class Collector implements Part {
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()
     if (!dryRun) await references.endShares({ signal }).catch(ignoreDiskFull)
     if (!dryRun) await this.#dropEnded('a full collection was requested')
+    const endedBytes = dryRun ? await references.endedBytes() : 0
     progress.total = (await store.stats({ signal })).chunks
     const onChecked = (chunks: number) => progress.add(chunks)
     return this.#sweep(async (sweep) => {
@@ -464,6 +466,7 @@ export class Collector implements Part {
         found.chunks++
         found.bytes += chunk.sizeBytes
       }
+      found.bytes += endedBytes
       if (!all) return found
       for (const { chunks, bytes, isRunning } of found.leased) {
         if (isRunning) continue

@@ -7,10 +7,8 @@ import {
   DpsError,
   delay,
   HOUR_MS,
-  humanBytes,
-  SerialQueue,
 } from '../../base/index.js'
-import { eachOnce, formatCid, treeBlocks } from '../../content/index.js'
+import { formatCid } from '../../content/index.js'
 import { type Challenge, encodeProofs, prove } from '../../healing/index.js'
 import type { FetchPin } from '../../read/index.js'
 import {
@@ -20,35 +18,29 @@ import {
   type PinClaim,
   type References,
 } from '../../store/index.js'
-import { storedBlocks } from '../stored-blocks.js'
 import type { CopyAnswer, CopyOrder } from './codec.js'
 import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
+import { CopySpace, type CopySpaceComponents, type SpaceReservation } from './space.js'
 import type { CopySurvey } from './survey.js'
 
 /** Lifetime of an order without a `--ttl`. */
 export const ORDER_MS = 30 * DAY_MS
 /** How far the publisher's clock may be ahead. */
 const CLOCK_AHEAD_MS = 25 * HOUR_MS
-/** How long after its expiry a publisher still tries to deliver a withdrawal to an offline holder. */
+/** How long after its expiry a publisher keeps a withdrawal for the holders that were offline. */
 const OWED_MS = 365 * DAY_MS
 const PUBLIC_WAIT_MS = 5_000
-/** The least that a copy counts towards the quota, which bounds the number of orders too. */
-const CHARGED_BYTES_MIN = 64 * 1024
 const TIE_ROUNDS_MAX = 6
 const TIE_PAUSE_MS = 2_000
 
-export interface CopyHolderComponents {
+export interface CopyHolderComponents extends Omit<CopySpaceComponents, 'orderedBy'> {
   book: OrderBook
-  store: Pick<ChunkStore, 'get' | 'quarantine' | 'stats'>
-  references: Pick<
-    References,
-    'pin' | 'pinOf' | 'endPin' | 'assignClaims' | 'arePublic' | 'isPublicNow'
-  >
+  store: CopySpaceComponents['store'] & Pick<ChunkStore, 'quarantine'>
+  references: CopySpaceComponents['references'] &
+    Pick<References, 'pin' | 'pinOf' | 'endPin' | 'assignClaims' | 'arePublic' | 'isPublicNow'>
   clock: Pick<Clock, 'now'>
   /** Checks whether this node stores copies for a publisher. */
   isAllowed(publisher: string): boolean
-  /** Maximum total size, in bytes, of the copies for one publisher. 0 means no limit. */
-  quotaBytes: number
   peerId: string
 }
 
@@ -58,13 +50,18 @@ export type KeepCopy<T> = (pin: Partial<FetchPin>) => Promise<T>
 /** Decides which copies this node stores for other publishers, and responds to checks. */
 export class CopyHolder {
   readonly #components: CopyHolderComponents
-  /** The orders whose content is being fetched, by key. */
-  readonly #fetching = new Map<string, Pick<OrderRecord, 'order' | 'chargedBytes'>>()
-  /** Serialises admissions, so that concurrent requests can't exceed the quota together. */
-  readonly #admitting = new SerialQueue()
+  /** The newest orders of the content that is being fetched, by key. */
+  readonly #fetching = new Map<string, { order: CopyOrder }>()
+  readonly #space: CopySpace
 
   constructor(components: CopyHolderComponents) {
     this.#components = components
+    const orderedBy = (publisher: string) =>
+      components.book
+        .list()
+        .filter(({ order }) => order.publisher === publisher && !this.#isOver(order))
+        .map(({ order }) => order.cid)
+    this.#space = new CopySpace({ ...components, orderedBy })
   }
 
   /**
@@ -125,7 +122,8 @@ export class CopyHolder {
     // withdrawn it.
     if (order !== undefined) return { state: 'accepts', order }
     if (this.#fetching.has(keyOf(shown))) return { state: 'fetching' }
-    return { state: 'accepts', freeBytes: await this.#admit(shown) }
+    await this.#admit(shown)
+    return { state: 'accepts', freeBytes: await this.#space.offer(shown) }
   }
 
   /**
@@ -137,7 +135,7 @@ export class CopyHolder {
     const record = book.get(order)
     if (record === undefined) return undefined
     const { isEnded, publisher, expiresAtMs } = record.order
-    const isOwed = isEnded && publisher === peerId && record.holders.size > 0
+    const isOwed = isEnded && publisher === peerId
     if (expiresAtMs + (isOwed ? OWED_MS : 0) > clock.now()) return record
     if ((await references.pinOf(order.cid)) !== undefined) return record
     await book.delete(record)
@@ -149,7 +147,9 @@ export class CopyHolder {
     const { book, references, isAllowed, peerId } = this.#components
     if (order.publisher === peerId) return await book.put(order)
     const known = book.get(order)
-    const isRenewal = order.sequence > (known?.order.sequence ?? 0) && this.isActive(order)
+    // A --ttl applies even if it ran out while this node was offline.
+    const isWanted = this.isActive(order) || (order.copies > 0 && order.isTtl)
+    const isRenewal = order.sequence > (known?.order.sequence ?? 0) && isWanted
     // What is published again after its end must be admitted like a new copy.
     if (
       isRenewal &&
@@ -215,52 +215,40 @@ export class CopyHolder {
       throw new DpsError('INVALID_ARGUMENT', 'the order is for another CID')
     const isRepair = by !== order.publisher
     const isPinned = (await references.pinOf(cid)) !== undefined
-    await this.#admitting.run(async () => {
-      const known = book.get(order)
-      if (this.#fetching.has(keyOf(order)) || (isRepair && known && (await this.#holds(known))))
-        throw new DpsError('ALREADY_EXISTS', 'this node already has a copy, or is fetching one')
-      await this.#reserve(order, order.sizeBytes)
-    })
+    const known = book.get(order)
+    if ((isRepair && known && (await this.#holds(known))) || this.#fetching.has(keyOf(order)))
+      throw new DpsError('ALREADY_EXISTS', 'this node already has a copy, or is fetching one')
+    const arriving = { order }
+    this.#fetching.set(keyOf(order), arriving)
+    let guard: SpaceReservation | undefined
     try {
+      await this.#admit(order)
+      guard = await this.#space.reserve(order)
       if (isRepair) {
         const survey = newSurvey(order, signal)
         await survey.showOrder()
         if (!this.isActive(survey.order)) throw unneeded()
       }
       const approve: FetchPin['approve'] = async () => {
-        // The declared size leaves out the manifests, and may be false.
-        const storedBytes = await this.#storedBytes(cid, signal)
-        await this.#admitting.run(() => this.#reserve(order, storedBytes))
+        await this.#admit(arriving.order)
+        await guard!.confirm()
         if (isRepair) await this.#requireShortage(() => newSurvey(order, signal), signal)
       }
-      const pin = { claim: claimOf(order), sizeBytesMax: order.sizeBytes, approve }
+      const pin = { claim: claimOf(order), sizeBytesMax: order.sizeBytes, guard, approve }
       const kept = await keep(isPinned ? pin : { ...pin, name: copyName(order.publisher) })
       const record = await book.put(order)
-      record.chargedBytes = this.#fetching.get(keyOf(order))!.chargedBytes
+      record.chargedBytes = order.sizeBytes
       await book.save(record)
       // A withdrawal may have arrived during the transfer.
-      await this.adopt(this.#fetching.get(keyOf(order))!.order)
+      await this.adopt(arriving.order)
+      await this.#space.trim(order.publisher)
       // The sender checks the copy next, and only public blocks are proven.
       await references.isPublicNow(cid, { signal })
       return kept
     } finally {
+      guard?.release()
       this.#fetching.delete(keyOf(order))
     }
-  }
-
-  async #reserve(order: CopyOrder, sizeBytes: number): Promise<void> {
-    const chargedBytes = Math.max(CHARGED_BYTES_MIN, sizeBytes)
-    await this.#admit(order, chargedBytes)
-    const newest = this.#fetching.get(keyOf(order))?.order ?? order
-    this.#fetching.set(keyOf(order), { order: newest, chargedBytes })
-  }
-
-  async #storedBytes(cid: CID, signal: AbortSignal): Promise<number> {
-    const load = storedBlocks(this.#components.store)
-    let bytes = 0
-    for await (const { sizeBytes } of treeBlocks(cid, load, { signal, skip: eachOnce() }))
-      bytes += sizeBytes
-    return bytes
   }
 
   /**
@@ -284,8 +272,8 @@ export class CopyHolder {
     }
   }
 
-  /** Checks whether this node would store a copy, and returns the bytes that it has for it. */
-  async #admit(order: CopyOrder, sizeBytes = order.sizeBytes): Promise<number> {
+  /** Checks whether this node would store a copy if it had the space. */
+  async #admit(order: CopyOrder): Promise<void> {
     const { references, clock, isAllowed, peerId } = this.#components
     const { cid, publisher } = order
     if (publisher === peerId || !isAllowed(publisher)) {
@@ -307,29 +295,6 @@ export class CopyHolder {
         'PERMISSION_DENIED',
         `the owner of this node has unpinned ${formatCid(cid)}`,
       )
-    const freeBytes = await this.#freeBytesFor(order, isPinned)
-    if (freeBytes >= sizeBytes) return freeBytes
-    throw new DpsError(
-      'RESOURCE_EXHAUSTED',
-      `it needs ${humanBytes(sizeBytes)}, but this node has only ${humanBytes(freeBytes)} left for its publisher`,
-    )
-  }
-
-  async #freeBytesFor(order: CopyOrder, isPinned: boolean): Promise<number> {
-    const { book, store, references, quotaBytes } = this.#components
-    const isOther = (it: { order: CopyOrder }) => keyOf(it.order) !== keyOf(order)
-    const arriving = [...this.#fetching.values()].filter(isOther)
-    // What is pinned or has been fetched needs no more space.
-    const isStored = isPinned || this.#fetching.has(keyOf(order))
-    let diskBytes = isStored ? Number.MAX_SAFE_INTEGER : (await store.stats()).leftBytes
-    for (const { chargedBytes } of arriving) diskBytes -= chargedBytes
-    let quotaLeftBytes = quotaBytes || Infinity
-    for (const other of quotaBytes > 0 ? [...arriving, ...book.list().filter(isOther)] : []) {
-      if (other.order.publisher !== order.publisher) continue
-      const isKept = arriving.includes(other) || (await references.pinOf(other.order.cid))
-      if (isKept) quotaLeftBytes -= other.chargedBytes
-    }
-    return Math.max(0, Math.floor(Math.min(diskBytes, quotaLeftBytes)))
   }
 }
 

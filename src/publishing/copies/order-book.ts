@@ -13,7 +13,7 @@ export interface OrderRecord {
   holders: Map<string, number>
   /** Since when there have been too few copies, in milliseconds since the epoch. */
   shortSinceMs: number | undefined
-  /** What the copy on this node counts towards its publisher's quota, in bytes. */
+  /** What 0.4.0 counts towards the publisher's quota for the copy on this node, in bytes. */
   chargedBytes: number
 }
 

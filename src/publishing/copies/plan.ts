@@ -83,6 +83,8 @@ export function planCopies(facts: CopyFacts): CopyPlan {
     // Small differences in reliability are noise.
     -Math.round(reliability * 10),
     Number(freeBytes - sizeBytes < AMPLE_BYTES),
+    // A peer that offers exactly the size has less, and relies on the chunks that it already has.
+    Number(freeBytes === sizeBytes),
     latencyMs,
   ]
   const compare = (a: PeerFinding, b: PeerFinding) =>

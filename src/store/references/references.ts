@@ -288,6 +288,17 @@ export class References implements Part {
     }
   }
 
+  /** Returns the bytes that {@link dropEnded} would free. */
+  async endedBytes(): Promise<number> {
+    const release = this.#counts.simulateReleases()
+    let bytes = 0
+    for await (const cid of this.#roots.endedPins()) {
+      if (bytes === 0) await this.settle()
+      bytes += await release(digestOf(cid))
+    }
+    return bytes
+  }
+
   /**
    * Releases the chunks of ended pins to the garbage collector.
    *
