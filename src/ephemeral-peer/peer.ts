@@ -32,7 +32,13 @@ import {
 import { SLAB_BYTES } from '../ingest/index.js'
 import { DhtClient, Host, type HostInit, newIdentity } from '../network/index.js'
 import type { Log } from '../observability/index.js'
-import { OnlyHash } from '../publishing/index.js'
+import {
+  type NameResolution,
+  NameResolver,
+  OnlyHash,
+  type PublicationName,
+  type ResolveNameOptions,
+} from '../publishing/index.js'
 import { providersOf, strangersOf } from '../read/index.js'
 import { FileBlocks } from './file-blocks.js'
 import { TemporaryReader } from './reader.js'
@@ -90,6 +96,7 @@ export class TemporaryPeer {
   readonly #client: ChunkClient
   readonly #server: ChunkServer
   readonly #dht: DhtClient
+  readonly #resolver: NameResolver
   readonly #sessions: FetchSession[] = []
   /** The running dials of a ticket's peers, by peer id. */
   readonly #dials = new Map<string, Promise<void>>()
@@ -112,6 +119,7 @@ export class TemporaryPeer {
     this.#mayUseMdns = init.host.mdns ?? false
     this.#blocks = blocks
     this.#dht = new DhtClient(host, log)
+    this.#resolver = new NameResolver({ host, discovery: this.#dht, log })
     this.#client = new ChunkClient({ streams: host, log })
     this.#server = new ChunkServer(
       {
@@ -180,7 +188,8 @@ export class TemporaryPeer {
    */
   async stop(): Promise<void> {
     for (const session of this.#sessions) session.close()
-    await Promise.all([this.#dht.stop(), this.#client.stop(), this.#server.stop()])
+    const parts = [this.#dht, this.#resolver, this.#client, this.#server]
+    await Promise.all(parts.map((part) => part.stop()))
     this.#slabs.close()
     await Promise.all([this.host.stop(), this.#hashes.close()])
   }
@@ -241,6 +250,11 @@ export class TemporaryPeer {
     const block = await this.#blocks.get(digestOf(cid))
     if (block === undefined) throw new DpsError('INTERNAL', `${formatCid(cid)} was not hashed`)
     return block.bytes
+  }
+
+  /** Finds the newest order of a name. See `NameResolver.resolve`. */
+  resolveName(name: PublicationName, options: ResolveNameOptions): Promise<NameResolution> {
+    return this.#resolver.resolve(name, options)
   }
 
   /**

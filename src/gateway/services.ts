@@ -502,6 +502,8 @@ export interface NodeControl {
     addrs: readonly string[],
     call?: CallOptions & { ticketCid?: CID },
   ): Promise<void>
+  /** Finds the newest version of a name. See `NodeService.ResolveName`. */
+  resolveName(query: NameQuery, call?: CallOptions): Promise<NewestVersion>
   swarmDisconnect(peer: string, call?: CallOptions): Promise<string>
   /**
    * Yields the peers that provide a CID, stopping after `limit` of them. A limit of 0 means no
@@ -514,6 +516,23 @@ export interface NodeControl {
   /** Returns JSON-serializable diagnostics for a bug report, without any secrets. */
   diagnose(call?: CallOptions): Promise<unknown>
   workers(call?: CallOptions): Promise<WorkerStatus[]>
+}
+
+/** A name to resolve. See the message `ResolveNameRequest` for the meaning of the fields. */
+export interface NameQuery {
+  publisher: string
+  label: string
+  peers: PeerAddrs[]
+  knownOrder: Uint8Array
+  timeoutMs: number
+}
+
+/** A resolved name. See the message `ResolveNameResponse` for the meaning of the fields. */
+export interface NewestVersion {
+  order: Uint8Array
+  cid: string
+  publisherState: 'current' | 'stale' | 'unreachable'
+  peerIds: string[]
 }
 
 /**

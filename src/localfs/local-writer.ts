@@ -325,13 +325,18 @@ function isUnsupported(error: unknown): boolean {
  * leftovers after a crash.
  */
 export function temporaryBeside(path: string, tag = randomBytes(6).toString('hex')): string {
-  // Truncate the name to leave space for the tag, because most file systems limit names to 255
-  // bytes.
-  const stem = Buffer.from(basename(path))
+  return join(dirname(path), `.${stemOf(path)}.${tag}.dps-part`)
+}
+
+/**
+ * Returns the name at the end of a path, truncated to leave space for a suffix, because most file
+ * systems limit names to 255 bytes.
+ */
+export function stemOf(path: string): string {
+  return Buffer.from(basename(path))
     .subarray(0, 200)
     .toString()
     .replace(/\uFFFD+$/, '')
-  return join(dirname(path), `.${stem}.${tag}.dps-part`)
 }
 
 /**

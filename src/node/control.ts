@@ -30,6 +30,8 @@ import type { Reputation } from '../exchange/index.js'
 import type {
   CallOptions,
   Contribution,
+  NameQuery,
+  NewestVersion,
   NodeControl,
   NodeHealth,
   NodeIdentity,
@@ -50,13 +52,20 @@ import { isListed, type Problem } from '../health/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ProtectedDisks } from '../protected-disks/index.js'
-import type { PrivacyGuard } from '../publishing/index.js'
+import {
+  decodeOrderOf,
+  endOfName,
+  type NameResolver,
+  type PrivacyGuard,
+} from '../publishing/index.js'
 import type { SwarmNetwork } from '../read/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 
 /** Default number of pings, which are sent sequentially as in ping(8). */
 const PING_COUNT = 4
+/** Maximum number of peers that a caller may have the node dial to resolve a name. */
+const NAME_PEERS_MAX = 8
 /** Minimum length of a peer id prefix. A shorter string could be a node name. */
 const PREFIX_CHARS_MIN = 6
 /**
@@ -80,6 +89,7 @@ export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
   swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
+  resolver: Pick<NameResolver, 'resolve'> | undefined
   privacy: Pick<PrivacyGuard, 'check'>
   store: Pick<ChunkStore, 'stats' | 'has'>
   disks: Pick<Disks, 'areReadable' | 'isHanging'>
@@ -345,6 +355,32 @@ export class Control implements NodeControl {
   ): Promise<void> {
     if (ticketCid !== undefined) this.#components.swarm?.noteTicket(ticketCid)
     return this.#host().introduce(peerId, addrs, call)
+  }
+
+  /**
+   * Finds the newest version of a name. Its CID then counts as the CID of a ticket.
+   *
+   * @throws INVALID_ARGUMENT if `knownOrder` is not a valid order of this name
+   */
+  async resolveName(query: NameQuery, { signal }: CallOptions = {}): Promise<NewestVersion> {
+    const { publisher, label, peers, knownOrder, timeoutMs } = query
+    // This fails on a node without a network.
+    this.#host()
+    const name = { publisher, label }
+    const { order, ...found } = await this.#components.resolver!.resolve(name, {
+      peers: peers.slice(0, NAME_PEERS_MAX),
+      known: knownOrder.length > 0 ? decodeOrderOf(name, knownOrder) : undefined,
+      ...(timeoutMs > 0 && { timeoutMs }),
+      signal,
+    })
+    const cid = order && endOfName(order, Date.now()) === undefined ? order.cid : undefined
+    if (cid !== undefined) this.#components.swarm?.noteTicket(cid)
+    return {
+      order: order?.bytes ?? new Uint8Array(),
+      cid: cid ? formatCid(cid) : '',
+      publisherState: found.publisher,
+      peerIds: found.peerIds,
+    }
   }
 
   /** Closes the connection to a peer and returns its full peer id. */

@@ -164,6 +164,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     discovery: swarm?.discovery,
     reputation: swarm?.reputation,
     swarm: swarm?.network,
+    resolver: swarm?.resolver,
     network,
     parts,
     background,

@@ -57,6 +57,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       host,
       discovery,
       swarm: data.swarm,
+      resolver: data.resolver,
       privacy: data.privacy,
       disks,
       protectedDisks,

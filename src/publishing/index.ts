@@ -10,8 +10,14 @@
  * for await (const event of files.publishPaths([{ path: '/data', dev: '', ino: '' }], {})) …
  */
 export { ClusterPins } from './cluster-pins.js'
+export { type CopyOrder, decodeOrderOf, type PublicationName } from './copies/codec.js'
 export { CopyKeeper, type CopyKeeperComponents } from './copies/keeper.js'
-export { endOfName, type NameResolution, NameResolver } from './copies/name-resolver.js'
+export {
+  endOfName,
+  type NameResolution,
+  NameResolver,
+  type ResolveNameOptions,
+} from './copies/name-resolver.js'
 export { SeenNames } from './copies/seen-names.js'
 export { ExposedPins } from './exposed-pins.js'
 export { BitswapBlocks } from './ipfs/bitswap-blocks.js'

@@ -24,7 +24,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   NodeService: {
     machine: 'status swarmContribution diagnose listWorkers',
     host: `id stop swarmPeers swarmAddrs swarmConnect swarmIntroduce swarmDisconnect
-      findProviders provide ping`,
+      resolveName findProviders provide ping`,
   },
   ContentService: {
     machine: 'collect verify',

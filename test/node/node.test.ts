@@ -102,6 +102,7 @@ test('node: only stored content is announced', async () => {
       host: undefined,
       reputation: undefined,
       swarm: undefined,
+      resolver: undefined,
       privacy: { check: async () => {} },
       contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,

@@ -18,6 +18,11 @@ export interface ChunkDigest {
 export interface WriteToOptions {
   /** The byte offset at which the download starts. */
   offset: number
+  /**
+   * Maximum number of bytes to download.
+   * @default to the end
+   */
+  length?: number
   /** The file's current path, and the path that it will be renamed to. */
   paths: readonly string[]
   /**
@@ -40,6 +45,8 @@ export interface Downloader {
    * be verified and is not reused.
    */
   chunks?(cid: string): AsyncIterable<ChunkDigest>
+  /** Called with the number of bytes of a file that an interrupted download had already saved. */
+  noteResumed?(bytes: number): void
   readSmallFiles?(cids: string[]): Promise<Uint8Array[]>
 }
 

@@ -71,9 +71,9 @@ export async function needsTemporaryPeer(
  */
 export async function introducePublisher(
   context: CommandContext,
-  { publisher, holders = [], cid }: Pick<Target, 'publisher' | 'holders' | 'cid'>,
+  { publisher, holders = [], cid, isIntroduced }: Omit<Target, 'names' | 'ref'>,
 ): Promise<void> {
-  if (publisher === undefined) return
+  if (publisher === undefined || isIntroduced) return
   const { client } = await context.node()
   const ended = new AbortController()
   context.onClose(async () => ended.abort())

@@ -24,6 +24,10 @@ export interface Target {
    * any text, including a path.
    */
   ticketName?: string
+  /** The label of the name, if the target is one of its versions. It is untrusted. */
+  versionOf?: string
+  /** Set if the node has already dialled the ticket's peers, to resolve its name. */
+  isIntroduced?: boolean
 }
 
 /** A named ticket with a path. Its CID is unknown until the name has been resolved. */

@@ -9,7 +9,7 @@ import { introducePublisher, needsTemporaryPeer } from '../api/fetching.js'
 import { readStateOf } from '../api/paths.js'
 import { type Opener, resuming } from '../api/resuming.js'
 import { RetryingNode } from '../api/retrying-node.js'
-import { parseTarget, type Target } from '../api/target.js'
+import { type NamedTarget, parseAnyTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
 import type { IpfsTarget } from './ipfs-target.js'
@@ -23,12 +23,16 @@ export const cat: CliCommand = async (context, [given], options) => {
   if (ofIpfs !== undefined) {
     return (await import('./ipfs.js')).catFromIpfs(context, ofIpfs, options)
   }
-  const target = await targetOf(String(given))
+  const parsed = await targetOf(String(given))
+  const { target, peer } =
+    typeof parsed !== 'string' && 'label' in parsed
+      ? await (await import('../api/named-target.js')).resolveNamed(context, parsed)
+      : { target: parsed, peer: undefined }
   const offset = (options.offset as number | undefined) ?? 0
   const length = options.length as number | undefined
   const range = { ...downloadOptions(context), offset, ...(length === undefined ? {} : { length }) }
   if (typeof target !== 'string' && (await needsTemporaryPeer(context, target)))
-    return (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range)
+    return (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range, peer)
   const { client } = await context.node()
   // The first request is not retried, so the command fails immediately if the node doesn't respond.
   const node = new RetryingNode(context, client)
@@ -53,8 +57,8 @@ export const cat: CliCommand = async (context, [given], options) => {
  * Parses a CID or ticket up front, so that an invalid one fails before a node is started. A path on
  * the drive is returned unchanged.
  */
-export async function targetOf(given: string): Promise<Target | string> {
-  return isClusterPath(given) ? given : parseTarget(given)
+export async function targetOf(given: string): Promise<Target | NamedTarget | string> {
+  return isClusterPath(given) ? given : parseAnyTarget(given)
 }
 
 /**

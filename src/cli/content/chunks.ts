@@ -3,9 +3,9 @@
 import type { ApiClient } from '../../client/index.js'
 import { isClusterPath } from '../../client/index.js'
 import type { CommandContext, Options } from '../api/context.js'
+import { newestTarget } from '../api/newest-target.js'
 import { memberNames } from '../api/node-names.js'
 import { entryAt, readStateOf } from '../api/paths.js'
-import { parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 
@@ -43,7 +43,7 @@ async function fileOf(
   given: string,
   options: Options,
 ): Promise<string> {
-  if (!isClusterPath(given)) return (await parseTarget(given)).ref
+  if (!isClusterPath(given)) return (await newestTarget(context, given)).ref
   const state = await readStateOf(context, client, options)
   const { kind, cid, path } = await entryAt(client, given, { ...state, signal: context.signal })
   if (kind === 'file') return cid

@@ -25,6 +25,7 @@ import { DpsError } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { introducePublisher } from '../api/fetching.js'
+import { newestTarget } from '../api/newest-target.js'
 import { memberNames } from '../api/node-names.js'
 import { canonicalCid, parseTarget } from '../api/target.js'
 import { TICKET_PREFIX } from '../api/ticket.js'
@@ -45,7 +46,7 @@ export const ls: CliCommand = async (context, [given = '/'], options) => {
     await listPath(context, String(given), { long, options })
     return
   }
-  const target = await parseTarget(String(given))
+  const target = await newestTarget(context, String(given))
   const { client } = await context.node()
   await introducePublisher(context, target)
   const request = { cid: target.ref, timeoutMs: context.settings.get.timeoutMs }
@@ -132,7 +133,7 @@ function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: P
  * Timeout for `stat` of a CID. It is longer than the API's default of one minute because the node
  * reads every manifest in a folder.
  */
-const STAT_MS_MAX = 3600 * 1000
+export const STAT_MS_MAX = 3600 * 1000
 
 /**
  * Runs `stat`: prints details about a path on the drive or a CID, or lists a file's chunks with
@@ -147,7 +148,7 @@ export const stat: CliCommand = async (context, [given], options) => {
     await statPath(context, String(given), options)
     return
   }
-  const target = await parseTarget(String(given))
+  const target = await newestTarget(context, String(given))
   const { client } = await context.node()
   await introducePublisher(context, target)
   context.progress.waiting(lookingFor(target.cid))

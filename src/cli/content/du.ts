@@ -6,8 +6,8 @@ import type { ApiClient } from '../../client/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { formatDuration } from '../../config/index.js'
 import type { CliCommand } from '../api/context.js'
+import { newestTarget } from '../api/newest-target.js'
 import { isBucket } from '../api/paths.js'
-import { parseTarget } from '../api/target.js'
 import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 
 interface Sized {
@@ -26,7 +26,7 @@ export const du: CliCommand = async (context, [given = '/'], options) => {
   const path = String(given)
   const stale = options.stale === true
   const { signal, settings } = context
-  const target = isClusterPath(path) ? undefined : await parseTarget(path)
+  const target = isClusterPath(path) ? undefined : await newestTarget(context, path)
   const { client } = await context.node()
   let total = 0
   const print = (name: string, sizeBytes: number) => {

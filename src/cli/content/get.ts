@@ -1,9 +1,9 @@
 /** The `get` command, which downloads a file or folder. */
 
-import { resolve } from 'node:path'
+import { join } from 'node:path'
 import { childController, DpsError, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { FileAttributes } from '../../localfs/index.js'
+import { type FileAttributes, statOf } from '../../localfs/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
 import { introducePublisher, needsTemporaryPeer, outageTimeoutMs } from '../api/fetching.js'
@@ -25,21 +25,22 @@ import {
   placeFor,
   placeForTarget,
   refuseOverwrite,
-  requireFileName,
-  requireParentFolder,
+  wantedPlace,
 } from '../local/get-place.js'
 import { toStdout } from '../local/stdout.js'
 import {
   contentFolder,
+  type EarlierVersions,
   isMissing,
   reportSaved,
+  type SavedDownload,
   type WrittenFolder,
   writeFolder,
 } from '../local/write-folder.js'
 import { getFolder, type PathFolder } from '../namespace/get.js'
 import { usageError } from '../output/errors.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
-import { followFetch } from './content.js'
+import { followFetch, lookingFor, STAT_MS_MAX } from './content.js'
 
 const JSON_PROGRESS_HZ = 4
 
@@ -48,29 +49,36 @@ const JSON_PROGRESS_HZ = 4
  * system, or to stdout with `-o -`.
  */
 export const get: CliCommand = async (context, [given], options) => {
-  const force = options.force === true
-  const output = options.output as string | undefined
-  if (output === '') throw usageError('the output path is empty')
+  if (options.output === '') throw usageError('the output path is empty')
   const ofIpfs = await ipfsTarget(String(given), options)
   if (ofIpfs !== undefined) {
     return (await import('./ipfs.js')).getFromIpfs(context, ofIpfs, options)
   }
   const target = await targetOf(String(given))
+  if (typeof target !== 'string' && 'label' in target)
+    return (await import('./named-get.js')).getNamed(context, target, options, saveWithNode)
   if (typeof target !== 'string' && (await needsTemporaryPeer(context, target)))
     return (await import('./temporary-get.js')).getAsTemporaryPeer(context, target, options)
+  const saved = await saveWithNode(context, target, options, {})
+  return saved === undefined ? 0 : reportSaved(context, saved.written, saved.summary, target)
+}
+
+/** Downloads a path, a CID or a ticket through the node. Returns undefined for `-o -`. */
+async function saveWithNode(
+  context: CommandContext,
+  target: Target | string,
+  options: Options,
+  { source: partsSource, savedAt }: EarlierVersions,
+): Promise<SavedDownload | undefined> {
+  const force = options.force === true || savedAt !== undefined
+  const output = options.output as string | undefined
   const { client } = await context.node()
   const { signal, settings } = context
   const source = await sourceOf(context, client, target, options)
   const node = new RetryingNode(context, client)
   const { name } = source
-  if (output === undefined) requireFileName(name)
-  const wanted = resolve(context.io.cwd, output ?? name)
-  // Fail early, before fetching anything. The checks are repeated before writing, because local
-  // files may change in the meantime.
-  if (output !== '-') {
-    await refuseOverwrite(wanted, force)
-    await requireParentFolder(wanted)
-  }
+  const wanted =
+    output === '-' ? '' : (savedAt ?? (await wantedPlace(context.io.cwd, name, options)))
   if (source.kind === 'directory') {
     if (output === '-')
       throw usageError(`${source.path} is a folder`, 'specify an output folder: -o OUT')
@@ -80,13 +88,24 @@ export const get: CliCommand = async (context, [given], options) => {
     const { ref: cid, limited } = source
     const { place, ...file } = limited
     const from = byPath(context, node, place)
-    if (output === '-') return toStdout(context, from.download(cid, downloadOptions(context)))
+    if (output === '-')
+      return void (await toStdout(context, from.download(cid, downloadOptions(context))))
     const path = await placeFor(wanted, 'file', name)
     await refuseOverwrite(path, force, 'file')
     context.progress.start('writing')
     await writeFile(context, from, { ...file, cid, path, force })
     const summary = { cid, path, resumedBytes: 0, peers: [], kind: 'file' }
-    return reportSaved(context, { sizeBytes: file.sizeBytes, leftOut: [] }, summary)
+    return { written: { sizeBytes: file.sizeBytes, leftOut: [] }, summary }
+  }
+  const placeOf = async (kind: string) =>
+    savedAt ??
+    (typeof target === 'string'
+      ? await placeFor(wanted, kind, name)
+      : await placeForTarget(target, { wanted, output, force }, kind))
+  if (force && output !== '-' && typeof target !== 'string' && target.publisher !== undefined) {
+    const isInside = savedAt === undefined && output !== undefined && statOf(wanted)?.isDirectory()
+    if (statOf(isInside ? join(wanted, name) : wanted) !== undefined)
+      return await updateWithNode(context, node, target, placeOf)
   }
   const request = {
     cid: source.ref,
@@ -98,10 +117,6 @@ export const get: CliCommand = async (context, [given], options) => {
     // over.
     progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz || 1,
   }
-  const placeOf = (kind: string) =>
-    typeof target === 'string'
-      ? placeFor(wanted, kind, name)
-      : placeForTarget(target, { wanted, output, force }, kind)
   let mostBytes = 0
   let onSize: ((sizeBytes: number) => void) | undefined
   const onProgress = (doneBytes: number, totalBytes: number) => {
@@ -121,7 +136,7 @@ export const get: CliCommand = async (context, [given], options) => {
     if (kind === 'directory')
       throw usageError(`${cid} is a folder`, 'specify an output folder: -o OUT')
     await toStdout(context, from.download(cid, downloadOptions(context)))
-    return 0
+    return undefined
   }
   const { attributes } = source
   const arrival = new FolderArrival()
@@ -168,16 +183,53 @@ export const get: CliCommand = async (context, [given], options) => {
     if (kind === 'directory') {
       const folder = arrival.of(contentFolder(context, node, cid))
       const { maxEntries } = request
-      const init = { folder, sizeBytes, path, force, maxEntries, arrival }
+      const init = { folder, sizeBytes, path, force, maxEntries, arrival, source: partsSource }
       written = await writeFolder(context, from, init)
-    } else await writeFile(context, from, { cid, sizeBytes, path, force, attributes })
+    } else
+      await writeFile(context, from, {
+        cid,
+        sizeBytes,
+        path,
+        force,
+        attributes,
+        source: partsSource,
+      })
     const { resumedBytes, peers } = await fetched
-    return reportSaved(context, written, { cid, path, resumedBytes, peers, kind }, target)
+    return { written, summary: { cid, path, resumedBytes, peers, kind } }
   } finally {
     fetching.abort(new DpsError('ABORTED', 'the output is no longer being written'))
     fetching.dispose()
     await ended
   }
+}
+
+/**
+ * Updates an earlier download from a ticket. The node is asked only for the byte ranges that the local
+ * files don't have, because it may not have cached the earlier version.
+ */
+async function updateWithNode(
+  context: CommandContext,
+  node: RetryingNode,
+  target: Target,
+  placeOf: (kind: string) => Promise<string>,
+): Promise<SavedDownload> {
+  const { signal, settings } = context
+  const { timeoutMs, maxEntries } = settings.get
+  context.progress.waiting(lookingFor(target.cid))
+  const { cid, kind, sizeBytes } = await node.call(({ content }) =>
+    content.stat({ cid: target.ref, timeoutMs }, { signal, timeoutMs: STAT_MS_MAX }),
+  )
+  const path = await placeOf(kind)
+  await refuseOverwrite(path, true, kind)
+  context.progress.start('fetching')
+  const from = byCid(context, node)
+  const init = { sizeBytes, path, force: true, reusesChunks: true }
+  let written: WrittenFolder = { sizeBytes, leftOut: [] }
+  if (kind === 'directory') {
+    const folder = contentFolder(context, node, cid)
+    written = await writeFolder(context, from, { ...init, folder, maxEntries })
+  } else await writeFile(context, from, { ...init, cid })
+  return { written, summary: { cid, path, resumedBytes: 0, peers: [], kind } }
 }
 
 /** Checks whether a CID is a folder, using only what the node has already fetched. */

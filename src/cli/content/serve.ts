@@ -17,11 +17,11 @@ import type { PublishOptions } from '../../ingest/index.js'
 import { localError } from '../../localfs/index.js'
 import type { Host } from '../../network/index.js'
 import type { CommandContext } from '../api/context.js'
+import { createTemporaryPeer } from '../api/temporary-peer.js'
 import { displayPath } from '../local/get-place.js'
 import { type PathSource, sourceOf } from '../local/sources.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { type PublishReport, WEB_HINT } from './publish-report.js'
-import { createTemporaryPeer } from './temporary-peer.js'
 
 const REDRAW_MS = 250
 

@@ -1,5 +1,4 @@
 /** Implements `get` and `cat` with a temporary peer, for machines that aren't running a node. */
-import { resolve } from 'node:path'
 import {
   copyOf,
   Deadline,
@@ -15,19 +14,19 @@ import type { CommandContext, Options } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { outageTimeoutMs } from '../api/fetching.js'
 import type { Target } from '../api/target.js'
+import { startFetcher } from '../api/temporary-peer.js'
 import { writeFile } from '../local/download.js'
-import {
-  nameOfTarget,
-  placeForTarget,
-  refuseOverwrite,
-  requireFileName,
-  requireParentFolder,
-} from '../local/get-place.js'
+import { nameOfTarget, placeForTarget, refuseOverwrite, wantedPlace } from '../local/get-place.js'
 import { SMALL_FILE_BYTES_MAX } from '../local/small-files.js'
 import { toStdout } from '../local/stdout.js'
-import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
+import {
+  type EarlierVersions,
+  type Folder,
+  reportSaved,
+  type SavedDownload,
+  writeFolder,
+} from '../local/write-folder.js'
 import { usageError } from '../output/errors.js'
-import { createTemporaryPeer } from './temporary-peer.js'
 
 /**
  * Maximum time to keep serving other downloading peers after this download has been saved. The
@@ -43,22 +42,36 @@ export async function getAsTemporaryPeer(
   target: Target,
   options: Options,
 ): Promise<number> {
-  const force = options.force === true
+  // Fail early, before opening any port.
+  if (options.output !== '-') await wantedPlace(context.io.cwd, nameOfTarget(target), options)
+  const peer = await startFetcher(context, target)
+  const saved = await saveWithPeer(peer, context, target, options, {})
+  if (saved === undefined) return 0
+  const code = reportSaved(context, saved.written, saved.summary, target)
+  await keepServing(context, peer)
+  return code
+}
+
+/** Downloads a file or folder with a running temporary peer. Returns undefined for `-o -`. */
+export async function saveWithPeer(
+  peer: TemporaryPeer,
+  context: CommandContext,
+  target: Target,
+  options: Options,
+  { source, savedAt }: EarlierVersions,
+): Promise<SavedDownload | undefined> {
+  const force = options.force === true || savedAt !== undefined
   const output = options.output as string | undefined
-  if (output === '-') return await catAsTemporaryPeer(context, target, {})
-  const name = nameOfTarget(target)
-  if (output === undefined) requireFileName(name)
-  const wanted = resolve(context.io.cwd, output ?? name)
-  await refuseOverwrite(wanted, force)
-  await requireParentFolder(wanted)
-  const { peer, reader, found } = await find(context, target)
+  if (output === '-') return void (await catAsTemporaryPeer(context, target, {}, peer))
+  const wanted = savedAt ?? (await wantedPlace(context.io.cwd, nameOfTarget(target), options))
+  const { reader, found } = await find(context, peer, target)
   const { kind, sizeBytes } = found
   const cid = formatCid(found.cid)
-  const path = await placeForTarget(target, { wanted, output, force }, kind)
+  const path = savedAt ?? (await placeForTarget(target, { wanted, output, force }, kind))
   await refuseOverwrite(path, force, kind)
   context.progress.start('fetching')
   const from = downloaderOf(reader)
-  const init = { sizeBytes, path, force }
+  const init = { sizeBytes, path, force, source, reusesChunks: true }
   const { maxEntries } = context.settings.get
   if (kind === 'directory') await reader.checkFolder(found.cid, maxEntries)
   const written =
@@ -66,24 +79,33 @@ export async function getAsTemporaryPeer(
       ? await writeFolder(context, from, { ...init, folder: folderOf(reader, cid), maxEntries })
       : await writeFile(context, from, { ...init, cid }).then(() => ({ sizeBytes, leftOut: [] }))
   const summary = { cid, path, resumedBytes: from.resumedBytes, peers: reader.peers(), kind }
-  const code = reportSaved(context, written, summary, target)
-  if (peer.isNeeded) {
-    context.progress.waiting(
-      'sending the last chunks to other fetchers; it is safe to press Ctrl-C',
-    )
-    const deadline = new Deadline(LINGER_MS, { signal: context.signal })
-    await peer.whenUnneeded({ signal: deadline.signal }).finally(() => deadline.clear())
-  }
-  return code
+  return { written, summary }
 }
 
-/** Fetches a file, or a byte range of it, with a temporary peer and writes it to stdout. */
+/** Keeps a peer running for a short time while other fetchers are downloading from it. */
+export async function keepServing(context: CommandContext, peer: TemporaryPeer): Promise<void> {
+  if (!peer.isNeeded) return
+  context.progress.waiting('sending the last chunks to other fetchers; it is safe to press Ctrl-C')
+  const deadline = new Deadline(LINGER_MS, { signal: context.signal })
+  await peer.whenUnneeded({ signal: deadline.signal }).finally(() => deadline.clear())
+}
+
+/**
+ * Fetches a file, or a byte range of it, with a temporary peer and writes it to stdout.
+ *
+ * @param peer the peer to use, if one is already running
+ */
 export async function catAsTemporaryPeer(
   context: CommandContext,
   target: Target,
   range: { offset?: number; length?: number },
+  peer?: TemporaryPeer,
 ): Promise<number> {
-  const { reader, found } = await find(context, target)
+  const { reader, found } = await find(
+    context,
+    peer ?? (await startFetcher(context, target)),
+    target,
+  )
   if (found.kind === 'directory')
     throw usageError(`${formatCid(found.cid)} is a folder`, 'save it with: dps-node get TICKET')
   const options = { ...range, signal: context.signal }
@@ -91,13 +113,11 @@ export async function catAsTemporaryPeer(
   return 0
 }
 
-/** Starts the temporary peer and loads the target's manifest. */
-async function find(context: CommandContext, target: Target) {
+/** Loads the target's manifest. */
+async function find(context: CommandContext, peer: TemporaryPeer, target: Target) {
   const { cid, names, publisher, holders = [] } = target
   const { signal, settings } = context
   context.progress.waiting('looking for peers that have it')
-  const peer = await createTemporaryPeer(context, { role: 'fetcher' })
-  await peer.start(publisher, holders)
   const timeoutMs = outageTimeoutMs(context)
   const onOutage = () => context.noteAsIs(`note: ${outageNotice(timeoutMs).message}`)
   const reader = peer.open(parseCid(cid), {
@@ -116,7 +136,7 @@ async function find(context: CommandContext, target: Target) {
     if (!isFound) context.noteAsIs(`note: ${what}; still searching`)
   }, SEARCH_NOTICE_MS)
   try {
-    return { peer, reader, found: await reader.resolve(parseCid(cid), names) }
+    return { reader, found: await reader.resolve(parseCid(cid), names) }
   } catch (error) {
     throw reader.peers().length === 0 ? searchError(peer, target, error) : error
   } finally {
@@ -171,9 +191,10 @@ function downloaderOf(reader: TemporaryReader) {
       )
       return { body }
     },
-    writeTo(cid, { offset, paths, write }) {
-      downloader.resumedBytes += offset
-      return reader.read(parseCid(cid), { offset, file: { paths }, consume: write })
+    writeTo: (cid, { paths, write, ...range }) =>
+      reader.read(parseCid(cid), { ...range, file: { paths }, consume: write }),
+    noteResumed(bytes) {
+      downloader.resumedBytes += bytes
     },
     chunks: (cid) => reader.chunks(parseCid(cid)),
     readSmallFiles: (cids) =>

@@ -11,6 +11,7 @@ import { isInterruption } from '../api/retrying-node.js'
 import { count } from '../output/format.js'
 import { isDiskFull, requireSpace } from './free-space.js'
 import { DownloadParts, removeParts } from './parts.js'
+import { ReusableChunks } from './reusable-chunks.js'
 
 export interface WriteFileInit {
   cid: string
@@ -18,6 +19,13 @@ export interface WriteFileInit {
   path: string
   force: boolean
   attributes?: FileAttributes
+  /** Whether to take unchanged chunks from the file that is replaced, instead of downloading them. */
+  reusesChunks?: boolean
+  /**
+   * Identifies what is downloaded. Only a partial download of the same source is resumed.
+   * @default the CID
+   */
+  source?: string | undefined
 }
 
 const ANY_FILE_MODE = 0o666
@@ -40,15 +48,16 @@ function modeToKeep({ finalPath, hasAttributes }: DownloadInit): number | undefi
 export async function writeFile(
   context: CommandContext,
   client: Downloader,
-  { cid, sizeBytes, path, force, attributes }: WriteFileInit,
+  { cid, sizeBytes, path, force, attributes, reusesChunks, source = cid }: WriteFileInit,
 ): Promise<void> {
   await requireSpace(path, sizeBytes)
   const hasAttributes = attributes !== undefined
-  const { path: temporary, earlier } = await new DownloadParts().begin(path, cid)
+  const reusable = force && reusesChunks ? await ReusableChunks.of(path, context.signal) : undefined
+  const { path: temporary, earlier } = await new DownloadParts().begin(path, source)
   const init = { cid, sizeBytes, hasAttributes, earlier, onBytes: showBytes(context, sizeBytes) }
   try {
     await saveFile(path, { force, attributes, temporary }, (unfinished) =>
-      download(context, client, { ...init, path: unfinished, finalPath: path }),
+      download(context, client, { ...init, reusable, path: unfinished, finalPath: path }),
     )
   } catch (error) {
     const mayPass =
@@ -88,6 +97,8 @@ export interface DownloadInit {
    * `path`.
    */
   earlier?: readonly string[]
+  /** The local files from which unchanged chunks are copied. */
+  reusable?: ReusableChunks | undefined
   /** True if the caller will set the mode and modification time afterwards. */
   hasAttributes: boolean
   /**
@@ -126,7 +137,7 @@ const WRITE_BYTES = 1024 * 1024
 
 /**
  * Downloads a file to a new path, reusing the verified prefix of an earlier partial download if
- * there is one.
+ * there is one, and the chunks that local files already have.
  *
  * @throws DATA_LOSS if the size is wrong, or if another program modified the file during the
  *   download
@@ -152,18 +163,21 @@ export async function download(
       if ((await handle.stat()).size > 0)
         seen = await matchingBytes(handle, client.chunks(cid), onBytes)
       await handle.truncate(seen)
+      if (seen < sizeBytes) client.noteResumed?.(seen)
     }
     const watch = new WriteWatch(handle.fd)
-    if (seen < sizeBytes && client.writeTo) {
-      const write = async (bytes: Uint8Array, offset: number) => {
-        seen += bytes.length
-        if (seen > sizeBytes) throw wrongSize(cid, seen, sizeBytes)
-        await watch.runOwnWrite(() => writeSparse(handle, [bytes], offset))
-        onBytes(bytes.length)
-      }
-      await client.writeTo(cid, { offset: seen, paths: [path, init.finalPath], write })
-    } else if (seen < sizeBytes) {
-      const options = { offset: seen, timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
+    const write = async (bytes: Uint8Array, offset: number) => {
+      seen += bytes.length
+      if (seen > sizeBytes) throw wrongSize(cid, seen, sizeBytes)
+      await watch.runOwnWrite(() => writeSparse(handle, [bytes], offset))
+      onBytes(bytes.length)
+    }
+    const downloadUpTo = async (end: number) => {
+      if (seen >= end) return
+      const range = { offset: seen, ...(end < sizeBytes && { length: end - seen }) }
+      if (client.writeTo)
+        return await client.writeTo(cid, { ...range, paths: [path, init.finalPath], write })
+      const options = { ...range, timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
       const writer = new BatchWriter(handle, seen, watch)
       try {
         const { body } = await client.download(cid, options)
@@ -177,6 +191,16 @@ export async function download(
         await writer.flush()
       }
     }
+    const local = client.chunks && (await init.reusable?.find(client.chunks(cid), init.finalPath))
+    for (const { offset, read } of local ?? []) {
+      signal.throwIfAborted()
+      const bytes = offset < seen ? undefined : await read()
+      if (bytes === undefined) continue
+      await downloadUpTo(offset)
+      if (seen !== offset) throw wrongSize(cid, seen, sizeBytes)
+      await write(bytes, offset)
+    }
+    await downloadUpTo(sizeBytes)
     if (seen !== sizeBytes) throw wrongSize(cid, seen, sizeBytes)
     await watch.runOwnWrite(() => handle.truncate(sizeBytes))
     if (watch.isChangedOrReplaced(localPath(path))) await verify(client, init)

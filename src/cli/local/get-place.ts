@@ -1,14 +1,30 @@
 /** Determines the local path that `get` writes to, and guards against overwriting files. */
 import { lstat, readdir, stat } from 'node:fs/promises'
-import paths, { basename, dirname, join } from 'node:path'
+import paths, { basename, dirname, join, resolve } from 'node:path'
 import { DpsError, shellWord } from '../../base/index.js'
 import { fileNameProblem } from '../../content/index.js'
 import { statOf } from '../../localfs/index.js'
+import type { Options } from '../api/context.js'
 import type { Target } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
 const NAME_BYTES_MAX = 255
+
+/**
+ * Returns the path that the options of `get` ask for, after the checks that need no download. The
+ * caller repeats them before writing, because local files may change in the meantime.
+ *
+ * @param name the name to use if there is no `-o`
+ */
+export async function wantedPlace(cwd: string, name: string, options: Options): Promise<string> {
+  const output = options.output as string | undefined
+  if (output === undefined) requireFileName(name)
+  const wanted = resolve(cwd, output ?? name)
+  await refuseOverwrite(wanted, options.force === true)
+  await requireParentFolder(wanted)
+  return wanted
+}
 
 /**
  * Returns the path at which to save a download. If `wanted` is an existing folder, a file is saved
@@ -62,16 +78,21 @@ export function updateHint(target: Target | string, path: string): string {
  * Returns the default name under which a target is saved.
  *
  * The name in a ticket, or in the path after it, is untrusted. It is used only if it is a plain,
- * non-hidden file name, because a new `.profile` or `.git` could run commands. Otherwise the CID is
- * used.
+ * non-hidden file name, because a new `.profile` or `.git` could run commands. Otherwise a name's
+ * label is used, so that all of its versions are saved in one place, or else the CID.
  */
-export function nameOfTarget({ cid, names, ticketName }: Target): string {
+export function nameOfTarget({ cid, names, ticketName, versionOf = '' }: Target): string {
   const name = names.at(-1) ?? ticketName ?? cid
-  const isPlain =
+  if (isPlain(name) || ticketName === undefined) return name
+  return names.length === 0 && isPlain(versionOf) ? versionOf : cid
+}
+
+function isPlain(name: string): boolean {
+  return (
     /^[^.\-\s][^/\\\p{Cc}\p{Bidi_Control}]*$/u.test(name) &&
     Buffer.byteLength(name) <= NAME_BYTES_MAX &&
     fileNameProblem(name) === undefined
-  return isPlain || ticketName === undefined ? name : cid
+  )
 }
 
 /**

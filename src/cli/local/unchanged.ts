@@ -2,7 +2,7 @@
  * Checks whether existing local files already match the versions being downloaded. Only their
  * content is compared, never their timestamps.
  */
-import { closeSync, constants, openSync, readFileSync } from 'node:fs'
+import { closeSync, openSync, readFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import {
   AUTO_CHUNKING,
@@ -19,12 +19,8 @@ import {
 import type { Downloader } from '../api/downloaders.js'
 import { isInterruption } from '../api/retrying-node.js'
 import { matchingBytes } from './download.js'
+import { READ_FLAGS } from './read-flags.js'
 
-/**
- * Flags for opening a file to compare it. They guard against the file having been replaced by a
- * symlink or a pipe since it was examined. Windows supports neither `O_NOFOLLOW` nor `O_NONBLOCK`.
- */
-const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0) | (constants.O_NONBLOCK ?? 0)
 const COMPARED_BYTES = 1024 * 1024
 
 /**

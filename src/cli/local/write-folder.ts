@@ -4,7 +4,8 @@
  *
  * A new folder is built under a temporary name and renamed into place at the end, so it never
  * appears half-written. With `--force`, an existing folder is merged instead: only files whose
- * content differs are written, each under a temporary name first, and nothing is deleted. A merge
+ * content differs are written, each under a temporary name first, and nothing is deleted. A local file
+ * whose name is now a folder's, or the reverse, is renamed, because it may be the user's own. A merge
  * doesn't add or replace entries while the node is still fetching the folder, so that a failed
  * fetch doesn't leave a mix of two versions.
  *
@@ -21,10 +22,18 @@
  * small files are read in batches.
  */
 
+import { randomBytes } from 'node:crypto'
 import type { Stats } from 'node:fs'
-import { rm, rmdir } from 'node:fs/promises'
+import { readlink, rm, rmdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { DpsError, Limit, renamePath, syncFolder, toDpsError } from '../../base/index.js'
+import {
+  DpsError,
+  Limit,
+  renamePath,
+  renamePathSync,
+  syncFolder,
+  toDpsError,
+} from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import {
   fileNameProblem,
@@ -36,14 +45,15 @@ import {
 import {
   type FetchedSymlink,
   type FileAttributes,
-  inTheWay,
   LocalWriter,
   localError,
   mayKeep,
   statOf,
+  staysInside,
+  stemOf,
   temporaryBeside,
 } from '../../localfs/index.js'
-import type { CommandContext } from '../api/context.js'
+import type { CommandContext, Options } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { isInterruption, type RetryingNode } from '../api/retrying-node.js'
 import type { Target } from '../api/target.js'
@@ -55,6 +65,7 @@ import { isDiskFull, requireSpace } from './free-space.js'
 import { displayPath, updateHint } from './get-place.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { DownloadParts, pathsInParts, removeParts } from './parts.js'
+import { ReusableChunks } from './reusable-chunks.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import { hasBytes, hasChunksOf, haveSameBytes, SmallFileMatcher } from './unchanged.js'
 
@@ -143,6 +154,13 @@ export interface WriteFolderInit {
    * until it finishes.
    */
   arrival?: RunningFetch
+  /** Whether a merge takes unchanged chunks from the existing files, instead of downloading them. */
+  reusesChunks?: boolean
+  /**
+   * Identifies what is downloaded. Only a partial download of the same source is resumed.
+   * @default the folder's source
+   */
+  source?: string | undefined
 }
 
 interface RunningFetch {
@@ -169,8 +187,32 @@ export interface WrittenFolder {
      * slash, and its contents aren't listed separately.
      */
     extra: string[]
+    /** The local entries that were renamed because the new version has another kind of entry there. */
+    renamed?: { from: string; to: string }[]
   }
 }
+
+/** A finished download that has not been reported yet. See {@link reportSaved}. */
+export interface SavedDownload {
+  written: WrittenFolder
+  summary: { path: string } & Record<string, unknown>
+}
+
+/** How the download of one version of a name builds on those of other versions. */
+export interface EarlierVersions {
+  /** Identifies the name. A partial download with the same source is resumed. */
+  source?: string
+  /** Where this command has saved a part of another version, which is then updated. */
+  savedAt?: string | undefined
+}
+
+/** Downloads a target as the options of `get` say. Returns undefined if it went to stdout. */
+export type SaveTarget = (
+  context: CommandContext,
+  target: Target,
+  options: Options,
+  earlier: EarlierVersions,
+) => Promise<SavedDownload | undefined>
 
 interface LeftOutEntry {
   /** The entry's path, relative to the folder. */
@@ -210,14 +252,16 @@ const UNKNOWN_TIMEOUT_MS = 5_000
 export async function writeFolder(
   context: CommandContext,
   client: Downloader,
-  { folder, path, force, ...init }: WriteFolderInit,
+  { folder, path, force, reusesChunks, source = folder.source, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
   await requireSpace(path, init.sizeBytes)
   const merge = force && statOf(path) !== undefined
   const parts = new DownloadParts()
-  const { path: temporary, earlier } = await parts.begin(path, folder.source)
+  const { path: temporary, earlier } = await parts.begin(path, source)
   const root = merge ? path : temporary
-  const writer = new FolderWriter(context, client, { ...init, path, root, merge, parts, earlier })
+  const reusable = merge && reusesChunks ? await ReusableChunks.of(path, context.signal) : undefined
+  const local = { path, root, merge, parts, earlier, reusable }
+  const writer = new FolderWriter(context, client, { ...init, ...local })
   try {
     await writer.folder(folder, [], !merge && (await writer.makeFolder([], folder.attributes)))
     await writer.finish()
@@ -234,6 +278,8 @@ export async function writeFolder(
     if (mayResume && client.chunks && writer.hasLargeFiles) noteKept(context)
     else await removeParts(mayResume ? [temporary] : [temporary, ...earlier])
     throw localError(path, error)
+  } finally {
+    reusable?.close()
   }
   await removeParts(earlier)
   return writer.written
@@ -249,7 +295,7 @@ export async function writeFolder(
 export function reportSaved(
   context: CommandContext,
   { sizeBytes, leftOut, merged }: WrittenFolder,
-  summary: { path: string } & Record<string, unknown>,
+  summary: SavedDownload['summary'],
   target: Target | string = '',
 ): number {
   context.progress.clear()
@@ -289,6 +335,7 @@ interface FolderWriterInit
   parts: DownloadParts
   /** The partial folders left by earlier runs. */
   earlier: readonly string[]
+  reusable: ReusableChunks | undefined
 }
 
 class FolderWriter {
@@ -302,6 +349,7 @@ class FolderWriter {
   readonly #finalPath: string
   readonly #parts: DownloadParts
   readonly #earlier: readonly string[]
+  readonly #reusable: ReusableChunks | undefined
   readonly #context: CommandContext
   readonly #client: Downloader
   readonly #local: LocalWriter
@@ -329,6 +377,7 @@ class FolderWriter {
     this.#finalPath = init.path
     this.#parts = init.parts
     this.#earlier = init.earlier
+    this.#reusable = init.reusable
     this.#local = new LocalWriter(init.root)
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
@@ -399,8 +448,19 @@ class FolderWriter {
     names: readonly string[],
     attributes: FileAttributes | undefined,
   ): Promise<boolean> {
-    if (this.#merge) this.#merged.claim(this.#local.pathOf(names))
-    if (this.#merge && !statOf(this.#local.pathOf(names))) await this.#arrival?.completed()
+    if (this.#merge) {
+      const path = this.#local.pathOf(names)
+      this.#merged.claim(path)
+      const stats = statOf(path)
+      if (!stats?.isDirectory()) await this.#arrival?.completed()
+      // A symlink that leads outside can't be from a download, so the user has put it there on purpose.
+      const link = stats?.isSymbolicLink() && {
+        path: names,
+        target: await readlink(localPath(path)),
+      }
+      if (stats?.isFile() || (link && (await staysInside(this.#finalPath, link))))
+        this.#moveAside(names, 'folder')
+    }
     const isNew = await this.#local.makeFolder(names, { isPrivate: attributes !== undefined })
     // Inside a new folder, an existing entry can only be a name collision.
     if (!isNew && !this.#merge) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
@@ -432,7 +492,6 @@ class FolderWriter {
     const { cid, sizeBytes, attributes } = entry
     const onBytes = (bytes: number) => this.#noteBytes(bytes)
     const existing = this.#merge ? statOf(path) : undefined
-    if (existing?.isDirectory()) throw inTheWay()
     const old = existing && mayKeep(existing, sizeBytes, attributes) ? existing : undefined
     const isSame = old !== undefined && (await this.#hasContent(path, entry))
     // Wait for the fetch, so that a later failure doesn't leave an existing folder with a mix of
@@ -441,26 +500,28 @@ class FolderWriter {
     const isKept = sizeBytes > SMALL_FILE_BYTES_MAX && this.#client.chunks !== undefined
     // Files in a new folder don't need temporary names, because the folder itself has one until it
     // is complete.
-    const part = this.#merge && isKept ? await this.#parts.begin(path, cid) : undefined
+    const part = this.#merge && (isKept || !isSame) ? await this.#parts.begin(path, cid) : undefined
     if (isSame && (await this.#keep(entry, names, old))) {
       onBytes(sizeBytes)
       return this.#endFile(entry, part?.earlier ?? [])
     }
     this.hasLargeFiles ||= isKept
     const place = part?.path ?? (this.#merge ? temporaryBeside(path) : path)
-    const earlier = isKept
-      ? [...(part?.earlier ?? []), ...(await pathsInParts(this.#earlier, names))]
-      : []
+    const earlier = [
+      ...(part?.earlier ?? []),
+      ...(isKept ? await pathsInParts(this.#earlier, names) : []),
+    ]
     try {
       const hasAttributes = attributes !== undefined
       const finalPath = join(this.#finalPath, ...names)
       const init = { cid, sizeBytes, path: place, finalPath, hasAttributes, onBytes, earlier }
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
-      const isBatched = isSmall && !this.#hasWaited && entry.from === undefined
+      const mayBeCopy = this.#reusable?.hasOtherOfSize(sizeBytes, path)
+      const isBatched = isSmall && !this.#hasWaited && entry.from === undefined && !mayBeCopy
       const bytes = isBatched ? await this.#small?.read(cid) : undefined
       if (bytes && old && hasBytes(path, bytes) && (await this.#keep(entry, names, old))) {
         onBytes(sizeBytes)
-        return await this.#endFile(entry, [])
+        return await this.#endFile(entry, earlier)
       }
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
@@ -474,7 +535,11 @@ class FolderWriter {
         return await this.#endFile(entry, [place, ...earlier])
       await this.#local.commit(place, names, {
         attributes,
-        beforeRename: () => this.#merged.claim(path),
+        beforeRename: () => {
+          this.#merged.claim(path)
+          if (statOf(path)?.isDirectory()) this.#moveAside(names, 'file')
+          else this.#reusable?.hold(path)
+        },
       })
     } catch (error) {
       // Don't delete the file after a name collision, because it belongs to another entry.
@@ -530,12 +595,11 @@ class FolderWriter {
   async #download(entry: FolderEntry, init: DownloadInit): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error
     const timeoutMs = this.#hasWaited ? await this.#shorterTimeoutMs(entry) : undefined
-    await download(this.#context, entry.from ?? this.#client, { ...init, timeoutMs }).catch(
-      (error) => {
-        this.#hasMissed ||= isMissing(error)
-        throw error
-      },
-    )
+    const options = { ...init, timeoutMs, reusable: this.#reusable }
+    await download(this.#context, entry.from ?? this.#client, options).catch((error) => {
+      this.#hasMissed ||= isMissing(error)
+      throw error
+    })
   }
 
   async #shorterTimeoutMs({ isUnavailable }: FolderEntry): Promise<number | undefined> {
@@ -546,9 +610,34 @@ class FolderWriter {
   }
 
   async #makeLink(link: FetchedSymlink): Promise<void> {
-    if (this.#merge) this.#merged.claim(this.#local.pathOf(link.path))
+    if (this.#merge) {
+      const path = this.#local.pathOf(link.path)
+      this.#merged.claim(path)
+      if (statOf(path)?.isDirectory() && (await staysInside(this.#finalPath, link)))
+        this.#moveAside(link.path, 'symlink')
+    }
     const reason = await this.#local.makeLink(link, { replaces: this.#merge })
     if (reason !== undefined) this.#refuse(link.path, reason)
+  }
+
+  /**
+   * Renames a local entry whose name the new version uses for another kind of entry. It says so at
+   * once, because the command may be interrupted before its summary.
+   */
+  #moveAside(names: readonly string[], newKind: string): void {
+    const path = this.#local.pathOf(names)
+    // The suffix is random, so that no entry of this or a later version can overwrite it.
+    const aside = `${stemOf(path)}.kept-${randomBytes(4).toString('hex')}`
+    const moved = join(dirname(path), aside)
+    renamePathSync(localPath(path), localPath(moved))
+    this.#reusable?.noteMoved(path, moved)
+    const from = readableName(names.join('/'))
+    const to = readableName([...names.slice(0, -1), aside].join('/'))
+    const merged = this.written.merged!
+    merged.renamed = [...(merged.renamed ?? []), { from, to }]
+    this.#context.noteAsIs(
+      `note: ${shown(from)} is a ${newKind} in the downloaded version; what was there is kept as ${shown(to)}`,
+    )
   }
 
   /**

@@ -6,7 +6,12 @@ import { byCid, byPath } from '../api/downloaders.js'
 import { checkKept, isBucket, ownFolders, type ReadMoment } from '../api/paths.js'
 import type { RetryingNode } from '../api/retrying-node.js'
 import { refuseOverwrite } from '../local/get-place.js'
-import { type Folder, reportSaved, retryingEntries, writeFolder } from '../local/write-folder.js'
+import {
+  type Folder,
+  retryingEntries,
+  type SavedDownload,
+  writeFolder,
+} from '../local/write-folder.js'
 
 export interface PathFolder {
   kind: 'directory'
@@ -17,15 +22,15 @@ export interface PathFolder {
 }
 
 /**
- * Downloads a folder of the drive to a local path, prints the result and returns the exit code. S3
- * buckets inside the folder are skipped with a note.
+ * Downloads a folder of the drive to a local path. S3 buckets inside the folder are skipped with a
+ * note.
  */
 export async function getFolder(
   context: CommandContext,
   node: RetryingNode,
   { path: from, state, attributes }: PathFolder,
   { wanted: path, force }: { wanted: string; force: boolean },
-): Promise<number> {
+): Promise<SavedDownload> {
   await refuseOverwrite(path, force, 'directory')
   context.progress.start('writing')
   const isLimited = (await node.call((client) => ownFolders(context, client))) !== undefined
@@ -36,13 +41,7 @@ export async function getFolder(
     path,
     force,
   })
-  return reportSaved(context, written, {
-    cid: null,
-    resumedBytes: 0,
-    peers: [],
-    path,
-    kind: 'directory',
-  })
+  return { written, summary: { cid: null, resumedBytes: 0, peers: [], path, kind: 'directory' } }
 }
 
 interface PathFolderInit {

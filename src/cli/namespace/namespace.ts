@@ -7,8 +7,9 @@ import { DpsError, peopleWithFolderIn, shellWord, toDpsError } from '../../base/
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext, Operand, Options } from '../api/context.js'
+import { newestOf } from '../api/newest-target.js'
 import { RetryingNode } from '../api/retrying-node.js'
-import { clusterPath, parseTarget } from '../api/target.js'
+import { clusterPath, parseAnyTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
 import { expectedOf } from '../options.js'
 import { EXIT_PARTIAL, usageError } from '../output/errors.js'
@@ -125,14 +126,11 @@ async function putAndRemove(
  * Returns the CID that an argument refers to. Returns undefined if the argument is not a plain CID,
  * or if a local file with that name exists.
  */
-async function publishedAt({ io }: CommandContext, given: string): Promise<string | undefined> {
-  try {
-    const { cid, names } = await parseTarget(given)
-    const isLocal = await lstat(resolve(io.cwd, given)).catch(() => undefined)
-    return isLocal !== undefined || names.length > 0 ? undefined : cid
-  } catch {
-    return undefined
-  }
+async function publishedAt(context: CommandContext, given: string): Promise<string | undefined> {
+  const target = await parseAnyTarget(given).catch(() => undefined)
+  if (target === undefined || target.names.length > 0) return undefined
+  const isLocal = await lstat(resolve(context.io.cwd, given)).catch(() => undefined)
+  return isLocal === undefined ? (await newestOf(context, target)).cid : undefined
 }
 
 /**

@@ -59,6 +59,11 @@ export function nodeService(
         return {}
       },
     },
+    resolveName: {
+      // Admins only, because the node dials whatever addresses the caller supplies.
+      verb: 'manage',
+      run: (request, { options }) => node.resolveName(request, options),
+    },
     swarmDisconnect: {
       verb: 'manage',
       async run({ peer }, { options }) {

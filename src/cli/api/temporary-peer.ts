@@ -2,7 +2,8 @@
 
 import { TemporaryPeer, type TemporaryPeerInit } from '../../ephemeral-peer/index.js'
 import { createLog } from '../../observability/index.js'
-import type { CommandContext } from '../api/context.js'
+import type { CommandContext } from './context.js'
+import type { Target } from './target.js'
 
 /** Creates a temporary peer without starting it. The peer is stopped when the command finishes. */
 export async function createTemporaryPeer(
@@ -32,5 +33,15 @@ export async function createTemporaryPeer(
     },
   })
   context.onClose(() => peer.stop())
+  return peer
+}
+
+/** Starts a temporary peer that fetches, and dials the peers of a ticket in the background. */
+export async function startFetcher(
+  context: CommandContext,
+  { publisher, holders }: Pick<Target, 'publisher' | 'holders'>,
+): Promise<TemporaryPeer> {
+  const peer = await createTemporaryPeer(context, { role: 'fetcher' })
+  await peer.start(publisher, holders)
   return peer
 }

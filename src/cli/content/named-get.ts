@@ -1,0 +1,76 @@
+/** Implements `get` of a named ticket, whose name may move to a new version during the download. */
+import type { CommandContext, Options } from '../api/context.js'
+import {
+  describeVersion,
+  NameReader,
+  type NameVersion,
+  noteUnconfirmed,
+  versionJson,
+} from '../api/named-target.js'
+import type { NamedTarget } from '../api/target.js'
+import { isMissing, reportSaved, type SaveTarget } from '../local/write-folder.js'
+import { keepServing, saveWithPeer } from './temporary-get.js'
+
+/** Maximum number of versions that one command tries. Each profits from the data of the last. */
+const VERSIONS_MAX = 10
+
+/**
+ * Downloads the newest version of a name, and returns the exit code. Peers stop serving a superseded
+ * version, so if data is missing and the name has moved, it continues with the new version.
+ *
+ * @param saveWithNode downloads a version through the node
+ */
+export async function getNamed(
+  context: CommandContext,
+  named: NamedTarget,
+  options: Options,
+  saveWithNode: SaveTarget,
+): Promise<number> {
+  const reader = await NameReader.open(context, named)
+  const { peer } = reader
+  const save: SaveTarget = peer ? (...all) => saveWithPeer(peer, ...all) : saveWithNode
+  // A partial download is resumed even if it is of an earlier version.
+  const source = [named.publisher.peerId, named.label, ...named.names].join('/')
+  let version = await reader.newest()
+  let savedAt: string | undefined
+  for (let tried = 1; ; tried++) {
+    noteUnconfirmed(context, version)
+    const outcome = await save(context, version.target, options, { source, savedAt }).then(
+      (saved) => ({ saved }),
+      (error: unknown) => ({ error }),
+    )
+    const mayHaveMoved =
+      'error' in outcome
+        ? isMissing(outcome.error)
+        : outcome.saved?.written.leftOut.some(({ hasFailed }) => hasFailed)
+    const mayRetry = mayHaveMoved && tried < VERSIONS_MAX && options.output !== '-'
+    const next = mayRetry ? await successorOf(reader, version) : undefined
+    if ('error' in outcome && next === undefined) throw outcome.error
+    const saved = 'saved' in outcome ? outcome.saved : undefined
+    if (next !== undefined) {
+      context.noteAsIs(`note: the name has moved; continuing with ${describeVersion(next)}`)
+      savedAt ??= saved?.summary.path
+      version = next
+      continue
+    }
+    if (saved === undefined) {
+      context.noteAsIs(`note: this is ${describeVersion(version)}`)
+      return 0
+    }
+    const summary = { ...saved.summary, name: versionJson(version) }
+    const code = reportSaved(context, saved.written, summary, version.target)
+    if (!context.json) context.line(describeVersion(version))
+    if (peer) await keepServing(context, peer)
+    return code
+  }
+}
+
+/**
+ * Returns the newest version if it has another CID.
+ *
+ * @throws NOT_FOUND if the name has ended in the meantime
+ */
+async function successorOf(reader: NameReader, { order }: NameVersion) {
+  const newest = await reader.newest()
+  return newest.order.cid.equals(order.cid) ? undefined : newest
+}
