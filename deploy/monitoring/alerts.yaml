@@ -587,7 +587,7 @@ groups:
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: "Too few other peers keep a publication, and its copies could not be replaced."
+          summary: "Too few other peers keep a publication, and no other has taken a copy."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsSyncAsking

@@ -902,7 +902,7 @@ const KINDS = {
     wanted: number
     confirmed: number
   }>({
-    summary: 'Too few other peers keep a publication, and its copies could not be replaced.',
+    summary: 'Too few other peers keep a publication, and no other has taken a copy.',
     title: 'A publication has too few copies',
     serviceId: 'files',
     action: 'review',
@@ -910,6 +910,22 @@ const KINDS = {
       `the publication ${cid} has ${confirmed} of ${wanted} wanted copies on other peers${count > 1 ? `. ${count} publications have too few in total` : ''}`,
     hint: ({ cid }) =>
       `ask more friends to add this node to their exchange.allow, publish it again with a lower --replicate, or unpin it. See when each copy was last confirmed: dps-node stat ${cid}`,
+  }),
+  'published-copies-pending': node<{
+    count: number
+    cid: string
+    wanted: number
+    confirmed: number
+  }>({
+    summary: 'Copies of a publication are being made, or a holder has not confirmed its copy.',
+    title: 'A publication has too few copies for now',
+    serviceId: 'files',
+    delayMs: NEVER,
+    action: 'wait',
+    message: ({ count, cid, wanted, confirmed }) =>
+      `the publication ${cid} has ${confirmed} of ${wanted} wanted copies on other peers for now${count > 1 ? `. ${count} publications have too few in total` : ''}`,
+    hint: ({ cid }) =>
+      `a copy that stays unconfirmed for exchange.repair_after is replaced. See when each copy was last confirmed: dps-node stat ${cid}`,
   }),
 
   // ---- Devices

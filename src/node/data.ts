@@ -91,8 +91,8 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     connectedPeers: () => host?.peers().map(({ peerId }) => peerId) ?? [],
   })
   const exposedPins = new ExposedPins({ references, metadata, log })
-  const orders = copyKeeperOf(environment, init, swarm && host && { ...swarm, host })
-  const files = new FilesService({
+  const orders = copyKeeperOf(environment, init, swarm && host && { ...swarm, host }, () => files)
+  const files: FilesService = new FilesService({
     ...shared,
     orders,
     privacy,
@@ -253,8 +253,9 @@ function swarmOf(
 /** Creates the service that keeps copies of publications on independent peers. */
 function copyKeeperOf(
   { settings, identity, peerId, meta, clock, log }: Environment,
-  { storage: { store, references }, metadataParts: { members } }: DataPlaneInit,
+  { storage: { store, references, disks }, metadataParts: { members } }: DataPlaneInit,
   swarm: CopyKeeperComponents['swarm'],
+  files: () => FilesService,
 ): CopyKeeper {
   const { allow, quotaBytes, repairAfterMs } = settings.exchange
   const rows = meta.sublevel<string, Uint8Array>('copy-orders', { valueEncoding: 'view' })
@@ -267,8 +268,26 @@ function copyKeeperOf(
   const isAllowed = (peer: string) =>
     settings.diskOf === undefined && (members.isMember(peer) || allow.includes(peer))
   const sign = (bytes: Uint8Array) => identity.privateKey.sign(bytes)
+  const content = {
+    damageVersion: () => `${disks.quarantinedCount} ${disks.areReadable}`,
+    complete: (cid, options) => files().complete(cid, options),
+    keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
+    unpin: (cid) => files().pinRemove(cid),
+  } satisfies Partial<CopyKeeperComponents>
   return new CopyKeeper(
-    { store, references, table, swarm, sign, isAllowed, quotaBytes, peerId, clock, log },
+    {
+      ...content,
+      store,
+      references,
+      table,
+      swarm,
+      sign,
+      isAllowed,
+      quotaBytes,
+      peerId,
+      clock,
+      log,
+    },
     { graceMs: repairAfterMs },
   )
 }

@@ -7,6 +7,8 @@ import { isSignedBy } from '../../signed-history/index.js'
 import {
   CheckCopyReply,
   CheckCopyRequest,
+  ListOrdersReply,
+  ListOrdersRequest,
   Order,
   ResolveNameReply,
   ResolveNameRequest,
@@ -19,6 +21,10 @@ export const CHALLENGE_RANGES = 8
 const ORDER_BYTES_MAX = 512
 /** The method that asks a peer for the newest order of a name. */
 export const RESOLVE_NAME = 'resolve-name'
+/** The method that asks a peer for the caller's own orders. */
+export const LIST_ORDERS = 'list-orders'
+/** Number of orders on a full page. With `ORDER_BYTES_MAX`, it fits into the header of a call. */
+export const LISTED_ORDERS_MAX = 100
 const STATES = ['accepts', 'fetching', 'holds'] as const
 
 /** What a publisher orders. See the message `Order` for the meaning of the fields. */
@@ -111,8 +117,9 @@ function signedText(order: Uint8Array): string {
 }
 
 /** Encodes a `check-copy` request. */
-export function encodeCheck(order: CopyOrder, challenge: Challenge): Uint8Array {
+export function encodeCheck(order: CopyOrder, challenge: Challenge, firstCopies = 0): Uint8Array {
   return CheckCopyRequest.encode({
+    firstCopies,
     order: wireBytes(order.bytes),
     challenge: wireBytes(encodeChallenge(challenge)),
   })
@@ -123,11 +130,15 @@ export function encodeCheck(order: CopyOrder, challenge: Challenge): Uint8Array 
  *
  * @throws INVALID_ARGUMENT if the order or the challenge is invalid
  */
-export function decodeCheck(bytes: Uint8Array): { order: CopyOrder; challenge: Challenge } {
+export function decodeCheck(bytes: Uint8Array): {
+  order: CopyOrder
+  challenge: Challenge
+  firstCopies: number
+} {
   const wire = decodeMessage('check-copy request', () => CheckCopyRequest.decode(bytes))
   const challenge = decodeChallenge(wire.challenge)
   if (challenge.ranges.length > CHALLENGE_RANGES) throw bad('its challenge has too many ranges')
-  return { order: decodeOrder(wire.order), challenge }
+  return { order: decodeOrder(wire.order), challenge, firstCopies: wire.firstCopies }
 }
 
 /** Encodes the response to a `check-copy` request. */
@@ -193,6 +204,43 @@ export function encodeNameReply(order: CopyOrder | undefined): Uint8Array {
 export function decodeNameReply(name: PublicationName, bytes: Uint8Array): CopyOrder | undefined {
   const { order } = decodeMessage('resolve-name reply', () => ResolveNameReply.decode(bytes))
   return order.length > 0 ? decodeOrderOf(name, order) : undefined
+}
+
+/** Encodes a `list-orders` request for the page after a key. */
+export function encodeListRequest(after: string): Uint8Array {
+  return ListOrdersRequest.encode({ after })
+}
+
+/**
+ * Decodes a `list-orders` request.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed
+ */
+export function decodeListRequest(bytes: Uint8Array): string {
+  return decodeMessage('list-orders request', () => ListOrdersRequest.decode(bytes)).after
+}
+
+/** Encodes the response to a `list-orders` request. */
+export function encodeListReply({
+  orders,
+  next,
+}: {
+  orders: CopyOrder[]
+  next: string
+}): Uint8Array {
+  return ListOrdersReply.encode({ orders: orders.map(({ bytes }) => wireBytes(bytes)), next })
+}
+
+/**
+ * Decodes the response to a `list-orders` request.
+ *
+ * @throws INVALID_ARGUMENT if it is malformed, or has too many orders or an invalid one
+ */
+export function decodeListReply(bytes: Uint8Array): { orders: CopyOrder[]; next: string } {
+  const { orders, next } = decodeMessage('list-orders reply', () =>
+    ListOrdersReply.decode(bytes, { limits: { orders: LISTED_ORDERS_MAX } }),
+  )
+  return { orders: orders.map(decodeOrder), next }
 }
 
 function bad(what: string): DpsError {

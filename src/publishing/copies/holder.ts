@@ -19,6 +19,7 @@ import {
   type References,
 } from '../../store/index.js'
 import type { CopyAnswer, CopyOrder } from './codec.js'
+import type { CopyIntegrity } from './integrity.js'
 import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
 import { CopySpace, type CopySpaceComponents, type SpaceReservation } from './space.js'
 import type { CopySurvey } from './survey.js'
@@ -35,6 +36,7 @@ const TIE_PAUSE_MS = 2_000
 
 export interface CopyHolderComponents extends Omit<CopySpaceComponents, 'orderedBy'> {
   book: OrderBook
+  integrity: Pick<CopyIntegrity, 'isIntact' | 'doubt'>
   store: CopySpaceComponents['store'] & Pick<ChunkStore, 'quarantine'>
   references: CopySpaceComponents['references'] &
     Pick<References, 'pin' | 'pinOf' | 'endPin' | 'assignClaims' | 'arePublic' | 'isPublicNow'>
@@ -98,10 +100,11 @@ export class CopyHolder {
    * Responds to a check, and adopts the order if it replaces one that this node keeps. The response to an
    * order that ends a publication is `holds` only if this node still serves it for another reason.
    *
+   * @throws DATA_LOSS if this node knows that its copy is damaged
    * @throws the errors of {@link store} if this node neither has a copy nor would store one
    */
   async answer(shown: CopyOrder, challenge: Challenge, options: AbortOptions): Promise<CopyAnswer> {
-    const { store, references } = this.#components
+    const { store, references, integrity } = this.#components
     const arriving = this.#fetching.get(keyOf(shown))
     if (arriving && shown.sequence > arriving.order.sequence) arriving.order = shown
     const record = (await this.recordOf(shown)) && (await this.adopt(shown))
@@ -116,7 +119,12 @@ export class CopyHolder {
       const digests = challenge.ranges.map(({ digest }) => digest)
       const arePublic = await references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
       if (arePublic.includes(false)) throw new DpsError('NOT_FOUND', 'a block is not stored here')
-      return { state: 'holds', order, proofs: encodeProofs(await prove(store, challenge, options)) }
+      const proofs = await prove(store, challenge, options)
+      if (proofs.some(({ length }) => length === 0)) await integrity.doubt(shown.cid, digests)
+      if (digests.length === 0 || (await integrity.isIntact(shown.cid, options)))
+        return { state: 'holds', order, proofs: encodeProofs(proofs) }
+      if (order === undefined)
+        throw new DpsError('DATA_LOSS', 'its copy is damaged, and waits for a repair')
     }
     // The caller needs the newer order even from a peer without a copy, such as a publisher that has
     // withdrawn it.

@@ -6,6 +6,8 @@
  * proofs, and replace lost ones as `planCopies` decides. Orders travel with these checks, so a renewal
  * or a withdrawal reaches every holder that is online at the same time as one that knows it.
  *
+ * A copy that has never been made is made as soon as a willing peer connects.
+ *
  * Traffic is bounded: a node runs one repair at a time, and backs off while transfers fail. Nothing
  * here deletes a copy. See docs/internals/network.md#copies-on-independent-peers.
  */
@@ -20,6 +22,7 @@ import {
   PacedWorker,
   type Part,
   RunningOperations,
+  raceSignal,
   systemTime,
   type Table,
   toDpsError,
@@ -30,19 +33,24 @@ import type { Fact } from '../../health/index.js'
 import type { CopyResult, HolderOfRoot } from '../../ingest/index.js'
 import { type Call, CallClient, CallServer, type Host } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
+import { Arrivals } from './arrivals.js'
 import {
   type CopyOrder,
   decodeCheck,
   decodeOrder,
   encodeAnswer,
+  LIST_ORDERS,
   type OrderTerms,
   RESOLVE_NAME,
   signOrder,
 } from './codec.js'
 import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from './holder.js'
+import { CopyIntegrity, type CopyIntegrityComponents } from './integrity.js'
 import { Names, type NamesComponents } from './names.js'
 import { OrderBook, type OrderRecord } from './order-book.js'
-import { type CopyFacts, type PeerFinding, planCopies, provenCopies } from './plan.js'
+import { type CopyFacts, planCopies, provenCopies } from './plan.js'
+import { OrderRecovery, type OrderRecoveryComponents } from './recovery.js'
+import { SilentPeers } from './silent-peers.js'
 import { COPIES_PROTOCOL, CopySurvey, METHOD, type SurveyComponents } from './survey.js'
 
 /** Age at which the publisher renews an order. */
@@ -54,12 +62,22 @@ const START_MS = MINUTE_MS
 /** A transfer may take this long, plus its time at the lowest expected speed, and at most a day. */
 const TRANSFER_MS = 10 * MINUTE_MS
 const TRANSFER_BYTES_PER_MS = 20
+/** While first copies are missing, the connected peers are asked again after pauses within these bounds. */
+const FIRST_RETRY_MIN_MS = 10_000
+const FIRST_RETRY_MAX_MS = 10 * MINUTE_MS
+/** Bounds a contest between two running nodes that have the same key. */
+const REASSERTIONS_MAX = 3
 const TICKET_HOLDERS_MAX = 3
 const FAILED_PEERS_MAX = 1_000
 /** Each check may read several chunks. */
 const IN_FLIGHT_PER_PEER_MAX = 4
 
-export interface CopyKeeperComponents extends Omit<CopyHolderComponents, 'book' | 'clock'> {
+export interface CopyKeeperComponents
+  extends Omit<CopyHolderComponents, 'book' | 'clock' | 'integrity'>,
+    Pick<CopyIntegrityComponents, 'damageVersion' | 'complete'>,
+    Pick<OrderRecoveryComponents, 'keepFrom' | 'unpin'> {
+  store: CopyHolderComponents['store'] & CopyIntegrityComponents['store']
+  references: CopyHolderComponents['references'] & CopyIntegrityComponents['references']
   /** The table of orders. Its `put` must be durable. */
   table: Pick<Table, 'put' | 'del' | 'iterator'>
   /** Undefined if this node runs without a network. It can then only withdraw orders. */
@@ -81,6 +99,13 @@ export interface CopyWish extends Pick<OrderTerms, 'cid' | 'copies' | 'sizeBytes
   label?: string | undefined
 }
 
+/** Whom a survey checks besides the known holders. */
+interface SurveyScope {
+  arrived: Iterable<string>
+  /** Whether it searches for other peers if there are too few copies. */
+  searches: boolean
+}
+
 /** The state of one order in this run of the node. */
 interface Progress {
   /** Monotonic time of the next survey. */
@@ -88,8 +113,16 @@ interface Progress {
   /** Monotonic time before which no transfer is tried again, and the number of failed repairs. */
   retryMs: number
   failures: number
-  /** Number of proven copies, if there are too few although a repair was due. */
-  shortAt?: number | undefined
+  /** Peers that have arrived since. They are checked at once, without a search for others. */
+  arrived?: Set<string> | undefined
+  /** The peers that have proven their copy in the last survey. */
+  proven?: Set<string>
+  /** The last repair that was started in the background. It never rejects. */
+  repair?: Promise<unknown>
+  /** Whether a person is waiting for the copies. */
+  isIssuing?: boolean
+  /** Set once a person has changed the order. An order that turns up later was signed before that. */
+  reassertions?: number
 }
 
 /** Issues and withdraws orders, repairs their copies, and serves the checks of other peers. */
@@ -101,7 +134,11 @@ export class CopyKeeper implements Part {
   readonly #log: Log
   readonly #book: OrderBook
   readonly #holder: CopyHolder
+  readonly #integrity: CopyIntegrity
   readonly #calls: CallClient | undefined
+  readonly #silent: SilentPeers | undefined
+  readonly #arrivals: Arrivals | undefined
+  readonly #recovery: OrderRecovery
   readonly #server: CallServer | undefined
   readonly #worker: PacedWorker
   readonly #progress = new WeakMap<OrderRecord, Progress>()
@@ -112,6 +149,11 @@ export class CopyKeeper implements Part {
   readonly #waiting = new Set<OrderRecord>()
   /** How often each peer was asked for a copy in vain. Such a peer can't stay ahead of the others. */
   readonly #failures = new LRUCache<string, number>({ max: FAILED_PEERS_MAX })
+  /** Monotonic time of the first survey of the stored orders. */
+  #startMs = 0
+  /** When the connected peers are next asked for first copies, and the pause before that. */
+  #sweep = { dueMs: 0, pauseMs: 0 }
+  #unsubscribe: (() => void) | undefined
 
   /** @param init.graceMs how long there may be too few copies before they are replaced */
   constructor(components: CopyKeeperComponents, { graceMs }: { graceMs: number }) {
@@ -120,7 +162,11 @@ export class CopyKeeper implements Part {
     const log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#log = log
     this.#book = new OrderBook(components.table)
-    this.#holder = new CopyHolder({ ...components, book: this.#book })
+    const onChange = (cid: CID) => {
+      for (const record of this.#book.list(cid)) this.#recheck(record)
+    }
+    this.#integrity = new CopyIntegrity({ ...components, onChange, log })
+    this.#holder = new CopyHolder({ ...components, book: this.#book, integrity: this.#integrity })
     const streams = components.swarm?.host
     const init = {
       protocol: COPIES_PROTOCOL,
@@ -129,14 +175,29 @@ export class CopyKeeper implements Part {
     }
     const handlers = {
       [METHOD.checkCopy]: (call: Call) => this.#answer(call),
+      [LIST_ORDERS]: async (call: Call) => this.#recovery.answer(call),
       [RESOLVE_NAME]: (call: Call) => this.names.answer(call),
     }
     this.#calls = streams && new CallClient({ streams, log }, init)
+    const visit = (peerId: string, signal: AbortSignal) => this.#visit(peerId, signal)
+    this.#arrivals = streams && new Arrivals({ host: streams, visit })
+    const onReturn = (peerId: string) => this.#arrivals?.add(peerId)
+    this.#silent =
+      streams &&
+      new SilentPeers({ calls: this.#calls!, host: streams, onReturn }, { roundMs: graceMs / 2 })
+    this.#recovery = new OrderRecovery({
+      ...components,
+      book: this.#book,
+      calls: this.#calls!,
+      isConnected: (peerId) => streams?.isConnected(peerId) === true,
+      reassert: (record, sequence) => this.#reassert(record, sequence),
+      onChange: (record) => this.#recheck(record),
+      log,
+    })
     this.names = new Names({ ...components, book: this.#book, calls: this.#calls, log })
     this.#server = streams && new CallServer({ streams, log }, { ...init, handlers })
     this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#step(signal), {
       name: this.serviceId,
-      delayMs: Math.min(START_MS, graceMs / 2),
       retryMinMs: graceMs / 2,
       isBestEffort: true,
     })
@@ -149,14 +210,22 @@ export class CopyKeeper implements Part {
     await this.#calls?.start()
     await this.#server?.start()
     this.names.start()
-    if (this.#calls !== undefined) this.#worker.start()
+    const host = this.#components.swarm?.host
+    if (host === undefined) return
+    const delayMs = Math.min(START_MS, this.#graceMs / 2)
+    this.#startMs = performance.now() + delayMs
+    this.#sweep = { dueMs: this.#startMs, pauseMs: delayMs }
+    this.#worker.start(delayMs)
+    this.#unsubscribe = host.onConnect((peerId) => this.#silent!.forget(peerId))
+    this.#arrivals!.start()
   }
 
   /** Cancels running repairs, and stops serving checks. */
   async stop(): Promise<void> {
     await this.names.stop()
-    await this.#worker.stop()
-    await this.#running.stop()
+    this.#unsubscribe?.()
+    await Promise.all([this.#arrivals?.stop(), this.#worker.stop(), this.#running.stop()])
+    await Promise.all([this.#recovery.stop(), this.#integrity.stop()])
     await this.#server?.stop()
     await this.#calls?.stop()
   }
@@ -174,16 +243,31 @@ export class CopyKeeper implements Part {
         ? this.#book.get({ ...wish, label, publisher: this.#components.peerId })
         : await this.#sign({ ...wish, expiresAtMs, isTtl: ttlMs > 0 })
       if (record === undefined || this.#calls === undefined) return []
-      this.#schedule(record, this.#graceMs / 2)
-      const survey = await this.#survey(record, signal)
-      const { missing, targets } = planCopies(this.#factsOf(record, survey, Infinity))
-      const failed = await this.#copy(record, survey, { missing, targets, signal })
-      const isShort = this.#progressOf(record).shortAt !== undefined
-      return survey.peers.flatMap(({ peerId, state, error = failed.get(peerId) }): CopyResult[] => {
-        const copy = this.#copyOn(peerId, record.holders.get(peerId))
-        if (state === 'holds') return [copy]
-        return isShort && error ? [{ ...copy, error: error.message, code: error.code }] : []
-      })
+      const progress = this.#progressOf(record)
+      Object.assign(progress, { dueMs: performance.now() + this.#graceMs / 2, isIssuing: true })
+      try {
+        // Otherwise both would make the missing copies, each on other peers.
+        if (progress.repair) await raceSignal(progress.repair, signal)
+        return await this.#makeAll(record, signal)
+      } finally {
+        progress.isIssuing = false
+        this.#sweepSoon()
+        this.#worker.wakeWithin(progress.arrived ? 0 : this.#graceMs / 2)
+      }
+    })
+  }
+
+  async #makeAll(record: OrderRecord, signal: AbortSignal): Promise<CopyResult[]> {
+    // A person has asked for the copies now, so none of them waits for a grace period.
+    record.madeCopies = 0
+    const survey = await this.#survey(record, signal)
+    const { missing, targets } = planCopies(this.#factsOf(record, survey, Infinity))
+    const failed = await this.#copy(record, survey, { missing, targets, signal })
+    const isShort = record.shortSinceMs !== undefined
+    return survey.peers.flatMap(({ peerId, state, error = failed.get(peerId) }): CopyResult[] => {
+      const copy = this.#copyOn(peerId, record.holders.get(peerId))
+      if (state === 'holds') return [copy]
+      return isShort && error ? [{ ...copy, error: error.message, code: error.code }] : []
     })
   }
 
@@ -201,7 +285,6 @@ export class CopyKeeper implements Part {
       expiresAtMs: Math.max(expiresAtMs, nowMs + ORDER_MS),
     }
     await this.#sign({ ...record.order, ...ending })
-    this.#progressOf(record).shortAt = undefined
     this.#schedule(record, 0)
     return true
   }
@@ -223,6 +306,7 @@ export class CopyKeeper implements Part {
     if (host === undefined || holders.length === 0) return []
     const [peers, known] = [host.peers(), host.known()]
     return holders
+      .filter(({ confirmedAtMs }) => confirmedAtMs !== undefined)
       .sort((a, b) => Number(b.where !== '') - Number(a.where !== ''))
       .map(({ peerId }) => {
         const isIt = (peer: { peerId: string }) => peer.peerId === peerId
@@ -261,26 +345,94 @@ export class CopyKeeper implements Part {
 
   /** Reports this node's own publications that have too few copies. */
   facts(): Fact[] {
+    const { peerId, clock } = this.#components
     const short = this.#book.list().flatMap((record) => {
-      const { cid, copies, publisher } = record.order
-      const { shortAt } = this.#progressOf(record)
-      const isOwn = publisher === this.#components.peerId && this.#holder.isActive(record.order)
-      return isOwn && shortAt !== undefined && !this.#book.isSuperseded(record.order)
-        ? [{ cid: formatCid(cid), copies, shortAt }]
-        : []
+      const { order, shortSinceMs, holders } = record
+      if (order.publisher !== peerId || !this.#isShort(record)) return []
+      const isLate =
+        this.#firstCopies(record) > 0 || clock.now() - (shortSinceMs ?? Infinity) >= this.#graceMs
+      const isMissing = isLate && !this.#progressOf(record).isIssuing
+      const confirmed = record.provenCopies ?? Math.min(holders.size, order.copies - 1)
+      return { cid: formatCid(order.cid), wanted: order.copies, confirmed, isMissing }
     })
-    const [worst] = short.sort((a, b) => a.shortAt - b.shortAt)
-    if (worst === undefined) return []
-    const { cid, copies: wanted, shortAt: confirmed } = worst
-    return [{ code: 'published-copies-missing', count: short.length, cid, wanted, confirmed }]
+    return [true, false].flatMap((isMissing): Fact[] => {
+      const some = short.filter((each) => each.isMissing === isMissing)
+      const [worst] = some.sort((a, b) => a.confirmed - b.confirmed)
+      if (worst === undefined) return []
+      const { cid, wanted, confirmed } = worst
+      const code = isMissing ? 'published-copies-missing' : 'published-copies-pending'
+      return [{ code, count: some.length, cid, wanted, confirmed }]
+    })
   }
 
-  async #answer({ payload, signal }: Call): Promise<{ payload: Uint8Array }> {
-    const { order, challenge } = decodeCheck(payload)
-    return { payload: encodeAnswer(await this.#holder.answer(order, challenge, { signal })) }
+  /** Checks whether an order is in force, and had too few copies when they were last counted. */
+  #isShort(record: OrderRecord): boolean {
+    const { order, shortSinceMs } = record
+    if (!this.#holder.isActive(order) || this.#book.isSuperseded(order)) return false
+    return shortSinceMs !== undefined || this.#firstCopies(record) > 0
   }
 
-  /** Signs and stores a new order of this node. */
+  /** Counts the wanted copies that have never been made. A holder knows that only from the publisher. */
+  #firstCopies({ order, holders, madeCopies }: OrderRecord): number {
+    const assumed = order.publisher === this.#components.peerId ? holders.size : order.copies
+    return Math.max(0, order.copies - (madeCopies ?? assumed))
+  }
+
+  async #answer({ peer, payload, signal }: Call): Promise<{ payload: Uint8Array }> {
+    const { order, challenge, firstCopies } = decodeCheck(payload)
+    const isOwn = order.publisher === this.#components.peerId
+    if (isOwn) await this.#recovery.learn(order)
+    const answer = await this.#holder.answer(order, challenge, { signal })
+    const record = this.#book.get(order)
+    // The caller may have completed or repaired its copy.
+    if (isOwn && record && this.#isShort(record) && challenge.ranges.length > 0)
+      this.#arrivals!.add(peer)
+    const isTold = peer === order.publisher && record?.order.sequence === order.sequence
+    if (isTold && firstCopies !== this.#firstCopies(record)) {
+      record.madeCopies = firstCopies > 0 ? Math.max(0, order.copies - firstCopies) : undefined
+      this.#sweepSoon()
+      await this.#book.save(record)
+    }
+    return { payload: encodeAnswer(answer) }
+  }
+
+  /** Learns this node's orders back from a connected peer, and finds the orders that it matters to. */
+  async #visit(peerId: string, signal: AbortSignal): Promise<void> {
+    const listed = this.#recovery.ask(peerId, signal)
+    await listed.catch(() => {})
+    const { swarm, peerId: self } = this.#components
+    const refused = new Set<string>()
+    for (const record of this.#book.list()) {
+      const { order, holders } = record
+      const { publisher } = order
+      if (holders.has(peerId) || publisher === peerId) {
+        const isOwed = publisher === self && (order.copies === 0 || record.isRestoring)
+        const isMissed = this.#isShort(record) && !this.#progressOf(record).proven?.has(peerId)
+        if (isOwed || isMissed || this.#integrity.isDamaged(order.cid))
+          this.#recheck(record, peerId)
+        continue
+      }
+      const isInTurn = publisher === self || !swarm!.host.isConnected(publisher)
+      if (!isInTurn || refused.has(publisher) || !this.#needsFirstCopies(record)) continue
+      try {
+        await this.#newSurvey(order, [], signal).requireWilling(peerId)
+        this.#recheck(record, peerId)
+      } catch (error) {
+        signal.throwIfAborted()
+        const { code } = toDpsError(error)
+        if (code === 'UNIMPLEMENTED') throw error
+        // A stranger costs one call, however many publications there are.
+        if (code === 'PERMISSION_DENIED') refused.add(publisher)
+      }
+    }
+    await listed
+  }
+
+  #needsFirstCopies(record: OrderRecord): boolean {
+    return this.#firstCopies(record) > 0 && this.#isShort(record)
+  }
+
+  /** Signs and stores what a person has asked for. */
   async #sign(wanted: Omit<OrderTerms, 'publisher' | 'sequence'>): Promise<OrderRecord> {
     const { peerId: publisher, clock, sign } = this.#components
     const { cid, copies, sizeBytes, expiresAtMs, isTtl, isEnded = false } = wanted
@@ -290,15 +442,41 @@ export class CopyKeeper implements Part {
       (this.#book.get({ cid, publisher })?.order.sequence ?? 0) + 1,
     )
     const terms = { cid, publisher, sequence, copies, sizeBytes, expiresAtMs, isTtl, isEnded }
-    return await this.#book.put(await signOrder(terms, sign))
+    const record = await this.#book.put(await signOrder(terms, sign), { isRestoring: undefined })
+    this.#progressOf(record).reassertions = 0
+    return record
+  }
+
+  /** Keeps an order that was signed while the clock was ahead from overruling a person's decision. */
+  async #reassert(record: OrderRecord, above: number): Promise<boolean> {
+    const progress = this.#progressOf(record)
+    if ((progress.reassertions ?? Infinity) >= REASSERTIONS_MAX) return false
+    progress.reassertions!++
+    const terms = { ...record.order, sequence: above + 1 }
+    await this.#book.put(await signOrder(terms, this.#components.sign))
+    return true
+  }
+
+  /**
+   * Extends an order. The sequence rises only by one, so that a node that was restored from a backup
+   * can't overrule a withdrawal or any other later decision by renewing an old order.
+   */
+  async #renew(order: CopyOrder): Promise<void> {
+    const { clock, sign } = this.#components
+    if (order.label) return await this.names.renew(order)
+    const terms = { ...order, sequence: order.sequence + 1, expiresAtMs: clock.now() + ORDER_MS }
+    await this.#book.put(await signOrder(terms, sign))
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
     for (const record of this.#book.list()) {
       const progress = this.#progressOf(record)
-      if (progress.dueMs > performance.now()) continue
-      progress.dueMs = performance.now() + this.#graceMs / 2
-      await this.#maintain(record, signal).catch((err) => {
+      const isDue = progress.dueMs <= performance.now()
+      if (!isDue && !this.#hasArrivals(record)) continue
+      if (isDue) progress.dueMs = performance.now() + this.#graceMs / 2
+      const { arrived = new Set<string>() } = progress
+      progress.arrived = undefined
+      await this.#maintain(record, { arrived, searches: isDue, signal }).catch((err) => {
         signal.throwIfAborted()
         this.#log.warn({ err, cid: formatCid(record.order.cid) }, 'could not check the copies')
       })
@@ -306,77 +484,123 @@ export class CopyKeeper implements Part {
     const [next] = this.#waiting
     if (next !== undefined && this.#copying.size === 0) {
       this.#waiting.delete(next)
-      this.#progressOf(next).dueMs = 0
       return 0
+    }
+    if (this.#sweep.dueMs <= performance.now()) {
+      const isNeeded = this.#book.list().some((record) => this.#needsFirstCopies(record))
+      const pauseMs = Math.min(FIRST_RETRY_MAX_MS, 2 * this.#sweep.pauseMs)
+      this.#sweep = { dueMs: isNeeded ? performance.now() + pauseMs : Infinity, pauseMs }
+      if (isNeeded) this.#arrivals!.sweep()
     }
     const soonest = (ms: number, record: OrderRecord) =>
       Math.min(ms, this.#progressOf(record).dueMs)
-    const dueMs = this.#book.list().reduce(soonest, Infinity)
+    const dueMs = this.#book.list().reduce(soonest, this.#sweep.dueMs)
     return dueMs === Infinity ? undefined : Math.max(0, dueMs - performance.now())
   }
 
-  async #maintain(record: OrderRecord, signal: AbortSignal): Promise<void> {
+  #hasArrivals(record: OrderRecord): boolean {
+    const { arrived, isIssuing } = this.#progressOf(record)
+    const isBusy = isIssuing || this.#waiting.has(record) || this.#copying.has(record)
+    return !isBusy && arrived !== undefined
+  }
+
+  async #maintain(
+    record: OrderRecord,
+    scope: SurveyScope & { signal: AbortSignal },
+  ): Promise<void> {
     const { references, clock, isAllowed, peerId } = this.#components
+    const { signal } = scope
+    if (record.isRestoring) await this.#recovery.restore(record)
     const { cid, publisher, copies, isTtl } = record.order
     const isOwn = publisher === peerId
     const isPinned = (await references.pinOf(cid)) !== undefined
-    const progress = this.#progressOf(record)
     if ((await this.#holder.recordOf(record.order)) === undefined) return
     if (this.#book.isSuperseded(record.order)) return
     if (isOwn && copies === 0) return await this.#spreadWithdrawal(record, signal)
-    if (!isPinned) progress.shortAt = undefined
+    if (this.#copying.has(record)) return
     const mayRenew = isOwn && !isTtl
-    const takesPart = isOwn || isAllowed(publisher)
-    if (!isPinned || !takesPart || this.#copying.has(record)) return
+    if (!isPinned) {
+      // Nothing is known about the copies of content that this node doesn't have.
+      Object.assign(record, { shortSinceMs: undefined, madeCopies: copies })
+      if (mayRenew && record.isRestoring) await this.#renewWithoutContent(record, signal)
+      return
+    }
+    const isIntact = await this.#integrity.isIntact(cid, { signal })
+    if (!isIntact) this.#integrity.heal(cid)
+    if (!(isOwn || isAllowed(publisher))) return
     if (!mayRenew && !this.#holder.isActive(record.order)) return
-    const survey = await this.#survey(record, signal)
+    const survey = await this.#survey(record, signal, scope)
     // A node that was restored from a backup must first have a chance to learn of its own withdrawal.
-    const isInformed =
-      record.holders.size === 0 || survey.peers.some(({ state }) => state === 'holds')
+    const isInformed = record.holders.size === 0 || survey.holders.length > 0
     const { order } = record
-    const leftMs = order.expiresAtMs - clock.now()
-    const isRenewalDue = leftMs < ORDER_MS - RENEW_MS || leftMs > ORDER_MS + RENEW_MS
-    if (isOwn && order.copies > 0 && !order.isTtl && isRenewalDue && isInformed) {
-      if (order.label) await this.names.renew(order)
-      else await this.#sign({ ...order, expiresAtMs: clock.now() + ORDER_MS })
+    if (isOwn && isInformed && this.#isRenewalDue(order)) {
+      await this.#renew(order)
       return this.#schedule(record, 0)
     }
-    if (record.shortSinceMs === undefined || !this.#holder.isActive(order)) return
-    const facts = this.#factsOf(record, survey, clock.now() - record.shortSinceMs)
-    const { missing, targets } = planCopies(facts)
-    if (targets.length === 0 || performance.now() < progress.retryMs) {
-      if (missing > 0 && facts.shortForMs >= this.#graceMs) progress.shortAt = provenCopies(facts)
-    } else if (this.#copying.size > 0) this.#waiting.add(record)
-    else {
+    if (record.shortSinceMs === undefined || !this.#holder.isActive(order) || !isIntact) return
+    const plan = planCopies(this.#factsOf(record, survey, clock.now() - record.shortSinceMs))
+    const progress = this.#progressOf(record)
+    const isPaused = performance.now() < progress.retryMs
+    // The failures of some peers don't hold up a first copy on a new one.
+    const isNew = (peerId: string) => this.#firstCopies(record) > 0 && !this.#failures.has(peerId)
+    const targets = isPaused ? plan.targets.filter(isNew) : plan.targets
+    if (targets.length === 0) return
+    if (this.#copying.size > 0 || progress.isIssuing || survey.order.sequence !== order.sequence) {
+      this.#waiting.add(record)
+      for (const peerId of targets) this.#noteArrival(record, peerId)
+    } else {
       const repair = (signal: AbortSignal) =>
-        this.#copy(record, survey, { missing, targets, signal })
-      this.#running.run(signal, repair).catch(() => {})
+        this.#copy(record, survey, { missing: plan.missing, targets, signal })
+      progress.repair = this.#running.run(signal, repair).catch(() => {})
     }
+  }
+
+  #isRenewalDue({ copies, isTtl, expiresAtMs }: CopyOrder): boolean {
+    const leftMs = expiresAtMs - this.#components.clock.now()
+    return copies > 0 && !isTtl && (leftMs < ORDER_MS - RENEW_MS || leftMs > ORDER_MS + RENEW_MS)
+  }
+
+  /** Keeps the holders repairing a publication that this node could not fetch back yet. */
+  async #renewWithoutContent(record: OrderRecord, signal: AbortSignal): Promise<void> {
+    if (this.#isRenewalDue(record.order)) await this.#renew(record.order)
+    const survey = this.#newSurvey(record.order, [], signal)
+    await survey.showOrder([...record.holders.keys()])
+    await this.#recovery.learn(survey.order)
   }
 
   /** Shows a withdrawal to each holder until it has seen it. */
   async #spreadWithdrawal(record: OrderRecord, signal: AbortSignal): Promise<void> {
     if (record.holders.size === 0) return
     const survey = this.#newSurvey(record.order, record.holders.keys(), signal)
-    for (const peerId of await survey.showOrder([...record.holders.keys()]))
-      record.holders.delete(peerId)
+    const told = await survey.showOrder([...record.holders.keys()])
+    // A restored node may not know that it has published the content again.
+    await this.#recovery.learn(survey.order)
+    if (record.order.copies > 0) return
+    for (const peerId of told) record.holders.delete(peerId)
     await this.#book.save(record)
   }
 
   #newSurvey(order: CopyOrder, knownHolders: Iterable<string>, signal: AbortSignal): CopySurvey {
     const { store, swarm } = this.#components
-    return new CopySurvey({ ...swarm!, store, calls: this.#calls! }, order, {
+    return new CopySurvey({ ...swarm!, store, calls: this.#silent! }, order, {
       knownHolders,
       signal,
     })
   }
 
   /** Checks the known holders, searches for more if they are too few, and records the result. */
-  async #survey(record: OrderRecord, signal: AbortSignal): Promise<CopySurvey> {
+  async #survey(
+    record: OrderRecord,
+    signal: AbortSignal,
+    { arrived, searches }: SurveyScope = { arrived: [], searches: true },
+  ): Promise<CopySurvey> {
     const survey = this.#newSurvey(record.order, record.holders.keys(), signal)
-    await survey.checkKnown()
-    if (provenCopies(this.#factsOf(record, survey, 0)) < survey.order.copies) await survey.search()
-    await this.#holder.adopt(survey.order)
+    survey.firstCopies = this.#progressOf(record).isIssuing ? 0 : this.#firstCopies(record)
+    await survey.checkKnown(arrived)
+    if (searches && provenCopies(this.#factsOf(record, survey, 0)) < survey.order.copies)
+      await survey.search()
+    if (survey.order.publisher === this.#components.peerId) await this.#recovery.learn(survey.order)
+    else await this.#holder.adopt(survey.order)
     await this.#note(record, survey)
     return survey
   }
@@ -384,6 +608,7 @@ export class CopyKeeper implements Part {
   async #note(record: OrderRecord, survey: CopySurvey): Promise<void> {
     const nowMs = this.#components.clock.now()
     const { holders } = record
+    const firstCopies = this.#firstCopies(record)
     for (const { peerId, state } of survey.peers) {
       if (state === 'holds') holders.set(peerId, nowMs)
       else if (state === 'accepts') holders.delete(peerId)
@@ -394,7 +619,12 @@ export class CopyKeeper implements Part {
     const isShort = proven < record.order.copies
     // The minimum handles a clock that was turned back.
     record.shortSinceMs = isShort ? Math.min(nowMs, record.shortSinceMs ?? nowMs) : undefined
-    if (!isShort) Object.assign(this.#progressOf(record), { shortAt: undefined, failures: 0 })
+    record.provenCopies = proven
+    const { copies } = record.order
+    record.madeCopies = Math.min(copies, Math.max(proven, copies - firstCopies))
+    const progress = this.#progressOf(record)
+    progress.proven = new Set(survey.holders)
+    if (!isShort) progress.failures = 0
     await this.#book.save(record)
   }
 
@@ -414,46 +644,52 @@ export class CopyKeeper implements Part {
     const timeoutMs = Math.ceil(Math.min(DAY_MS, TRANSFER_MS + sizeBytes / TRANSFER_BYTES_PER_MS))
     const failed = new Map<string, DpsError>()
     const left = [...targets]
+    let isWasted = false
     const makeOne = async () => {
       for (let peerId = left.shift(); peerId !== undefined; peerId = left.shift()) {
         try {
           await client.replicate(peerId, cid, from, { order, signal, timeoutMs })
           const { state } = await survey.check(peerId, { hasCopied: true })
-          if (state === 'holds')
+          if (state === 'holds') {
+            record.madeCopies = record.order.copies - this.#firstCopies(record) + 1
             return this.#log.info({ cid: formatCid(cid), peer: peerId }, 'a peer has stored a copy')
+          }
         } catch (error) {
           signal.throwIfAborted()
           failed.set(peerId, toDpsError(error))
         }
+        // A peer from before 0.4.0 refuses without a transfer.
+        isWasted ||= survey.peers.some((peer) => peer.peerId === peerId && peer.state !== 'legacy')
         this.#failures.set(peerId, (this.#failures.get(peerId) ?? 0) + 1)
       }
     }
+    const hadFirstCopies = this.#firstCopies(record) > 0
+    survey.firstCopies = 0
     this.#copying.add(record)
     try {
       await Promise.all(Array.from({ length: missing }, makeOne))
       await this.#note(record, survey)
+      // The holders make the remaining first copies if this node goes offline.
+      survey.firstCopies = this.#firstCopies(record)
+      if (hadFirstCopies) await survey.showOrder(survey.holders)
     } finally {
       this.#copying.delete(record)
       this.#worker.wake()
     }
-    if (record.shortSinceMs !== undefined) {
+    if (record.shortSinceMs !== undefined && isWasted) {
       const progress = this.#progressOf(record)
-      progress.shortAt = provenCopies(this.#factsOf(record, survey, 0))
-      const isWasted = ({ peerId, state }: PeerFinding) =>
-        targets.includes(peerId) && state !== 'holds' && state !== 'legacy'
-      if (survey.peers.some(isWasted)) {
-        const pauseMs = Math.min(DAY_MS, this.#graceMs * 2 ** progress.failures++)
-        progress.retryMs = performance.now() + pauseMs
-      }
+      const baseMs = Math.min(this.#graceMs, survey.firstCopies > 0 ? FIRST_RETRY_MIN_MS : Infinity)
+      progress.retryMs = performance.now() + Math.min(DAY_MS, baseMs * 2 ** progress.failures++)
     }
     return failed
   }
 
-  #factsOf({ order }: OrderRecord, survey: CopySurvey, shortForMs: number): CopyFacts {
+  #factsOf(record: OrderRecord, survey: CopySurvey, shortForMs: number): CopyFacts {
     const peers = survey.peers.map((peer) => {
       return { ...peer, failures: this.#failures.peek(peer.peerId) ?? 0 }
     })
-    return { ...order, self: this.#components.peerId, peers, shortForMs, graceMs: this.#graceMs }
+    const state = { peers, shortForMs, firstCopies: this.#firstCopies(record) }
+    return { ...record.order, ...state, self: this.#components.peerId, graceMs: this.#graceMs }
   }
 
   #copyOn(peerId: string, confirmedAtMs: number | undefined): CopyResult {
@@ -473,8 +709,27 @@ export class CopyKeeper implements Part {
     this.#worker.wakeWithin(inMs)
   }
 
+  /** Checks the known holders, and a peer that has arrived, without waiting for the next survey. */
+  #recheck(record: OrderRecord, peerId?: string): void {
+    this.#noteArrival(record, peerId)
+    this.#worker.wakeWithin(0)
+  }
+
+  #noteArrival(record: OrderRecord, peerId: string | undefined): void {
+    const progress = this.#progressOf(record)
+    progress.arrived ??= new Set()
+    if (peerId !== undefined) progress.arrived.add(peerId)
+  }
+
+  /** Asks the connected peers for the missing first copies again soon, if there are any by then. */
+  #sweepSoon(): void {
+    const dueMs = Math.min(this.#sweep.dueMs, performance.now() + FIRST_RETRY_MIN_MS)
+    this.#sweep = { dueMs, pauseMs: FIRST_RETRY_MIN_MS }
+    this.#worker.wakeWithin(FIRST_RETRY_MIN_MS)
+  }
+
   #progressOf(record: OrderRecord): Progress {
-    const progress = this.#progress.get(record) ?? { dueMs: 0, retryMs: 0, failures: 0 }
+    const progress = this.#progress.get(record) ?? { dueMs: this.#startMs, retryMs: 0, failures: 0 }
     this.#progress.set(record, progress)
     return progress
   }

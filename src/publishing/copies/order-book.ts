@@ -9,10 +9,19 @@ import { type CopyOrder, decodeOrder } from './codec.js'
 /** An order, and what this node knows about its copies. */
 export interface OrderRecord {
   order: CopyOrder
-  /** The other peers that have proven a copy, with the time of their last proof in milliseconds. */
+  /**
+   * The other peers that have proven a copy, with the time of their last proof in milliseconds.
+   * It is 0 for a peer that has only listed the order.
+   */
   holders: Map<string, number>
   /** Since when there have been too few copies, in milliseconds since the epoch. */
   shortSinceMs: number | undefined
+  /** Number of copies that were proven in the last survey. */
+  provenCopies?: number | undefined
+  /** How many of the wanted copies have existed at some time. Only these get a grace period. */
+  madeCopies?: number | undefined
+  /** Set while this node's pin doesn't match an order of its own that it has learned back. */
+  isRestoring?: true | undefined
   /** What 0.4.0 counts towards the publisher's quota for the copy on this node, in bytes. */
   chargedBytes: number
 }
@@ -104,12 +113,12 @@ export class OrderBook {
     return groups.flatMap((group) => [...(group?.values() ?? [])])
   }
 
-  /** Durably stores an order, unless a newer one is known. Returns its record. */
-  async put(order: CopyOrder): Promise<OrderRecord> {
+  /** Durably stores an order along with `state`, unless a newer one is known. Returns its record. */
+  async put(order: CopyOrder, state?: Partial<OrderRecord>): Promise<OrderRecord> {
     const known = this.get(order)
     if (known !== undefined && known.order.sequence >= order.sequence) return known
     const record = known ?? { order, holders: new Map(), shortSinceMs: undefined, chargedBytes: 0 }
-    record.order = order
+    Object.assign(record, state, { order })
     this.#index(record)
     await Promise.all([order.label && this.#moveName(order), this.save(record)])
     if (order.label) this.onName(this.name(order)!)

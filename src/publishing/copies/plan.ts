@@ -4,7 +4,8 @@
  *
  * Every peer that keeps the publication runs it, without an election. They take turns instead: the
  * publisher acts after one grace period, and each holder one period later than the peer before it.
- * So a peer that is offline, outdated or dishonest only delays the repair.
+ * So a peer that is offline, outdated or dishonest only delays the repair. The grace period is for
+ * holders that may come back, so the first in turn makes a copy that has never existed at once.
  */
 
 /** What a survey has found out about another peer. */
@@ -33,6 +34,8 @@ export interface CopyFacts {
   publisher: string
   /** Number of copies wanted besides the publisher's. */
   copies: number
+  /** How many of them have never been made. */
+  firstCopies?: number
   sizeBytes: number
   peers: readonly PeerFinding[]
   /** How long there have been too few copies, in milliseconds. */
@@ -41,7 +44,7 @@ export interface CopyFacts {
 }
 
 export interface CopyPlan {
-  /** Number of copies that are wanted, and neither proven nor on their way. */
+  /** Number of copies to make now. They are neither proven nor on their way. */
   missing: number
   /** The peers to ask now, best first, until `missing` have succeeded. Empty if it is not time yet. */
   targets: string[]
@@ -70,11 +73,13 @@ export function planCopies(facts: CopyFacts): CopyPlan {
   const peers = facts.peers.filter(({ peerId }) => peerId !== publisher)
   const isPatient = shortForMs < graceMs + FETCHING_MS_MAX
   const arriving = isPatient ? peers.filter(({ state }) => state === 'fetching').length : 0
-  const missing = Math.max(0, copies - provenCopies(facts) - arriving)
+  const lacking = Math.max(0, copies - provenCopies(facts) - arriving)
   const isBefore = ({ peerId, state, repairs }: PeerFinding) =>
     state === 'holds' && repairs && (peerId === publisher || peerId < self)
   const turn = self === publisher ? 0 : facts.peers.filter(isBefore).length
-  if (missing === 0 || shortForMs < graceMs * (1 + turn)) return { missing, targets: [] }
+  const first = turn === 0 ? Math.max(0, (facts.firstCopies ?? 0) - arriving) : 0
+  const missing = shortForMs < graceMs * (1 + turn) ? Math.min(lacking, first) : lacking
+  if (missing === 0) return { missing, targets: [] }
   const isCandidate = ({ state, freeBytes }: PeerFinding) =>
     state === 'accepts' ? freeBytes >= sizeBytes : state === 'legacy' && self === publisher
   const rank = ({ state, failures = 0, freeBytes, reliability, latencyMs }: PeerFinding) => [

@@ -67,6 +67,8 @@ export interface SurveyedPeer extends PeerFinding {
 export class CopySurvey {
   /** The newest order that any peer has shown. */
   order: CopyOrder
+  /** The number of copies that have never been made, which each check passes on. */
+  firstCopies = 0
   readonly #components: SurveyComponents
   readonly #signal: AbortSignal
   readonly #knownHolders: ReadonlySet<string>
@@ -92,9 +94,25 @@ export class CopySurvey {
     return [...this.#findings.values()]
   }
 
-  /** Checks the publisher and the known holders. */
-  async checkKnown(): Promise<void> {
-    await this.#checkNew([this.order.publisher, ...this.#knownHolders])
+  /** The ids of those that have proven a copy. */
+  get holders(): string[] {
+    return this.peers.flatMap(({ peerId, state }) => (state === 'holds' ? peerId : []))
+  }
+
+  /** Checks the publisher, the known holders, and these other peers. */
+  async checkKnown(others: Iterable<string> = []): Promise<void> {
+    await this.#checkNew([this.order.publisher, ...this.#knownHolders, ...others])
+  }
+
+  /**
+   * Checks without a challenge whether a peer has a copy or would store one. A peer from before 0.4.0
+   * can't be asked.
+   *
+   * @throws the peer's refusal, or UNIMPLEMENTED if it knows no orders
+   */
+  async requireWilling(peerId: string): Promise<void> {
+    if ((await this.#call(peerId, newChallenge([]))) === undefined)
+      throw new DpsError('UNIMPLEMENTED', 'the peer knows no orders')
   }
 
   /** Also checks the nearest connected peers, and those that announce the content. */
@@ -160,7 +178,7 @@ export class CopySurvey {
   /** Sends a check, and takes note of a newer order. Returns undefined if the peer knows no orders. */
   async #call(peerId: string, challenge: Challenge): Promise<CopyAnswer | undefined> {
     const call = { signal: this.#signal, timeoutMs: CHECK_TIMEOUT_MS, replyBodyBytesMax: 0 }
-    const request = { payload: encodeCheck(this.order, challenge) }
+    const request = { payload: encodeCheck(this.order, challenge, this.firstCopies) }
     const reply = await this.#components.calls
       .call(peerId, METHOD.checkCopy, request, call)
       .catch((error) => {

@@ -1,0 +1,201 @@
+/**
+ * Lets a publisher that was restored from a backup learn its own orders back from the holders.
+ *
+ * A node can't tell that it was restored, nor whom it has forgotten, so it asks each peer that connects
+ * for a list. The orders are signed, so a peer can only withhold some or replay old ones. Whatever a
+ * person decides later outranks those, because a renewal raises the sequence only by one.
+ */
+import { LRUCache } from 'lru-cache'
+import type { CID } from 'multiformats/cid'
+import { type Clock, DAY_MS, DpsError, RunningOperations, SerialQueue } from '../../base/index.js'
+import { formatCid } from '../../content/index.js'
+import type { Call, CallClient } from '../../network/index.js'
+import type { Log } from '../../observability/index.js'
+import type { FetchPin } from '../../read/index.js'
+import type { References } from '../../store/index.js'
+import {
+  type CopyOrder,
+  decodeListReply,
+  decodeListRequest,
+  encodeListReply,
+  encodeListRequest,
+  LIST_ORDERS,
+  LISTED_ORDERS_MAX,
+} from './codec.js'
+import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
+
+const PAGES_MAX = 1_000
+const CALL_TIMEOUT_MS = 15_000
+const ASKED_PEERS_MAX = 10_000
+/** Anyone who has seen an order can list it, so only this many peers are noted without a proof. */
+const CLAIMANTS_MAX = 16
+
+export interface OrderRecoveryComponents {
+  book: OrderBook
+  references: Pick<References, 'pin' | 'pinOf'>
+  calls: Pick<CallClient, 'call'>
+  isConnected(peerId: string): boolean
+  /** Fetches and pins a CID that a peer holds. */
+  keepFrom(peerId: string, cid: CID, pin: Partial<FetchPin>, signal: AbortSignal): Promise<unknown>
+  unpin(cid: CID): Promise<void>
+  /**
+   * Signs the order of a record again, above this sequence, if a person has asked for it since the
+   * start. Returns whether it did.
+   */
+  reassert(record: OrderRecord, sequence: number): Promise<boolean>
+  /** Called when the holders of a record should be checked. */
+  onChange(record: OrderRecord): void
+  peerId: string
+  clock: Pick<Clock, 'now'>
+  log: Log
+}
+
+/** Serves and calls `list-orders`, and brings this node's pins in line with the orders it learns. */
+export class OrderRecovery {
+  readonly #components: OrderRecoveryComponents
+  /** The monotonic time at which each peer has last listed all orders. */
+  readonly #asked = new LRUCache<string, number>({ max: ASKED_PEERS_MAX })
+  readonly #running = new RunningOperations()
+  readonly #queue = new SerialQueue()
+  readonly #fetching = new Set<OrderRecord>()
+
+  constructor(components: OrderRecoveryComponents) {
+    this.#components = components
+  }
+
+  /** Cancels the running fetches. */
+  stop(): Promise<void> {
+    return this.#running.stop()
+  }
+
+  /** Responds to `list-orders` with a page of the orders that the caller itself has signed. */
+  answer({ peer, payload }: Pick<Call, 'peer' | 'payload'>): { payload: Uint8Array } {
+    const after = decodeListRequest(payload)
+    const { book } = this.#components
+    // A name may have moved to a version that this node doesn't have.
+    const names = book.names().filter(({ order }) => book.get(order) === undefined)
+    const page = [...book.list(), ...names]
+      .flatMap(({ order }) => (order.publisher === peer ? { order, key: keyOf(order) } : []))
+      .filter(({ key }) => key > after)
+      .sort((a, b) => (a.key < b.key ? -1 : 1))
+    const listed = page.slice(0, LISTED_ORDERS_MAX)
+    const next = page.length > listed.length ? listed.at(-1)!.key : ''
+    return { payload: encodeListReply({ orders: listed.map(({ order }) => order), next }) }
+  }
+
+  /**
+   * Learns the orders that a peer keeps for this node, unless it has listed them within a day.
+   *
+   * @throws the errors of `CallClient.call`, and INVALID_ARGUMENT if the response is invalid
+   */
+  async ask(peerId: string, signal: AbortSignal): Promise<void> {
+    if (performance.now() - (this.#asked.get(peerId) ?? -Infinity) < DAY_MS) return
+    const call = { signal, timeoutMs: CALL_TIMEOUT_MS, replyBodyBytesMax: 0 }
+    const seen = new Set<string>()
+    for (let page = 0, after = ''; page < PAGES_MAX; page++) {
+      const request = { payload: encodeListRequest(after) }
+      const reply = await this.#components.calls.call(peerId, LIST_ORDERS, request, call)
+      const { orders, next } = decodeListReply(reply.payload)
+      const own = orders.filter(({ publisher }) => publisher === this.#components.peerId)
+      for (const order of own) await this.learn(order, peerId)
+      for (const order of own) seen.add(keyOf(order))
+      // Only a full page of new orders has a successor, so a peer can't prolong the listing.
+      if (next === '' || seen.size < (page + 1) * LISTED_ORDERS_MAX) break
+      after = next
+    }
+    this.#asked.set(peerId, performance.now())
+  }
+
+  /**
+   * Takes note of an order of this node that another peer has shown.
+   *
+   * @param holder the peer, if it has listed the order as one that it keeps
+   */
+  async learn(order: CopyOrder, holder?: string): Promise<void> {
+    const { book, clock, reassert, onChange, log } = this.#components
+    const known = book.get(order)
+    // A withdrawal is forgotten when it expires, and the orders before it expire no later.
+    const isOutdated = order.label
+      ? order.sequence < (book.name(order)?.order.sequence ?? 0)
+      : order.expiresAtMs <= clock.now()
+    if (known === undefined && isOutdated) return
+    const isNewer = order.sequence > (known?.order.sequence ?? 0)
+    if (isNewer && !(known && (await reassert(known, order.sequence)))) {
+      log.info({ cid: formatCid(order.cid), peer: holder }, 'learned an order of this node back')
+      await book.put(order, {
+        madeCopies: order.copies,
+        ...(!order.label && { isRestoring: true }),
+      })
+    }
+    const record = book.get(order)!
+    const { holders } = record
+    const isToldOfEnd = order.copies === 0 && order.sequence === record.order.sequence
+    const isUnknown = holder !== undefined && !holders.has(holder) && !isToldOfEnd
+    if (isUnknown && holders.size < CLAIMANTS_MAX) {
+      holders.set(holder, 0)
+      await book.save(record)
+    }
+    if (isNewer || isUnknown) onChange(record)
+  }
+
+  /**
+   * Brings the pin in line with an order that was learned back. Missing content is fetched in the
+   * background, if a holder is connected.
+   */
+  async restore(record: OrderRecord): Promise<void> {
+    const { references, clock, unpin, isConnected, log } = this.#components
+    const { order } = record
+    const { cid } = order
+    const pin = await references.pinOf(cid)
+    if (!record.isRestoring || record.order !== order) return
+    if (order.copies === 0) {
+      // The sequence of a withdrawal is its time. A younger pin is a later decision.
+      if (pin !== undefined && pin.createdAt <= order.sequence) {
+        await unpin(cid)
+        log.info(
+          { cid: formatCid(cid) },
+          'unpinned a publication that was withdrawn after the backup',
+        )
+      }
+    } else if (!order.isTtl || order.expiresAtMs > clock.now()) {
+      if (pin === undefined) {
+        const provenFirst = [...record.holders].sort((a, b) => b[1] - a[1] || Math.random() - 0.5)
+        const [holder] = provenFirst.find(([peerId]) => isConnected(peerId)) ?? []
+        if (holder !== undefined) this.#fetch(record, holder)
+        return
+      }
+      await references.pin(cid, this.#ttlOf(order))
+    }
+    if (record.order !== order) return
+    record.isRestoring = undefined
+    await this.#components.book.save(record)
+  }
+
+  #fetch(record: OrderRecord, holder: string): void {
+    const { keepFrom, onChange, log } = this.#components
+    if (this.#fetching.has(record)) return
+    this.#fetching.add(record)
+    const approve = async () => {
+      if (record.order.copies === 0)
+        throw new DpsError('CANCELLED', 'the publication has been withdrawn')
+    }
+    const fetch = async (signal: AbortSignal) => {
+      const { order } = record
+      signal.throwIfAborted()
+      await approve()
+      await keepFrom(holder, order.cid, { ...this.#ttlOf(order), approve }, signal)
+      onChange(record)
+    }
+    this.#running
+      .run(undefined, (signal) => this.#queue.run(() => fetch(signal)))
+      .catch((err) => {
+        if (!this.#running.signal.aborted && record.order.copies > 0)
+          log.warn({ err, cid: formatCid(record.order.cid) }, 'could not fetch a publication back')
+      })
+      .finally(() => this.#fetching.delete(record))
+  }
+
+  #ttlOf({ isTtl, expiresAtMs }: CopyOrder): { ttlMs: number } {
+    return { ttlMs: isTtl ? Math.max(1, expiresAtMs - this.#components.clock.now()) : 0 }
+  }
+}
