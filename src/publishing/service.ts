@@ -79,7 +79,7 @@ import {
   type StatResult,
 } from '../read/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
-import type { CopyKeeper } from './copies/keeper.js'
+import type { CopyKeeper, WithdrawalReport } from './copies/keeper.js'
 import type { PrivacyGuard } from './privacy-guard.js'
 import { Publisher } from './publish.js'
 import { storedBlocks } from './stored-blocks.js'
@@ -102,6 +102,7 @@ export interface FilesComponents {
     | 'pin'
     | 'unpin'
     | 'pins'
+    | 'endedPins'
     | 'pinOf'
     | 'share'
     | 'arePublic'
@@ -116,7 +117,16 @@ export interface FilesComponents {
   hashes: HashPool
   network: FilesNetwork
   /** Keeps copies of publications on other peers. If omitted, none are made. */
-  orders?: Pick<CopyKeeper, 'issue' | 'reachableHolders' | 'names' | 'withdraw' | 'describe'>
+  orders?: Pick<
+    CopyKeeper,
+    | 'issue'
+    | 'reachableHolders'
+    | 'names'
+    | 'withdraw'
+    | 'watchWithdrawal'
+    | 'statusOf'
+    | 'describe'
+  >
   /** Keeps pins from exposing private files. If omitted, nothing is private. */
   privacy?: Pick<PrivacyGuard, 'checkRoot' | 'check'>
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
@@ -441,34 +451,45 @@ export class FilesService {
   }
 
   /**
-   * Removes a pin at a person's request, and tells other peers to stop repairing its copies.
+   * Removes a pin at a person's request, and tells other peers to stop serving their copies.
    *
-   * @returns whether anyone can still fetch it, because something else that is public includes it
+   * @returns whether anyone can still fetch it, because something else that is public includes it,
+   *   and what the holders have responded
    * @throws NOT_FOUND if the CID was neither pinned nor replicated
    */
-  async withdraw(cid: CID, options: AbortOptions = {}): Promise<{ isStillPublic: boolean }> {
+  async withdraw(
+    cid: CID,
+    options: AbortOptions = {},
+  ): Promise<{ isStillPublic: boolean } & Partial<WithdrawalReport>> {
     const { orders, references } = this.#components
+    const tellHolders = orders?.watchWithdrawal(cid)
     const wasOrdered = await orders?.withdraw(cid)
     await this.pinRemove(cid, options).catch((error) => {
       if (!wasOrdered || toDpsError(error).code !== 'NOT_FOUND') throw error
     })
-    return { isStillPublic: await references.isPublicNow(cid, options) }
+    const isStillPublic = await references.isPublicNow(cid, options)
+    return { isStillPublic, ...(await tellHolders?.(options)) }
   }
 
   /**
    * Lists this node's pins without using the network. A pin whose manifest is missing or corrupt is
    * reported with size 0.
+   *
+   * @param options.withEnded also lists the ended copies that are still stored, after the pins
    */
-  async *pins(options: AbortOptions = {}): AsyncGenerator<PinInfo> {
-    for await (const pin of this.#components.references.pins()) {
-      options.signal?.throwIfAborted()
-      const what = await this.#pinned(pin.cid)
-      yield {
-        cid: pin.cid,
-        name: pin.name,
-        ...what,
-        createdAt: pin.createdAt,
-        expiresAt: pin.expiresAt,
+  async *pins({
+    withEnded = false,
+    signal,
+  }: AbortOptions & { withEnded?: boolean } = {}): AsyncGenerator<PinInfo> {
+    const { references, orders } = this.#components
+    for (const pins of [references.pins(), withEnded ? references.endedPins() : []]) {
+      for await (const pin of pins) {
+        signal?.throwIfAborted()
+        const { cid, name, createdAt } = pin
+        // An ended copy has the expiry time 0.
+        const expiresAt = pin.expiresAt || undefined
+        const what = await this.#pinned(cid)
+        yield { cid, name, ...what, createdAt, expiresAt, ...orders?.statusOf(pin) }
       }
     }
   }

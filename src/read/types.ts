@@ -141,8 +141,28 @@ export interface ContentOpenOptions extends FetchOptions {
   isLazy?: boolean
 }
 
+/** Why a node has a pin. See the enum `PinState` of the API. */
+export type PinState =
+  | 'pinned'
+  | 'published'
+  | 'copy'
+  | 'following'
+  | 'outdated'
+  | 'abandoned'
+  | 'withdrawn'
+  | 'superseded'
+
+/** The part that a pin plays in a publication. See `PinListResponse` for the fields. */
+export interface PinStatus {
+  state: PinState
+  label: string
+  publisher: string
+  copies: number
+  copiesWanted: number
+}
+
 /** A pinned file or folder, which this node keeps until the pin is removed or expires. */
-export interface PinInfo {
+export interface PinInfo extends Partial<PinStatus> {
   cid: CID
   name: string
   kind: EntryKind

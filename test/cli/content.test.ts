@@ -892,6 +892,11 @@ describe('ls, stat, pin, gc, verify', () => {
           createdAt: '2026-11-20T00:00:00.000Z',
           expiresAt: null,
           policy: null,
+          state: 'pinned',
+          label: null,
+          publisher: null,
+          copies: 0,
+          copiesWanted: 0,
         },
       ])
     }

@@ -38,6 +38,7 @@ import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 import { confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
+import { isEndedPin, pinJson, pinLabel, withdrawalJson, withdrawalNotes } from './pin-wording.js'
 
 /** Runs `ls`: lists a path on the drive, or the entries under a CID. */
 export const ls: CliCommand = async (context, [given = '/'], options) => {
@@ -107,7 +108,7 @@ async function* sortedByName(
 async function listPins(context: CommandContext, long: boolean): Promise<void> {
   await listKeptFolders(context)
   const { client } = await context.node()
-  const pins = client.content.pinList({}, { signal: context.signal })
+  const pins = client.content.pinList({ withEnded: true }, { signal: context.signal })
   for await (const pin of sortedByName(pins)) {
     if (context.json) {
       context.value(pinJson(pin))
@@ -117,16 +118,6 @@ async function listPins(context: CommandContext, long: boolean): Promise<void> {
     const label = pinLabel(pin)
     context.line(long ? `${longPrefix(pin.kind, pin.sizeBytes)}  ${label}${ends}` : label)
   }
-}
-
-function pinLabel({ cid, name, policy }: PinListResponse): string {
-  const kept = policy === '' ? '' : `  (on the cluster: ${policy})`
-  return `${cid}${name === '' ? '' : ` ${shown(name)}`}${kept}`
-}
-
-function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: PinListResponse) {
-  const ends = { expiresAt: expiresAt || null }
-  return { name, kind, cid, sizeBytes, createdAt, ...ends, policy: policy || null }
 }
 
 /**
@@ -254,9 +245,13 @@ export const pinRemove: CliCommand = async (context, [given]) => {
 
 async function unpin(context: CommandContext, cid: string): Promise<void> {
   const { client } = await context.node()
-  const { isStillPublic } = await client.content.pinRemove({ cid }, { signal: context.signal })
-  if (context.json) context.value({ event: 'unpinned', cid })
-  else context.line(`unpinned ${cid}`)
+  const removed = await client.content.pinRemove({ cid }, { signal: context.signal })
+  const { isStillPublic } = removed
+  if (context.json) context.value({ event: 'unpinned', cid, ...withdrawalJson(removed) })
+  else {
+    context.line(`unpinned ${cid}`)
+    for (const note of withdrawalNotes(removed)) context.note(note)
+  }
   if (isStillPublic) {
     context.note(
       'note: anyone can still fetch it, because another pin or a public folder includes it; list the pins with: dps-node pin ls',
@@ -275,13 +270,18 @@ export const pinList: CliCommand = async (context, [given], options) => {
   }
   const cid = await canonicalCid(String(given))
   const { client } = await context.node()
-  for await (const pin of client.content.pinList({}, { signal: context.signal })) {
+  let ended = ''
+  for await (const pin of client.content.pinList({ withEnded: true }, { signal: context.signal })) {
     if (pin.cid !== cid) continue
+    if (isEndedPin(pin)) {
+      ended = `; its copy is ${pin.state} and no longer served`
+      continue
+    }
     if (context.json) context.value(pinJson(pin))
     else context.line(pinLabel(pin))
     return
   }
-  throw new DpsError('NOT_FOUND', `${cid} is not pinned`)
+  throw new DpsError('NOT_FOUND', `${cid} is not pinned${ended}`)
 }
 
 const BY_REWRITING = 'of deleted files by rewriting the files that were stored with them'

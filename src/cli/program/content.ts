@@ -228,14 +228,19 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     async () => (await contents()).pinAdd,
   )
   act(
-    leaf(pin, 'rm <cid|path...>', 'unpin content, so that gc may delete it', 'pin rm zDMZof1m…'),
+    leaf(
+      pin,
+      'rm <cid|path...>',
+      'unpin content, and withdraw the copies that you have ordered',
+      'pin rm zDMZof1m…',
+    ),
     async () => (await contents()).pinRemove,
   )
   act(
     leaf(
       pin,
       'ls [cid]',
-      'list pins, such as the files that this node has published',
+      'list pins with their names and states: published files, and copies for others',
       'pin ls',
     ).option('-l, --long', 'also show type, size and expiry'),
     async () => (await contents()).pinList,

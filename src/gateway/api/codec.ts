@@ -88,12 +88,18 @@ export function entryToWire(entry: DirectoryEntry): Init<Entry> {
 /** Converts a pin to its API message, with times in ISO 8601. */
 export function pinToWire(pin: PinInfo & { policy?: string }): PinListResponse {
   const { cid, name, kind, sizeBytes, createdAt, expiresAt, policy = '' } = pin
+  const { state = 'pinned', label = '', publisher = '', copies = 0, copiesWanted = 0 } = pin
   return {
     cid: formatCid(cid),
     name,
     kind,
     sizeBytes,
     policy,
+    state,
+    label,
+    publisher,
+    copies,
+    copiesWanted,
     createdAt: new Date(createdAt).toISOString(),
     expiresAt: expiresAt === undefined ? '' : new Date(expiresAt).toISOString(),
   }

@@ -211,8 +211,8 @@ export function contentService(
     pinList: {
       verb: 'read',
       size: LISTING_SIZE,
-      async *run(_, call) {
-        yield* map(files.pins(call.options), pinToWire)
+      async *run({ withEnded }, call) {
+        yield* map(files.pins({ ...call.options, withEnded }), pinToWire)
         yield* map(pins.list(call.options), pinToWire)
       },
     },

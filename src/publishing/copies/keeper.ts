@@ -17,6 +17,7 @@ import {
   type AbortOptions,
   type Clock,
   DAY_MS,
+  Deadline,
   type DpsError,
   MINUTE_MS,
   PacedWorker,
@@ -33,6 +34,8 @@ import type { Fact } from '../../health/index.js'
 import type { CopyResult, HolderOfRoot } from '../../ingest/index.js'
 import { type Call, CallClient, CallServer, type Host } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
+import type { PinStatus } from '../../read/index.js'
+import type { Pin } from '../../store/index.js'
 import { Arrivals } from './arrivals.js'
 import {
   type CopyOrder,
@@ -48,6 +51,7 @@ import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from '
 import { CopyIntegrity, type CopyIntegrityComponents } from './integrity.js'
 import { Names, type NamesComponents } from './names.js'
 import { OrderBook, type OrderRecord } from './order-book.js'
+import { statusOf } from './pin-status.js'
 import { type CopyFacts, planCopies, provenCopies } from './plan.js'
 import { OrderRecovery, type OrderRecoveryComponents } from './recovery.js'
 import { SilentPeers } from './silent-peers.js'
@@ -68,6 +72,8 @@ const FIRST_RETRY_MAX_MS = 10 * MINUTE_MS
 /** Bounds a contest between two running nodes that have the same key. */
 const REASSERTIONS_MAX = 3
 const TICKET_HOLDERS_MAX = 3
+/** How long a person waits for the holders to confirm a withdrawal. */
+const WITHDRAWAL_WAIT_MS = 5_000
 const FAILED_PEERS_MAX = 1_000
 /** Each check may read several chunks. */
 const IN_FLIGHT_PER_PEER_MAX = 4
@@ -104,6 +110,13 @@ interface SurveyScope {
   arrived: Iterable<string>
   /** Whether it searches for other peers if there are too few copies. */
   searches: boolean
+}
+
+/** What other peers have responded to a withdrawal. See `PinRemoveResponse`. */
+export interface WithdrawalReport {
+  stoppedHolders: string[]
+  servingHolders: string[]
+  unreachedHolders: string[]
 }
 
 /** The state of one order in this run of the node. */
@@ -271,14 +284,15 @@ export class CopyKeeper implements Part {
     })
   }
 
-  /** Ends the repairs of a CID that this node has published. Returns false if there were none. */
+  /** Ends the copies of a CID that this node has published. Returns false if it had ordered none. */
   async withdraw(cid: CID): Promise<boolean> {
     const record = this.#book.get({ cid, publisher: this.#components.peerId })
     if (record === undefined || record.order.copies === 0) return false
     const { isTtl, expiresAtMs } = record.order
     const nowMs = this.#components.clock.now()
     // Without a --ttl, the holders keep their copies even after the order has expired.
-    if (isTtl && expiresAtMs <= nowMs) return false
+    const isOver = isTtl && expiresAtMs <= nowMs
+    if (isOver && (await this.#components.references.pinOf(cid)) === undefined) return false
     const ending = {
       copies: 0,
       isEnded: true,
@@ -287,6 +301,49 @@ export class CopyKeeper implements Part {
     await this.#sign({ ...record.order, ...ending })
     this.#schedule(record, 0)
     return true
+  }
+
+  /**
+   * Notes who holds this node's publication, before it is withdrawn. The returned function then shows
+   * the withdrawal to them and to the connected peers, and reports their responses.
+   */
+  watchWithdrawal(cid: CID): (options: AbortOptions) => Promise<WithdrawalReport> {
+    const isOwn = ({ order }: OrderRecord) => order.publisher === this.#components.peerId
+    const before = this.#book
+      .list(cid)
+      .filter((record) => isOwn(record) && !record.order.isEnded)
+      .map((record) => ({ record, holders: [...record.holders.keys()] }))
+    return async ({ signal }) => {
+      const ended = before.filter(({ record }) => record.order.isEnded)
+      const known = new Set(ended.flatMap(({ holders }) => holders))
+      const reached = new Set<string>()
+      const serving = new Set<string>()
+      const deadline = new Deadline(WITHDRAWAL_WAIT_MS, { signal })
+      try {
+        // One at a time, so that only the last response counts if several orders kept the copy.
+        for (const { record, holders } of this.#calls === undefined ? [] : ended) {
+          const survey = this.#newSurvey(record.order, holders, deadline.signal)
+          for (const peerId of await survey.showOrder([...holders, ...survey.nearest()])) {
+            reached.add(peerId)
+            if (survey.serving.has(peerId)) serving.add(peerId)
+            else if (holders.includes(peerId)) serving.delete(peerId)
+          }
+        }
+      } finally {
+        deadline.clear()
+      }
+      return {
+        stoppedHolders: [...known].filter((id) => reached.has(id) && !serving.has(id)),
+        servingHolders: [...serving],
+        unreachedHolders: [...known].filter((id) => !reached.has(id)),
+      }
+    }
+  }
+
+  /** Explains why this node has a pin. */
+  statusOf(pin: Pin): PinStatus {
+    const { peerId: self, clock } = this.#components
+    return statusOf(pin, this.#book, { self, nowMs: clock.now() })
   }
 
   /** Returns the wanted number of copies of a CID, and the other peers that have proven theirs. */
@@ -528,7 +585,8 @@ export class CopyKeeper implements Part {
     const isIntact = await this.#integrity.isIntact(cid, { signal })
     if (!isIntact) this.#integrity.heal(cid)
     if (!(isOwn || isAllowed(publisher))) return
-    if (!mayRenew && !this.#holder.isActive(record.order)) return
+    if (!mayRenew && !this.#holder.isActive(record.order))
+      return await this.#askPublisher(record, signal)
     const survey = await this.#survey(record, signal, scope)
     // A node that was restored from a backup must first have a chance to learn of its own withdrawal.
     const isInformed = record.holders.size === 0 || survey.holders.length > 0
@@ -566,6 +624,14 @@ export class CopyKeeper implements Part {
     const survey = this.#newSurvey(record.order, [], signal)
     await survey.showOrder([...record.holders.keys()])
     await this.#recovery.learn(survey.order)
+  }
+
+  /** Asks for news of an expired order, because its publisher may have forgotten this holder. */
+  async #askPublisher({ order }: OrderRecord, signal: AbortSignal): Promise<void> {
+    if (order.copies === 0 || order.isTtl) return
+    const survey = this.#newSurvey(order, [], signal)
+    await survey.showOrder([order.publisher])
+    await this.#holder.adopt(survey.order)
   }
 
   /** Shows a withdrawal to each holder until it has seen it. */

@@ -69,6 +69,8 @@ export class CopySurvey {
   order: CopyOrder
   /** The number of copies that have never been made, which each check passes on. */
   firstCopies = 0
+  /** The peers that {@link showOrder} has reached, and that still serve the content. */
+  readonly serving = new Set<string>()
   readonly #components: SurveyComponents
   readonly #signal: AbortSignal
   readonly #knownHolders: ReadonlySet<string>
@@ -117,7 +119,7 @@ export class CopySurvey {
 
   /** Also checks the nearest connected peers, and those that announce the content. */
   async search(): Promise<void> {
-    const nearest = this.#nearest()
+    const nearest = this.nearest()
     if (nearest.length === 0) return
     await Promise.all([
       this.#checkNew(nearest),
@@ -154,11 +156,16 @@ export class CopySurvey {
    * @param peerIds the peers to ask. The default is the publisher and the nearest connected peers
    * @returns the peers that have received the order
    */
-  async showOrder(peerIds = [this.order.publisher, ...this.#nearest()]): Promise<string[]> {
+  async showOrder(peerIds = [this.order.publisher, ...this.nearest()]): Promise<string[]> {
     const reached: string[] = []
     const show = async (peerId: string) => {
       const code = await this.#call(peerId, newChallenge([])).then(
-        () => undefined,
+        (answer) => {
+          // A peer from before 0.4.0 knows no orders, and so keeps its copy.
+          const serves = answer ? answer.state === 'holds' : this.#knownHolders.has(peerId)
+          if (serves) this.serving.add(peerId)
+          return undefined
+        },
         (error) => toDpsError(error).code,
       )
       if (code === undefined || FINAL_CODES.includes(code)) reached.push(peerId)
@@ -167,7 +174,8 @@ export class CopySurvey {
     return reached
   }
 
-  #nearest(): string[] {
+  /** Returns the connected peers with the lowest latency. */
+  nearest(): string[] {
     return this.#components.host
       .peers()
       .sort((a, b) => (a.latencyMs ?? UNKNOWN_MS) - (b.latencyMs ?? UNKNOWN_MS))

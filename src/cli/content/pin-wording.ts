@@ -1,0 +1,83 @@
+/** The output of `pin ls` and `pin rm`. */
+import { plural } from '../../base/index.js'
+import type { PinListResponse, PinRemoveResponse } from '../../wire/api/plain.js'
+import { shown } from '../output/format.js'
+
+const NOT_SERVED = 'not served, and deleted when space is needed'
+
+/** Checks whether a listed copy is only kept until its space is needed. */
+export function isEndedPin({ state }: PinListResponse): boolean {
+  return state === 'withdrawn' || state === 'superseded'
+}
+
+/** Returns the CID, name and state of a pin. The state of a plain pin is left out. */
+export function pinLabel(pin: PinListResponse): string {
+  const { cid, name, label, policy } = pin
+  const state = policy === '' ? stateText(pin) : `on the cluster: ${policy}`
+  const as = label === '' ? '' : ` as ${shown(label)}`
+  return `${cid}${name === '' ? '' : ` ${shown(name)}`}${as}${state === '' ? '' : `  (${state})`}`
+}
+
+function stateText({ state, copies, copiesWanted }: PinListResponse): string {
+  const count = copiesWanted === 0 ? '' : `, ${copies} of ${plural(copiesWanted, 'copy', 'copies')}`
+  switch (state) {
+    case 'published':
+      return `published${count}`
+    case 'copy':
+      return 'served'
+    case 'following':
+      return 'following'
+    case 'outdated':
+      return 'outdated: a newer version exists'
+    case 'abandoned':
+      return 'abandoned: still served, but its order has ended'
+    case 'withdrawn':
+    case 'superseded':
+      return `${state}: ${NOT_SERVED}`
+    default:
+      return ''
+  }
+}
+
+/** Returns a pin as `pin ls --json` prints it. */
+export function pinJson(pin: PinListResponse) {
+  const { name, kind, cid, sizeBytes, createdAt, copies, copiesWanted } = pin
+  return {
+    name,
+    kind,
+    cid,
+    sizeBytes,
+    createdAt,
+    expiresAt: pin.expiresAt || null,
+    policy: pin.policy || null,
+    state: pin.state || 'pinned',
+    label: pin.label || null,
+    publisher: pin.publisher || null,
+    copies,
+    copiesWanted,
+  }
+}
+
+/** Returns the fields of `pin rm --json` about the holders, if there were any. */
+export function withdrawalJson(removed: PinRemoveResponse) {
+  const { stoppedHolders: stopped, servingHolders: serving, unreachedHolders: unreached } = removed
+  const hasAny = stopped.length + serving.length + unreached.length > 0
+  return hasAny ? { holders: { stopped, serving, unreached } } : {}
+}
+
+/** Returns what `pin rm` says about the copies on other peers. */
+export function withdrawalNotes(removed: PinRemoveResponse): string[] {
+  const { length } = removed.stoppedHolders
+  const stopped = `withdrawn: ${plural(length, 'holder')} no longer ${length === 1 ? 'serves' : 'serve'} it, and will delete it when space is needed`
+  return [
+    ...(length > 0 ? [stopped] : []),
+    ...removed.servingHolders.map(
+      (peerId) =>
+        `note: ${peerId} still serves it, because it runs 0.4.0 or earlier, or also keeps it for its owner or another publication`,
+    ),
+    ...removed.unreachedHolders.map(
+      (peerId) =>
+        `note: ${peerId} could not be reached, and may serve it until it hears of the withdrawal. If it runs 0.4.0 or earlier, it keeps serving it even then`,
+    ),
+  ]
+}
