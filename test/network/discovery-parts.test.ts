@@ -197,7 +197,9 @@ test('queue: a key that is forgotten during its announcement stays forgotten', a
   expect((await queue.due(100)).map(({ text }) => text)).not.toContain(keys[3]!.text)
 })
 
-const PING_ANSWER = Uint8Array.of(2, 0x08, 5)
+const FIND_NODE_RESPONSE = Uint8Array.of(2, 0x08, 4)
+/** The size of the FIND_NODE after each window, without its length prefix. */
+const FIND_NODE_BYTES = 38
 
 function records(count: number): Uint8Array[] {
   const provider = encodeProvider(randomBytes(38), [Uint8Array.of(4, 127, 0, 0, 1, 6, 0, 80)])
@@ -212,31 +214,31 @@ async function peerThat(answers: (stream: Awaited<ReturnType<typeof streamPair>>
   return async () => ours
 }
 
-/** Counts the PINGs in the received bytes. No other message in this test has their length. */
-function pingsIn(bytes: Uint8Array): number {
-  let pings = 0
+/** Counts the FIND_NODEs in the bytes. No other message in this test has their length. */
+function findNodesIn(bytes: Uint8Array): number {
+  let count = 0
   for (let at = 0; at < bytes.length; ) {
     const length = bytes[at]!
     const long = length >= 0x80
     const size = long ? (length & 0x7f) + bytes[at + 1]! * 128 : length
-    if (size === 2) pings += 1
+    if (size === FIND_NODE_BYTES) count += 1
     at += (long ? 2 : 1) + size
   }
-  return pings
+  return count
 }
 
-test('records: each window ends with a ping, and all records are acknowledged', async () => {
+test('records: each window ends with a FIND_NODE, and all records are acknowledged', async () => {
   const sent: number[] = []
   const open = await peerThat((stream) => {
     stream.addEventListener('message', ({ data }) => {
       sent.push(data.byteLength)
-      for (let n = pingsIn(data.subarray()); n > 0; n--) stream.send(PING_ANSWER)
+      for (let n = findNodesIn(data.subarray()); n > 0; n--) stream.send(FIND_NODE_RESPONSE)
     })
   })
   const all = records(1000)
   expect(await sendRecords(open, all)).toEqual({ acknowledged: 1000 })
   const bytes = all.reduce((sum, { length }) => sum + length, 0)
-  expect(sent.reduce((sum, size) => sum + size, 0)).toBe(bytes + 4 * 3)
+  expect(sent.reduce((sum, size) => sum + size, 0)).toBe(bytes + 4 * (1 + FIND_NODE_BYTES))
 })
 
 test('records: a peer that never responds receives two windows, and then times out', async () => {
@@ -256,9 +258,9 @@ test('records: records acknowledged before a failure are counted', async () => {
   const open = await peerThat((stream) => {
     let windows = 0
     stream.addEventListener('message', ({ data }) => {
-      for (let n = pingsIn(data.subarray()); n > 0; n--) {
+      for (let n = findNodesIn(data.subarray()); n > 0; n--) {
         windows += 1
-        if (windows <= 2) stream.send(PING_ANSWER)
+        if (windows <= 2) stream.send(FIND_NODE_RESPONSE)
         else stream.abort(new Error('died'))
       }
     })
@@ -270,8 +272,8 @@ test('records: records acknowledged before a failure are counted', async () => {
 
 test('records: an invalid response is a failure, and an abort throws its reason', async () => {
   const nonsense = await peerThat((stream) => {
-    // 4,097 as a varint: one byte more than our own limit for answers.
-    stream.addEventListener('message', () => void stream.send(Uint8Array.of(0x81, 0x20)))
+    // 262,145 as a varint: one byte more than our own limit for responses.
+    stream.addEventListener('message', () => void stream.send(Uint8Array.of(0x81, 0x80, 0x10)))
   })
   expect(await sendRecords(nonsense, records(10))).toMatchObject({
     acknowledged: 0,
@@ -285,4 +287,17 @@ test('records: an invalid response is a failure, and an abort throws its reason'
   await expect(sending).rejects.toBe(reason)
   const refused = async () => Promise.reject(new Error('no stream'))
   expect(await sendRecords(refused, records(10))).toMatchObject({ acknowledged: 0 })
+})
+
+test('records: an echo of a record is not an acknowledgement', async () => {
+  const all = records(1000)
+  const open = await peerThat((stream) => {
+    const reply = () => {
+      for (const record of all.slice(0, 256)) stream.send(record)
+      stream.send(FIND_NODE_RESPONSE)
+      void stream.close()
+    }
+    stream.addEventListener('message', reply, { once: true })
+  })
+  expect(await sendRecords(open, all)).toMatchObject({ acknowledged: 256 })
 })

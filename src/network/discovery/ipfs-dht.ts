@@ -7,7 +7,7 @@ import '../workarounds/polyfill.js'
 import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import type { Libp2p, PeerId } from '@libp2p/interface'
-import { type KadDHT, kadDHT } from '@libp2p/kad-dht'
+import { type KadDHT, type KadDHTComponents, kadDHT } from '@libp2p/kad-dht'
 import { ping } from '@libp2p/ping'
 import { tcp } from '@libp2p/tcp'
 import { isPrivate } from '@libp2p/utils'
@@ -17,6 +17,8 @@ import { type AbortOptions, DpsError, withDeadline } from '../../base/index.js'
 import { parseMultiaddr, withoutPeer } from '../addresses/multiaddrs.js'
 import { peerError } from '../host/errors.js'
 import type { Identity } from '../host/identity.js'
+import { acceptLegacyPeerRecords } from '../workarounds/identify.js'
+import { interoperable } from '../workarounds/kad-interop.js'
 import { limitedYamux } from '../workarounds/yamux.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 
@@ -64,6 +66,8 @@ export class IpfsDht {
     const addrs = publicAddrs(init.addrs)
     const bootstrap = init.bootstrap.map(parseMultiaddr)
     const streamOptions = { maxStreamWindowSize: WINDOW_BYTES }
+    // By default, kad-dht ignores private addresses that peers report.
+    const createDht = kadDHT({ protocol: IPFS_KAD_PROTOCOL, clientMode: true })
     const libp2p = await createLibp2p({
       privateKey: init.identity.privateKey,
       addresses: { listen: [] },
@@ -73,10 +77,11 @@ export class IpfsDht {
       services: {
         identify: identify(),
         ping: ping(),
-        // By default, kad-dht ignores private addresses that peers report.
-        dht: kadDHT({ protocol: IPFS_KAD_PROTOCOL, clientMode: true }),
+        dht: (components: KadDHTComponents) =>
+          createDht(interoperable(components, IPFS_KAD_PROTOCOL)),
       },
     })
+    acceptLegacyPeerRecords(libp2p.services)
     try {
       await Promise.any(bootstrap.map((addr) => libp2p.dial(addr, options)))
       return new IpfsDht(libp2p, addrs)

@@ -4,16 +4,20 @@
  * the stream ends. kad-dht's own client opens a new stream for each message.
  *
  * ADD_PROVIDER has no response, and libp2p resets a stream whose reader falls 4 MiB behind. Each
- * window of records is therefore followed by a PING. The server handles messages in order, so its
- * response to the PING acknowledges all earlier records and provides backpressure.
+ * window of records is therefore followed by a FIND_NODE. A server handles the messages of a stream
+ * in order, so its response proves that it has read the earlier records, and provides backpressure.
+ * PING would be cheaper, but it is deprecated, and rust-libp2p closes the stream when it gets one.
  *
  * https://github.com/libp2p/specs/tree/master/kad-dht#rpc-messages
  */
-import type { Stream, StreamMessageEvent } from '@libp2p/interface'
-import { type AbortOptions, Deadline, DpsError } from '../../base/index.js'
+import type { Stream } from '@libp2p/interface'
+import { type LengthPrefixedStream, lpStream } from '@libp2p/utils'
+import { reader } from 'protons-runtime'
+import { type AbortOptions, DpsError, withDeadline } from '../../base/index.js'
+import { peerError } from '../host/errors.js'
 
 const TYPE_ADD_PROVIDER = 2
-const TYPE_PING = 5
+const TYPE_FIND_NODE = 4
 // Tags: field number << 3 | wire type (0 varint, 2 bytes).
 const FIELD_TYPE = 0x08
 const FIELD_KEY = 0x12
@@ -21,7 +25,7 @@ const FIELD_PROVIDERS = 0x4a
 const PEER_ID = 0x0a
 const PEER_MULTIADDR = 0x12
 
-/** Number of records sent before each PING, about 35 KB in total. */
+/** Number of records sent before each FIND_NODE, about 35 KB in total. */
 const WINDOW_RECORDS = 256
 /**
  * Maximum number of unacknowledged windows (batches of records). Allowing two lets the peer store
@@ -30,11 +34,8 @@ const WINDOW_RECORDS = 256
 const WINDOWS_IN_FLIGHT = 2
 /** Timeout for a peer to store and acknowledge one window of records. */
 const WINDOW_TIMEOUT_MS = 20_000
-/**
- * Maximum size, in bytes, of a response to a PING. A peer that sends more does not implement the
- * kad protocol.
- */
-const ANSWER_BYTES_MAX = 4096
+/** Maximum size of a response, in bytes. go-libp2p lists up to 21 peers with 8 KiB each. */
+const RESPONSE_BYTES_MAX = 256 * 1024
 
 /**
  * Encodes this node's peer id and addresses as a provider field, which can be reused in every
@@ -54,7 +55,11 @@ export function encodeProviderRecord(multihash: Uint8Array, provider: Uint8Array
   return delimited([type, field(FIELD_KEY, multihash), provider])
 }
 
-const PING = delimited([Uint8Array.of(FIELD_TYPE, TYPE_PING)])
+/** Any key would do. This one is a sha2-256 multihash, which is also a valid peer id. */
+const FIND_NODE = delimited([
+  Uint8Array.of(FIELD_TYPE, TYPE_FIND_NODE),
+  field(FIELD_KEY, Uint8Array.of(0x12, 32, ...new Uint8Array(32))),
+])
 
 /**
  * Sends the records over a single stream and then closes the stream. Throws only if aborted.
@@ -66,108 +71,44 @@ export async function sendRecords(
   records: readonly Uint8Array[],
   options: AbortOptions & { windowTimeoutMs?: number } = {},
 ): Promise<{ acknowledged: number; error?: unknown }> {
-  let acks: AckReader | undefined
+  const timeoutMs = options.windowTimeoutMs ?? WINDOW_TIMEOUT_MS
+  const windows = Math.ceil(records.length / WINDOW_RECORDS)
+  let acknowledged = 0
   let stream: Stream | undefined
-  let error: unknown
   try {
     stream = await openStream(options)
-    acks = new AckReader(stream)
-    const timeoutMs = options.windowTimeoutMs ?? WINDOW_TIMEOUT_MS
-    let windows = 0
-    for (let at = 0; at < records.length; at += WINDOW_RECORDS) {
-      await acks.atLeast(windows + 1 - WINDOWS_IN_FLIGHT, timeoutMs, options)
-      stream.send(concat([...records.slice(at, at + WINDOW_RECORDS), PING]))
-      windows += 1
+    const responses = lpStream(stream, { maxDataLength: RESPONSE_BYTES_MAX })
+    for (let sent = 0, done = 0; done < windows; done++) {
+      for (; sent < Math.min(windows, done + WINDOWS_IN_FLIGHT); sent++) {
+        const at = sent * WINDOW_RECORDS
+        stream.send(concat([...records.slice(at, at + WINDOW_RECORDS), FIND_NODE]))
+      }
+      const read = (signal: AbortSignal) => readAcknowledgement(responses, signal)
+      await withDeadline(timeoutMs, 'the peer', read, options)
+      acknowledged = Math.min(records.length, acknowledged + WINDOW_RECORDS)
     }
-    await acks.atLeast(windows, timeoutMs, options)
-    acks.end()
     await stream.close(options)
+    return { acknowledged }
   } catch (thrown) {
-    error = thrown
     stream?.abort(thrown instanceof Error ? thrown : new DpsError('INTERNAL', String(thrown)))
-  }
-  options.signal?.throwIfAborted()
-  const acknowledged = Math.min(records.length, (acks?.count ?? 0) * WINDOW_RECORDS)
-  return error === undefined ? { acknowledged } : { acknowledged, error }
-}
-
-/** Counts the responses to PINGs, ignoring their content. */
-class AckReader {
-  count = 0
-  readonly #stream: Stream
-  #rest: Uint8Array = new Uint8Array(0)
-  #failure: unknown
-  #ended = false
-  #wake: (() => void) | undefined
-
-  constructor(stream: Stream) {
-    this.#stream = stream
-    stream.addEventListener('message', this.#onMessage)
-    stream.addEventListener('close', this.#onClose)
-    stream.addEventListener('remoteCloseWrite', this.#onClose)
-  }
-
-  end(): void {
-    this.#ended = true
-    this.#stream.removeEventListener('message', this.#onMessage)
-    this.#stream.removeEventListener('close', this.#onClose)
-    this.#stream.removeEventListener('remoteCloseWrite', this.#onClose)
-  }
-
-  async atLeast(count: number, timeoutMs: number, { signal }: AbortOptions): Promise<void> {
-    const errorOf = () => new DpsError('DEADLINE_EXCEEDED', `no response within ${timeoutMs} ms`)
-    const deadline = new Deadline(timeoutMs, { signal, errorOf })
-    deadline.onExpired(() => this.#wake?.())
-    try {
-      while (this.count < count) {
-        deadline.check()
-        if (this.#failure !== undefined) throw this.#failure
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve
-        })
-      }
-    } finally {
-      deadline.clear()
-    }
-  }
-
-  readonly #onMessage = (event: StreamMessageEvent): void => {
-    this.#rest = concat([this.#rest, event.data.subarray()])
-    for (;;) {
-      const length = readLength(this.#rest)
-      if (length === undefined) break
-      if (length.value > ANSWER_BYTES_MAX) {
-        this.#fail(new DpsError('UNAVAILABLE', 'the peer does not support the DHT protocol'))
-        return
-      }
-      const end = length.bytes + length.value
-      if (this.#rest.length < end) break
-      this.#rest = this.#rest.subarray(end)
-      this.count += 1
-    }
-    this.#wake?.()
-  }
-
-  readonly #onClose = (event: Event): void => {
-    const { error } = event as Event & { error?: unknown }
-    this.#fail(error ?? new DpsError('UNAVAILABLE', 'the peer closed the stream'))
-  }
-
-  #fail(error: unknown): void {
-    if (!this.#ended) this.#failure ??= error
-    this.#wake?.()
+    options.signal?.throwIfAborted()
+    return { acknowledged, error: peerError(thrown, 'send provider records') }
   }
 }
 
-function readLength(bytes: Uint8Array): { value: number; bytes: number } | undefined {
-  let value = 0
-  for (let at = 0; at < bytes.length; at++) {
-    const byte = bytes[at] ?? 0
-    value += (byte & 0x7f) * 2 ** (7 * at)
-    if (byte < 0x80) return { value, bytes: at + 1 }
-    if (at === 4) return { value: Number.POSITIVE_INFINITY, bytes: at }
+/**
+ * Waits for the next response to a FIND_NODE. Other messages are skipped, because the specification
+ * of the IPFS DHT lets a server echo each ADD_PROVIDER.
+ */
+async function readAcknowledgement(responses: LengthPrefixedStream, signal: AbortSignal) {
+  for (;;) {
+    const message = reader((await responses.read({ signal })).subarray())
+    while (message.pos < message.len) {
+      const tag = message.uint32()
+      if (tag !== FIELD_TYPE) message.skipType(tag & 7)
+      else if (message.uint32() === TYPE_FIND_NODE) return
+    }
   }
-  return undefined
 }
 
 function field(tag: number, bytes: Uint8Array): Uint8Array {

@@ -1,7 +1,8 @@
 /** Configures kad-dht for this swarm. */
-import { isPeerId } from '@libp2p/interface'
-import { type KadDHT, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
+import { isPeerId, type PeerInfo } from '@libp2p/interface'
+import { type KadDHT, kadDHT } from '@libp2p/kad-dht'
 import { DpsError } from '../../base/index.js'
+import { interoperable } from '../workarounds/kad-interop.js'
 import { limitMessages } from './message-limit.js'
 import { withMembers } from './proxy.js'
 import { PROVIDER_VALIDITY_MS } from './store.js'
@@ -17,6 +18,11 @@ const REQUEST_BYTES_MAX = 16 * 1024
  * 16 addresses each.
  */
 const ANSWER_BYTES_MAX = 128 * 1024
+/**
+ * Maximum encoded size of one peer's addresses in our responses. It keeps a response with 40 peers
+ * below 16 KiB, above which rust-libp2p discards it, and fits 14 IPv6 addresses.
+ */
+const LISTED_ADDRS_BYTES_MAX = 360
 
 /**
  * Returns the libp2p service factory for this program's DHT, which stores only provider records and
@@ -36,7 +42,7 @@ export function swarmDht(
     // In a private swarm, addresses are often private too, and the first node has no peers to wait
     // for.
     allowQueryWithZeroPeers: true,
-    peerInfoMapper: passthroughMapper,
+    peerInfoMapper: withListedAddrs,
     // With the default of 32, concurrent provides fail silently.
     maxInboundStreams: 1024,
     maxOutboundStreams: 1024,
@@ -45,7 +51,20 @@ export function swarmDht(
     // No part of this program reads values, so none are stored.
     validators: { pk: refuseValue },
   })
-  return (components) => create(withLimits(components, admits))
+  return (components) => create(withLimits(interoperable(components, protocol), admits))
+}
+
+/** Keeps the addresses that fit into a response, including private ones. */
+function withListedAddrs(peer: PeerInfo): PeerInfo {
+  let left = LISTED_ADDRS_BYTES_MAX
+  const multiaddrs = peer.multiaddrs.filter(({ bytes }) => {
+    // Each address also takes a tag and a length.
+    const sizeBytes = bytes.length + 2
+    if (sizeBytes > left) return false
+    left -= sizeBytes
+    return true
+  })
+  return { ...peer, multiaddrs }
 }
 
 function notAdmitted(): DpsError {

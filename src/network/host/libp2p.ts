@@ -17,6 +17,7 @@ import { type Ping, ping } from '@libp2p/ping'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { withPeer } from '../addresses/multiaddrs.js'
+import { acceptLegacyPeerRecords } from '../workarounds/identify.js'
 import { nodeNoise } from '../workarounds/noise.js'
 import { limitPeerStore } from '../workarounds/peer-store.js'
 import { nodeTcp } from '../workarounds/tcp.js'
@@ -161,6 +162,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     },
   })
   limitPeerStore(node.peerStore)
+  acceptLegacyPeerRecords(node.services)
   const { dialTimeoutMs: attemptMs, lanAddrsOf } = settings
   raceAddresses(node, node.services.connector, { attemptMs, lanAddrsOf })
   return node
