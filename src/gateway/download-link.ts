@@ -5,7 +5,7 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
-import { type AddressInfo, isIP } from 'node:net'
+import { type AddressInfo, isIP, type Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
 import type { CID } from 'multiformats/cid'
 import { DpsError } from '../base/index.js'
@@ -19,6 +19,7 @@ import {
   openRoot,
   readableName,
 } from '../content/index.js'
+import { DownloadCoverage } from './download-coverage.js'
 import { offeredAddresses } from './http/interfaces.js'
 import { type ByteRange, contentRange, parseRanges } from './http/ranges.js'
 import { ZipWriter } from './http/zip.js'
@@ -28,6 +29,8 @@ const SECRET_BYTES = 16
 /** Each connection holds at most a few chunks in memory. */
 const CONNECTIONS_MAX = 256
 const IDLE_TIMEOUT_MS = 120_000
+/** Maximum size of one write, which is how far the count of sent bytes can be ahead. */
+const PIECE_BYTES = 64 * 1024
 /** Matches the targets of symlinks that may point outside the archive. These are left out. */
 const LEAVES_FOLDER = /^([/\\]|\w:)|(^|[/\\])\.\.($|[/\\])/
 const MODES = { file: 0o100644, directory: 0o040755, symlink: 0o120777 }
@@ -38,14 +41,18 @@ export interface DownloadLinkInit {
   name: string
   /** Returns the verified bytes of a manifest or chunk. */
   load: LoadManifest
-  /** Called with the client's IP address when the last byte has been sent to it. */
-  onSent(address: string): void
+  /** Called with the size of each piece of a download that is handed to the network. */
+  onSent(bytes: number, address: string): void
+  /** Called when the client at this IP address has received all of it, in one or more requests. */
+  onDownloaded(address: string): void
 }
 
 /** Serves a file as a download with ranges, or a folder as a zip archive. */
 export class DownloadLink {
   readonly #init: DownloadLinkInit
   readonly #path = Buffer.from(`/${randomBytes(SECRET_BYTES).toString('hex')}`)
+  readonly #coverage = new DownloadCoverage()
+  readonly #senders = new Set<{ address: string }>()
   readonly #server = createServer((request, response) => {
     // Closing the connection tells the browser that the download is incomplete.
     this.#respond(request, response).catch(() => response.destroy())
@@ -75,6 +82,11 @@ export class DownloadLink {
     return `http://${isIP(host) === 6 ? `[${host}]` : host}:${opened}${this.#path}`
   }
 
+  /** Number of IP addresses to which a download is being sent. */
+  get clients(): number {
+    return new Set([...this.#senders].map(({ address }) => address)).size
+  }
+
   /** Stops listening, and aborts the running downloads. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve))
@@ -83,7 +95,7 @@ export class DownloadLink {
   }
 
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { cid, name, load, onSent } = this.#init
+    const { cid, name, load, onSent, onDownloaded } = this.#init
     // Messengers append tracking parameters to links.
     const path = Buffer.from(request.url!.split('?')[0]!)
     if (path.length !== this.#path.length || !timingSafeEqual(path, this.#path))
@@ -99,9 +111,26 @@ export class DownloadLink {
       response.setHeader('content-length', range.length)
     } else response.setHeader('content-type', 'application/zip')
     if (request.method === 'HEAD' || response.statusCode === 416) return void response.end()
-    const address = request.socket.remoteAddress ?? ''
-    await pipeline(range ? bytesOf(cid, load, range) : zipOf(cid, name, load), response)
-    if (range === undefined || range.offset + range.length === sizeBytes) onSent(address)
+    const { socket } = request
+    if (socket.destroyed) return
+    const address = socket.remoteAddress ?? ''
+    const sender = { address }
+    let sentBytes = 0
+    const pieces = counted(range ? bytesOf(cid, load, range) : zipOf(cid, name, load), (bytes) => {
+      sentBytes += bytes
+      onSent(bytes, address)
+    })
+    this.#senders.add(sender)
+    const closed = closeAfter(response, socket)
+    // If this fails, the connection is closed, which tells the browser that data is missing.
+    pipeline(pieces, response).catch(() => socket.destroy())
+    const isClean = await closed
+    this.#senders.delete(sender)
+    const isDelivered = isClean && (range ? sentBytes === range.length : response.writableEnded)
+    const isComplete = range
+      ? this.#coverage.add(address, { ...range, length: sentBytes }, isDelivered, sizeBytes)
+      : isDelivered
+    if (isComplete) onDownloaded(address)
   }
 
   /** Sets the status and headers for the range to send. Several ranges get the whole file. */
@@ -117,6 +146,30 @@ export class DownloadLink {
     if (ranges?.length !== 1) return { offset: 0, length: sizeBytes }
     response.setHeader('content-range', contentRange(ranges[0]!, sizeBytes)).statusCode = 206
     return ranges[0]!
+  }
+}
+
+/**
+ * Makes this the connection's last response, and resolves with whether the client closed its side in
+ * an orderly way. A finished write proves little, because the kernel buffers megabytes, but a client
+ * that leaves data unread resets the connection.
+ */
+function closeAfter(response: ServerResponse, socket: Socket): Promise<boolean> {
+  response.setHeader('connection', 'close')
+  // Node.js would destroy the socket without waiting for the client.
+  socket.destroySoon = () => void socket.end()
+  return new Promise((resolve) =>
+    socket.once('close', (hadError) => resolve(!hadError && socket.readableEnded)),
+  )
+}
+
+async function* counted(source: AsyncIterable<Uint8Array>, count: (bytes: number) => void) {
+  for await (const bytes of source) {
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      const piece = bytes.subarray(at, at + PIECE_BYTES)
+      count(piece.length)
+      yield piece
+    }
   }
 }
 

@@ -6,7 +6,7 @@ import { readApiFile } from '../../src/client/index.js'
 import { eventually } from '../support/temp.js'
 import { cli, fakeNode, tempDir } from './support.js'
 
-const LOGIN = /^http:\/\/127\.0\.0\.1:\d+\/#login=[\w-]{43}$/
+const LOGIN = /^http:\/\/127\.0\.0\.1:\d+\/#login=[\w-]{32}$/
 
 /** A desktop whose program for opening files is this script. */
 async function desktop(script: string) {

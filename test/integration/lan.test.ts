@@ -45,7 +45,7 @@ test.skipIf(!canMakeHosts() || !hasCurl)(
 
     const { stdout } = await node.ok(['web', '--lan'])
     expect(stdout).toContain(`On your network https://${hosts.control(0)}:4180/#login=`)
-    expect(stdout).toContain(`Also at ${url}, https://10.8.0.1:4180\n`)
+    expect(stdout).toContain(`Other addresses: ${url}, https://10.8.0.1:4180\n`)
     const trusted = join(tempDir(), 'drive.crt')
     writeFileSync(trusted, authority())
     const isServed = (at: string, ...flags: string[]) =>

@@ -2,6 +2,7 @@
 /** `publish` gives a ticket that works on any machine, and any receiver can use it safely. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import {
   chmodSync,
   mkdirSync,
@@ -12,11 +13,13 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parseTicket } from '../../src/cli/api/ticket-codec.js'
 import { pairDevice } from '../support/devices.js'
 import { jsonLines, spawnNode } from '../support/processes.js'
+import { scanScreen, visibleLines } from '../support/qr-codes.js'
 import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { publishTemporarily, runTemporary, spawnTemporary } from '../support/temporary-peers.js'
@@ -231,3 +234,94 @@ test.skipIf(spawnSync('python3', ['--version']).status !== 0)(
     expect(readFileSync(join(out, 'album/sub/a')).equals(bytes)).toBe(true)
   },
 )
+
+test('publish: a script fails with a hint if its node is stopped, unless it asks to serve', async () => {
+  const cwd = folderWith({ 'plan.txt': 'the plan' })
+  const env = { DPS_PATH: join(tempDir(), 'node') }
+  expect((await runTemporary(['init'], { env })).code).toBe(0)
+  for (const flags of [['-q'], ['-Q'], ['--json'], ['-Q', '--no-mdns']]) {
+    const result = await runTemporary(['publish', 'plan.txt', ...flags], { cwd, env })
+    expect(result.code).not.toBe(0)
+    expect(result.stdout + result.stderr).toMatch(/no node is running.*--store.*--serve/s)
+  }
+  const stored = await runTemporary(['publish', 'plan.txt', '-Q', '--store'], { cwd, env })
+  expect(stored.code).toBe(0)
+  for (const flag of ['--serve', '--web']) {
+    const publisher = await publishTemporarily(['plan.txt', '-Q', flag], { cwd, env })
+    expect([await publisher.interrupt(), publisher.stdout]).toEqual([0, stored.stdout])
+  }
+})
+
+/** Starts `publish --web --json`, and returns its link and its events. */
+async function publishToWeb(args: string[], cwd: string) {
+  const publisher = spawnTemporary(['publish', '--web', '--json', ...args], { cwd })
+  const events = (name: string) =>
+    jsonLines(publisher.stdout.replace(/[^\n]+$/, '')).filter(({ event }) => event === name)
+  const { url } = await eventually('a link', () => events('link')[0])
+  const read = async (init: RequestInit = {}) =>
+    (await (await fetch(url as string, init)).arrayBuffer()).byteLength
+  /** Waits for one download to be reported, and returns the closing event. */
+  const finish = async () => {
+    await eventually('a download', () => events('downloaded').length > 0)
+    await publisher.interrupt()
+    return events('stopped')[0]!
+  }
+  return { url: new URL(url as string), events, read, finish }
+}
+
+/** Requests the link, and resets the connection once the server has sent everything. */
+async function abortDownload(url: URL): Promise<void> {
+  const socket = connect({ host: url.hostname, port: Number(url.port), allowHalfOpen: true })
+  socket.resume().write(`GET ${url.pathname} HTTP/1.1\r\nHost: ${url.host}\r\n\r\n`)
+  await once(socket, 'end')
+  // A reset is what the kernel sends for a program that exits without reading its data.
+  await once(socket.resetAndDestroy(), 'close')
+}
+
+test('publish --web: counts all bytes, but only whole files as downloads', async () => {
+  const cwd = folderWith({ film: randomBytes(1_000_000) })
+  const { url, events, read, finish } = await publishToWeb(['film'], cwd)
+  const range = (bytes: string) => read({ headers: { range: `bytes=${bytes}` } })
+  await read({ method: 'HEAD' })
+  await range('-100')
+  await range('2000000-')
+  await abortDownload(url)
+  const got = await runTemporary(['get', events('ticket')[0]!.ticket as string], { cwd: tempDir() })
+  expect([got.code, events('downloaded')]).toEqual([0, []])
+  await range('400000-')
+  const { sentBytes, ...counts } = await finish()
+  expect(counts).toMatchObject({ peers: 1, browsers: 1, downloads: 1 })
+  // The peer also received the manifest.
+  expect(Math.floor((sentBytes as number) / 10_000)).toBe(260)
+})
+
+test('publish --web: reports the size of a zip, and not its HEAD as a download', async () => {
+  const cwd = folderWith({ 'album/a': randomBytes(300_000) })
+  const { url, read, finish } = await publishToWeb(['-r', 'album'], cwd)
+  await read({ method: 'HEAD' })
+  await abortDownload(url)
+  const sentBytes = 2 * (await read())
+  expect(await finish()).toMatchObject({ peers: 0, browsers: 1, downloads: 1, sentBytes })
+})
+
+test('publish --web: on a terminal, the link and its QR code are the last output', async () => {
+  const publisher = spawnTemporary(['publish', '--web', 'a'], {
+    cwd: folderWith({ a: 'text' }),
+    env: { NO_COLOR: '', TERM: 'xterm' },
+    nodeFlags: [
+      '--import',
+      'data:text/javascript,process.stdout.isTTY=true;process.stderr.write=(...a)=>process.stdout.write(...a)',
+    ],
+  })
+  const url = await eventually(
+    'a code',
+    () => /^link (\S+)\n(.*\n){19}/m.exec(publisher.stdout)?.[1],
+  )
+  const screen = visibleLines(publisher.stdout).join('\n')
+  expect(screen).toMatch(/isn't encrypted.*Ctrl-C\nlink /s)
+  expect([scanScreen(screen, 'dark'), scanScreen(screen, 'light')]).toEqual([url, url])
+  await (await fetch(url)).text()
+  await eventually('a download', () => publisher.stdout.includes('has downloaded'))
+  await publisher.interrupt()
+  expect(publisher.stdout).toContain('sent 4 B to 1 browser (1 complete download)')
+})

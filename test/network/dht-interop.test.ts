@@ -115,7 +115,7 @@ test('dht interop: concurrent lookups and announcements stay within 32 streams',
   expect(rust.seen.streamsMax).toBeLessThanOrEqual(32)
 })
 
-test('dht interop: a peer with a legacy signed record joins, also when it becomes a server later', async () => {
+test('dht interop: a peer with a legacy signed record joins, even when it becomes a server later', async () => {
   await hostBeside(await rustLike({ signsRecord: true }))
 
   const rust = await rustLike({ signsRecord: true, isServer: false })

@@ -19,7 +19,10 @@ export function runTemporary(args: readonly string[], options: RunOptions = {}) 
 }
 
 /** Starts a command, and collects its output. */
-export function spawnTemporary(args: readonly string[], options: RunOptions = {}) {
+export function spawnTemporary(
+  args: readonly string[],
+  options: RunOptions & { nodeFlags?: readonly string[] } = {},
+) {
   const child = spawnCli(args, withoutDataDir(options))
   const exited = once(child, 'close').then(([code]) => code as number | null)
   const running = {

@@ -6,11 +6,11 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Locator, Page } from 'playwright-core'
-import { decodeQR } from 'qr/decode.js'
 import { expect, test } from 'vitest'
 import { TestDevice } from '../support/devices.js'
 import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { spawnCli, spawnNode } from '../support/processes.js'
+import { scanScreen } from '../support/qr-codes.js'
 import { S3Client } from '../support/s3-client.js'
 import { hasServer, type S3Server, startMinio } from '../support/s3-servers.js'
 import { cleanUp, eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
@@ -30,18 +30,6 @@ async function startServer(hosts: Hosts, dataDir: string): Promise<string> {
   }
   await eventually('it has started', () => screen.includes('is ready') || child.exitCode !== null)
   return screen
-}
-
-/** Reads the QR code on a dark terminal. A character is two modules, one above the other. */
-function scan(screen: string): string {
-  const lines = screen.split('\n').filter((line) => line.startsWith('█'))
-  const scale = 4
-  const [width, height] = [lines[0]!.length * scale, lines.length * 2 * scale]
-  const data = Uint8Array.from({ length: width * height * 3 }, (_, at) => {
-    const [x, y] = [(at / 3) % width, at / 3 / width].map((px) => Math.floor(px / scale))
-    return (y! % 2 === 0 ? '█▀' : '█▄').includes(lines[y! >> 1]![x!]!) ? 255 : 0
-  })
-  return decodeQR({ width, height, data })
 }
 
 const button = (page: Page, name: string | RegExp) =>
@@ -146,7 +134,7 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
     expect(readFileSync(join(dataDir, 'config.toml'), 'utf8')).toContain('\nlan = true')
 
     // The owner logs in and uploads.
-    const { page, errors } = await open(isPhone ? scan(screen) : printed!)
+    const { page, errors } = await open(isPhone ? scanScreen(screen, 'dark') : printed!)
     await upload('house.txt', 'a house', button(page, 'choose them'))
     await expectNoBarriers(page)
 

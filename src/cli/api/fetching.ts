@@ -27,7 +27,7 @@ export function hasNetworkFlags({ sources }: CommandContext): boolean {
  * Checks whether the user has no node to use: there is no remote node, and the data directory is
  * missing or uninitialized. Returns false if the directory is unreadable.
  */
-function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
+export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
   if (isRemote || hasDataDir(dataDir)) return false
   try {
     opendirSync(dataDir).closeSync()

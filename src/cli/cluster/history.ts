@@ -101,7 +101,7 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   const { blockText } = await import('./known-blocks.js')
   const { qrCode } = await import('../output/qr-code.js')
   row('Text', blockText(block))
-  context.line(qrCode(blockText(block)))
+  context.line(qrCode(blockText(block), context))
 }
 
 /**

@@ -12,7 +12,12 @@ import {
   noNodeError,
   type Options,
 } from '../api/context.js'
-import { hasNetworkFlags, isClosedToStrangers, ticketNeedsTemporaryPeer } from '../api/fetching.js'
+import {
+  hasNetworkFlags,
+  hasNoNode,
+  isClosedToStrangers,
+  ticketNeedsTemporaryPeer,
+} from '../api/fetching.js'
 import type { TicketPeer } from '../api/ticket.js'
 import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
@@ -205,8 +210,8 @@ function namingOf({ settings, sources }: CommandContext, options: Options) {
 /**
  * Decides whether a temporary peer publishes, by the same rule by which one fetches a ticket.
  *
- * @throws a usage error if an option needs a node and there is none to use, or if the node's mode
- *   forbids publishing
+ * @throws if an option needs a node and there is none to use, if the node's mode forbids
+ *   publishing, or if a script's node is stopped
  */
 async function usesTemporaryPeer(context: CommandContext, options: Options): Promise<boolean> {
   const { settings, sources } = context
@@ -219,7 +224,9 @@ async function usesTemporaryPeer(context: CommandContext, options: Options): Pro
     '--ttl': isFlag('ttl') && settings.publish.ttlMs > 0,
     '--replicate': isFlag('replicate') && settings.publish.replicate > 0,
   }).find(([, isGiven]) => isGiven) ?? [undefined]
-  if (options.serve || options.web || options.webPort || hasNetworkFlags(context)) {
+  const isServeGiven = options.serve || options.web || options.webPort
+  if (isServeGiven || hasNetworkFlags(context)) {
+    if (needsNode === undefined && !isServeGiven) await refuseToBlockScript(context, options)
     if (needsNode === undefined) return true
     throw usageError(
       `${needsNode} requires a node, but a temporary peer only serves existing files and stores nothing`,
@@ -230,7 +237,10 @@ async function usesTemporaryPeer(context: CommandContext, options: Options): Pro
   if (!context.isRemote && isClosedToStrangers(context))
     throw cannotPublish(`this node's mode is ${settings.node.mode}`)
   if (!(await ticketNeedsTemporaryPeer(context))) return false
-  if (needsNode === undefined) return true
+  if (needsNode === undefined) {
+    await refuseToBlockScript(context, options)
+    return true
+  }
   if (context.remote !== undefined) return false
   if (context.isDevice) {
     throw usageError(
@@ -240,6 +250,23 @@ async function usesTemporaryPeer(context: CommandContext, options: Options): Pro
   }
   const { code, message, reason, hint } = noNodeError(settings.dataDir)
   throw new DpsError(code, `${message}, and ${needsNode} requires one`, { reason, hint })
+}
+
+/**
+ * A script that publishes through its node expects the command to exit. It must not serve until
+ * Ctrl-C merely because that node is stopped.
+ *
+ * @throws UNAVAILABLE if the output is for a script, and this machine has a node that isn't running
+ */
+async function refuseToBlockScript(context: CommandContext, options: Options): Promise<void> {
+  const isScript = context.json || options.quiet === true || options.quieter === true
+  if (!isScript || context.isRemote || hasNoNode(context)) return
+  if ((await context.findNode()) !== undefined) return
+  const { code, message, reason } = noNodeError(context.settings.dataDir)
+  throw new DpsError(code, `${message}, so nothing was published`, {
+    reason,
+    hint: 'add --store to store it on the stopped node, or --serve to serve it until Ctrl-C. Or start the node with: dps-node',
+  })
 }
 
 function cannotPublish(why: string): DpsError {

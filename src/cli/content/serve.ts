@@ -77,20 +77,26 @@ export async function serve(context: CommandContext, init: ServeInit): Promise<n
     if (isBundled)
       report.roots.push({ cid: formatCid(cid), name: bundle.name, kind: 'directory', sizeBytes })
   }
-  const link = webPort === undefined ? undefined : await openLink(context, peer, whole, webPort)
+  const url =
+    webPort === undefined ? undefined : await openLink(context, peer, fetchers, whole, webPort)
   const publisher = { peerId: peer.host.peerId, addrs: peer.host.addrs() }
   await report.printTickets(publisher, { name, isBundled, isNeeded: true })
-  if (link !== undefined) await printLink(context, report, link)
-  else if (report.isForPeople) context.noteAsIs(`note: ${WEB_HINT}`)
+  // On a terminal the link comes last, because its QR code fills the screen.
+  const isLinkLast = report.isForPeople && context.out.isTTY
+  if (url !== undefined && !isLinkLast) await printLink(context, report, url)
+  if (url === undefined && report.isForPeople) context.noteAsIs(`note: ${WEB_HINT}`)
   const code = report.finish()
   const { replicate, ttlMs } = context.settings.publish
   if (replicate > 0 || ttlMs > 0)
     context.noteAsIs('note: the settings publish.replicate and publish.ttl apply only to a node')
+  if (url !== undefined)
+    context.noteAsIs("note: this link isn't encrypted, so others on your network may intercept it")
   const from =
     stdinAt < 0 ? 'your files from their current location' : 'its input from a temporary file'
   context.noteAsIs(
     `note: this is a temporary peer. It stores nothing, and serves ${from} until you press Ctrl-C`,
   )
+  if (url !== undefined && isLinkLast) await printLink(context, report, url)
   const redrawing = setInterval(() => fetchers.draw(), REDRAW_MS)
   if (!signal.aborted) await once(signal, 'abort')
   clearInterval(redrawing)
@@ -127,6 +133,7 @@ async function spool(context: CommandContext): Promise<PathSource> {
 async function openLink(
   context: CommandContext,
   peer: TemporaryPeer,
+  fetchers: Fetchers,
   { cid, name }: { cid: CID; name: string },
   port: number,
 ): Promise<string> {
@@ -135,11 +142,10 @@ async function openLink(
     cid,
     name: name || 'download',
     load: peer.load,
-    onSent: (address) => {
-      if (context.json) context.value({ event: 'downloaded', address })
-      else context.noteAsIs(`${address} has downloaded it with a browser`)
-    },
+    onSent: (bytes, address) => fetchers.sentToBrowser(bytes, address),
+    onDownloaded: (address) => fetchers.downloaded(address),
   })
+  fetchers.link = link
   context.onClose(() => link.close())
   // The link is reachable wherever the peer is.
   const ips = context.settings.network.listen.map((addr) => addr.split('/')[2]!)
@@ -152,11 +158,8 @@ async function printLink(context: CommandContext, report: PublishReport, url: st
   else if (!report.isForPeople) context.noteAsIs(`link ${url}`)
   else {
     const { qrCode } = await import('../output/qr-code.js')
-    context.line(`link ${url}\n${qrCode(url)}`)
+    context.line(`link ${url}\n${qrCode(url, context)}`)
   }
-  context.noteAsIs(
-    "note: this link isn't encrypted, so others on your network may see it and what is downloaded",
-  )
 }
 
 function warn(context: CommandContext, path: string, error: unknown): void {
@@ -169,15 +172,21 @@ function warn(context: CommandContext, path: string, error: unknown): void {
 }
 
 /**
- * Reports which peers are downloading from this temporary peer. It can't tell when a download is
+ * Reports who is downloading from this temporary peer. It can't tell when a peer's download is
  * complete, because a peer may get most of its data from other downloaders.
  */
 class Fetchers {
+  /** The link for browsers, if there is one. */
+  link: { readonly clients: number } | undefined
   readonly #context: CommandContext
   readonly #host: Host
   /** The connected peers that have fetched any data, by peer id. */
   readonly #active = new Map<string, { label: string; sentBytes: number }>()
-  #peers = 0
+  /** The ids of all peers, and the IP addresses of all browsers, that were sent any data. */
+  readonly #peers = new Set<string>()
+  readonly #browsers = new Set<string>()
+  /** Number of complete downloads by browsers. */
+  #downloads = 0
   #sentBytes = 0
   #isFinished = false
 
@@ -193,17 +202,36 @@ class Fetchers {
     this.#sentBytes += bytes
   }
 
+  sentToBrowser(bytes: number, address: string): void {
+    this.#browsers.add(address)
+    this.#sentBytes += bytes
+  }
+
+  downloaded(address: string): void {
+    this.#browsers.add(address)
+    this.#downloads++
+    this.#report({ event: 'downloaded', address }, `${address} has downloaded it with a browser`)
+  }
+
   draw(): void {
-    const connected = count(this.#active.size, 'fetcher')
+    const connected = count(this.#active.size + (this.link?.clients ?? 0), 'fetcher')
     const sent = `${connected} connected, ${humanBytes(this.#sentBytes)} sent`
-    this.#context.progress.waiting(this.#peers === 0 ? 'waiting for someone to fetch it' : sent)
+    const isUnused = this.#peers.size + this.#browsers.size === 0
+    this.#context.progress.waiting(isUnused ? 'waiting for someone to fetch it' : sent)
   }
 
   finish(): void {
-    const [peers, sentBytes] = [this.#peers, this.#sentBytes]
+    const [peers, browsers] = [this.#peers.size, this.#browsers.size]
+    const [downloads, sentBytes] = [this.#downloads, this.#sentBytes]
+    const receivers = [
+      ...(peers > 0 || browsers === 0 ? [count(peers, 'peer')] : []),
+      ...(browsers > 0
+        ? [`${count(browsers, 'browser')} (${count(downloads, 'complete download')})`]
+        : []),
+    ]
     this.#report(
-      { event: 'stopped', peers, sentBytes },
-      `stopped serving; sent ${humanBytes(sentBytes)} to ${count(peers, 'peer')}`,
+      { event: 'stopped', peers, sentBytes, ...(this.link && { browsers, downloads }) },
+      `stopped serving; sent ${humanBytes(sentBytes)} to ${receivers.join(' and ')}`,
     )
     this.#isFinished = true
   }
@@ -213,7 +241,7 @@ class Fetchers {
     const ip = addr.replace(/^\/ip6zone\/[^/]+/, '').split('/')[2] ?? peerId
     const fetcher = { label: name === undefined ? ip : `${shown(name)} (${ip})`, sentBytes: 0 }
     this.#active.set(peerId, fetcher)
-    this.#peers++
+    this.#peers.add(peerId)
     this.#report({ event: 'fetching', peerId, addr, name }, `${fetcher.label} is fetching`)
     return fetcher
   }

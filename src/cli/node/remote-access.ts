@@ -3,14 +3,14 @@ import type { DriveAddress } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 
 /**
- * Returns the lines to print: a QR code, the drive's address, and how to deal with the browser's
- * certificate warning.
+ * Returns the lines to print: how to deal with the browser's certificate warning, the drive's
+ * address, and a QR code. The code fills the screen, so it comes last.
  *
  * @param login returns the URL fragment of a new login, such as `#login=…`. If omitted, the lines
  *   contain no secrets
  */
 export async function remoteAccessLines(
-  context: Pick<CommandContext, 'bold'>,
+  context: Pick<CommandContext, 'bold' | 'colors' | 'out'>,
   { url, ca, otherUrls }: DriveAddress,
   login?: () => string | Promise<string>,
 ): Promise<string[]> {
@@ -19,10 +19,6 @@ export async function remoteAccessLines(
   // separate ones.
   const address = async () => (login === undefined ? url : `${url}/${await login()}`)
   return [
-    qrCode(await address()),
-    `On your network ${context.bold(await address())}`,
-    ...(otherUrls.length > 0 ? [`Also at ${otherUrls.join(', ')}`] : []),
-    ...(login ? ['The QR code and the link each log you in once, and expire after an hour.'] : []),
     ...(ca === ''
       ? []
       : [
@@ -30,5 +26,9 @@ export async function remoteAccessLines(
           `To get rid of the warning, open ${url}/#trust. The SHA-256 fingerprint is`,
           `  ${ca}`,
         ]),
+    ...(login ? ['The QR code and the link each log you in once, and expire after an hour.'] : []),
+    ...(otherUrls.length > 0 ? [`Other addresses: ${otherUrls.join(', ')}`] : []),
+    `On your network ${context.bold(await address())}`,
+    qrCode(await address(), context),
   ]
 }

@@ -337,7 +337,7 @@ async function announceReady(
   if (remote !== undefined) {
     const login = out.isTTY ? () => new URL(node.createLogin()).hash : undefined
     // Print this last, because the QR code fills the screen.
-    lines.push('', ...(await remoteAccessLines(context, remote, login)), '')
+    lines.push('', ...(await remoteAccessLines(context, remote, login)))
   }
   lines.push(READY_LINE)
   for (const line of lines) context.line(line)

@@ -50,7 +50,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   ],
   publish: [
     'A CID is announced to other peers, so it is not a secret: anyone who can reach this node can fetch what you publish.',
-    'Unless a node is running on this machine, and always with --serve or --web, the command runs as a temporary peer: it stores nothing, and serves the files in place until Ctrl-C.',
+    'Unless a node is running on this machine, and always with --serve or --web, the command runs as a temporary peer: it stores nothing, and serves the files in place until Ctrl-C. If your node is stopped, -q, -Q and --json fail instead, unless you add --serve, --web or --store.',
     'With -r, hidden files and files listed in a .dpsignore are skipped. That file uses .gitignore syntax, and applies even with --hidden. A path given on the command line is always published.',
   ],
   policy: [

@@ -36,6 +36,8 @@ import { browserNameOf } from './browser-names.js'
 
 /** Lifetime of a login code. The node prints one at startup, so users need some time to open it. */
 const LOGIN_MS = HOUR_MS
+/** With 192 bits, a login link and its QR code still fit on a terminal of 24 lines. */
+const LOGIN_CODE_BYTES = 24
 /** Maximum number of unused login codes. Beyond this, the oldest code is dropped. */
 const CODES_MAX = 64
 /** Idle timeout of a session: it expires after this long without a request. */
@@ -153,7 +155,7 @@ export class BrowserSessions {
    * @param onUsed called when a browser redeems the code
    */
   createLogin(onUsed: () => void = () => {}): Login {
-    const code = newSecret()
+    const code = randomBytes(LOGIN_CODE_BYTES).toString('base64url')
     const expiresMs = this.#components.clock.now() + LOGIN_MS
     this.#logins.set(hash(code), { expiresMs, onUsed })
     return { code, expires: new Date(expiresMs) }
