@@ -582,6 +582,14 @@ groups:
           summary: "A pin from before version 0.4.0 lets anyone fetch a private file of the drive."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsPinsIncomplete
+        expr: max by (job, code) (dps_problem{code="pins-incomplete"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "Pins have lost data together with a disk, because they have no redundancy."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsPublishedCopiesMissing
         expr: max by (job, code) (dps_problem{code="published-copies-missing"}) > 0
         for: 30s

@@ -18,6 +18,8 @@ export interface ListedDisk {
   capacityBytes?: number
   /** True if the disk is considered lost, so its files are fetched again from other nodes. */
   isLost?: boolean
+  /** Set for a pin store: the peer id of the disk member whose physical disk it is on. */
+  pinsOf?: string
 }
 
 export type DiskListFile = MirroredFile<FormatStamp & { disks: ListedDisk[] }>
@@ -51,14 +53,18 @@ export async function readDiskList(
 }
 
 /**
- * Lists a node's disks, excluding the one inside its data directory.
+ * Lists a node's disks and pin stores, excluding the disk inside its data directory.
  *
  * @param root the data directory
  * @throws the same errors as {@link readDiskList}
  */
-export async function otherDisks(root: string): Promise<{ id: string; path: string }[]> {
+export async function otherDisks(root: string): Promise<(ListedDisk & { id: string })[]> {
   const { disks = [] } = await readDiskList(diskListFileOf(join(root, 'disks.json')))
   return disks
     .filter(({ path }) => isAbsolute(path))
-    .map(({ id = '', path }) => ({ id, path: resolve(root, path) }))
+    .map(({ id = '', path, pinsOf }) => ({
+      id,
+      path: resolve(root, path),
+      ...(pinsOf && { pinsOf }),
+    }))
 }

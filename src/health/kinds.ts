@@ -896,6 +896,17 @@ const KINDS = {
     hint: ({ cid }) =>
       `if it is meant to be public, publish the file again. Otherwise run on that machine: dps-node pin rm ${cid}`,
   }),
+  'pins-incomplete': node<{ count: number; cid: string }>({
+    summary: 'Pins have lost data together with a disk, because they have no redundancy.',
+    title: 'Some pins are incomplete',
+    serviceId: 'files',
+    notifiedWith: DISK_OUTAGES,
+    action: 'review',
+    message: ({ count, cid }) =>
+      `the pin ${cid} is incomplete, because part of it was on a disk that is missing or damaged${count > 1 ? `. ${count} pins are incomplete in total` : ''}`,
+    hint: ({ cid }) =>
+      `bring the disk back, or publish the files again. To fetch them from other peers, run: dps-node verify --repair; to give this one up, run: dps-node pin rm ${cid}`,
+  }),
   'published-copies-missing': node<{
     count: number
     cid: string

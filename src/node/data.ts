@@ -22,6 +22,7 @@ import {
   type CopyKeeperComponents,
   ExposedPins,
   FilesService,
+  IncompletePins,
   IpfsContents,
   ipfsAnnouncer,
   NameResolver,
@@ -73,7 +74,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const isNameKey = (digest: Digest): boolean => orders.names.announces(digest)
   const swarm = host && swarmOf(environment, { ...init, host, isNameKey }, wrapSession)
   const network = swarm?.network ?? offlineNetwork(settings.dataDir, wrapSession)
-  const shared = { store, references, known, hashes, network, peerId }
+  const shared = { store, pinStore: store.pins, references, known, hashes, network, peerId }
   const { metadata, cluster, clock, feed, history, memberKeys } = metadataParts
   const cache = new CachedContents({
     metadata,
@@ -91,6 +92,10 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     connectedPeers: () => host?.peers().map(({ peerId }) => peerId) ?? [],
   })
   const exposedPins = new ExposedPins({ references, metadata, log })
+  const incompletePins = new IncompletePins(
+    { store, references, disks: storage.disks, table: tableOf(environment, 'pin-check'), log },
+    { isOffline: settings.offline },
+  )
   const orders = copyKeeperOf(environment, init, swarm && host && { ...swarm, host }, () => files)
   const files: FilesService = new FilesService({
     ...shared,
@@ -112,6 +117,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     history,
     memberKeys,
     files,
+    copies: store.copies,
     meta,
     log,
     lazy,
@@ -132,6 +138,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   })
   const parts: Part[] = [
     cache,
+    incompletePins,
     ...vaultReading.parts,
     ...(swarm?.parts ?? []),
     files,
@@ -156,6 +163,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     orders,
     privacy,
     exposedPins,
+    incompletePins,
     cache,
     ipfs: ipfs.contents,
     paths,
@@ -269,7 +277,7 @@ function copyKeeperOf(
     settings.diskOf === undefined && (members.isMember(peer) || allow.includes(peer))
   const sign = (bytes: Uint8Array) => identity.privateKey.sign(bytes)
   const content = {
-    damageVersion: () => `${disks.quarantinedCount} ${disks.areReadable}`,
+    damageVersion: () => `${disks.quarantinedCount} ${disks.version}`,
     complete: (cid, options) => files().complete(cid, options),
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
     unpin: (cid) => files().pinRemove(cid),
@@ -277,7 +285,7 @@ function copyKeeperOf(
   return new CopyKeeper(
     {
       ...content,
-      store,
+      store: store.pins,
       references,
       table,
       swarm,

@@ -7,11 +7,12 @@ import type { Host } from '../network/index.js'
 import {
   isUnreadable,
   memberDirOf,
+  PinStores,
   type ProtectedDisk,
   ProtectedDisks,
 } from '../protected-disks/index.js'
 import type { DurabilityPlane } from './durability.js'
-import type { Environment } from './environment.js'
+import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import { type NodeSettings, nodeNameOf } from './settings.js'
 import type { Storage } from './storage.js'
@@ -30,13 +31,14 @@ interface Planes {
 const NAME_CHARS_MAX = 54
 
 /**
- * Creates the service that runs a disk member for each protected disk, and registers it with the
- * machine report.
+ * Creates the service that runs a disk member for each protected disk and the one that keeps pins
+ * there, and registers them with the machine report.
  */
 export function protectedDisksOf(
-  { settings, peerId, clock, log, metrics }: Environment,
+  environment: Environment,
   { storage, host, metadataParts, durability }: Planes,
-): ProtectedDisks {
+): { protectedDisks: ProtectedDisks; pinStores: PinStores } {
+  const { settings, peerId, clock, log, metrics } = environment
   const { spawnDiskMember, dataDir } = settings
   const { cluster, members, reports, machine } = metadataParts
   const { drains, collector, overview } = durability
@@ -46,12 +48,25 @@ export function protectedDisksOf(
       spawnDiskMember(memberSettings(settings, peerId, disk, disks)))
   const runtime = host && spawn && { spawn, connect: host.connect.bind(host) }
   const offline = settings.offline && spawn ? { spawn } : undefined
-  const disks = new ProtectedDisks(
+  const pins = new PinStores(
+    {
+      disks: storage.disks,
+      references: storage.references,
+      protectedDisks: () => disks.forPins(),
+      state: () => cluster.metadata.read({ stale: true }).catch(() => undefined),
+      onMembersChange: (listener) => members.onChange(() => disks.isActive && listener()),
+      table: tableOf(environment, 'pin-stores'),
+      log,
+    },
+    { peerId, isOffline: settings.offline },
+  )
+  const disks: ProtectedDisks = new ProtectedDisks(
     {
       cluster,
       members,
       reports,
       disks: storage.disks,
+      pins,
       drains,
       collector,
       overview,
@@ -63,6 +78,7 @@ export function protectedDisksOf(
     { peerId, dataDir },
   )
   machine.protectedDisks = disks
+  machine.pinStores = pins
   metrics.gauge({
     name: 'dps_disk_free_bytes',
     help: 'Space left for files on each working disk of this machine, protected or not.',
@@ -77,7 +93,7 @@ export function protectedDisksOf(
         gauge.set({ disk: id }, leftBytes)
     },
   })
-  return disks
+  return { protectedDisks: disks, pinStores: pins }
 }
 
 /**

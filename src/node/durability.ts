@@ -233,6 +233,8 @@ export function durabilityPlane(
       },
       isLowOnSpace: () => {
         const own = reports.of(peerId)
+        // The drive may need the space of the garbage and the cache on a protected disk.
+        if (metadataParts.machine.pinStores?.isCrowding) return true
         return own !== undefined && isLowOnSpace(own)
       },
       isShort: () => {

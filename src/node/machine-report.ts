@@ -13,7 +13,7 @@ import {
 } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import type { Metrics } from '../observability/index.js'
-import type { ProtectedDisks } from '../protected-disks/index.js'
+import type { PinStores, ProtectedDisks } from '../protected-disks/index.js'
 import type { Disks } from '../store/index.js'
 
 export interface MachineReporterComponents {
@@ -33,6 +33,8 @@ export class MachineReporter {
   space: () => SpaceUse | undefined = () => undefined
   /** The service for protected disks. Assigned once it has been created. */
   protectedDisks: Pick<ProtectedDisks, 'isActive' | 'isAwaited' | 'withoutMember'> | undefined
+  /** The stores for pins on those disks. Assigned at the same time. */
+  pinStores: Pick<PinStores, 'isCrowding' | 'facts'> | undefined
   readonly #components: MachineReporterComponents
   readonly #version: string
   readonly #rates = new Map<string, { bytes: number; atMs: number }>()

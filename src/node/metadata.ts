@@ -335,7 +335,7 @@ async function ownReport(
   storage: Storage,
   members: ClusterMembers,
 ): Promise<Omit<OwnReport, 'servedBytes' | 'provenRanges' | 'machine'>> {
-  const { usedBytes, leftBytes, capacityBytes: ownBytes } = await storage.store.stats()
+  const { usedBytes, leftBytes, capacityBytes: ownBytes } = await storage.store.copies.stats()
   const given = members.records.find((record) => record.peerId === peerId)?.capacityBytes
   const capacityBytes = Math.min(ownBytes, given || ownBytes)
   const freeBytes = Math.max(0, Math.min(leftBytes, capacityBytes - usedBytes))

@@ -71,7 +71,7 @@ import { ClusterPins, type FilesService } from '../publishing/index.js'
 import { nodeIdOf } from '../raft/index.js'
 import type { FilesNetwork } from '../read/index.js'
 import { HistoryArchive, KeptBranches } from '../recovery/index.js'
-import type { ChunkStore, MetaDb, References } from '../store/index.js'
+import type { ChunkStore, ChunkStoreView, MetaDb, References } from '../store/index.js'
 import { type ClusterNode, isTransactionClosed, Writes } from '../write/index.js'
 import { tableOf } from './environment.js'
 import type { MachineReporter } from './machine-report.js'
@@ -94,6 +94,10 @@ export interface NamespacePartsInit {
   files: FilesService
   meta: MetaDb
   store: ChunkStore
+  /** The view of `store` for the files that the cluster places on this node. */
+  copies: ChunkStoreView
+  /** The view of `store` for kept folders. */
+  pinStore: ChunkStoreView
   references: References
   network: FilesNetwork
   known: KnownFiles
@@ -169,12 +173,12 @@ const SETTLE_TIMEOUT_MS = 20_000
  */
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
-  const { files, known, hashes, feed, history, memberKeys, nodes, userDelays } = init
+  const { files, known, hashes, feed, history, memberKeys, nodes, userDelays, copies } = init
   const placementSync: PlacementSync = new PlacementSync(
     {
       metadata,
       references,
-      store,
+      store: copies,
       network,
       log,
       table: tableOf(init, 'placements'),
@@ -187,7 +191,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     {
       metadata,
       references,
-      store,
+      store: copies,
       hashes,
       network,
       ...(userDelays && { userDelays }),
@@ -198,7 +202,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     { peerId },
   )
   const formerSlices = new FormerSlices(
-    { metadata, references, store, hashes, network, log, placementSync },
+    { metadata, references, store: copies, hashes, network, log, placementSync },
     { peerId },
   )
   const janitor = namespaceJanitor({
@@ -213,7 +217,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const writes = new Writes({
     metadata,
     references,
-    store,
+    store: copies,
     network,
     files,
     nodes,
@@ -269,7 +273,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     metadata,
     feed,
     references,
-    store,
+    store: init.pinStore,
     hashes,
     network,
     log,

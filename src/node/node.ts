@@ -347,7 +347,12 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   const metadataParts = metadataPlane(environment, { storage, host, members, current })
   const data = dataPlane(environment, { storage, host, metadataParts })
   const durability = durabilityPlane(environment, { storage, host, metadataParts, data })
-  const protectedDisks = protectedDisksOf(environment, { storage, host, metadataParts, durability })
+  const { protectedDisks, pinStores } = protectedDisksOf(environment, {
+    storage,
+    host,
+    metadataParts,
+    durability,
+  })
   const planes = { storage, host, metadataParts, data, durability, protectedDisks }
   registerProblemSources(environment, planes)
   const { api, token, ...gateway } = await gatewayPlane(environment, { ...planes, askToStop })
@@ -361,7 +366,7 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
     ...durability.parts,
     ...gateway.parts,
     ...data.background,
-    ...(settings.offline ? [] : [protectedDisks.worker]),
+    ...(settings.offline ? [] : [protectedDisks.worker, pinStores.worker, pinStores.mover]),
     ...memoryParts(environment, storage),
     ...(metadataParts.automaticJoin === undefined ? [] : [metadataParts.automaticJoin]),
     gateway.ready,

@@ -53,6 +53,8 @@ export function registerProblemSources(environment: Environment, planes: Planes)
     data.paths.keptBranches,
     data.orders,
     data.exposedPins,
+    data.incompletePins,
+    metadataParts.machine.pinStores,
     collector,
     purged,
     monitor,

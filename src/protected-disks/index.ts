@@ -20,4 +20,5 @@ export {
   isUnreadable,
 } from './fan-out.js'
 export type { MemberMessage } from './member-process.js'
+export { PinStores } from './pin-stores.js'
 export { ProtectedDisks } from './protected-disks.js'

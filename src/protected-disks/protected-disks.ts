@@ -107,6 +107,7 @@ import {
 import type { DiskConnection } from './fan-out.js'
 import { layoutOf, type MachineLayout, SCHEMES } from './layout.js'
 import { MemberProcess, type RunningMember } from './member-process.js'
+import type { PinDisk, PinStores } from './pin-stores.js'
 import { rejoin } from './restore.js'
 
 export interface ProtectedDisksComponents {
@@ -115,6 +116,7 @@ export interface ProtectedDisksComponents {
   reports: Pick<NodeReports, 'of'>
   /** The disks that the host itself stores chunks on. */
   disks: Pick<Disks, 'list' | 'retire' | 'reattach'>
+  pins: Pick<PinStores, 'noteChange' | 'usedBytes' | 'empty' | 'areMoving'>
   drains: Pick<Drains, 'drain' | 'undrain'>
   collector: Pick<Collector, 'collect'>
   overview: Pick<ExtentOverview, 'index'>
@@ -295,7 +297,10 @@ export class ProtectedDisks {
     const member: MemberProcess = new MemberProcess(
       {
         spawn,
-        onChange: () => this.worker.wake(),
+        onChange: () => {
+          this.worker.wake()
+          this.#components.pins.noteChange()
+        },
         log,
       },
       { restarts: offline === undefined },
@@ -319,6 +324,7 @@ export class ProtectedDisks {
 
   #save(changes: Partial<DiskListContent> = {}): Promise<void> {
     this.#list = { ...this.#list, ...changes }
+    this.#components.pins.noteChange()
     return this.#saving.run(() => saveDiskList(this.#dataDir, this.#list))
   }
 
@@ -356,6 +362,35 @@ export class ProtectedDisks {
 
   /** Lists all disks of the machine, starting with the host's own disks. */
   async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
+    const { pins } = this.#components
+    const [all, pinned] = await Promise.all([this.#listForDrive(options), pins.usedBytes(options)])
+    return all.map((info) => {
+      const disk = this.#list.disks.find(({ peerId = '' }) => diskIdOfMember(peerId) === info.id)
+      // A disk without a capacity has not reported yet, or is not working.
+      const bytes = (info.capacityBytes > 0 && pinned.get(disk?.peerId ?? '')) || 0
+      const capacityBytes = info.capacityBytes + (disk?.capacityBytes ? 0 : bytes)
+      return { ...info, usedBytes: info.usedBytes + bytes, capacityBytes }
+    })
+  }
+
+  /** Lists the protected disks that can hold pins. It includes those that are missing. */
+  forPins(): PinDisk[] {
+    const absent = this.#unlisted().filter(({ isReplaced }) => !isReplaced)
+    const listed = this.#list.disks.flatMap((disk): PinDisk | [] => {
+      const { peerId, path, capacityBytes } = disk
+      if (peerId === undefined) return []
+      const { usedBytes, capacityBytes: totalBytes } = this.#infoOf(disk)
+      const isPresent = this.#components.offline || this.#runningOn(disk)?.peerId === peerId
+      const isWorking = Boolean(isPresent) && this.#problemOf(disk) === undefined
+      const state = disk === this.#retiring ? 'retiring' : isWorking ? 'ok' : 'failed'
+      return { peerId, path, state, usedBytes, totalBytes, limitBytes: capacityBytes }
+    })
+    const none = { state: 'failed', usedBytes: 0, totalBytes: 0, limitBytes: 0 } as const
+    return [...listed, ...absent.map(({ peerId, path }) => ({ peerId, path, ...none }))]
+  }
+
+  /** Like {@link list}, but without the space of pins, which the drive can't use. */
+  async #listForDrive(options: AbortOptions): Promise<DiskInfo[]> {
     const own = await this.#components.disks.list(options)
     const current = await Promise.all(this.#list.disks.map((disk) => this.#check(disk, options)))
     const listed = current.map((info) => {
@@ -824,8 +859,13 @@ export class ProtectedDisks {
           schemeText(capacityOf(after).scheme) !== schemeText(before.policyOf(DEFAULT_POLICY))
         checkSpace(after, isRewritten ? 'rewrite' : 'move')
         yield { path, movedBytes, isEmpty: false, change: changeOf(before, after) }
-        for await (movedBytes of this.#empty(peerId!, options))
+        for await (movedBytes of this.#components.pins.empty(peerId!, options))
           yield { path, movedBytes, isEmpty: false }
+        const pinnedBytes = movedBytes
+        for await (const bytes of this.#empty(peerId!, options)) {
+          movedBytes = pinnedBytes + bytes
+          yield { path, movedBytes, isEmpty: false }
+        }
       }
       if (isMember)
         await cluster.remove(peerId!, { ...options, force: !isWorking, revocation: 'invitations' })
@@ -1091,8 +1131,8 @@ export class ProtectedDisks {
       options,
     ))
     for await (const _ of collector.collect(options));
-    if (!isDrained) return false
-    // The remaining data, such as pins, belongs only to this node and moves to the data directory.
+    if (!isDrained || (await this.#components.pins.areMoving(options))) return false
+    // The remaining data belongs only to this node, and moves to the data directory.
     for (const { path } of legacy)
       for await (const _ of disks.retire(path, { ...options, mustBeOpen: true }));
     return true
@@ -1101,7 +1141,7 @@ export class ProtectedDisks {
   /** Returns the space on the host's own disks, and on each protected disk. */
   async #rooms(options: AbortOptions): Promise<{ host: Room; disks: Room[] }> {
     const own = (await this.#components.disks.list(options)).filter((disk) => !this.#isListed(disk))
-    const all = await this.list(options)
+    const all = await this.#listForDrive(options)
     const absent = this.#unlisted().filter(({ isReplaced }) => !isReplaced)
     const rooms = [
       ...this.#list.disks.map(({ path }) =>

@@ -20,6 +20,7 @@ export {
 } from './copies/name-resolver.js'
 export { SeenNames } from './copies/seen-names.js'
 export { ExposedPins } from './exposed-pins.js'
+export { IncompletePins } from './incomplete-pins.js'
 export { BitswapBlocks } from './ipfs/bitswap-blocks.js'
 export { BitswapServer } from './ipfs/bitswap-server.js'
 export { GatewayBlocks } from './ipfs/gateway-blocks.js'

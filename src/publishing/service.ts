@@ -78,7 +78,7 @@ import {
   readStoredFile,
   type StatResult,
 } from '../read/index.js'
-import type { ChunkStore, Lease, References } from '../store/index.js'
+import type { ChunkStore, ChunkStoreView, Lease, References } from '../store/index.js'
 import type { CopyKeeper, WithdrawalReport } from './copies/keeper.js'
 import type { PrivacyGuard } from './privacy-guard.js'
 import { Publisher } from './publish.js'
@@ -97,6 +97,11 @@ const PENDING = 'pending'
 
 export interface FilesComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'getPart' | 'stats'>
+  /**
+   * Takes publications, pins and downloads from outside the cluster.
+   * @default `store`
+   */
+  pinStore?: ChunkStoreView
   references: Pick<
     References,
     | 'pin'
@@ -164,7 +169,8 @@ export class FilesService {
     const fetchSlabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
     this.#slabs = [publishSlabs, fetchSlabs]
     const running = this.#running
-    this.#publisher = new Publisher({ ...components, running, slabs: publishSlabs })
+    const store = components.pinStore ?? components.store
+    this.#publisher = new Publisher({ ...components, store, running, slabs: publishSlabs })
     this.#fetcher = new Fetcher({ ...components, running, slabs: fetchSlabs })
   }
 
@@ -405,7 +411,10 @@ export class FilesService {
       ...options
     }: { lease: Lease; signal: AbortSignal; from?: Pick<FetchOptions, 'root' | 'membersOnly'> },
   ): Promise<void> {
-    await this.#withSession(cid, from, (session) => this.#fetcher.complete(cid, session, options))
+    const into = await this.#storeFor(cid)
+    await this.#withSession(cid, from, (session) =>
+      this.#fetcher.complete(cid, session, { ...options, into }),
+    )
   }
 
   /**
@@ -424,10 +433,18 @@ export class FilesService {
 
   /** Fetches one chunk or manifest from peers again, to replace a corrupt local copy. */
   async refetch(cid: CID, options: FetchOptions = {}): Promise<void> {
+    const into = await this.#storeFor(options.root ?? cid)
     await this.#withSession(cid, options, (session) =>
-      this.#fetcher.loadBlock(cid, session, undefined, options),
+      this.#fetcher.loadBlock(cid, session, undefined, { ...options, into }),
     )
-    await this.#components.store.barrier(options)
+    await into.barrier(options)
+  }
+
+  /** Returns the store that takes the missing blocks of a root. */
+  async #storeFor(root: CID): Promise<FilesComponents['store'] | ChunkStoreView> {
+    const { store, pinStore = store, references, isOfCluster } = this.#components
+    const isPin = pinStore !== store && (await references.pinOf(root)) !== undefined
+    return isPin && !(await isOfCluster?.(root)) ? pinStore : store
   }
 
   /**

@@ -115,9 +115,14 @@ export class FetchRun {
    */
   async root(cid: CID, signal: AbortSignal): Promise<FetchedRoot> {
     if (kindOf(cid) === 'chunk') {
-      const [here] = await this.#components.store.has([digestOf(cid)], { lease: this.#lease })
+      const { store } = this.#components
+      const [digest, options] = [digestOf(cid), { lease: this.#lease }]
+      const [here] = await store.has([digest], options)
       const bytes = await this.load(cid, { signal })
       if (!here) this.fetchedBytes = bytes.length
+      // The chunk may have been read from a disk that doesn't count for this store.
+      if (!here && !(await store.has([digest]))[0])
+        await store.put([{ digest, kind: 'chunk', bytes }], options)
       return { kind: 'file', sizeBytes: bytes.length }
     }
     const root = await openRoot(cid, this.load, { signal })

@@ -48,6 +48,11 @@ export const FETCH_TIMEOUT_MS = 30_000
 
 export interface FetcherComponents extends FetchRunComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
+  /**
+   * Takes pins, and the cache of whole files that the cluster doesn't have.
+   * @default `store`
+   */
+  pinStore?: FetcherComponents['store']
   references: Pick<
     References,
     'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin' | 'arePublic'
@@ -98,6 +103,8 @@ export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
    * if `ahead` is set.
    */
   cache?: CacheWrites | undefined
+  /** Takes the bytes instead of the default store, unless `cache` or `ahead` is set. */
+  into?: Pick<ChunkStore, 'put'> | undefined
   /** If true, the fetched block is not stored. */
   isTransient?: boolean
 }
@@ -136,8 +143,12 @@ export class Fetcher {
         const isOptional = options.pin === undefined
         if (isOptional && (await this.#components.isCacheable?.(options.root ?? cid)) === false)
           return await push(await this.#summaryOnly(cid, { ...options, signal }))
-        const cache = isOptional ? new CacheWrites(this.#components.store) : undefined
-        const store = cache ?? this.#components.store
+        const { store: ownStore, pinStore = ownStore, isOfCluster } = this.#components
+        const isOfDrive =
+          isOptional && (options.membersOnly || (await isOfCluster?.(options.root ?? cid)))
+        const into = isOfDrive ? ownStore : pinStore
+        const cache = isOptional ? new CacheWrites(into) : undefined
+        const store = cache ?? into
         const note = () => isOptional && noteCached?.(options.root ?? cid)
         note()
         const init = { ttlMs: LEASE_TTL_MS, purpose: 'get', subject, isOptional }
@@ -159,7 +170,7 @@ export class Fetcher {
         const session = reused.offering(guard ? guarded(noting, guard) : noting)
         try {
           const run = new FetchRun(
-            (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
+            (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache, into }),
             {
               ...this.#components,
               store: withHas(store, reused.recording(store)),
@@ -274,11 +285,12 @@ export class Fetcher {
   async complete(
     cid: CID,
     session: ContentSession,
-    { lease, signal }: { lease: Lease; signal: AbortSignal },
+    options: { lease: Lease; signal: AbortSignal; into?: FetcherComponents['store'] },
   ): Promise<number> {
+    const { lease, signal, into = this.#components.store } = options
     const run = new FetchRun(
-      this.loader(session, lease),
-      this.#components,
+      (block, where) => this.loadBlock(block, session, lease, { ...where, into }),
+      { ...this.#components, store: into },
       session,
       lease,
       () => undefined,
@@ -343,7 +355,8 @@ export class Fetcher {
     const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
     if (options.ahead && room) this.#keepLater(cid, bytes)
     else {
-      const into = options.cache ?? (options.ahead ? new CacheWrites(store) : store)
+      const into =
+        options.cache ?? (options.ahead ? new CacheWrites(store) : (options.into ?? store))
       await into.put([{ digest: digestOf(cid), kind: kindOf(cid), bytes }], {
         ...(signal && { signal }),
         ...(lease && { lease }),

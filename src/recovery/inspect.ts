@@ -185,7 +185,9 @@ function isSafeWhileStopped(view: View, { peerId, others }: MembershipFacts) {
 export async function addedDisksInUse(dataDir: string): Promise<string[]> {
   const absent = await absentDisks(DataDir.pathsOf(dataDir))
   const listed = await otherDisks(dataDir).catch(() => [])
-  return listed.filter(({ id }) => absent.every((each) => each.id !== id)).map(({ path }) => path)
+  return listed
+    .filter(({ id, pinsOf }) => !pinsOf && absent.every((each) => each.id !== id))
+    .map(({ path }) => path)
 }
 
 /** Estimates the space of a node that has no files, or returns undefined if it is unknown. */

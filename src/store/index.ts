@@ -24,6 +24,7 @@ export {
   diskBytesOf,
   keptBack,
   releaseBallast,
+  type SharedSpace,
   TIGHT_BYTES,
   unknownSizeError,
 } from './data-dir/disk-space.js'
@@ -36,10 +37,11 @@ export {
   type DiskInfo,
   Disks,
   goneMeanwhile,
+  type PinStoreInfo,
   type RetireOptions,
   type RetireProgress,
 } from './multi-disk/disks.js'
-export type { FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'
+export type { ChunkStoreView, DiskGroup, FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'
 export { type DriveLocation, isOnDriveOf, locationOf } from './multi-disk/physical-drives.js'
 export { type MetaDb, openMeta } from './references/meta.js'
 export { claimsOf, copyName, ENDED_AT, OWNER, type PinClaim } from './references/pin-claims.js'

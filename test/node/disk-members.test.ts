@@ -32,6 +32,7 @@ async function host(mode: 'offline' | 'runtime') {
     cluster: { brief: () => ({ id: 'mine' }) },
     members: { records: [] },
     reports: { of: () => report },
+    pins: { noteChange: () => {} },
     clock: Date,
   }
   const disks = new ProtectedDisks({ ...components, [mode]: { spawn }, log: silentLog } as never, {

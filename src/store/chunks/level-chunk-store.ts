@@ -29,7 +29,12 @@ import {
 } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
-import { BALLAST_BYTES, DiskSpace, type SpaceCheck } from '../data-dir/disk-space.js'
+import {
+  BALLAST_BYTES,
+  DiskSpace,
+  type SharedSpace,
+  type SpaceCheck,
+} from '../data-dir/disk-space.js'
 import { StallWatch } from '../data-dir/stall-watch.js'
 import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
@@ -93,6 +98,8 @@ export interface LevelChunkStoreInit {
    * @default 0
    */
   capacityBytes?: number
+  /** Set if another store uses the same disk. It replaces `capacityBytes`. */
+  shared?: () => SharedSpace
   /**
    * Maximum size, in bytes, of the ballast file, which is deleted when opening the store needs
    * space. 0 disables it.
@@ -200,6 +207,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       path: init.path,
       reserveBytes: init.reserveBytes,
       capacityBytes: init.capacityBytes ?? 0,
+      shared: init.shared,
       ballastBytes: init.ballastBytes ?? BALLAST_BYTES,
     })
     this.#databases = new Databases(
@@ -767,7 +775,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
     const freeBytes = await this.#space.freeBytes()
     const capacityBytes =
-      this.#init.capacityBytes || usedBytes + (this.#space.hasUnknownSize ? 0 : freeBytes)
+      this.#space.capacityBytes || usedBytes + (this.#space.hasUnknownSize ? 0 : freeBytes)
     const { reserveBytes } = this.#space
     const leftBytes = Math.max(0, Math.min(freeBytes - reserveBytes, capacityBytes - usedBytes))
     return { ...this.#totals(), usedBytes, freeBytes, leftBytes, capacityBytes }

@@ -117,7 +117,7 @@ export class DiskList {
 
 /** Returns the added disks that are in none of the listed folders. Nothing is modified. */
 export async function absentDisks(paths: ListPaths): Promise<ListedDisk[]> {
-  const added = (await loadList(paths)).disks.filter((disk) => !isInDataDir(disk))
+  const added = (await loadList(paths)).disks.filter((disk) => !isInDataDir(disk) && !disk.pinsOf)
   const ids = await Promise.all(added.map(({ path }) => diskIdOf(path)))
   return added.filter(({ id }) => !ids.includes(id))
 }

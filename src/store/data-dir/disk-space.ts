@@ -75,6 +75,7 @@ const HEADROOM_SHARE = 0.25
 const HEADROOM_BYTES_MAX = 1024 * 1024 * 1024
 /** Bytes by which a rewrite that frees space may exceed a configured capacity: one extent. */
 const OVERDRAFT_BYTES = 64 * 1024 * 1024
+const UNPIN = 'add a disk, or remove pins; to list them, run: dps-node pin ls'
 const CHECK_EVERY_BYTES = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 500
 const USED_EVERY_MS = 2000
@@ -125,8 +126,18 @@ export interface SpaceCheck {
   reserveShare?: number | undefined
 }
 
+/** What a store must leave to another store on the same disk. */
+export interface SharedSpace {
+  /** Free space, in bytes, that puts must leave unused in addition to the reserve. */
+  keptBytes: number
+  /** Maximum total size of the chunks, in bytes. 0 means that only the disk size limits it. */
+  capacityBytes: number
+}
+
 export interface DiskSpaceInit {
   path: string
+  /** Set if the disk is shared. It replaces `capacityBytes`. */
+  shared?: (() => SharedSpace) | undefined
   /**
    * Free space, in bytes, that puts must leave unused. If undefined, it is derived from the size of
    * the disk.
@@ -183,7 +194,8 @@ export class DiskSpace {
     storedBytes: () => number,
     { isCache = false, reserveShare = 0 }: SpaceCheck = {},
   ): Promise<void> {
-    const { capacityBytes, path } = this.#init
+    const { path } = this.#init
+    const { capacityBytes } = this
     const headroomOf = (totalBytes: number) =>
       isCache ? Math.min(HEADROOM_BYTES_MAX, HEADROOM_SHARE * totalBytes) : 0
     this.#writtenAtMs = performance.now()
@@ -194,7 +206,7 @@ export class DiskSpace {
       throw new DiskFullError(
         `the store in ${path} is full: its capacity is ${humanBytes(capacityBytes)}`,
         {
-          hint: 'increase store.capacity, or run: dps-node gc',
+          hint: this.#init.shared ? UNPIN : 'increase store.capacity, or run: dps-node gc',
         },
       )
     }
@@ -214,8 +226,8 @@ export class DiskSpace {
     this.#checkedAtMs = Number.NEGATIVE_INFINITY
     throw new DiskFullError(
       `the disk holding ${path} is full: ${megabytes(this.#freeBytes)} free, of which ` +
-        `${megabytes(reserveBytes)} is reserved`,
-      { hint: 'free up space on that disk, or run: dps-node gc' },
+        `${megabytes(reserveBytes)} is reserved${this.#init.shared ? ' for the drive' : ''}`,
+      { hint: this.#init.shared ? UNPIN : 'free up space on that disk, or run: dps-node gc' },
     )
   }
 
@@ -242,7 +254,12 @@ export class DiskSpace {
    * call of {@link freeBytes}.
    */
   get hasUnknownSize(): boolean {
-    return !this.#isSizeKnown && this.#init.capacityBytes === 0
+    return !this.#isSizeKnown && this.capacityBytes === 0
+  }
+
+  /** Maximum total size of the chunks, in bytes. 0 means that only the disk size limits it. */
+  get capacityBytes(): number {
+    return (this.#init.shared?.() ?? this.#init).capacityBytes
   }
 
   /**
@@ -250,7 +267,8 @@ export class DiskSpace {
    */
   get reserveBytes(): number {
     const { reserveBytes = keptBack(this.#diskBytes).reserveBytes } = this.#init
-    return Math.max(reserveBytes, this.#heldBytes) + this.#owedBytes
+    const keptBytes = this.#init.shared?.().keptBytes ?? 0
+    return Math.max(reserveBytes, this.#heldBytes) + this.#owedBytes + keptBytes
   }
 
   /**

@@ -18,9 +18,13 @@
  * pass has read every chunk back from another disk, a separate index scan agrees, and no fault or
  * late put has occurred since that pass started. Only one disk can be retired at a time, and a
  * retirement doesn't survive a restart. See docs/internals/deletion.md.
+ *
+ * The list also has the pin stores on the machine's protected disks. They are opened, checked and
+ * retired like disks, but hold nothing that the cluster counts on, so their state is kept out of
+ * what the node reports about itself. See docs/internals/machines.md#pins.
  */
 
-import { stat } from 'node:fs/promises'
+import { mkdir, stat } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve, sep } from 'node:path'
 import {
   type AbortOptions,
@@ -61,7 +65,7 @@ import {
   markerFileOf,
   readMarker,
 } from '../data-dir/disk-list.js'
-import { releaseBallast, unknownSizeError } from '../data-dir/disk-space.js'
+import { releaseBallast, type SharedSpace, unknownSizeError } from '../data-dir/disk-space.js'
 import { type ProbeResult, probeFileSystem } from '../data-dir/file-system-probe.js'
 import { DISK } from '../data-dir/missing-files.js'
 import { isOnReadOnlyMount } from '../data-dir/mount-of.js'
@@ -133,6 +137,16 @@ export interface DiskInfo extends DriveState {
   hardware?: string | undefined
   /** Number of corrupt records and tables that were found on the disk. Absent if there were none. */
   errors?: number | undefined
+}
+
+/** The store for pins on a protected disk. */
+export interface PinStoreInfo {
+  /** Peer id of the disk's member. */
+  member: string
+  id: string
+  path: string
+  isOpen: boolean
+  facts: Fact[]
 }
 
 /** A disk as a scrub sees it. */
@@ -212,6 +226,8 @@ export class Disks implements Part {
   readonly serviceId = 'store'
   /** The combined chunk store of all open disks. */
   readonly chunks: JoinedChunkStore
+  /** Returns what the pin store on a member's disk must leave to that member. */
+  spaceBeside: (member: string) => SharedSpace = () => ({ keptBytes: 0, capacityBytes: 0 })
   readonly #components: DisksComponents
   readonly #init: DisksInit
   readonly #list: DiskList
@@ -262,16 +278,122 @@ export class Disks implements Part {
     await this.#components.errors?.load()
     const repairList = await this.#list.load()
     this.#rootDevice = await deviceOf(this.#init.paths.root)
-    for (const listed of this.#list.disks) await checkDiskFormat(this.#list.pathOf(listed))
+    for (const listed of this.#list.disks)
+      if (!listed.pinsOf) await checkDiskFormat(this.#list.pathOf(listed))
     const warning = await repairList()
     if (warning !== undefined) this.#components.log.warn(warning)
     this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
-    this.chunks.hasSeveral = this.#disks.length > 1
-    for (const path of this.#disks.map(({ listed }) => listed.path)) await this.#relocate(path)
+    this.chunks.hasSeveral = this.#own.length > 1
+    for (const path of this.#own.map(({ listed }) => listed.path)) await this.#relocate(path)
     for (const path of this.#earlyTables.splice(0)) this.noteCorruptTable(path)
-    for (const disk of this.#disks) await this.#open(disk, this.#init.acceptsLoss)
-    if (this.#disks.some(({ opened }) => opened !== undefined)) return
-    throw this.#disks[0]?.problem ?? new DpsError('DATA_LOSS', 'the list of disks is empty')
+    for (const disk of this.#own) await this.#open(disk, this.#init.acceptsLoss)
+    if (this.#own.every(({ opened }) => opened === undefined))
+      throw this.#own[0]?.problem ?? new DpsError('DATA_LOSS', 'the list of disks is empty')
+    await this.#openPinStores()
+  }
+
+  /** Opens the pin stores whose disks respond, so that a hung disk can't prevent the start. */
+  async #openPinStores(): Promise<void> {
+    const stores = this.#disks.filter(({ listed }) => listed.pinsOf)
+    const found = await Promise.all(stores.map((disk) => this.#checkMarker(disk)))
+    const paths = stores.map(({ listed }) => listed.path)
+    // A relocation reads two folders.
+    if (!found.includes(undefined)) for (const path of paths) await this.#relocate(path)
+    for (const [i, disk] of stores.entries()) {
+      if (found[i] !== undefined) await this.#open(disk, this.#init.acceptsLoss)
+      else disk.problem = new DpsError('UNAVAILABLE', `${disk.listed.path} is not responding`)
+    }
+  }
+
+  /** The listed disks without the pin stores. */
+  get #own(): Disk[] {
+    return this.#disks.filter(({ listed }) => !listed.pinsOf)
+  }
+
+  /** Lists the pin stores, without any I/O. */
+  pinStores(): PinStoreInfo[] {
+    return this.#disks.flatMap((disk) => {
+      const { pinsOf: member, id = '', path } = disk.listed
+      if (member === undefined) return []
+      return {
+        member,
+        id,
+        path,
+        isOpen: disk.opened !== undefined,
+        facts: [...this.#factsOf(disk)],
+      }
+    })
+  }
+
+  /** Returns the space that each pin store uses, in bytes, by the peer id of its disk's member. */
+  async pinStoreBytes(options: AbortOptions = {}): Promise<Map<string, number>> {
+    const stores = this.#disks.filter(({ listed }) => listed.pinsOf)
+    const bytesOf = async (disk: Disk) => {
+      const ask = () => this.#infoOf(disk, options)
+      const info = await withDeadline(CHECK_MS, 'a disk', ask).catch(() => undefined)
+      return [disk.listed.pinsOf!, info?.usedBytes ?? 0] as const
+    }
+    return new Map(await Promise.all(stores.map(bytesOf)))
+  }
+
+  /**
+   * Opens the pin store on a member's disk, which the caller has found to be mounted. A store that
+   * is not listed, for example after a restore, is taken back.
+   *
+   * @param options.creates whether to create the store if there is none
+   * @throws FAILED_PRECONDITION if the folder contains something else
+   */
+  openPinStore(member: string, path: string, { creates }: { creates: boolean }): Promise<void> {
+    return this.#changing.run(async () => {
+      const known = this.#disks.find(({ listed }) => listed.pinsOf === member)
+      const foundId = await diskIdOf(path)
+      // The disk may have been emptied or moved, and its store must not continue as if it had not.
+      const isSame = known?.listed.path === path && known.listed.id === foundId
+      if (known?.opened && !isSame) await this.#closeBroken(known, known.opened, { id: undefined })
+      if (known?.opened || known?.closing || (!known && !creates && foundId === undefined)) return
+      if (this.#disks.some((each) => each !== known && foundId && each.listed.id === foundId))
+        return
+      if (!isSame) {
+        // Not recursive, so that nothing is created in the mount point of a missing disk.
+        await mkdir(path, { mode: 0o700 }).catch((error) => {
+          if (error.code !== 'EEXIST') throw error
+        })
+        const { id } = await markDisk(path, { peerId: this.#init.peerId! })
+        const disk = this.#diskOf({ id, path, pinsOf: member })
+        this.#disks = [...this.#disks.filter((each) => each !== known), disk]
+        await this.#save()
+      }
+      await this.#open(this.#disks.find(({ listed }) => listed.pinsOf === member)!)
+    })
+  }
+
+  /** Removes the pin store of a disk that has left the machine. Nothing on that disk is changed. */
+  forgetPinStore(member: string): Promise<void> {
+    return this.#changing.run(async () => {
+      const disk = this.#disks.find(({ listed }) => listed.pinsOf === member)
+      if (disk === undefined) return
+      if (disk.opened) await this.#closeBroken(disk, disk.opened, { id: undefined })
+      await this.#remove(disk)
+      const reason = 'its disk was replaced or retired, so its chunks count as lost'
+      this.#components.log.warn({ disk: disk.listed.path, reason }, 'removed a pin store')
+    })
+  }
+
+  /** Starts the next check of the disks now. */
+  checkSoon(): void {
+    this.#watcher.wake()
+  }
+
+  /**
+   * Identifies the state of the disks. It changes whenever chunks may have vanished or returned
+   * together with a disk or a volume.
+   */
+  get version(): string {
+    const of = ({ opened }: Disk) => {
+      const isFailing = opened?.store.problem()?.code === 'UNAVAILABLE'
+      return opened ? `${opened.id}:${opened.store.losses}${isFailing ? '!' : ''}` : []
+    }
+    return this.#disks.flatMap(of).sort().join()
   }
 
   /** Stops the background checks and closes all disks. */
@@ -339,7 +461,7 @@ export class Disks implements Part {
       if (disk === undefined) return undefined
       await this.#open(disk)
       if (disk.opened === undefined) throw disk.problem
-      return (await this.list())[this.#disks.indexOf(disk)]
+      return await this.#infoOf(disk)
     })
   }
 
@@ -390,7 +512,7 @@ export class Disks implements Part {
    * unavailable or has been emptied, until its files have been marked as incomplete.
    */
   get areLossesReported(): boolean {
-    return this.#disks.every(({ listed, opened }) =>
+    return this.#own.every(({ listed, opened }) =>
       opened === undefined
         ? listed.isLost === true
         : opened.id === listed.id && !hasNewCorruption(opened),
@@ -399,12 +521,13 @@ export class Disks implements Part {
 
   /** True if every disk can be read. A disk that is merely full can. */
   get areReadable(): boolean {
-    return this.facts().every(({ code }) => code !== 'disk-missing' && code !== 'disk-failing')
+    const facts = [...this.facts(), ...this.pinStores().flatMap(({ facts }) => facts)]
+    return facts.every(({ code }) => code !== 'disk-missing' && code !== 'disk-failing')
   }
 
   /** Reports unusable disks, corrupt volumes and limitations of the file systems. */
   facts(): Fact[] {
-    const facts = this.#disks.flatMap((disk) => [...this.#factsOf(disk)])
+    const facts = this.#own.flatMap((disk) => [...this.#factsOf(disk)])
     // The data directory is usually on one of the disks, so avoid reporting the same hang twice.
     const isNamed = this.#disks.some(
       ({ listed, stalls }) => isInDataDir(listed) && stalls.problem(),
@@ -434,7 +557,7 @@ export class Disks implements Part {
    * writes even though it is not actually full.
    */
   unknownSize(): DpsError | undefined {
-    const errors = [...this.#openDisks().keys()].map((disk) => this.#unknownSizeOf(disk))
+    const errors = this.#own.filter(({ opened }) => opened).map((disk) => this.#unknownSizeOf(disk))
     return errors.includes(undefined) ? undefined : errors[0]
   }
 
@@ -491,7 +614,7 @@ export class Disks implements Part {
    * then hang too.
    */
   get isHanging(): boolean {
-    const used = this.#disks.filter(({ opened }) => opened !== undefined)
+    const used = this.#own.filter(({ opened }) => opened !== undefined)
     const watches = [this.#rootStalls, ...used.map(({ stalls }) => stalls)]
     return watches.some((stalls) => stalls.problem() !== undefined)
   }
@@ -500,36 +623,39 @@ export class Disks implements Part {
    * Returns the state, space usage and sensor readings of every listed disk, including missing and
    * failing ones.
    */
-  async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
-    return Promise.all(
-      this.#disks.map(async ({ listed, opened, problem, stalls }): Promise<DiskInfo> => {
-        const path = this.#list.pathOf(listed)
-        const errors = opened && this.#components.errors?.of(opened)?.count
-        const drive = {
-          ...this.#sensors.stateOf(path),
-          ...(opened?.hardware && { hardware: opened.hardware }),
-          ...(errors && { errors }),
-        }
-        const none = { usedBytes: 0, freeBytes: 0, leftBytes: 0, capacityBytes: 0, ...drive }
-        if (opened === undefined) {
-          const state = problem?.code === 'NOT_FOUND' ? 'missing' : 'failing'
-          return { id: listed.id ?? '', path, ...none, state }
-        }
-        const { id, store } = opened
-        if (stalls.problem() !== undefined) return { id, path, ...none, state: 'failing' }
-        const found = await store.stats(options).catch(unlessUnavailable)
-        if (found === undefined) return { id, path, ...none, state: 'failing' }
-        const { usedBytes, leftBytes, ...stats } = found
-        const capacityBytes = store.isUnmeasured ? 0 : stats.capacityBytes
-        const freeBytes = Math.max(0, Math.min(stats.freeBytes, capacityBytes - usedBytes))
-        const space = { usedBytes, freeBytes, leftBytes, capacityBytes, ...drive }
-        let state: DiskInfo['state'] = leftBytes < FULL_BYTES ? 'full' : 'ok'
-        if (!opened.takesNew) state = 'retiring'
-        const failure = store.problem()
-        if (failure !== undefined) state = failure instanceof DiskFullError ? 'full' : 'failing'
-        return { id, path, ...space, state }
-      }),
-    )
+  list(options: AbortOptions = {}): Promise<DiskInfo[]> {
+    return Promise.all(this.#own.map((disk) => this.#infoOf(disk, options)))
+  }
+
+  async #infoOf(
+    { listed, opened, problem, stalls }: Disk,
+    options: AbortOptions = {},
+  ): Promise<DiskInfo> {
+    const path = this.#list.pathOf(listed)
+    const errors = opened && this.#components.errors?.of(opened)?.count
+    const drive = {
+      ...this.#sensors.stateOf(path),
+      ...(opened?.hardware && { hardware: opened.hardware }),
+      ...(errors && { errors }),
+    }
+    const none = { usedBytes: 0, freeBytes: 0, leftBytes: 0, capacityBytes: 0, ...drive }
+    if (opened === undefined) {
+      const state = problem?.code === 'NOT_FOUND' ? 'missing' : 'failing'
+      return { id: listed.id ?? '', path, ...none, state }
+    }
+    const { id, store } = opened
+    if (stalls.problem() !== undefined) return { id, path, ...none, state: 'failing' }
+    const found = await store.stats(options).catch(unlessUnavailable)
+    if (found === undefined) return { id, path, ...none, state: 'failing' }
+    const { usedBytes, leftBytes, ...stats } = found
+    const capacityBytes = store.isUnmeasured ? 0 : stats.capacityBytes
+    const freeBytes = Math.max(0, Math.min(stats.freeBytes, capacityBytes - usedBytes))
+    const space = { usedBytes, freeBytes, leftBytes, capacityBytes, ...drive }
+    let state: DiskInfo['state'] = leftBytes < FULL_BYTES ? 'full' : 'ok'
+    if (!opened.takesNew) state = 'retiring'
+    const failure = store.problem()
+    if (failure !== undefined) state = failure instanceof DiskFullError ? 'full' : 'failing'
+    return { id, path, ...space, state }
   }
 
   /**
@@ -576,7 +702,7 @@ export class Disks implements Part {
         await this.#remove(disk).catch(() => {})
         throw error
       }
-      return (await this.list()).at(-1)!
+      return await this.#infoOf(disk)
     })
   }
 
@@ -602,7 +728,7 @@ export class Disks implements Part {
       if (mustBeOpen) throw goneMeanwhile(path, path)
       await this.#changing.run(async () => {
         // Report the loss now, because nothing would report it once the disk is no longer listed.
-        if (!listed.isLost) await this.#onLost()
+        if (!listed.isLost && !listed.pinsOf) await this.#onLost()
         await this.#remove(disk)
       })
       const reason = 'it is missing or has failed, so its chunks count as lost'
@@ -787,7 +913,7 @@ export class Disks implements Part {
 
   async #refuseSameDisk(path: string): Promise<void> {
     const device = await deviceOf(path)
-    for (const { listed } of this.#disks) {
+    for (const { listed } of this.#own) {
       const other = this.#list.pathOf(listed)
       if (device === undefined || (await deviceOf(other)) !== device) continue
       throw new DpsError(
@@ -830,9 +956,13 @@ export class Disks implements Part {
 
   async #roomWithout(disk: Disk, opened: Opened, options: AbortOptions) {
     let { bytes } = await opened.store.stats()
-    const others = (await this.list()).filter(({ state }, i) => {
-      return this.#disks[i] !== disk && (state === 'ok' || state === 'full')
-    })
+    const groups = disk.listed.pinsOf ? await this.chunks.groupsForPins() : ['own']
+    const targets = this.#disks.filter(
+      (each) => each !== disk && groups.includes(each.listed.pinsOf ? 'pins' : 'own'),
+    )
+    const others = (await Promise.all(targets.map((each) => this.#infoOf(each)))).filter(
+      ({ state }) => state === 'ok' || state === 'full',
+    )
     // The free space of a disk that is being retired would be missing from the sum.
     this.#refuseSecondRetire()
     const leftBytes = others.reduce((sum, each) => sum + each.leftBytes, 0)
@@ -868,6 +998,7 @@ export class Disks implements Part {
 
   async #open(disk: Disk, acceptsLoss = false): Promise<void> {
     const { listed } = disk
+    const { pinsOf } = listed
     const { log, onCorruption } = this.#components
     const { reserveBytes, repair, capacityBytes, layout, peerId } = this.#init
     const path = this.#list.pathOf(listed)
@@ -907,6 +1038,8 @@ export class Disks implements Part {
           capacityBytes: isInDataDir(listed) ? capacityBytes : (listed.capacityBytes ?? 0),
           isOwn: isInDataDir(listed),
           sequence: this.#sequence,
+          // The disk's member keeps the ballast.
+          ...(pinsOf && { ballastBytes: 0, shared: () => this.spaceBeside(pinsOf) }),
         },
       )
       await pool?.start()
@@ -915,7 +1048,8 @@ export class Disks implements Part {
       const { id = '' } = (await readMarker(path)) ?? {}
       // Remember the id. From now on, a different id means that the disk was emptied or replaced.
       listed.id ??= id
-      const joined = { store, takesNew: true }
+      const ofPins = pinsOf === undefined ? undefined : { hangAfterMs: disk.stalls.hangAfterMs }
+      const joined = { store, takesNew: true, ofPins }
       disk.opened = Object.assign(joined, {
         id,
         ...label,
@@ -1031,7 +1165,7 @@ export class Disks implements Part {
     const isEmptied = found !== undefined && found.id !== id
     // A node's only disk reopens itself, and so does a full or read-only disk. Keep those open so
     // that their chunks stay readable.
-    const hasOther = this.#disks.some((each) => each !== disk && !each.stalls.problem())
+    const hasOther = this.#own.some((each) => each !== disk && !each.stalls.problem())
     const problem = hasOther ? store.problem() : undefined
     const isReadOnlyDisk = async () =>
       problem instanceof ReadOnlyError || (found !== undefined && isReadOnly(path))
@@ -1057,6 +1191,8 @@ export class Disks implements Part {
    * unavailable, or a corrupt volume.
    */
   async #compare({ listed, opened, downSinceMs }: Disk): Promise<void> {
+    // No placed file depends on a pin store. See `version` for the losses of pins.
+    if (listed.pinsOf) return
     if (opened === undefined) {
       if (listed.isLost || now() - downSinceMs < LOST_AFTER_MS) return
       await this.#onLost()

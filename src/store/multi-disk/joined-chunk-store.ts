@@ -16,6 +16,10 @@
  * other nodes. Callers that need a complete result are told about skipped disks through
  * `onSkippedDisk`.
  *
+ * A machine with protected disks also has a pin store on each of them. Those share their physical
+ * disks with other members, so only {@link JoinedChunkStore.pins} writes there, and
+ * {@link JoinedChunkStore.copies} doesn't count them. See docs/internals/machines.md#pins.
+ *
  * With a single disk, most calls are passed straight through.
  */
 import {
@@ -27,6 +31,7 @@ import {
   plural,
   type Random,
   toDpsError,
+  withDeadline,
 } from '../../base/index.js'
 import { compareDigests, type Digest, digestKey } from '../../content/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
@@ -57,7 +62,18 @@ export interface JoinedDisk {
    * can find those chunks even if the put failed.
    */
   hasLatePut?: boolean
+  /** Set for a pin store. Lookups give up on it after `hangAfterMs`, so that they never hang. */
+  ofPins?: { hangAfterMs: number } | undefined
 }
+
+/** A group of disks: the node's own, or the pin stores on its machine's protected disks. */
+export type DiskGroup = 'own' | 'pins'
+
+/** The part of a chunk store that is needed to store and read files. */
+export type ChunkStoreView = Pick<
+  ChunkStore,
+  'put' | 'barrier' | 'has' | 'info' | 'get' | 'stats' | 'corruptChunks' | 'quarantine'
+>
 
 /** Queues puts while disk space is being freed. */
 export interface FreeSpaceQueue {
@@ -77,6 +93,8 @@ export interface FreeSpaceQueue {
 interface UnsyncedChunk extends NewChunk {
   /** Number of puts that rely on this in-memory copy. */
   puts: number
+  /** The disks that may take the chunk if its disk fails. */
+  groups: readonly DiskGroup[]
 }
 
 interface Member extends JoinedDisk {
@@ -85,6 +103,7 @@ interface Member extends JoinedDisk {
   unsyncedBytes: number
 }
 
+const OWN: readonly DiskGroup[] = ['own']
 const RUN_BYTES = 64 * 1024 * 1024
 /**
  * Amount of unsynced chunk data, in bytes, to keep in memory per disk. Beyond it, the next put
@@ -106,8 +125,8 @@ export class JoinedChunkStore implements ChunkStore {
   readonly #runBytes: number
   #members: Member[] = []
   /**
-   * True if the node has several disks. Chunks are then kept in memory until they are durable, even
-   * while only one disk is working.
+   * True if the node has several disks of its own. Chunks are then kept in memory until they are
+   * durable, even while only one disk is working.
    */
   hasSeveral = false
   /**
@@ -115,12 +134,47 @@ export class JoinedChunkStore implements ChunkStore {
    * immediately.
    */
   room: FreeSpaceQueue | undefined
-  #run: { member: Member; leftBytes: number } | undefined
+  /** Returns the disks that take new pins, in order of preference, after opening them. */
+  groupsForPins: () => Promise<readonly DiskGroup[]> = async () => OWN
+  readonly #runs = new Map<DiskGroup, { member: Member; leftBytes: number }>()
   /**
    * Chunks that were not durable yet when their disk was removed. The next barrier stores them
    * again.
    */
-  readonly #orphans = new Map<string, NewChunk>()
+  readonly #orphans = new Map<string, UnsyncedChunk>()
+
+  /**
+   * The store for this node's copies of the cluster's files. It can read every chunk, but doesn't
+   * count those in pin stores as stored, because another member's copy may be on the same disk.
+   */
+  readonly copies: ChunkStoreView = {
+    put: (chunks, options) => this.put(chunks, options),
+    barrier: (options) => this.#barrier(this.#own, options),
+    has: (digests, options) => this.#has(digests, options, this.#own),
+    info: (digests, options) => this.info(digests, options),
+    get: (digest, options) => this.get(digest, options),
+    stats: (options) => this.#stats(this.#own, OWN, options),
+    corruptChunks: (options) => this.corruptChunks(options),
+    quarantine: (digest, reason, options) => this.quarantine(digest, reason, options),
+  }
+
+  /**
+   * The store for content that doesn't count towards the cluster's redundancy, such as pins. Its
+   * `stats` report the space that is available for such content.
+   */
+  readonly pins: ChunkStoreView = {
+    put: (chunks, options) => this.#putForPins(chunks, options),
+    barrier: (options) => this.barrier(options),
+    has: (digests, options) => this.has(digests, options),
+    info: (digests, options) => this.info(digests, options),
+    get: (digest, options) => this.get(digest, options),
+    stats: async (options) => {
+      const groups = await this.groupsForPins()
+      return this.#stats(this.#members, groups, options)
+    },
+    corruptChunks: (options) => this.corruptChunks(options),
+    quarantine: (digest, reason, options) => this.quarantine(digest, reason, options),
+  }
 
   /**
    * Creates a store that has no disks yet.
@@ -155,8 +209,16 @@ export class JoinedChunkStore implements ChunkStore {
     return () => {
       this.#members = this.#members.filter((each) => each !== member)
       for (const [key, chunk] of member.unsynced) this.#orphans.set(key, chunk)
-      if (this.#run?.member === member) this.#run = undefined
+      this.#endRun(member)
     }
+  }
+
+  #endRun(member: Member): void {
+    if (this.#runs.get(groupOf(member))?.member === member) this.#runs.delete(groupOf(member))
+  }
+
+  get #own(): Member[] {
+    return this.#members.filter(({ ofPins }) => ofPins === undefined)
   }
 
   /**
@@ -185,27 +247,44 @@ export class JoinedChunkStore implements ChunkStore {
     return this.room.admit(put, chunks, options)
   }
 
-  async #put(
+  async #putForPins(
     chunks: readonly NewChunk[],
     options: ChunkPutOptions = {},
   ): Promise<{ stored: boolean }[]> {
-    const only = this.#only
-    if (only !== undefined && !this.hasSeveral) return only.put(chunks, options)
+    // Protect the chunks before the first lookup, as the interface requires.
+    options.lease?.protect(chunks.map(({ digest }) => digest))
+    const groups = await this.groupsForPins()
+    if (!groups.includes('pins')) return this.put(chunks, options)
+    const put = () => this.#put(chunks, options, groups)
+    if (this.room === undefined || options.isCache) return put()
+    // Only a garbage collection can make space for pins, so they must not keep the queue waiting.
+    return this.room.admit(put, chunks, { ...options, isBackground: true })
+  }
+
+  async #put(
+    chunks: readonly NewChunk[],
+    options: ChunkPutOptions = {},
+    groups = OWN,
+  ): Promise<{ stored: boolean }[]> {
+    const isForPins = groups.includes('pins')
+    const own = this.#own
+    if (own.length === 0) throw noDisk()
+    if (!isForPins && own.length === 1 && !this.hasSeveral)
+      return own[0]!.store.put(chunks, options)
     options.signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
     // Protect the chunks before the first lookup, as the interface requires.
     options.lease?.protect(digests)
-    const places = await this.#placesOf(digests)
-    const groups = new Map<Member | undefined, number[]>()
-    for (const [i, place] of places.entries()) {
-      const group = groups.get(place)
-      if (group === undefined) groups.set(place, [i])
-      else group.push(i)
-    }
+    const places = await this.#placesOf(digests, isForPins ? this.#members : own)
     const results: { stored: boolean }[] = []
-    for (const [place, at] of groups) {
+    // Manifests stay with the metadata, so that a pin can be checked and released without its disk.
+    const isSetApart = (i: number) => isForPins && chunks[i]!.kind === 'manifest'
+    const byPlace = groupBy(places.keys(), (i) => places[i] ?? (isSetApart(i) ? OWN : groups))
+    for (const [place, at] of byPlace) {
       const some = at.map((i) => chunks[i]!)
-      const stored = await this.#putOn(place, some, options)
+      const stored = await ('store' in place
+        ? this.#putOn(place, some, options, groups)
+        : this.#putOn(undefined, some, options, place))
       for (const [j, i] of at.entries()) results[i] = stored[j]!
     }
     return results
@@ -219,16 +298,24 @@ export class JoinedChunkStore implements ChunkStore {
     place: Member | undefined,
     chunks: readonly NewChunk[],
     options: ChunkPutOptions,
+    groups: readonly DiskGroup[],
   ): Promise<{ stored: boolean }[]> {
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes.length, 0)
     const tried = new Set<Member>()
     let failure: unknown
-    for (let member = place ?? (await this.#target(bytes, tried)); member !== undefined; ) {
+    const next = async () => {
+      for (const group of groups) {
+        const target = await this.#target(bytes, tried, group)
+        if (target !== undefined) return target
+      }
+      return undefined
+    }
+    for (let member = place ?? (await next()); member !== undefined; ) {
       tried.add(member)
       let unsynced: UnsyncedChunk[] = []
       try {
         if (member.unsyncedBytes > UNSYNCED_BYTES_MAX) await this.#sync(member)
-        unsynced = this.#remember(member, chunks)
+        unsynced = this.#remember(member, chunks, groups)
         const results = await member.store.put(chunks, options)
         if (!this.#members.includes(member))
           throw new DpsError('UNAVAILABLE', 'the disk was removed during the write')
@@ -239,13 +326,17 @@ export class JoinedChunkStore implements ChunkStore {
         for (const chunk of unsynced) if (--chunk.puts === 0) this.#forget(member, chunk)
         if (!isOfDisk(error)) throw error
         failure ??= error
-        if (this.#run?.member === member) this.#run = undefined
+        this.#endRun(member)
       } finally {
         if (!member.takesNew && member !== place) member.hasLatePut = true
       }
-      member = await this.#target(bytes, tried)
+      member = await next()
     }
-    throw failure ?? new DiskFullError('no disk on this node can accept new data')
+    if (failure !== undefined) throw failure
+    if (groups.includes('own')) throw new DiskFullError('no disk on this node can accept new data')
+    throw new DpsError('UNAVAILABLE', 'none of the protected disks can store pins', {
+      hint: 'check the disks with: dps-node status',
+    })
   }
 
   /**
@@ -253,35 +344,47 @@ export class JoinedChunkStore implements ChunkStore {
    * until `runBytes` have been written to it, and otherwise picks one at random, weighted by free
    * space.
    */
-  async #target(bytes: number, tried: ReadonlySet<Member>): Promise<Member | undefined> {
-    const run = this.#run
+  async #target(
+    bytes: number,
+    tried: ReadonlySet<Member>,
+    group: DiskGroup,
+  ): Promise<Member | undefined> {
+    const run = this.#runs.get(group)
     if (run !== undefined && run.leftBytes > 0 && canTake(run.member) && !tried.has(run.member)) {
       run.leftBytes -= bytes
       return run.member
     }
-    const members = this.#members.filter((each) => canTake(each) && !tried.has(each))
-    const free = await Promise.all(members.map(({ store }) => leftBytesOf(store)))
+    const members = this.#members.filter(
+      (each) => groupOf(each) === group && canTake(each) && !tried.has(each),
+    )
+    const free = await Promise.all(members.map(leftBytesOf))
     let at = this.#random.next() * free.reduce((sum, each) => sum + each, 0)
     const chosen = members.find((_, i) => {
       at -= free[i]!
       return at < 0
     })
     const member = chosen ?? members[0]
-    if (member !== undefined) this.#run = { member, leftBytes: this.#runBytes - bytes }
+    if (member !== undefined) this.#runs.set(group, { member, leftBytes: this.#runBytes - bytes })
     return member
   }
 
-  #remember(member: Member, chunks: readonly NewChunk[]): UnsyncedChunk[] {
+  #remember(
+    member: Member,
+    chunks: readonly NewChunk[],
+    groups: readonly DiskGroup[],
+  ): UnsyncedChunk[] {
     return chunks.map((chunk) => {
       const key = digestKey(chunk.digest)
       let unsynced = member.unsynced.get(key)
       if (unsynced === undefined) {
         // Copy the bytes, because the caller may reuse its buffers.
         const bytes = copyOf(chunk.bytes)
-        unsynced = { ...chunk, digest: chunk.digest.slice(), bytes, puts: 0 }
+        unsynced = { ...chunk, digest: chunk.digest.slice(), bytes, puts: 0, groups }
         member.unsynced.set(key, unsynced)
         member.unsyncedBytes += bytes.length
       }
+      // A copy of the cluster's data must never fall back to a pin store.
+      if (!groups.includes('pins')) unsynced.groups = groups
       unsynced.puts++
       return unsynced
     })
@@ -298,14 +401,24 @@ export class JoinedChunkStore implements ChunkStore {
    * Waits until all earlier puts are durable. Unsynced chunks of a failed or removed disk are
    * rewritten to another disk.
    */
-  async barrier(options: BarrierOptions = {}): Promise<void> {
-    if (this.#members.length === 0) throw noDisk()
+  barrier(options: BarrierOptions = {}): Promise<void> {
+    return this.#barrier(undefined, options)
+  }
+
+  /** @param own limits the barrier to the node's own disks, which are given */
+  async #barrier(own: Member[] | undefined, options: BarrierOptions = {}): Promise<void> {
+    if (this.#own.length === 0) throw noDisk()
     options.signal?.throwIfAborted()
-    const members = this.#members
-    const orphans = [...this.#orphans]
-    if (orphans.length > 0) await this.#put(orphans.map(([, chunk]) => chunk))
+    const members = own ?? this.#members
+    const orphans = [...this.#orphans].filter(([, { groups }]) => !own || !groups.includes('pins'))
+    for (const [groups, some] of groupBy(orphans, ([, chunk]) => chunk.groups))
+      await this.#put(
+        some.map(([, chunk]) => chunk),
+        {},
+        groups,
+      )
     // Include disks that were removed in the meantime.
-    const all = new Set([...members, ...this.#members])
+    const all = new Set([...members, ...(own ? this.#own : this.#members)])
     await Promise.all([...all].map((member) => this.#sync(member, options)))
     for (const [key, chunk] of orphans) {
       if (this.#orphans.get(key) === chunk) this.#orphans.delete(key)
@@ -318,13 +431,16 @@ export class JoinedChunkStore implements ChunkStore {
    */
   async #sync(member: Member, options: AbortOptions = {}): Promise<void> {
     const waiting = [...member.unsynced.values()]
+    if (member.ofPins && waiting.length === 0) return
     try {
-      await member.store.barrier(options)
+      await ask(member, (store) => store.barrier(options))
     } catch (error) {
-      if (!isOfDisk(error)) throw error
-      if (waiting.length === 0 && this.#members.length > 1) return
-      const others = this.#members.filter((each) => each !== member && canTake(each))
-      const [other] = others
+      // The chunks on the node's only disk are not kept in memory.
+      if (!isOfDisk(error) || (!member.ofPins && !this.hasSeveral)) throw error
+      if (waiting.length === 0 && this.#own.length > 1) return
+      const [other] = this.#members.filter(
+        (each) => each !== member && groupOf(each) === groupOf(member) && canTake(each),
+      )
       if (other === undefined) throw error
       await other.store.put(waiting, options)
       await other.store.barrier(options)
@@ -336,13 +452,21 @@ export class JoinedChunkStore implements ChunkStore {
    * Checks whether each chunk is stored on any disk. If there are several disks, those that fail
    * are skipped.
    */
-  async has(digests: readonly Digest[], options: ChunkPutOptions = {}): Promise<boolean[]> {
-    const only = this.#only
-    if (only !== undefined) return only.has(digests, options)
+  has(digests: readonly Digest[], options: ChunkPutOptions = {}): Promise<boolean[]> {
+    return this.#has(digests, options, this.#members)
+  }
+
+  async #has(
+    digests: readonly Digest[],
+    options: ChunkPutOptions = {},
+    members: Member[],
+  ): Promise<boolean[]> {
+    if (members.length === 0) throw noDisk()
+    if (members.length === 1) return members[0]!.store.has(digests, options)
     const { lease, signal } = options
     signal?.throwIfAborted()
     lease?.protect(digests)
-    const places = await this.#placesOf(digests)
+    const places = await this.#placesOf(digests, members)
     lease?.markNew(digests.filter((_, i) => places[i] === undefined))
     return places.map((place) => place !== undefined)
   }
@@ -357,7 +481,7 @@ export class JoinedChunkStore implements ChunkStore {
     members = this.#members,
   ): Promise<(Member | undefined)[]> {
     const found = await Promise.all(
-      members.map(({ store }) => store.has(digests).catch((): boolean[] => [])),
+      members.map((each) => ask(each, (store) => store.has(digests)).catch((): boolean[] => [])),
     )
     return digests.map((_, i) => members[found.findIndex((here) => here[i])])
   }
@@ -374,8 +498,8 @@ export class JoinedChunkStore implements ChunkStore {
     if (only !== undefined) return only.info(digests, options)
     options.signal?.throwIfAborted()
     const found = await Promise.all(
-      this.#members.map(({ store }) =>
-        store.info(digests).catch((): (ChunkInfo | undefined)[] => {
+      this.#members.map((member) =>
+        ask(member, (store) => store.info(digests)).catch((): (ChunkInfo | undefined)[] => {
           options.onSkippedDisk?.()
           return []
         }),
@@ -394,9 +518,9 @@ export class JoinedChunkStore implements ChunkStore {
     const only = this.#only
     if (only !== undefined) return only.get(digest, options)
     let corruption: DpsError | undefined
-    for (const { store } of this.#members) {
+    for (const member of this.#members) {
       try {
-        const chunk = await store.get(digest, options)
+        const chunk = await ask(member, (store) => store.get(digest, options))
         if (chunk !== undefined) return chunk
       } catch (error) {
         options.signal?.throwIfAborted()
@@ -418,8 +542,8 @@ export class JoinedChunkStore implements ChunkStore {
   async getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined> {
     const only = this.#only
     if (only !== undefined) return only.getPart(digest, range)
-    for (const { store } of this.#members) {
-      const part = await store.getPart(digest, range).catch(() => undefined)
+    for (const member of this.#members) {
+      const part = await ask(member, (store) => store.getPart(digest, range)).catch(() => undefined)
       if (part !== undefined) return part
     }
     return undefined
@@ -507,7 +631,7 @@ export class JoinedChunkStore implements ChunkStore {
       try {
         results.push(await work(member.store, member))
       } catch (error) {
-        if (this.#members.length === 1 || !isOfDisk(error)) throw error
+        if ((this.#own.length === 1 && !member.ofPins) || !isOfDisk(error)) throw error
         onSkippedDisk?.()
       }
     }
@@ -587,8 +711,48 @@ export class JoinedChunkStore implements ChunkStore {
     return (await this.#onEach((store) => store.recount(options))).includes(true)
   }
 
+  /** Returns the disks on which a chunk of `disk` is safe without it. */
   #targetsOf(disk: JoinedDisk): Member[] {
-    return this.#members.filter((each) => each.store !== disk.store && canTake(each))
+    const members = disk.ofPins ? this.#members : this.#own
+    return members.filter((each) => each.store !== disk.store && canTake(each))
+  }
+
+  /**
+   * Moves those of the given chunks that are on the node's own disks to the pin stores. Each is
+   * deleted only after its new copy is durable and has been read back. The caller must protect the
+   * chunks from garbage collection, and must know that they are not copies of the cluster's files.
+   *
+   * @returns the number of bytes moved. Corrupt chunks stay where they are
+   * @throws RESOURCE_EXHAUSTED if the pin stores are full
+   */
+  async moveToPinStores(digests: readonly Digest[], options: AbortOptions): Promise<number> {
+    const places = await this.#placesOf(digests, this.#own)
+    const read: { digest: Digest; from: Member }[] = []
+    for (const [i, from] of places.entries()) {
+      const digest = digests[i]!
+      const chunk = await from?.store.get(digest, options).catch(unlessCorrupt)
+      if (from === undefined || chunk?.kind !== 'chunk') continue
+      await this.groupsForPins()
+      const [place] = await this.#placesOf([digest], this.#pinStores)
+      await this.#putOn(place, [{ digest, ...chunk }], options, ['pins'])
+      read.push({ digest, from })
+    }
+    if (read.length === 0) return 0
+    await this.barrier(options)
+    let bytes = 0
+    for (const [from, some] of groupBy(read, ({ from }) => from)) {
+      const safe: Digest[] = []
+      for (const { digest } of some) {
+        const [place] = await this.#placesOf([digest], this.#pinStores.filter(canTake))
+        if (await place?.store.get(digest, options).catch(unlessCorrupt)) safe.push(digest)
+      }
+      bytes += (await from.store.collect(each(safe), { ...options, isGarbage: () => true })).bytes
+    }
+    return bytes
+  }
+
+  get #pinStores(): Member[] {
+    return this.#members.filter(({ ofPins }) => ofPins !== undefined)
   }
 
   /**
@@ -652,7 +816,8 @@ export class JoinedChunkStore implements ChunkStore {
         if (chunk === undefined) unreadable.add(digestKey(digest))
         else chunks.push({ digest, ...chunk })
       }
-      if (chunks.length > 0) await this.#putOn(undefined, chunks, {})
+      const groups = disk.ofPins ? await this.groupsForPins() : OWN
+      if (chunks.length > 0) await this.#putOn(undefined, chunks, {}, groups)
       return chunks.reduce((sum, { bytes }) => sum + bytes.length, 0)
     }
     let batch: ChunkInfo[] = []
@@ -684,8 +849,17 @@ export class JoinedChunkStore implements ChunkStore {
     })
   }
 
-  /** Returns the statistics summed over all working disks. */
-  async stats(options: AbortOptions = {}): Promise<StoreStats> {
+  /** Returns the totals of the chunks on all working disks, and the space on the node's own. */
+  stats(options: AbortOptions = {}): Promise<StoreStats> {
+    return this.#stats(this.#members, OWN, options)
+  }
+
+  /** Sums the chunks on `members`, and the space on those of them that are in `groups`. */
+  async #stats(
+    members: Member[],
+    groups: readonly DiskGroup[],
+    options: AbortOptions = {},
+  ): Promise<StoreStats> {
     const sum: StoreStats = {
       chunks: 0,
       bytes: 0,
@@ -694,11 +868,13 @@ export class JoinedChunkStore implements ChunkStore {
       leftBytes: 0,
       capacityBytes: 0,
     }
-    await this.#onEach(async (store, member) => {
-      const stats = await store.stats(options)
+    const add = async (_: ChunkStore, member: Member) => {
+      const stats = await ask(member, (store) => store.stats(options))
       if (!canTake(member)) stats.leftBytes = 0
-      for (const key of Object.keys(sum) as (keyof StoreStats)[]) sum[key] += stats[key]
-    })
+      const keys = groups.includes(groupOf(member)) ? Object.keys(sum) : ['chunks', 'bytes']
+      for (const key of keys as (keyof StoreStats)[]) sum[key] += stats[key]
+    }
+    await this.#onEach(add, {}, members)
     return sum
   }
 }
@@ -731,8 +907,36 @@ function canTake({ store, takesNew }: JoinedDisk): boolean {
   return takesNew && store.problem() === undefined
 }
 
-function leftBytesOf(store: ChunkStore): Promise<number> {
-  return store.stats().then(
+function groupBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {
+  const groups = new Map<Key, T[]>()
+  for (const item of items) {
+    const key = keyOf(item)
+    if (!groups.get(key)?.push(item)) groups.set(key, [item])
+  }
+  return groups
+}
+
+function groupOf({ ofPins }: JoinedDisk): DiskGroup {
+  return ofPins === undefined ? 'own' : 'pins'
+}
+
+/**
+ * Calls a disk's store. A call to a pin store fails with UNAVAILABLE if it hangs, because the drive
+ * must outlast any protected disk.
+ */
+function ask<T>(
+  { store, ofPins }: JoinedDisk,
+  call: (store: ChunkStore) => Promise<T>,
+): Promise<T> {
+  if (ofPins === undefined) return call(store)
+  return withDeadline(ofPins.hangAfterMs, 'a disk', () => call(store)).catch((cause) => {
+    if (toDpsError(cause).code !== 'DEADLINE_EXCEEDED') throw cause
+    throw store.problem() ?? new DpsError('UNAVAILABLE', 'a disk is not responding', { cause })
+  })
+}
+
+function leftBytesOf(disk: JoinedDisk): Promise<number> {
+  return ask(disk, (store) => store.stats()).then(
     ({ leftBytes }) => leftBytes,
     () => 0,
   )

@@ -284,6 +284,8 @@ export class SimNode {
     const paths: NamespaceParts = namespaceParts({
       ...shared,
       ...metadataParts,
+      copies: shared.store,
+      pinStore: shared.store,
       files,
       meta,
       log,

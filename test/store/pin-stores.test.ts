@@ -1,0 +1,112 @@
+// @module-tag slow
+import { rename, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { type PinDisk, spaceForDrive } from '../../src/protected-disks/pin-stores.js'
+import type { DiskGroup, Disks } from '../../src/store/index.js'
+import { all, randomChunk } from '../support/chunk-store-suite.js'
+import { MIB } from '../support/data.js'
+import { tempDir } from '../support/temp.js'
+import { openDisks } from './disks-support.js'
+
+/** A host with two pin stores. */
+async function host(groups: DiskGroup[] = ['pins']) {
+  const root = tempDir()
+  const disks = await openDisks(root)
+  const paths = [join(tempDir(), 'pins'), join(tempDir(), 'pins')] as const
+  disks.chunks.groupsForPins = async () => groups
+  for (const [i, path] of paths.entries())
+    await disks.openPinStore(`member${i}`, path, { creates: true })
+  return { root, disks, store: disks.chunks, paths }
+}
+
+async function pinSome({ chunks: store }: Disks) {
+  const chunks = Array.from({ length: 40 }, () => randomChunk(10_000))
+  for (const chunk of chunks) await store.pins.put([chunk])
+  await store.pins.barrier()
+  return chunks.map(({ digest }) => digest)
+}
+
+test("pin stores: their chunks can be read, but are not the node's copies", async () => {
+  const { store, disks } = await host()
+  const [chunk, manifest] = [randomChunk(), { ...randomChunk(), kind: 'manifest' as const }]
+  const digests = [chunk.digest, manifest.digest]
+  await store.pins.put([chunk, manifest])
+  expect(await store.has(digests)).toEqual([true, true])
+  expect(await store.copies.has(digests)).toEqual([false, true])
+  expect(await store.copies.get(chunk.digest)).toBeDefined()
+  expect(await store.put([chunk])).toEqual([{ stored: true }])
+  expect(await store.copies.has(digests)).toEqual([true, true])
+  expect(await disks.list()).toHaveLength(1)
+})
+
+test.each([
+  { groups: ['pins'], fallsBack: false },
+  { groups: ['pins', 'own'], fallsBack: true },
+] as const)('pin stores: full ones fall back to $groups', async ({ groups, fallsBack }) => {
+  const { store, disks } = await host([...groups])
+  disks.spaceBeside = () => ({ keptBytes: 2 ** 50, capacityBytes: 0 })
+  expect((await store.pins.stats()).leftBytes > 0).toBe(fallsBack)
+  expect((await store.stats()).leftBytes).toBeGreaterThan(0)
+  const put = store.pins.put([randomChunk()])
+  if (fallsBack) await put
+  else await expect(put).rejects.toThrow(/the disk holding \S+pins is full/)
+})
+
+test('pin stores: a move deletes only what it has copied', async () => {
+  const { store, disks } = await host()
+  const chunks = [randomChunk(), randomChunk()]
+  const digests = chunks.map(({ digest }) => digest)
+  await store.put(chunks)
+  await store.barrier()
+  expect(await store.moveToPinStores(digests.slice(0, 1), {})).toBe(1000)
+  disks.spaceBeside = () => ({ keptBytes: 2 ** 50, capacityBytes: 0 })
+  await expect(store.moveToPinStores(digests, {})).rejects.toThrow(/is full/)
+  expect(await store.copies.has(digests)).toEqual([false, true])
+  expect(await store.has(digests)).toEqual([true, true])
+})
+
+test('pin stores: a retired one moves to the others, and not to the system disk', async () => {
+  const { store, disks, paths } = await host()
+  const digests = await pinSome(disks)
+  await all(disks.retire(paths[0]))
+  expect(await store.has(digests)).not.toContain(false)
+  expect(await store.copies.has(digests)).not.toContain(true)
+})
+
+test("pin stores: a missing one is not the node's problem, and is taken back elsewhere", async () => {
+  const { root, disks: before, paths } = await host()
+  const digests = await pinSome(before)
+  const { version } = before
+  await before.stop()
+  const moved = join(tempDir(), 'pins')
+  await rename(paths[0], moved)
+  const disks = await openDisks(root)
+  expect([disks.facts(), disks.areLossesReported, disks.areReadable]).toEqual([[], true, false])
+  expect(disks.version).not.toBe(version)
+  await disks.openPinStore('member0', moved, { creates: false })
+  expect(await disks.chunks.has(digests)).not.toContain(false)
+  expect(disks.version).toBe(version)
+})
+
+test('pin stores: one that was emptied while open stops answering for its chunks', async () => {
+  const { store, disks, paths } = await host()
+  const digests = await pinSome(disks)
+  for (const [i, path] of paths.entries()) {
+    await rm(path, { recursive: true })
+    await disks.openPinStore(`member${i}`, path, { creates: true })
+  }
+  expect(await store.has(digests)).not.toContain(true)
+  await pinSome(disks)
+})
+
+test('pin stores: the drive keeps its headroom, and the space to repair the fullest other disk', () => {
+  const disks = [100, 300, 600, 0].map((usedMib, i): PinDisk => {
+    const space = { usedBytes: usedMib * MIB, totalBytes: 5000 * MIB, limitBytes: 0 }
+    return { peerId: `${i}`, path: '', state: 'ok', ...space }
+  })
+  expect(spaceForDrive(disks, '0')).toEqual({ keptBytes: 700 * MIB, capacityBytes: 0 })
+  expect(spaceForDrive(disks.slice(0, 2), '0').keptBytes).toBe(500 * MIB)
+  disks[0]!.limitBytes = 5000 * MIB
+  expect(spaceForDrive(disks, '0').capacityBytes).toBe(4200 * MIB)
+})
