@@ -1,0 +1,250 @@
+// @module-tag slow
+/** First copies, damaged copies, renewal, and what a restored publisher learns from its holders. */
+import type { CID } from 'multiformats/cid'
+import { describe, expect, test, vi } from 'vitest'
+import { DAY_MS } from '../../src/base/index.js'
+import { cidOf, fileChunks, sha256 } from '../../src/content/index.js'
+import { CallClient } from '../../src/network/index.js'
+import { silentLog as log } from '../../src/observability/index.js'
+import {
+  decodeListReply,
+  encodeListRequest,
+  LIST_ORDERS,
+  signOrder,
+} from '../../src/publishing/copies/codec.js'
+import { ORDER_MS } from '../../src/publishing/copies/holder.js'
+import { keyOf } from '../../src/publishing/copies/order-book.js'
+import { COPIES_PROTOCOL } from '../../src/publishing/copies/survey.js'
+import { storedBlocks } from '../../src/publishing/stored-blocks.js'
+import { startHost } from '../network/host-support.js'
+import { collect } from '../support/files.js'
+import { cleanUp, eventually } from '../support/temp.js'
+import { type KeeperPeer, KeeperSwarm } from './keeper-support.js'
+
+/** A grace period with which the rounds follow each other closely. */
+const BRISK_MS = 200
+
+/** Starts a publisher that is connected to friends who allow it. */
+async function friends(count: number, graceMs?: number) {
+  const swarm = new KeeperSwarm(graceMs)
+  const publisher = await swarm.add()
+  const join = async (to = publisher) => {
+    const friend = await swarm.add(publisher)
+    await friend.connect(to)
+    await eventually('the connection', () => to.host.isConnected(friend.peerId))
+    return friend
+  }
+  const holders = await Promise.all(Array.from({ length: count }, () => join()))
+  return { swarm, publisher, join, holder: holders[0]!, other: holders[1]! }
+}
+
+const untilPinned = (peer: KeeperPeer, cid: CID) => eventually('the pin', () => peer.pins(cid))
+const untilHealthy = (peer: KeeperPeer) =>
+  eventually('no shortage', () => peer.keeper.facts().length === 0)
+const again = (peer: KeeperPeer, cid: CID, copies: number, sizeBytes = 1_000) =>
+  peer.keeper.issue({ cid, copies, sizeBytes, ttlMs: 0 })
+
+describe('first copies', () => {
+  test('the shortage is reported at once and after a restart, until a willing peer connects', async () => {
+    const { publisher, join } = await friends(0)
+    const cids = [await publisher.publish(1), await publisher.publish(1)]
+    const fact = { code: 'published-copies-missing', count: 2, wanted: 1, confirmed: 0 }
+    expect(publisher.keeper.facts()).toMatchObject([fact])
+    await publisher.restart()
+    expect(publisher.keeper.facts()).toMatchObject([fact])
+    const friend = await join()
+    for (const cid of cids) await untilPinned(friend, cid)
+    await untilHealthy(publisher)
+  })
+
+  test('a raised number is made at once, but a lost copy keeps its grace period', async () => {
+    const { publisher, holder, join } = await friends(1)
+    const [lost, raised] = [await publisher.publish(1), await publisher.publish(1)]
+    await again(publisher, raised, 2)
+    await holder.leave()
+    const friend = await join()
+    await untilPinned(friend, raised)
+    // Its copy of `raised` is the second one. The first may come back.
+    const pending = { code: 'published-copies-pending', wanted: 2, confirmed: 1 }
+    await vi.waitFor(() => expect(publisher.keeper.facts()).toMatchObject([pending]), 60_000)
+    expect(await friend.pins(lost)).toBe(false)
+  })
+
+  test('a holder makes them while the publisher is offline', async () => {
+    const { publisher, holder, join } = await friends(1)
+    const cid = await publisher.publish(2)
+    await publisher.leave()
+    await eventually('it has left', () => !holder.host.isConnected(publisher.peerId))
+    await untilPinned(await join(holder), cid)
+  })
+
+  test('a stranger is asked once, however many publications are short', async () => {
+    const { swarm, publisher, join } = await friends(0)
+    for (let i = 0; i < 5; i++) await publisher.publish(1)
+    const stranger = await swarm.add()
+    const asked = vi.spyOn(stranger.allow, 'has')
+    await stranger.connect(publisher)
+    await eventually('the question', () => asked.mock.calls.length > 0)
+    await join()
+    await untilHealthy(publisher)
+    // A slow machine may get to the next sweep.
+    expect(asked.mock.calls.length).toBeLessThan(5)
+  })
+})
+
+test('an offline holder is dialled once for all publications', async () => {
+  const { publisher, holder } = await friends(1)
+  const cids: CID[] = []
+  while (cids.length < 8) cids.push(await publisher.publish(1))
+  await holder.leave()
+  await eventually('it has left', () => !publisher.host.isConnected(holder.peerId))
+  const opened = vi.spyOn(publisher.host, 'openStream')
+  for (const cid of cids)
+    expect(await again(publisher, cid, 1)).toMatchObject([{ code: 'UNAVAILABLE' }])
+  expect(opened.mock.calls.length).toBeLessThan(4)
+})
+
+test('a holder does not confirm a copy with a quarantined chunk, and heals it', async () => {
+  const { swarm, publisher, holder } = await friends(1)
+  const sizeBytes = 12_000_000
+  const cid = await publisher.publish(1, { sizeBytes })
+  const { digest } = (await collect(fileChunks(cid, storedBlocks(holder.store))))[100]!
+  swarm.isFetchingBroken = true
+  await holder.store.quarantine(digest, 'a test')
+  holder.quarantined++
+  const results = await again(publisher, cid, 1, sizeBytes)
+  expect(results).toMatchObject([{ code: 'DATA_LOSS', error: expect.stringContaining('damaged') }])
+  expect(publisher.keeper.facts()).toMatchObject([{ confirmed: 0 }])
+
+  swarm.isFetchingBroken = false
+  await holder.restart()
+  await again(publisher, cid, 1, sizeBytes)
+  await eventually('it is healed', async () => (await holder.store.has([digest]))[0])
+  await untilHealthy(publisher)
+})
+
+describe('renewal', () => {
+  const untilRenewed = (peer: KeeperPeer, cid: CID, sequence: number) =>
+    eventually('the renewal', () => peer.orderOf(cid)!.sequence > sequence && peer.orderOf(cid))
+
+  test.each([
+    ['after a day', 2 * DAY_MS],
+    ['after it has expired', 2 * ORDER_MS],
+    ['after the clock was set back', -2 * DAY_MS],
+  ])('an order is renewed %s, and reaches its holder', async (_, aheadMs) => {
+    const { swarm, publisher, holder } = await friends(1, BRISK_MS)
+    const cid = await publisher.publish(1)
+    const { sequence, expiresAtMs } = holder.orderOf(cid)!
+    swarm.aheadMs = aheadMs
+    const renewed = await untilRenewed(holder, cid, sequence)
+    expect(renewed).toMatchObject({ sequence: sequence + 1, copies: 1 })
+    expect(renewed.expiresAtMs).toBeGreaterThanOrEqual(expiresAtMs + aheadMs)
+    expect(renewed.expiresAtMs).toBeLessThanOrEqual(Date.now() + aheadMs + ORDER_MS)
+  })
+
+  test('an order is not renewed if it has a TTL, is withdrawn, or its content is not pinned', async () => {
+    const { swarm, publisher, holder } = await friends(1, BRISK_MS)
+    const brief = await publisher.publish(1, { ttlMs: 20 * DAY_MS })
+    const [withdrawn, unpinned] = [await publisher.publish(1), await publisher.publish(1)]
+    const last = await publisher.publish(1)
+    await publisher.withdraw(withdrawn)
+    await publisher.references.unpin(unpinned)
+    const sequences = () =>
+      [brief, withdrawn, unpinned].map((it) => publisher.orderOf(it)!.sequence)
+    const before = sequences()
+    // By the second renewal of another order, a whole round has seen the new time.
+    for (const aheadMs of [2 * DAY_MS, 4 * DAY_MS]) {
+      const { sequence } = holder.orderOf(last)!
+      swarm.aheadMs = aheadMs
+      await untilRenewed(holder, last, sequence)
+    }
+    expect(sequences()).toEqual(before)
+  })
+})
+
+describe('a restored publisher', () => {
+  test('learns newer orders, withdrawals and forgotten orders back', async () => {
+    const { publisher, holder } = await friends(1)
+    const [raised, withdrawn] = [await publisher.publish(1), await publisher.publish(1)]
+    const [backup, pin] = [new Map(publisher.rows), await publisher.references.pinOf(withdrawn)]
+    await again(publisher, raised, 3)
+    await publisher.withdraw(withdrawn)
+    await eventually('the end', async () => !(await holder.pins(withdrawn)))
+    const forgotten = await publisher.publish(1)
+
+    await publisher.references.unpin(forgotten)
+    await publisher.references.pin(withdrawn)
+    const pinOf = publisher.references.pinOf.bind(publisher.references)
+    vi.spyOn(publisher.references, 'pinOf').mockImplementation(async (cid) => {
+      const found = await pinOf(cid)
+      return found && cid.equals(withdrawn) ? pin : found
+    })
+    await publisher.restart(backup)
+    await untilPinned(publisher, forgotten)
+    await eventually('the withdrawal', async () => !(await publisher.pins(withdrawn)))
+    expect(publisher.keeper.describe(raised).copiesWanted).toBe(3)
+    await publisher.withdraw(forgotten)
+    await eventually('the end', async () => !(await holder.pins(forgotten)))
+  })
+
+  test('cannot overrule its withdrawal by renewing what a stale holder shows', async () => {
+    const { swarm, publisher, holder, other: stale } = await friends(2, BRISK_MS)
+    const cid = await publisher.publish(2)
+    const { sequence } = publisher.orderOf(cid)!
+    await stale.keeper.stop()
+    const staleRows = new Map(stale.rows)
+    await publisher.withdraw(cid)
+    await eventually('the end', async () => !(await holder.pins(cid)))
+    await Promise.all([holder.keeper.stop(), publisher.keeper.stop()])
+
+    swarm.aheadMs = 2 * DAY_MS
+    await stale.restart(staleRows)
+    await publisher.restart(new Map())
+    await eventually('a renewal', () => stale.orderOf(cid)!.sequence > sequence)
+    await holder.restart()
+    await publisher.restart()
+    await eventually('the withdrawal', () => stale.orderOf(cid)!.isEnded)
+    expect(await holder.pins(cid)).toBe(false)
+  })
+
+  test('keeps a decision made after the restore, even against an order from a clock that was ahead', async () => {
+    const { swarm, publisher, holder } = await friends(1)
+    const cid = await publisher.publish(1)
+    const backup = new Map(publisher.rows)
+    swarm.aheadMs = DAY_MS / 2
+    await again(publisher, cid, 1)
+    swarm.aheadMs = 0
+    await holder.keeper.stop()
+    await publisher.restart(backup)
+    await publisher.withdraw(cid)
+    await holder.restart()
+    await eventually('the end', async () => !(await holder.pins(cid)))
+    expect(await publisher.pins(cid)).toBe(false)
+  })
+
+  test('learns more orders than fit on a page, but no expired one, and nobody else can list them', async () => {
+    const { publisher, holder } = await friends(1)
+    for (let i = 0; i <= 230; i++) {
+      const terms = { publisher: publisher.peerId, sequence: 1, copies: 0, sizeBytes: 1 }
+      const expiry = { isTtl: false, expiresAtMs: i === 0 ? 1 : Date.now() + DAY_MS }
+      const cid = cidOf('chunk', sha256(Buffer.from(`${i}`)))
+      const order = await signOrder({ ...terms, ...expiry, cid }, publisher.sign)
+      const row = { order: Buffer.from(order.bytes).toString('base64'), holders: [] }
+      holder.rows.set(keyOf(order), Buffer.from(JSON.stringify(row)))
+    }
+    await holder.restart()
+    await publisher.restart()
+    await eventually('all orders', () => publisher.rows.size >= 230)
+    expect(publisher.orderOf(cidOf('chunk', sha256(Buffer.from('0'))))).toBeUndefined()
+
+    const { host } = await startHost()
+    await host.connect(holder.addr)
+    const calls = new CallClient(
+      { streams: host, log },
+      { protocol: COPIES_PROTOCOL, maxBodyBytes: 0 },
+    )
+    cleanUp(() => calls.stop())
+    const reply = await calls.call(holder.peerId, LIST_ORDERS, { payload: encodeListRequest('') })
+    expect(decodeListReply(reply.payload)).toEqual({ orders: [], next: '' })
+  })
+})
