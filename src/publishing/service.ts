@@ -130,6 +130,7 @@ export interface FilesComponents {
     | 'withdraw'
     | 'watchWithdrawal'
     | 'statusOf'
+    | 'restoring'
     | 'describe'
   >
   /** Keeps pins from exposing private files. If omitted, nothing is private. */
@@ -509,6 +510,7 @@ export class FilesService {
         yield { cid, name, ...what, createdAt, expiresAt, ...orders?.statusOf(pin) }
       }
     }
+    yield* orders?.restoring() ?? []
   }
 
   async #pinned(cid: CID): Promise<{ kind: EntryKind; sizeBytes: number }> {

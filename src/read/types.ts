@@ -151,6 +151,7 @@ export type PinState =
   | 'abandoned'
   | 'withdrawn'
   | 'superseded'
+  | 'restoring'
 
 /** The part that a pin plays in a publication. See `PinListResponse` for the fields. */
 export interface PinStatus {

@@ -98,7 +98,9 @@ test('restored publisher: gets its publications back, and not the withdrawn ones
   rmSync(publisher.dataDir, { recursive: true })
   cpSync(backup, publisher.dataDir, { recursive: true })
   await reconnect()
-  await eventually('it is pinned again', () => pins(publisher, forgotten))
+  await eventually('it is pinned again', async () => {
+    return (await publisher.ok(['pin', 'ls', forgotten])).stdout.includes('1 of 1 copy')
+  })
   await eventually('it is withdrawn again', async () => !(await pins(publisher, withdrawn)))
   await publisher.ok(['pin', 'rm', forgotten])
   await eventually('the friend knows', async () => !(await pins(friend, forgotten)))

@@ -3,7 +3,7 @@
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
-import { cidOf, fileChunks, sha256 } from '../../src/content/index.js'
+import { cidOf, digestOf, fileChunks, sha256 } from '../../src/content/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import {
@@ -185,6 +185,22 @@ describe('a restored publisher', () => {
     expect(publisher.keeper.describe(raised).copiesWanted).toBe(3)
     await publisher.withdraw(forgotten)
     await eventually('the end', async () => !(await holder.pins(forgotten)))
+  })
+
+  test('lists, renews and withdraws a publication that it cannot fetch back', async () => {
+    const { swarm, publisher, holder } = await friends(1, BRISK_MS)
+    const cid = await publisher.publish(1)
+    const { sequence } = holder.orderOf(cid)!
+    await publisher.keeper.stop()
+    await publisher.references.unpin(cid)
+    await publisher.store.quarantine(digestOf(cid), 'a test')
+    Object.assign(swarm, { isFetchingBroken: true, aheadMs: 2 * DAY_MS })
+    await publisher.restart(new Map())
+    await eventually('a renewal', () => holder.orderOf(cid)!.sequence > sequence)
+    expect(await collect(publisher.keeper.restoring())).toMatchObject([{ state: 'restoring' }])
+    await publisher.withdraw(cid)
+    await eventually('the end', async () => !(await holder.pins(cid)))
+    expect(await collect(publisher.keeper.restoring())).toEqual([])
   })
 
   test('cannot overrule its withdrawal by renewing what a stale holder shows', async () => {

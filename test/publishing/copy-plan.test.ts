@@ -61,6 +61,10 @@ describe('orders', async () => {
     sizeBytes: 5e12,
     expiresAtMs: 1_900_000_000_000,
     isTtl: false,
+    isEnded: true,
+    label: 'blog',
+    publishedAtMs: 1_700_000_000_000,
+    version: 2,
   }
   const signed = await signOrder(terms, (bytes) => publisher.privateKey.sign(bytes))
 

@@ -23,6 +23,8 @@ function stateText({ state, copies, copiesWanted }: PinListResponse): string {
   switch (state) {
     case 'published':
       return `published${count}`
+    case 'restoring':
+      return 'published, but not fetched back from its holders yet'
     case 'copy':
       return 'served'
     case 'following':

@@ -34,7 +34,7 @@ import type { Fact } from '../../health/index.js'
 import type { CopyResult, HolderOfRoot } from '../../ingest/index.js'
 import { type Call, CallClient, CallServer, type Host } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
-import type { PinStatus } from '../../read/index.js'
+import type { PinInfo, PinStatus } from '../../read/index.js'
 import type { Pin } from '../../store/index.js'
 import { Arrivals } from './arrivals.js'
 import {
@@ -338,6 +338,11 @@ export class CopyKeeper implements Part {
         unreachedHolders: [...known].filter((id) => !reached.has(id)),
       }
     }
+  }
+
+  /** Lists the publications that this node has learned back, and has not pinned again yet. */
+  restoring(): AsyncIterable<PinInfo> {
+    return this.#recovery.unpinned()
   }
 
   /** Explains why this node has a pin. */

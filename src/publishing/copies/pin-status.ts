@@ -49,7 +49,8 @@ export function statusOf(
   return statuses.reduce((first, status) => (rank(status) < rank(first) ? status : first))
 }
 
-function provenCopies({ order, holders }: OrderRecord, self: string): number {
-  const others = [...holders.keys()].filter((peerId) => peerId !== order.publisher)
+function provenCopies({ order, holders, provenCopies }: OrderRecord, self: string): number {
+  if (provenCopies !== undefined) return provenCopies
+  const others = [...holders].filter(([peerId, atMs]) => atMs > 0 && peerId !== order.publisher)
   return others.length + Number(order.publisher !== self)
 }

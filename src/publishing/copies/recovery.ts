@@ -11,7 +11,7 @@ import { type Clock, DAY_MS, DpsError, RunningOperations, SerialQueue } from '..
 import { formatCid } from '../../content/index.js'
 import type { Call, CallClient } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
-import type { FetchPin } from '../../read/index.js'
+import type { FetchPin, PinInfo } from '../../read/index.js'
 import type { References } from '../../store/index.js'
 import {
   type CopyOrder,
@@ -169,6 +169,27 @@ export class OrderRecovery {
     if (record.order !== order) return
     record.isRestoring = undefined
     await this.#components.book.save(record)
+  }
+
+  /** Lists the publications whose content is still to be fetched. Their kind is not known yet. */
+  async *unpinned(): AsyncGenerator<PinInfo> {
+    const { book, references, clock } = this.#components
+    for (const { order } of book.list().filter(({ isRestoring }) => isRestoring)) {
+      const {
+        cid,
+        publisher,
+        copies: copiesWanted,
+        sizeBytes,
+        sequence,
+        isTtl,
+        expiresAtMs,
+      } = order
+      const isOver = copiesWanted === 0 || (isTtl && expiresAtMs <= clock.now())
+      if (isOver || (await references.pinOf(cid)) !== undefined) continue
+      const status = { state: 'restoring', label: '', publisher, copies: 0, copiesWanted } as const
+      const times = { createdAt: sequence, expiresAt: isTtl ? expiresAtMs : undefined }
+      yield { cid, name: '', kind: 'file', sizeBytes, ...times, ...status }
+    }
   }
 
   #fetch(record: OrderRecord, holder: string): void {
