@@ -86,6 +86,8 @@ export type ContentFiles = Pick<
   | 'chunks'
   | 'pinAdd'
   | 'withdraw'
+  | 'follow'
+  | 'unpinName'
   | 'pins'
 > & {
   /**

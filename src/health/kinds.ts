@@ -938,6 +938,16 @@ const KINDS = {
     hint: ({ cid }) =>
       `a copy that stays unconfirmed for exchange.repair_after is replaced. See when each copy was last confirmed: dps-node stat ${cid}`,
   }),
+  'name-not-updated': node<{ count: number; label: string; version: number; reason: string }>({
+    summary: 'The newest version of a followed name is too large, private or unreachable.',
+    title: 'A followed name is out of date',
+    serviceId: 'files',
+    action: 'review',
+    message: ({ count, label, version, reason }) =>
+      `could not take version ${version} of the name ${JSON.stringify(label)}: ${reason}${count > 1 ? `. ${count} names are out of date in total` : ''}`,
+    hint: () =>
+      'the node keeps the previous version and tries again. If it is too large, pin the ticket again with a higher --max-size, or raise exchange.quota. To list the names, run: dps-node pin ls',
+  }),
 
   // ---- Devices
 

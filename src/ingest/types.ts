@@ -152,7 +152,7 @@ export interface NameStatus {
   /** When the name expires, in milliseconds since the Unix epoch, or 0 if it never does. */
   endsAtMs: number
   /** After a publish, whether the name already led to this content. */
-  isUnchanged?: boolean
+  isUnchanged: boolean
 }
 
 /** The result of asking one peer to store a copy. Also used for a peer that already has a copy. */

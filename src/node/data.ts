@@ -281,6 +281,7 @@ function copyKeeperOf(
     complete: (cid, options) => files().complete(cid, options),
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
     unpin: (cid) => files().pinRemove(cid),
+    pinAdd: (cid, pin, signal) => files().pinAdd(cid, pin, { signal }),
   } satisfies Partial<CopyKeeperComponents>
   return new CopyKeeper(
     {
@@ -322,6 +323,7 @@ function chunkServerOf(
       hashes,
       allowed: (peer) => members.isMember(peer) || allowed.has(peer),
       readable: async (peer, digests, options) => {
+        orders.names.noteRead(peer)
         const isMember = members.isMember(peer)
         return isMember || settings.node.mode === 'cluster_only'
           ? digests.map(() => isMember)
@@ -330,8 +332,8 @@ function chunkServerOf(
       arePublic: (digests, options) =>
         references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS }),
       fetchFrom: (from, cid, { by, order, ...options }) =>
-        orders.store({ cid, by, order, signal: options.signal }, (pin) =>
-          files.keepFrom(from.peerId, cid, pin, options),
+        orders.store({ cid, by, order, signal: options.signal }, (pin, signal) =>
+          files.keepFrom(from.peerId, cid, pin, { ...options, signal }),
         ),
       offers,
       referrals: new Referrals((peer, asker) => host.addrsFor(peer, asker)),

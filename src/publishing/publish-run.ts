@@ -38,7 +38,7 @@ import {
   SmallReads,
 } from '../ingest/index.js'
 import { type FilesNetwork, longerPinNotice, type NewDirectoryEntry } from '../read/index.js'
-import type { ChunkStore, Lease, References } from '../store/index.js'
+import type { ChunkStore, Lease, PinClaim, References } from '../store/index.js'
 import type { CopyKeeper } from './copies/keeper.js'
 
 /**
@@ -259,9 +259,8 @@ export class PublishRun {
     const { options, signal, lease } = this.#init
     const copies = options.replicate || (options.clearsReplicate ? 0 : undefined)
     const ttlMs = options.ttlMs || (options.clearsTtl ? 0 : undefined)
-    const pin = async (ttlMs: number) => {
-      await references.pin(cid, { name, ttlMs, isIntended: true, ...(lease && { lease }) })
-    }
+    const pin = (claim: PinClaim) =>
+      references.pin(cid, { name, claim, isIntended: true, ...(lease && { lease }) })
     return orders!.names.publish({ label, cid, sizeBytes, copies, ttlMs }, pin, { signal })
   }
 

@@ -72,14 +72,26 @@ import {
   getIfIntact,
   HandleMemory,
   type HandleMemoryInit,
+  type NamePin,
   type NewDirectoryEntry,
   notingFetches,
   type PinInfo,
   readStoredFile,
   type StatResult,
 } from '../read/index.js'
-import type { ChunkStore, ChunkStoreView, Lease, References } from '../store/index.js'
+import {
+  type ChunkStore,
+  type ChunkStoreView,
+  claimsOf,
+  ENDED_AT,
+  type Lease,
+  type PinClaim,
+  type References,
+} from '../store/index.js'
+import type { PublicationName } from './copies/codec.js'
 import type { CopyKeeper, WithdrawalReport } from './copies/keeper.js'
+import type { FollowRequest } from './copies/names.js'
+import { idOfName } from './copies/order-book.js'
 import type { PrivacyGuard } from './privacy-guard.js'
 import { Publisher } from './publish.js'
 import { storedBlocks } from './stored-blocks.js'
@@ -147,6 +159,14 @@ export interface FilesComponents {
   noteRead?(cid: CID): void
   /** This node's peer id, which `stat` lists among the copies. */
   peerId: string
+}
+
+/** The result of removing a pin. */
+export interface Unpinned extends Partial<WithdrawalReport> {
+  /** Whether anyone can still fetch it, because something else that is public includes it. */
+  isStillPublic: boolean
+  /** The names that were ended or are no longer followed. */
+  names?: NamePin[]
 }
 
 /**
@@ -383,6 +403,22 @@ export class FilesService {
     yield* this.#fetcher.fetch(cid, { ...options, ...call, pin: fetchPin })
   }
 
+  /** Follows a name, and fetches its newest version. See `KeptNames.follow`. */
+  follow(request: FollowRequest, options: AbortOptions = {}): AsyncIterable<FetchEvent> {
+    return this.#components.orders!.names.follow(request, options)
+  }
+
+  /** Ends a name of this node, or stops following another one. See `KeptNames.find` for the errors. */
+  async unpinName(name: PublicationName, options: AbortOptions = {}): Promise<Unpinned> {
+    const orders = this.#components.orders!
+    const record = await orders.names.find(name, options)
+    const { cid } = record.order
+    const tellHolders = orders.watchWithdrawal(cid)
+    const names = [await orders.names.unpin(record)]
+    const isStillPublic = await this.isPublic(cid, options)
+    return { isStillPublic, names, ...(await tellHolders(options)) }
+  }
+
   /**
    * Fetches and pins content at the request of the peer that has it. Returns the number of chunks
    * and of newly stored bytes.
@@ -475,18 +511,16 @@ export class FilesService {
    *   and what the holders have responded
    * @throws NOT_FOUND if the CID was neither pinned nor replicated
    */
-  async withdraw(
-    cid: CID,
-    options: AbortOptions = {},
-  ): Promise<{ isStillPublic: boolean } & Partial<WithdrawalReport>> {
+  async withdraw(cid: CID, options: AbortOptions = {}): Promise<Unpinned> {
     const { orders, references } = this.#components
     const tellHolders = orders?.watchWithdrawal(cid)
-    const wasOrdered = await orders?.withdraw(cid)
+    const names = (await orders?.names.unpinAt(cid)) ?? []
+    const wasOrdered = (await orders?.withdraw(cid)) || names.length > 0
     await this.pinRemove(cid, options).catch((error) => {
       if (!wasOrdered || toDpsError(error).code !== 'NOT_FOUND') throw error
     })
     const isStillPublic = await references.isPublicNow(cid, options)
-    return { isStillPublic, ...(await tellHolders?.(options)) }
+    return { isStillPublic, ...(names.length > 0 && { names }), ...(await tellHolders?.(options)) }
   }
 
   /**
@@ -500,9 +534,24 @@ export class FilesService {
     signal,
   }: AbortOptions & { withEnded?: boolean } = {}): AsyncGenerator<PinInfo> {
     const { references, orders } = this.#components
+    const listed = new Set<string>()
+    for await (const { cid, versions, named, state } of orders?.names.pins() ?? []) {
+      const { publisher, label } = named.newest
+      const by = idOfName(named.newest)
+      for (const version of versions) listed.add(`${version} ${by}`)
+      const pin = named.version > 0 ? await references.pinOf(cid) : undefined
+      const { name = '', createdAt = Date.now(), expiresAt } = pin ?? {}
+      const status =
+        pin && orders!.statusOf({ ...pin, claims: [{ by, ...(expiresAt && { expiresAt }) }] })
+      const what = await this.#pinned(cid)
+      yield { cid, name, ...what, createdAt, expiresAt, ...status, state, publisher, label, named }
+    }
     for (const pins of [references.pins(), withEnded ? references.endedPins() : []]) {
       for await (const pin of pins) {
         signal?.throwIfAborted()
+        // A name is listed once, even while an old version is still served.
+        const isListed = ({ by }: PinClaim) => listed.has(`${formatCid(pin.cid)} ${by}`)
+        if (listed.size > 0 && pin.expiresAt !== ENDED_AT && claimsOf(pin).every(isListed)) continue
         const { cid, name, createdAt } = pin
         // An ended copy has the expiry time 0.
         const expiresAt = pin.expiresAt || undefined

@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import type { DirectoryEntry } from '../content/index.js'
-import type { CopyResult, EntryKind, Notice } from '../ingest/index.js'
+import type { CopyResult, EntryKind, NameStatus, Notice } from '../ingest/index.js'
 import type { CallerOptions } from '../metadata/index.js'
 import type { RequestIds } from '../observability/index.js'
 
@@ -172,4 +172,16 @@ export interface PinInfo extends Partial<PinStatus> {
   createdAt: number
   /** When the pin expires, in milliseconds since the Unix epoch, or undefined if it never does. */
   expiresAt: number | undefined
+  /** Set if this entry stands for a name. The other fields then describe one of its versions. */
+  named?: NamePin
+}
+
+/** A name that this node keeps. See the message `NamePin` for the meaning of the fields. */
+export interface NamePin {
+  newest: NameStatus
+  isOwn: boolean
+  state: 'current' | 'updating' | 'failed' | 'ended'
+  version: number
+  problem: string
+  sizeBytesMax: number
 }

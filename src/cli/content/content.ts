@@ -17,7 +17,9 @@
 
 import type {
   FetchEvent,
+  Init,
   LeasedSpace,
+  PinAddRequest,
   PinListResponse,
   VerifyEvent,
 } from '../../api-protocol/index.js'
@@ -38,6 +40,16 @@ import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
 import { confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
+import {
+  followRequestOf,
+  type GivenName,
+  givenNameOf,
+  isPinOf,
+  namedTicketOf,
+  printFollowed,
+  unpinnedNameJson,
+  unpinnedNameText,
+} from './name-pins.js'
 import { isEndedPin, pinJson, pinLabel, withdrawalJson, withdrawalNotes } from './pin-wording.js'
 
 /** Runs `ls`: lists a path on the drive, or the entries under a CID. */
@@ -156,7 +168,11 @@ export const stat: CliCommand = async (context, [given], options) => {
  * local copy of that folder.
  */
 export const pinAdd: CliCommand = async (context, [given], options) => {
-  const targets = given as string[]
+  const named = await Promise.all((given as string[]).map(namedTicketOf))
+  const follows = named.flatMap((target) => (target ? followRequestOf(target, options) : []))
+  if (options.maxSize !== undefined && follows.length === 0)
+    throw usageError('--max-size applies only to a ticket from publish --as')
+  const targets = (given as string[]).filter((_, i) => named[i] === undefined)
   for (const path of targets.filter(isClusterPath)) await keepFolder(context, path, options)
   const cids = await Promise.all(targets.filter((each) => !isClusterPath(each)).map(canonicalCid))
   for (const ticket of targets.filter((each) => each.startsWith(TICKET_PREFIX)))
@@ -171,20 +187,26 @@ export const pinAdd: CliCommand = async (context, [given], options) => {
     if (context.json) context.value({ event: 'pinned', ...summary })
     else context.line(`pinned ${cid}`)
   }
+  for (const request of follows)
+    await printFollowed(context, request.follow, await pinContent(context, '', request))
 }
 
 /** Fetches and pins a CID while showing progress, and returns the summary of the fetch. */
 export async function pinContent(
   context: CommandContext,
   cid: string,
-  pin: { name: string; ttlMs?: number; policy: string },
+  pin: Pick<Init<PinAddRequest>, 'name' | 'ttlMs' | 'policy' | 'follow'>,
 ): Promise<FetchResult> {
   const { client } = await context.node()
   const { timeoutMs, maxEntries } = context.settings.get
   const { progressHz, signal } = context
   const request = { ...pin, cid, timeoutMs, maxEntries, progressHz }
   const events = client.content.pinAdd(request, { signal })
-  return followFetch(context, events, `pinning ${cid.slice(0, 12)}…`)
+  return followFetch(
+    context,
+    events,
+    `pinning ${shown(pin.follow?.label ?? `${cid.slice(0, 12)}…`)}`,
+  )
 }
 
 export interface FetchResult {
@@ -231,26 +253,41 @@ export async function followFetch(
  */
 export const pinRemove: CliCommand = async (context, [given]) => {
   const targets = await Promise.all(
-    (given as string[]).map((each) => (isClusterPath(each) ? each : canonicalCid(each))),
+    (given as string[]).map(async (each) =>
+      isClusterPath(each) ? each : ((await givenNameOf(each)) ?? canonicalCid(each)),
+    ),
   )
   let failure: unknown
   for (const target of targets) {
-    const remove = isClusterPath(target) ? releaseFolder : unpin
-    await remove(context, target).catch((error) => {
+    const isPath = typeof target === 'string' && isClusterPath(target)
+    await (isPath ? releaseFolder(context, target) : unpin(context, target)).catch((error) => {
       failure ??= error
     })
   }
   if (failure !== undefined) throw failure
 }
 
-async function unpin(context: CommandContext, cid: string): Promise<void> {
+async function unpin(context: CommandContext, target: string | GivenName): Promise<void> {
   const { client } = await context.node()
-  const removed = await client.content.pinRemove({ cid }, { signal: context.signal })
-  const { isStillPublic } = removed
-  if (context.json) context.value({ event: 'unpinned', cid, ...withdrawalJson(removed) })
+  const request = typeof target === 'string' ? { cid: target } : target
+  const removed = await client.content.pinRemove(request, { signal: context.signal })
+  const { isStillPublic, names } = removed
+  const cid = 'cid' in request ? request.cid : names[0]!.newest!.cid
+  if (context.json)
+    context.value({
+      event: 'unpinned',
+      cid,
+      ...unpinnedNameJson(names),
+      ...withdrawalJson(removed),
+    })
   else {
-    context.line(`unpinned ${cid}`)
+    if ('cid' in request) context.line(`unpinned ${cid}`)
+    for (const named of names) context.line(unpinnedNameText(named))
     for (const note of withdrawalNotes(removed)) context.note(note)
+    if (names.some(({ isOwn }) => isOwn))
+      context.note(
+        'note: followers stop serving it when they hear of its end, from your node or from each other',
+      )
   }
   if (isStillPublic) {
     context.note(
@@ -268,11 +305,12 @@ export const pinList: CliCommand = async (context, [given], options) => {
     await listPins(context, options.long === true)
     return
   }
-  const cid = await canonicalCid(String(given))
+  const name = await givenNameOf(String(given))
+  const cid = name?.label ?? (await canonicalCid(String(given)))
   const { client } = await context.node()
   let ended = ''
   for await (const pin of client.content.pinList({ withEnded: true }, { signal: context.signal })) {
-    if (pin.cid !== cid) continue
+    if (name ? !isPinOf(name, pin) : pin.cid !== cid || pin.named?.version === 0) continue
     if (isEndedPin(pin)) {
       ended = `; its copy is ${pin.state} and no longer served`
       continue
@@ -281,7 +319,7 @@ export const pinList: CliCommand = async (context, [given], options) => {
     else context.line(pinLabel(pin))
     return
   }
-  throw new DpsError('NOT_FOUND', `${cid} is not pinned${ended}`)
+  throw new DpsError('NOT_FOUND', `${shown(cid)} is not pinned${ended}`)
 }
 
 const BY_REWRITING = 'of deleted files by rewriting the files that were stored with them'

@@ -1,7 +1,7 @@
 /** The output of `pin ls` and `pin rm`. */
 import { plural } from '../../base/index.js'
-import type { PinListResponse, PinRemoveResponse } from '../../wire/api/plain.js'
-import { shown } from '../output/format.js'
+import type { NamePin, PinListResponse, PinRemoveResponse } from '../../wire/api/plain.js'
+import { humanBytes, shown } from '../output/format.js'
 
 const NOT_SERVED = 'not served, and deleted when space is needed'
 
@@ -13,7 +13,8 @@ export function isEndedPin({ state }: PinListResponse): boolean {
 /** Returns the CID, name and state of a pin. The state of a plain pin is left out. */
 export function pinLabel(pin: PinListResponse): string {
   const { cid, name, label, policy } = pin
-  const state = policy === '' ? stateText(pin) : `on the cluster: ${policy}`
+  const own = pin.named ? nameText(pin, pin.named) : stateText(pin)
+  const state = policy === '' ? own : `on the cluster: ${policy}`
   const as = label === '' ? '' : ` as ${shown(label)}`
   return `${cid}${name === '' ? '' : ` ${shown(name)}`}${as}${state === '' ? '' : `  (${state})`}`
 }
@@ -41,6 +42,24 @@ function stateText({ state, copies, copiesWanted }: PinListResponse): string {
   }
 }
 
+function nameText(pin: PinListResponse, named: NamePin): string {
+  const { newest, state, version, problem, sizeBytesMax } = named
+  const progress = {
+    updating: `fetching version ${newest!.version}`,
+    failed: `can't take version ${newest!.version}: ${shown(problem)}`,
+    ended: 'ended by its publisher',
+    current: '',
+    '': '',
+  }
+  const parts = [
+    version > 0 || pin.state === 'following' ? stateText(pin) : '',
+    version > 0 ? `version ${version}` : '',
+    sizeBytesMax > 0 ? `limit ${humanBytes(sizeBytesMax)}` : '',
+    progress[state],
+  ]
+  return parts.filter((part) => part !== '').join(', ')
+}
+
 /** Returns a pin as `pin ls --json` prints it. */
 export function pinJson(pin: PinListResponse) {
   const { name, kind, cid, sizeBytes, createdAt, copies, copiesWanted } = pin
@@ -57,6 +76,7 @@ export function pinJson(pin: PinListResponse) {
     publisher: pin.publisher || null,
     copies,
     copiesWanted,
+    ...(pin.named && { named: pin.named }),
   }
 }
 

@@ -218,6 +218,11 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     )
       .option('--policy <name>', CARE)
       .option('--name <name>', 'name of the pin')
+      .option(
+        '--max-size <size>',
+        'with a ticket from publish --as, skip larger versions (default: twice the current size, and at least 1GiB)',
+        sizeArgument('--max-size'),
+      )
       .addOption(maxEntries())
       .option(
         '--ttl <duration>',
@@ -230,8 +235,8 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
   act(
     leaf(
       pin,
-      'rm <cid|path...>',
-      'unpin content, and withdraw the copies that you have ordered',
+      'rm <cid|path|label...>',
+      'unpin content, end or unfollow a name, and withdraw the copies that you have ordered',
       'pin rm zDMZof1m…',
     ),
     async () => (await contents()).pinRemove,

@@ -100,6 +100,7 @@ export function pinToWire(pin: PinInfo & { policy?: string }): PinListResponse {
     publisher,
     copies,
     copiesWanted,
+    ...(pin.named && { named: pin.named }),
     createdAt: new Date(createdAt).toISOString(),
     expiresAt: expiresAt === undefined ? '' : new Date(expiresAt).toISOString(),
   }

@@ -177,7 +177,13 @@ export function contentService(
     pinAdd: {
       // Anyone can read pinned content.
       verb: 'manage',
-      run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
+      run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy, follow }, call) {
+        if (follow !== undefined) {
+          if (cid !== '' || policy !== '' || ttlMs > 0)
+            throw new DpsError('INVALID_ARGUMENT', 'follow: it excludes cid, policy and ttl_ms')
+          const events = files.follow({ ...follow, name, timeoutMs }, call.options)
+          return map(throttleProgress(events, progressHz), eventToWire)
+        }
         if (policy !== '' && ttlMs > 0) {
           throw new DpsError('INVALID_ARGUMENT', 'a pin with a policy cannot have an expiry time')
         }
@@ -197,7 +203,8 @@ export function contentService(
     },
     pinRemove: {
       verb: 'manage',
-      async run({ cid }, call) {
+      async run({ cid, label, publisher }, call) {
+        if (label !== '') return await files.unpinName({ label, publisher }, call.options)
         const root = parseCid(cid)
         const wasClusters = await pins.remove(root, call.options)
         try {

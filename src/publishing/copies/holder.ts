@@ -7,6 +7,7 @@ import {
   DpsError,
   delay,
   HOUR_MS,
+  toDpsError,
 } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { type Challenge, encodeProofs, prove } from '../../healing/index.js'
@@ -20,7 +21,7 @@ import {
 } from '../../store/index.js'
 import type { CopyAnswer, CopyOrder } from './codec.js'
 import type { CopyIntegrity } from './integrity.js'
-import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
+import { idOfName, keyOf, type NameRecord, type OrderBook, type OrderRecord } from './order-book.js'
 import { CopySpace, type CopySpaceComponents, type SpaceReservation } from './space.js'
 import type { CopySurvey } from './survey.js'
 
@@ -58,10 +59,11 @@ export class CopyHolder {
 
   constructor(components: CopyHolderComponents) {
     this.#components = components
-    const orderedBy = (publisher: string) =>
+    const orderedBy = (publisher: string, without?: string) =>
       components.book
         .list()
         .filter(({ order }) => order.publisher === publisher && !this.#isOver(order))
+        .filter(({ order }) => without === undefined || order.label !== without)
         .map(({ order }) => order.cid)
     this.#space = new CopySpace({ ...components, orderedBy })
   }
@@ -73,7 +75,7 @@ export class CopyHolder {
   async start(): Promise<void> {
     const { book, peerId } = this.#components
     for (const { order } of book.list()) {
-      if (order.publisher === peerId) continue
+      if (order.publisher === peerId || order.label) continue
       await this.#assignClaims(order.cid)
       await this.#endIfWithdrawn(order)
     }
@@ -84,7 +86,9 @@ export class CopyHolder {
     const { book, references, peerId } = this.#components
     const pin = await references.pinOf(cid)
     if (pin === undefined || pin.claims !== undefined) return
-    const orders = book.list(cid).flatMap(({ order }) => (order.publisher === peerId ? [] : order))
+    const orders = book
+      .list(cid)
+      .flatMap(({ order }) => (order.publisher === peerId || order.label ? [] : order))
     const isCopy = orders.some(({ publisher }) => pin.name === copyName(publisher))
     const [own] = claimsOf(pin) as [PinClaim]
     const claims = orders.flatMap((order) =>
@@ -105,6 +109,8 @@ export class CopyHolder {
    */
   async answer(shown: CopyOrder, challenge: Challenge, options: AbortOptions): Promise<CopyAnswer> {
     const { store, references, integrity } = this.#components
+    // A follower may leave at any time, so it doesn't count as one of the wanted copies.
+    if (shown.label && shown.publisher !== this.#components.peerId) this.#requireAllowed(shown)
     const arriving = this.#fetching.get(keyOf(shown))
     if (arriving && shown.sequence > arriving.order.sequence) arriving.order = shown
     const record = (await this.recordOf(shown)) && (await this.adopt(shown))
@@ -141,7 +147,8 @@ export class CopyHolder {
   async recordOf(order: CopyOrder): Promise<OrderRecord | undefined> {
     const { book, references, clock, peerId } = this.#components
     const record = book.get(order)
-    if (record === undefined) return undefined
+    // The versions of a name are deleted by `KeptNames`.
+    if (record === undefined || order.label) return record
     const { isEnded, publisher, expiresAtMs } = record.order
     const isOwed = isEnded && publisher === peerId
     if (expiresAtMs + (isOwed ? OWED_MS : 0) > clock.now()) return record
@@ -154,6 +161,12 @@ export class CopyHolder {
   async adopt(order: CopyOrder): Promise<OrderRecord> {
     const { book, references, isAllowed, peerId } = this.#components
     if (order.publisher === peerId) return await book.put(order)
+    if (order.label) {
+      // `KeptNames` manages the pins of a name, but the response must already reflect an end.
+      const record = await book.put(order)
+      await this.#endIfWithdrawn(book.name(order)!.order)
+      return record
+    }
     const known = book.get(order)
     // A --ttl applies even if it ran out while this node was offline.
     const isWanted = this.isActive(order) || (order.copies > 0 && order.isTtl)
@@ -175,8 +188,8 @@ export class CopyHolder {
     return record
   }
 
-  async #endIfWithdrawn({ cid, publisher, isEnded }: CopyOrder): Promise<void> {
-    if (isEnded) await this.#components.references.endPin(cid, publisher)
+  async #endIfWithdrawn(order: CopyOrder): Promise<void> {
+    if (order.isEnded) await this.#components.references.endPin(order.cid, claimOf(order).by)
   }
 
   /** Checks whether this node keeps a copy under this order. */
@@ -212,6 +225,38 @@ export class CopyHolder {
     keep: KeepCopy<T>,
     newSurvey: (order: CopyOrder, signal: AbortSignal) => CopySurvey,
   ): Promise<T> {
+    const { order } = request
+    try {
+      return await this.#store(request, keep, newSurvey)
+    } catch (error) {
+      // A name must be able to move even if the quota has no space for two versions.
+      const isUpdate = order?.label && this.#components.book.versions(order).length > 0
+      if (!isUpdate || toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
+      return await this.#store({ ...request, replaces: order.label }, keep, newSurvey)
+    }
+  }
+
+  /** Like {@link store}, for a version of a name that this node fetches without being asked. */
+  storeVersion<T>(order: CopyOrder, keep: KeepCopy<T>, signal: AbortSignal): Promise<T> {
+    const request = { cid: order.cid, by: order.publisher, order, signal }
+    return this.store(request, keep, () => {
+      throw new DpsError('INTERNAL', 'only a repair needs a survey')
+    })
+  }
+
+  /** Releases a publisher's oldest ended copies until the rest fit into its quota. */
+  trim(publisher: string): Promise<void> {
+    return this.#space.trim(publisher)
+  }
+
+  async #store<T>(
+    {
+      replaces,
+      ...request
+    }: Parameters<CopyHolder['store']>[0] & { replaces?: string | undefined },
+    keep: KeepCopy<T>,
+    newSurvey: (order: CopyOrder, signal: AbortSignal) => CopySurvey,
+  ): Promise<T> {
     const { book, references, quotaBytes } = this.#components
     const { cid, by, order, signal } = request
     if (order === undefined) {
@@ -231,7 +276,7 @@ export class CopyHolder {
     let guard: SpaceReservation | undefined
     try {
       await this.#admit(order)
-      guard = await this.#space.reserve(order)
+      guard = await this.#space.reserve({ ...order, replaces })
       if (isRepair) {
         const survey = newSurvey(order, signal)
         await survey.showOrder()
@@ -280,15 +325,30 @@ export class CopyHolder {
     }
   }
 
+  #requireAllowed({ publisher }: CopyOrder): void {
+    const { isAllowed, peerId } = this.#components
+    if (publisher !== peerId && isAllowed(publisher)) return
+    throw new DpsError('PERMISSION_DENIED', `this node keeps no copies for ${publisher}`, {
+      hint: 'add the peer id to exchange.allow on the other node',
+    })
+  }
+
+  /** A name that this node already keeps moves even after its order has expired. */
+  #admitVersion(order: CopyOrder, { order: known, isUnpinned }: NameRecord): void {
+    if (isUnpinned)
+      throw new DpsError('PERMISSION_DENIED', 'the owner of this node has unpinned this name')
+    const newest = known.sequence >= order.sequence ? known : order
+    if (!newest.cid.equals(order.cid) || newest.copies === 0 || this.#isOver(newest))
+      throw new DpsError('FAILED_PRECONDITION', 'the order has expired or been replaced')
+  }
+
   /** Checks whether this node would store a copy if it had the space. */
   async #admit(order: CopyOrder): Promise<void> {
-    const { references, clock, isAllowed, peerId } = this.#components
-    const { cid, publisher } = order
-    if (publisher === peerId || !isAllowed(publisher)) {
-      throw new DpsError('PERMISSION_DENIED', `this node keeps no copies for ${publisher}`, {
-        hint: 'add the peer id to exchange.allow on the other node',
-      })
-    }
+    const { book, references, clock } = this.#components
+    const { cid } = order
+    this.#requireAllowed(order)
+    const name = order.label ? book.name(order) : undefined
+    if (name !== undefined) return this.#admitVersion(order, name)
     const known = (await this.recordOf(order))?.order
     if (!this.isActive(order) || order.sequence < (known?.sequence ?? 0))
       throw new DpsError('FAILED_PRECONDITION', 'the order has expired or been replaced')
@@ -306,8 +366,12 @@ export class CopyHolder {
   }
 }
 
-function claimOf({ publisher, isTtl, expiresAtMs }: CopyOrder): PinClaim {
-  return { by: publisher, ...(isTtl && { expiresAt: expiresAtMs }) }
+/** Returns the claim under which the content of an order is pinned. Each name has its own. */
+export function claimOf(
+  order: Pick<CopyOrder, 'publisher' | 'label' | 'isTtl' | 'expiresAtMs'>,
+): PinClaim {
+  const { publisher, label, isTtl, expiresAtMs } = order
+  return { by: label ? idOfName(order) : publisher, ...(isTtl && { expiresAt: expiresAtMs }) }
 }
 
 function unneeded(): DpsError {

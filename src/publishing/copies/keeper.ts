@@ -49,7 +49,7 @@ import {
 } from './codec.js'
 import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from './holder.js'
 import { CopyIntegrity, type CopyIntegrityComponents } from './integrity.js'
-import { Names, type NamesComponents } from './names.js'
+import { KeptNames, type KeptNamesComponents } from './names.js'
 import { OrderBook, type OrderRecord } from './order-book.js'
 import { statusOf } from './pin-status.js'
 import { type CopyFacts, planCopies, provenCopies } from './plan.js'
@@ -81,7 +81,8 @@ const IN_FLIGHT_PER_PEER_MAX = 4
 export interface CopyKeeperComponents
   extends Omit<CopyHolderComponents, 'book' | 'clock' | 'integrity'>,
     Pick<CopyIntegrityComponents, 'damageVersion' | 'complete'>,
-    Pick<OrderRecoveryComponents, 'keepFrom' | 'unpin'> {
+    Pick<OrderRecoveryComponents, 'keepFrom' | 'unpin'>,
+    Pick<KeptNamesComponents, 'pinAdd'> {
   store: CopyHolderComponents['store'] & CopyIntegrityComponents['store']
   references: CopyHolderComponents['references'] & CopyIntegrityComponents['references']
   /** The table of orders. Its `put` must be durable. */
@@ -89,7 +90,7 @@ export interface CopyKeeperComponents
   /** Undefined if this node runs without a network. It can then only withdraw orders. */
   swarm:
     | (Pick<SurveyComponents, 'discovery' | 'reputation'> &
-        NamesComponents['swarm'] & { host: Host; client: ChunkClient })
+        KeptNamesComponents['swarm'] & { host: Host; client: ChunkClient })
     | undefined
   /** Signs with this node's key. */
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
@@ -101,7 +102,7 @@ export interface CopyKeeperComponents
 export interface CopyWish extends Pick<OrderTerms, 'cid' | 'copies' | 'sizeBytes'> {
   /** Lifetime of the copies in milliseconds, or 0 to keep them. */
   ttlMs: number
-  /** If set, the copies are made for the order that `Names.publish` has signed. */
+  /** If set, the copies are made for the order that `KeptNames.publish` has signed. */
   label?: string | undefined
 }
 
@@ -141,7 +142,7 @@ interface Progress {
 /** Issues and withdraws orders, repairs their copies, and serves the checks of other peers. */
 export class CopyKeeper implements Part {
   readonly serviceId = 'copy-keeper'
-  readonly names: Names
+  readonly names: KeptNames
   readonly #components: CopyKeeperComponents
   readonly #graceMs: number
   readonly #log: Log
@@ -207,7 +208,17 @@ export class CopyKeeper implements Part {
       onChange: (record) => this.#recheck(record),
       log,
     })
-    this.names = new Names({ ...components, book: this.#book, calls: this.#calls, log })
+    this.names = new KeptNames(
+      {
+        ...components,
+        book: this.#book,
+        holder: this.#holder,
+        calls: this.#calls,
+        onVersion: (record) => this.#schedule(record, Math.min(START_MS, graceMs / 2)),
+        log,
+      },
+      { graceMs },
+    )
     this.#server = streams && new CallServer({ streams, log }, { ...init, handlers })
     this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#step(signal), {
       name: this.serviceId,
@@ -273,6 +284,7 @@ export class CopyKeeper implements Part {
   async #makeAll(record: OrderRecord, signal: AbortSignal): Promise<CopyResult[]> {
     // A person has asked for the copies now, so none of them waits for a grace period.
     record.madeCopies = 0
+    await this.#updateFriends(record, signal)
     const survey = await this.#survey(record, signal)
     const { missing, targets } = planCopies(this.#factsOf(record, survey, Infinity))
     const failed = await this.#copy(record, survey, { missing, targets, signal })
@@ -282,6 +294,31 @@ export class CopyKeeper implements Part {
       if (state === 'holds') return [copy]
       return isShort && error ? [{ ...copy, error: error.message, code: error.code }] : []
     })
+  }
+
+  /**
+   * Sends a name's new version to the holders of the previous one. They need only the changes, and no
+   * other peer should get a copy in their place.
+   */
+  async #updateFriends(record: OrderRecord, signal: AbortSignal): Promise<void> {
+    const { host } = this.#components.swarm!
+    const friends = (record.order.label && this.#book.name(record.order)?.friends) || []
+    const update = (peerId: string) =>
+      this.#replicate(peerId, record.order, signal).then(
+        () => record.holders.set(peerId, 0),
+        // The survey finds out why.
+        () => signal.throwIfAborted(),
+      )
+    await Promise.all(
+      friends.filter((id) => host.isConnected(id) && !record.holders.has(id)).map(update),
+    )
+  }
+
+  #replicate(peerId: string, { cid, sizeBytes, bytes: order }: CopyOrder, signal: AbortSignal) {
+    const { host, client } = this.#components.swarm!
+    const from = { peerId: host.peerId, addrs: host.addrs() }
+    const timeoutMs = Math.ceil(Math.min(DAY_MS, TRANSFER_MS + sizeBytes / TRANSFER_BYTES_PER_MS))
+    return client.replicate(peerId, cid, from, { order, signal, timeoutMs })
   }
 
   /** Ends the copies of a CID that this node has published. Returns false if it had ordered none. */
@@ -393,19 +430,24 @@ export class CopyKeeper implements Part {
       order: bytes,
       ...request
     }: { cid: CID; by: string; order: Uint8Array | undefined; signal: AbortSignal },
-    keep: KeepCopy<T>,
+    keep: (pin: Parameters<KeepCopy<T>>[0], signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const order = bytes && decodeOrder(bytes)
-    const kept = await this.#holder.store({ ...request, order }, keep, (order, signal) =>
-      this.#newSurvey(order, [request.by], signal),
-    )
+    const store = (signal: AbortSignal) =>
+      this.#holder.store(
+        { ...request, order, signal },
+        (pin) => keep(pin, signal),
+        (order, signal) => this.#newSurvey(order, [request.by], signal),
+      )
+    const { signal } = request
+    const kept = await (order?.label ? this.names.receive(order, signal, store) : store(signal))
     const record = order && this.#book.get(order)
     // Learn about the other holders soon, while the requester is still there.
     if (record !== undefined) this.#schedule(record, Math.min(START_MS, this.#graceMs / 2))
     return kept
   }
 
-  /** Reports this node's own publications that have too few copies. */
+  /** Reports this node's own publications that have too few copies, and names that are out of date. */
   facts(): Fact[] {
     const { peerId, clock } = this.#components
     const short = this.#book.list().flatMap((record) => {
@@ -417,7 +459,7 @@ export class CopyKeeper implements Part {
       const confirmed = record.provenCopies ?? Math.min(holders.size, order.copies - 1)
       return { cid: formatCid(order.cid), wanted: order.copies, confirmed, isMissing }
     })
-    return [true, false].flatMap((isMissing): Fact[] => {
+    const facts = [true, false].flatMap((isMissing): Fact[] => {
       const some = short.filter((each) => each.isMissing === isMissing)
       const [worst] = some.sort((a, b) => a.confirmed - b.confirmed)
       if (worst === undefined) return []
@@ -425,6 +467,7 @@ export class CopyKeeper implements Part {
       const code = isMissing ? 'published-copies-missing' : 'published-copies-pending'
       return [{ code, count: some.length, cid, wanted, confirmed }]
     })
+    return [...facts, ...this.names.facts()]
   }
 
   /** Checks whether an order is in force, and had too few copies when they were last counted. */
@@ -460,7 +503,7 @@ export class CopyKeeper implements Part {
 
   /** Learns this node's orders back from a connected peer, and finds the orders that it matters to. */
   async #visit(peerId: string, signal: AbortSignal): Promise<void> {
-    const listed = this.#recovery.ask(peerId, signal)
+    const listed = this.#recovery.ask(peerId, signal).then(() => this.names.greet(peerId, signal))
     await listed.catch(() => {})
     const { swarm, peerId: self } = this.#components
     const refused = new Set<string>()
@@ -709,17 +752,15 @@ export class CopyKeeper implements Part {
     survey: CopySurvey,
     { missing, targets, signal }: { missing: number; targets: string[]; signal: AbortSignal },
   ) {
-    const { host, client } = this.#components.swarm!
-    const { cid, sizeBytes, bytes: order } = record.order
-    const from = { peerId: host.peerId, addrs: host.addrs() }
-    const timeoutMs = Math.ceil(Math.min(DAY_MS, TRANSFER_MS + sizeBytes / TRANSFER_BYTES_PER_MS))
+    const { order } = record
+    const { cid } = order
     const failed = new Map<string, DpsError>()
     const left = [...targets]
     let isWasted = false
     const makeOne = async () => {
       for (let peerId = left.shift(); peerId !== undefined; peerId = left.shift()) {
         try {
-          await client.replicate(peerId, cid, from, { order, signal, timeoutMs })
+          await this.#replicate(peerId, order, signal)
           const { state } = await survey.check(peerId, { hasCopied: true })
           if (state === 'holds') {
             record.madeCopies = record.order.copies - this.#firstCopies(record) + 1

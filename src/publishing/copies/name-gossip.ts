@@ -57,24 +57,23 @@ export class NameGossip {
     return encodeNameReply(record.order)
   }
 
-  /** Exchanges the orders of a name with a peer. Returns false if the call has failed. */
-  async exchange(peerId: string, record: NameRecord, signal: AbortSignal): Promise<boolean> {
+  /**
+   * Exchanges the orders of a name with a peer.
+   *
+   * @throws the errors of `CallClient.call`, and INVALID_ARGUMENT if the response is invalid
+   */
+  async exchange(peerId: string, record: NameRecord, signal: AbortSignal): Promise<void> {
     const { calls, onOffer } = this.#components
     const call = { signal, timeoutMs: CALL_TIMEOUT_MS, replyBodyBytesMax: 0, isRepeatable: true }
     const isNew = !this.keeps(peerId, record)
-    try {
-      const reply = await this.#stateOf(peerId).limit.run(() => {
-        const request = { payload: encodeNameRequest(record.order, record.order) }
-        return calls.call(peerId, RESOLVE_NAME, request, call)
-      })
-      const order = decodeNameReply({ label: '', ...record.order }, reply.payload)
-      if (order === undefined) this.#peers.get(peerId)?.names.delete(idOfName(record.order))
-      else await this.#adopt(peerId, order)
-      if (isNew && order?.cid.equals(record.order.cid)) onOffer(record)
-      return true
-    } catch {
-      return false
-    }
+    const reply = await this.#stateOf(peerId).limit.run(() => {
+      const request = { payload: encodeNameRequest(record.order, record.order) }
+      return calls.call(peerId, RESOLVE_NAME, request, call)
+    })
+    const order = decodeNameReply({ label: '', ...record.order }, reply.payload)
+    if (order === undefined) this.#peers.get(peerId)?.names.delete(idOfName(record.order))
+    else await this.#adopt(peerId, order)
+    if (isNew && order?.cid.equals(record.order.cid)) onOffer(record)
   }
 
   /** Checks whether a peer has shown on its current connection that it keeps a name. */

@@ -47,3 +47,8 @@ export function termsOfMove(
 export function sequenceAfter(previous: CopyOrder | undefined, nowMs: number): number {
   return Math.max(nowMs, (previous?.sequence ?? 0) + 1)
 }
+
+/** Returns the limit for a follower that has chosen none: twice the size now, and at least 1 GiB. */
+export function defaultLimitBytes({ sizeBytes }: CopyOrder): number {
+  return Math.max(2 ** 30, 2 * sizeBytes)
+}

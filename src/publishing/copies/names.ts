@@ -5,31 +5,56 @@
  * follow: fetch its content, retire the other versions, and tell the peers that keep the name.
  * See docs/internals/network.md#names.
  */
+import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   type Clock,
   checkNameLabel,
+  childController,
+  DAY_MS,
+  DpsError,
+  delay,
   HOUR_MS,
   Limit,
   MINUTE_MS,
   PacedWorker,
   RunningOperations,
   SerialQueue,
+  streamEvents,
   systemTime,
+  toDpsError,
 } from '../../base/index.js'
 import { type Digest, digestKey, digestOf, formatCid } from '../../content/index.js'
+import type { PeerAddress } from '../../exchange/index.js'
+import type { Fact } from '../../health/index.js'
 import type { NameStatus } from '../../ingest/index.js'
 import type { Call, CallClient, Discovery, Host } from '../../network/index.js'
-import type { Log } from '../../observability/index.js'
+import type { FetchEvent, NamePin, PinState } from '../../read/index.js'
+import type { PinClaim } from '../../store/index.js'
 import { type CopyOrder, nameKey, type PublicationName, signOrder } from './codec.js'
-import { ORDER_MS } from './holder.js'
+import { claimOf, ORDER_MS } from './holder.js'
 import { NameGossip } from './name-gossip.js'
-import { type NameTerms, type NameWish, sequenceAfter, termsOfMove } from './name-plan.js'
-import { endOfName, type NameResolver } from './name-resolver.js'
-import { idOfName, type NameRecord, type OrderBook } from './order-book.js'
+import {
+  defaultLimitBytes,
+  type NameTerms,
+  type NameWish,
+  sequenceAfter,
+  termsOfMove,
+} from './name-plan.js'
+import {
+  endOfName,
+  type NameResolution,
+  type NameResolver,
+  type ResolveNameOptions,
+} from './name-resolver.js'
+import { NameVersions, type NameVersionsComponents } from './name-versions.js'
+import { idOfName, type NameRecord, type OrderRecord } from './order-book.js'
+import { RecentReaders } from './recent-readers.js'
 
 /** How long a publisher asks other peers for its newest order before it signs the next one. */
 const ASK_FIRST_MS = 3_000
+/** The same if no peer is connected, which is enough for a node that has just started. */
+const ASK_ALONE_MS = 1_000
 /** While the publisher is not connected, the pause between searches doubles within these bounds. */
 const SEARCH_MIN_MS = 5_000
 const SEARCH_MAX_MS = 10 * MINUTE_MS
@@ -38,22 +63,51 @@ const SEARCHES_AT_ONCE = 4
 const GREETED_NAMES_MAX = 64
 /** Bounds a contest between two running nodes that have the same key. */
 const REASSERTIONS_MAX = 3
+const TICKET_PEERS_MAX = 8
+const FETCHES_AT_ONCE = 4
+/** The first pause after a failed update. It doubles, up to an hour or a day. */
+const RETRY_MS = { unreachable: 5_000, refused: MINUTE_MS }
+/** The pause after a failed update if a peer has offered the version meanwhile. */
+const OFFERED_MS = 1_000
+const UNREACHABLE_CODES = ['NOT_FOUND', 'UNAVAILABLE', 'DEADLINE_EXCEEDED']
+const READERS = { beginMs: 10_000, idleMs: MINUTE_MS }
 
-export interface NamesComponents {
-  book: OrderBook
+/** A name as `pin ls` lists it. */
+export interface ListedName {
+  /** The version that this node serves, or the newest one if it serves none. */
+  cid: CID
+  /** The CIDs of all versions that this node keeps. */
+  versions: string[]
+  state: PinState
+  named: NamePin
+}
+
+/** What a person has asked for with `pin add NAMED-TICKET`. */
+export interface FollowRequest extends PublicationName {
+  /** The ticket's peers. */
+  peers: PeerAddress[]
+  /** The name of the pins. The default is the label. */
+  name: string
+  /** Maximum size of one version, or 0 for the earlier limit or the default. */
+  sizeBytesMax: number
+  /** How long to search for the name, or 0 for the default. */
+  timeoutMs: number
+}
+
+export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'readers'> {
   /** Undefined if this node runs without a network. It can then only end and list names. */
   swarm:
     | {
-        host: Pick<Host, 'isConnected' | 'onConnect' | 'onDisconnect'>
+        host: Pick<Host, 'peers' | 'isConnected' | 'onDisconnect'>
         discovery: Pick<Discovery, 'provideLater' | 'forget'>
         resolver: Pick<NameResolver, 'resolve'>
       }
     | undefined
   calls: Pick<CallClient, 'call'> | undefined
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
-  peerId: string
+  /** Called with the record of the newest version whenever it may be new. */
+  onVersion(record: OrderRecord): void
   clock: Pick<Clock, 'now'>
-  log: Log
 }
 
 /** The state of one name in this run of the node. Its times are monotonic. */
@@ -62,39 +116,57 @@ class NameProgress {
   readonly queue = new SerialQueue()
   updateMs = 0
   isUpdating = false
+  waitingCommands = 0
   searchMs = 0
   searches = 0
   /** What a person has last asked for. Any order that turns up afterwards was signed before it. */
   intent: { terms: NameTerms; sequence: number; reassertions: number } | undefined
-  /** The order that the other peers were last told about. */
-  told: CopyOrder | undefined
+  /** The state that the other peers were last told about. */
+  told = ''
+  /** The running transfer. It is aborted if the name moves elsewhere or ends. */
+  transfer: { cid: CID; abort(reason: DpsError): void; isOffered: boolean } | undefined
+  /** Why the version with this CID could not be taken, and when to try again. */
+  failure: { cid: CID; error: DpsError; count: number; atMs: number; retryMs: number } | undefined
 }
 
 /** Moves and ends this node's names, and keeps the names of others up to date. */
-export class Names {
-  readonly #components: NamesComponents
+export class KeptNames {
+  readonly #components: KeptNamesComponents
   readonly #gossip: NameGossip | undefined
   readonly #worker: PacedWorker
   readonly #running = new RunningOperations()
   readonly #searches = new Limit(SEARCHES_AT_ONCE)
+  readonly #fetches = new Limit(FETCHES_AT_ONCE)
+  readonly #readers: RecentReaders
+  readonly #versions: NameVersions
   readonly #progress = new Map<string, NameProgress>()
   /** The digests of the announced keys. Undefined until the book has been loaded. */
   #keys: Set<string> | undefined
 
-  constructor(components: NamesComponents) {
+  /** @param init.graceMs the keeper's grace period, which also bounds the wait for idle readers */
+  constructor(components: KeptNamesComponents, { graceMs }: { graceMs: number }) {
     const { book, calls, swarm, log } = components
     this.#components = components
     const isKept = (record: NameRecord) => !record.isUnpinned
-    this.#gossip = calls && new NameGossip({ book, calls, isKept, onOffer: () => {} })
+    this.#gossip =
+      calls && new NameGossip({ book, calls, isKept, onOffer: (record) => this.#onOffer(record) })
+    this.#readers = new RecentReaders({
+      beginMs: Math.min(READERS.beginMs, graceMs),
+      idleMs: Math.min(READERS.idleMs, graceMs),
+    })
+    this.#versions = new NameVersions({ ...components, readers: this.#readers })
     this.#worker = new PacedWorker({ ...systemTime, log }, async () => this.#step(), {
       name: 'names',
       isBestEffort: true,
-      follow: () => [
-        swarm!.host.onConnect((peerId) => this.#background((it) => this.#greet(peerId, it))),
-        swarm!.host.onDisconnect((peerId) => this.#onDisconnect(peerId)),
-      ],
+      follow: () => [swarm!.host.onDisconnect((peerId) => this.#onDisconnect(peerId))],
     })
-    book.onName = (record) => this.#updateIn(record, 0)
+    book.onName = (record) => {
+      const { transfer } = this.#progressOf(record.order)
+      if (!transfer?.cid.equals(record.order.cid) || !this.#wants(record)) transfer?.abort(moved())
+      this.#updateIn(record, 0)
+      const version = book.get(record.order)
+      if (version !== undefined) components.onVersion(version)
+    }
   }
 
   /** Starts keeping the names up to date. The book must have been loaded. */
@@ -114,6 +186,24 @@ export class Names {
     return this.#keys?.has(digestKey(digest)) ?? true
   }
 
+  /** Records that a peer has asked for blocks, which may belong to a version that has been replaced. */
+  noteRead(peerId: string): void {
+    if (this.#progress.size > 0) this.#readers.note(peerId, performance.now())
+  }
+
+  /**
+   * Exchanges orders with a peer that has just connected.
+   *
+   * @throws the errors of `NameGossip.exchange`
+   */
+  async greet(peerId: string, signal: AbortSignal): Promise<void> {
+    const foreign = this.#kept().filter(({ order }) => order.publisher !== this.#components.peerId)
+    const its = foreign.filter(({ order }) => order.publisher === peerId)
+    const others = foreign.filter(({ order }) => order.publisher !== peerId)
+    for (const record of [...its, ...others.slice(0, GREETED_NAMES_MAX)])
+      if (!this.#gossip!.keeps(peerId, record)) await this.#gossip!.exchange(peerId, record, signal)
+  }
+
   /** Responds to `resolve-name`. */
   async answer(call: Call): Promise<{ payload: Uint8Array }> {
     return { payload: await this.#gossip!.answer(call) }
@@ -122,32 +212,238 @@ export class Names {
   /**
    * Moves one of this node's names, after asking other peers for its newest order.
    *
-   * @param pin pins the content, which must be stored, for this many milliseconds or 0 for ever
+   * @param pin pins the content, which must be stored
    * @throws INVALID_ARGUMENT if the label is not valid
    */
   publish(
     wish: NameWish,
-    pin: (ttlMs: number) => Promise<void>,
+    pin: (claim: PinClaim) => Promise<unknown>,
     options: AbortOptions = {},
   ): Promise<NameStatus> {
     const { book, peerId: publisher, clock } = this.#components
     checkNameLabel(wish.label)
     const name = { publisher, label: wish.label }
-    const progress = this.#progressOf(name)
-    return this.#running.run(options.signal, (signal) =>
-      progress.queue.run(async () => {
-        const found = await this.#resolve(name, { signal, timeoutMs: ASK_FIRST_MS })
+    return this.#running.run(options.signal, async (signal) => {
+      const found = await this.#askFirst(name, signal)
+      return await this.#interrupting(name, async () => {
+        signal.throwIfAborted()
         const own = book.name(name)?.order
         const previous = (found?.order?.sequence ?? 0) > (own?.sequence ?? 0) ? found!.order : own
-        const nowMs = clock.now()
-        const terms = termsOfMove(previous, wish, { nowMs, orderMs: ORDER_MS })
-        await pin(terms.isTtl ? terms.expiresAtMs - nowMs : 0)
+        const terms = termsOfMove(previous, wish, { nowMs: clock.now(), orderMs: ORDER_MS })
+        await pin(claimOf({ ...terms, publisher }))
         const record = await this.#assert(terms, previous)
         await this.#announce(record)
         this.#background((signal) => this.#meet(record, found?.peerIds ?? [], signal))
-        return { ...this.#statusOf(record), isUnchanged: terms.version === previous?.version }
-      }),
-    )
+        return { ...statusOf(record.order), isUnchanged: terms.version === previous?.version }
+      })
+    })
+  }
+
+  /**
+   * Starts following a name, and yields the events of fetching its newest version. If that fails, a
+   * name that was not followed before is not followed afterwards.
+   *
+   * @throws NOT_FOUND if no peer knows the name, or if it has ended
+   * @throws RESOURCE_EXHAUSTED if the newest version exceeds the limit
+   * @throws the errors of `FilesService.pinAdd`
+   */
+  follow(request: FollowRequest, options: AbortOptions = {}): AsyncIterable<FetchEvent> {
+    const { book, swarm, peerId } = this.#components
+    const { publisher, label, timeoutMs } = request
+    const peers = request.peers.slice(0, TICKET_PEERS_MAX)
+    const name = { publisher, label }
+    const follow = async (push: (event: FetchEvent) => unknown, signal: AbortSignal) => {
+      if (publisher === peerId)
+        throw new DpsError('INVALID_ARGUMENT', `this node publishes ${label} itself`)
+      if (swarm === undefined)
+        throw new DpsError(
+          'UNAVAILABLE',
+          'following a name requires a running node that connects to other peers',
+          { reason: 'NODE_NOT_RUNNING', hint: 'start one with: dps-node' },
+        )
+      const found = (await this.#resolve(name, { signal, peers, ...(timeoutMs && { timeoutMs }) }))!
+      if (found.order === undefined) throw unknown(found.publisher)
+      await this.#interrupting(name, async () => {
+        const isNew = book.name(name) === undefined
+        const record = await book.putName(found.order!, { isUnpinned: true })
+        const { isUnpinned, follow: earlier } = record
+        const sizeBytesMax =
+          request.sizeBytesMax || (earlier?.sizeBytesMax ?? defaultLimitBytes(record.order))
+        const follow = { sizeBytesMax, peers, name: request.name }
+        try {
+          Object.assign(record, { follow, isUnpinned: undefined })
+          await book.saveName(record)
+          await this.#takeNewest(record, signal, push)
+        } catch (error) {
+          if (earlier === undefined) Object.assign(record, { follow: undefined, isUnpinned })
+          if (record.isUnpinned) await this.#release(record)
+          await (isNew ? book.deleteName(record) : book.saveName(record))
+          throw error
+        } finally {
+          this.#progressOf(name).failure = undefined
+          this.#updateIn(record, 0)
+        }
+        this.#background((signal) => this.#meet(record, found.peerIds, signal))
+      })
+    }
+    return streamEvents<FetchEvent>(follow, options.signal, this.#running)
+  }
+
+  /** Takes the newest version, and starts again if the name moves meanwhile. */
+  async #takeNewest(
+    record: NameRecord,
+    signal: AbortSignal,
+    onEvent: (event: FetchEvent) => unknown,
+  ) {
+    for (;;) {
+      const { order } = record
+      if (endOfName(order, this.#components.clock.now()) !== undefined)
+        throw new DpsError('NOT_FOUND', 'this name has ended, so there is nothing to follow')
+      try {
+        return await this.#transfer(order, signal, (signal) =>
+          this.#versions.take(record, { signal, onEvent }),
+        )
+      } catch (error) {
+        if (signal.aborted || record.order === order) throw error
+      }
+    }
+  }
+
+  /**
+   * Returns the listed name that a person means.
+   *
+   * @param name without a publisher, it means the only name with that label
+   * @throws NOT_FOUND if this node doesn't keep the name, and INVALID_ARGUMENT if it is ambiguous
+   */
+  async find(name: PublicationName, options: AbortOptions = {}): Promise<NameRecord> {
+    const { book, peerId } = this.#components
+    const { label, publisher } = name
+    const matching = () =>
+      this.#listed().filter(
+        ({ order }) => order.label === label && (publisher || order.publisher) === order.publisher,
+      )
+    if (matching().length === 0 && (publisher || peerId) === peerId) {
+      // This node may have been restored from a backup that is older than the name.
+      const ask = (signal: AbortSignal) => this.#askFirst({ publisher: peerId, label }, signal)
+      const found = await this.#running.run(options.signal, ask)
+      if (found?.order !== undefined) await book.putName(found.order)
+    }
+    const [record, other] = matching()
+    if (record === undefined) {
+      throw new DpsError(
+        'NOT_FOUND',
+        `this node neither publishes nor follows the name ${JSON.stringify(label)}`,
+        {
+          hint: 'to list the pins, run: dps-node pin ls',
+        },
+      )
+    }
+    if (other !== undefined) {
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `several names have the label ${JSON.stringify(label)}`,
+        {
+          hint: 'use the ticket or the CID of the one that you mean. To list them, run: dps-node pin ls',
+        },
+      )
+    }
+    return record
+  }
+
+  /** Like {@link unpin}, for every name that is listed with this CID or leads to it. */
+  async unpinAt(cid: CID): Promise<NamePin[]> {
+    const unpinned: NamePin[] = []
+    for (const record of this.#listed()) {
+      const isAt =
+        record.order.cid.equals(cid) ||
+        (this.#components.book.get({ ...record.order, cid }) &&
+          (await this.#versions.served(record))?.order.cid.equals(cid))
+      if (isAt) unpinned.push(await this.unpin(record))
+    }
+    return unpinned
+  }
+
+  /** Ends this node's name or stops following another one, and unpins all of its versions. */
+  unpin(record: NameRecord): Promise<NamePin> {
+    const { book, peerId, clock } = this.#components
+    return this.#interrupting(record.order, async () => {
+      const { order } = record
+      const { named } = await this.#describe(record)
+      if (order.publisher === peerId) {
+        const expiresAtMs = Math.max(order.expiresAtMs, clock.now() + ORDER_MS)
+        await this.#assert({ ...order, copies: 0, isEnded: true, expiresAtMs }, order)
+        await this.#versions.endAll(record)
+        // The search shows the end to every peer that it finds, and overrules any newer order.
+        this.#progressOf(order).searchMs = 0
+      } else {
+        Object.assign(record, { follow: undefined, isUnpinned: true })
+        await book.saveName(record)
+        await this.#release(record)
+      }
+      return named
+    })
+  }
+
+  async #release(record: NameRecord): Promise<void> {
+    await this.#versions.dropAll(record)
+    this.#keys?.delete(keyText(record.order))
+    await this.#components.swarm?.discovery.forget([nameKey(nameOf(record.order))])
+  }
+
+  /**
+   * Runs a transfer that another peer has asked for. It takes turns with this node's own updates of
+   * the name, so that the two never fetch the same version at once.
+   */
+  async receive<T>(
+    order: CopyOrder,
+    signal: AbortSignal,
+    store: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { book } = this.#components
+    const record = order.label ? book.name(order) : undefined
+    if (record === undefined || record.isUnpinned) return await store(signal)
+    await book.putName(order)
+    return await this.#progressOf(order).queue.run(async () => {
+      signal.throwIfAborted()
+      if (record.follow !== undefined) await this.#update(record, signal)
+      return await this.#transfer(order, signal, store).finally(() => this.#updateIn(record, 0))
+    })
+  }
+
+  /** Lists the names that this node publishes, follows or keeps a copy of, without using the network. */
+  async *pins(): AsyncGenerator<ListedName> {
+    for (const record of this.#listed()) yield await this.#describe(record)
+  }
+
+  async #describe(record: NameRecord): Promise<ListedName> {
+    const { book, peerId, clock } = this.#components
+    const { order, follow } = record
+    const served = (await this.#versions.served(record))?.order
+    const problem = this.#failureOf(record)?.error.message ?? ''
+    const isCurrent = served?.cid.equals(order.cid)
+    const pending = problem === '' ? 'updating' : 'failed'
+    const isEnded = endOfName(order, clock.now()) !== undefined
+    const named: NamePin = {
+      newest: statusOf(order),
+      isOwn: order.publisher === peerId,
+      state: isEnded ? 'ended' : isCurrent ? 'current' : pending,
+      version: served ? served.version || 1 : 0,
+      problem: isEnded || isCurrent ? '' : problem,
+      sizeBytesMax: follow?.sizeBytesMax ?? 0,
+    }
+    const state = named.isOwn ? 'published' : follow ? 'following' : 'copy'
+    const versions = book.versions(order).map(({ order }) => formatCid(order.cid))
+    return { cid: (served ?? order).cid, versions, state, named }
+  }
+
+  /** Reports the names whose newest version this node could not take. */
+  facts(): Fact[] {
+    const failed = this.#kept().filter((record) => this.#wants(record) && this.#failureOf(record))
+    const [first] = failed
+    if (first === undefined) return []
+    const { label, version } = statusOf(first.order)
+    const { message: reason } = this.#failureOf(first)!.error
+    return [{ code: 'name-not-updated', count: failed.length, label, version, reason }]
   }
 
   /**
@@ -171,14 +467,11 @@ export class Names {
     const sequence = sequenceAfter(previous, clock.now())
     const order = await signOrder({ ...terms, publisher, sequence }, sign)
     this.#progressOf(order).intent = { terms, sequence, reassertions }
+    const record = book.name(order)
+    const holders = [...(book.versions(order)[0]?.holders.keys() ?? [])]
+    if (record !== undefined && holders.length > 0) record.friends = holders
     await book.put(order)
     return book.name(order)!
-  }
-
-  #statusOf({ order }: NameRecord): NameStatus {
-    const { publisher, label = '', version = 0, publishedAtMs = 0, copies } = order
-    const endsAtMs = order.isTtl ? order.expiresAtMs : 0
-    return { publisher, label, cid: formatCid(order.cid), version, publishedAtMs, copies, endsAtMs }
   }
 
   #step(): number | undefined {
@@ -208,8 +501,11 @@ export class Names {
     return dueMs === Infinity ? undefined : Math.max(1, dueMs - performance.now())
   }
 
+  /** Brings the pins in line with the newest order, and tells the other peers. */
   async #update(record: NameRecord, signal: AbortSignal): Promise<void> {
+    const { book, peerId, clock } = this.#components
     signal.throwIfAborted()
+    if (record.isUnpinned) return
     const progress = this.#progressOf(record.order)
     const { intent } = progress
     if (intent !== undefined && record.order.sequence > intent.sequence) {
@@ -219,9 +515,117 @@ export class Names {
     }
     await this.#announce(record)
     const { order } = record
-    if (progress.told === order) return
-    progress.told = order
+    if (this.#wants(record)) {
+      await this.#take(record, signal)
+      this.#updateIn(record, (await this.#versions.retireOld(record)) - performance.now())
+      if (order.isTtl) this.#updateIn(record, order.expiresAtMs - clock.now())
+    } else {
+      await this.#versions.endAll(record)
+      // A friend forgets a name as it forgets any other order.
+      const isFriend = order.publisher !== peerId && record.follow === undefined
+      if (isFriend && order.expiresAtMs + ORDER_MS < clock.now()) {
+        await this.#release(record)
+        this.#progress.delete(idOfName(order))
+        return await book.deleteName(record)
+      }
+    }
+    const state = `${order.sequence} ${this.#failureOf(record) === undefined}`
+    if (progress.told === state) return
+    progress.told = state
     this.#background((signal) => this.#exchange(record, this.#gossip!.peersOf(record), signal))
+  }
+
+  /** Checks whether this node should have the content of a name's newest order. */
+  #wants({ order, follow, isUnpinned }: NameRecord): boolean {
+    const { peerId, clock } = this.#components
+    if (isUnpinned || endOfName(order, clock.now()) !== undefined) return false
+    return order.publisher === peerId || follow !== undefined || order.copies > 0
+  }
+
+  /** Takes the newest version unless it is too early to try again, and records a failure. */
+  async #take(record: NameRecord, signal: AbortSignal): Promise<void> {
+    const { order } = record
+    const progress = this.#progressOf(order)
+    const { count = 0, retryMs = 0 } = this.#failureOf(record) ?? {}
+    const isHere = (await this.#versions.served(record))?.order.cid.equals(order.cid)
+    if (!isHere && retryMs > performance.now())
+      return this.#updateIn(record, retryMs - performance.now())
+    let transfer: NameProgress['transfer']
+    try {
+      await this.#transfer(order, signal, (signal) => {
+        transfer = progress.transfer
+        const take = () => this.#versions.take(record, { signal })
+        return isHere ? take() : inTurn(this.#fetches, signal, take)
+      })
+      progress.failure = undefined
+    } catch (caught) {
+      signal.throwIfAborted()
+      const error = toDpsError(caught)
+      if (error.code === 'CANCELLED' || !record.order.cid.equals(order.cid))
+        return this.#updateIn(record, OFFERED_MS)
+      const pauseMs = !UNREACHABLE_CODES.includes(error.code)
+        ? Math.min(DAY_MS, RETRY_MS.refused * 2 ** count)
+        : transfer?.isOffered
+          ? OFFERED_MS
+          : Math.min(HOUR_MS, RETRY_MS.unreachable * 2 ** count)
+      const atMs = performance.now()
+      progress.failure = { cid: order.cid, error, count: count + 1, atMs, retryMs: atMs + pauseMs }
+      const fields = { err: error, label: order.label, publisher: order.publisher }
+      this.#components.log[count === 0 ? 'warn' : 'debug'](
+        fields,
+        'could not take the newest version of a name',
+      )
+      this.#updateIn(record, pauseMs)
+    }
+  }
+
+  async #transfer<T>(
+    order: CopyOrder,
+    outer: AbortSignal,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const progress = this.#progressOf(order)
+    const controller = childController(outer)
+    progress.transfer = {
+      cid: order.cid,
+      abort: (reason) => controller.abort(reason),
+      isOffered: false,
+    }
+    try {
+      if (progress.waitingCommands > 0) throw moved()
+      return await work(controller.signal)
+    } finally {
+      progress.transfer = undefined
+      controller.dispose()
+    }
+  }
+
+  /** Runs a person's command for a name, without waiting for a transfer to finish. */
+  #interrupting<T>(
+    name: Pick<CopyOrder, 'publisher' | 'label'>,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    const progress = this.#progressOf(name)
+    progress.waitingCommands++
+    progress.transfer?.abort(moved())
+    return progress.queue.run(() => {
+      progress.waitingCommands--
+      return work()
+    })
+  }
+
+  #failureOf({ order }: NameRecord): NameProgress['failure'] {
+    const { failure } = this.#progressOf(order)
+    return failure?.cid.equals(order.cid) ? failure : undefined
+  }
+
+  #onOffer(record: NameRecord): void {
+    const { transfer } = this.#progressOf(record.order)
+    if (transfer !== undefined) transfer.isOffered = true
+    const failure = this.#failureOf(record)
+    if (failure === undefined || !UNREACHABLE_CODES.includes(failure.error.code)) return
+    failure.retryMs = Math.min(failure.retryMs, failure.atMs + OFFERED_MS)
+    this.#updateIn(record, failure.retryMs - performance.now())
   }
 
   async #announce({ order }: NameRecord): Promise<void> {
@@ -238,6 +642,8 @@ export class Names {
       await book.putName(found.order!)
       await this.#meet(record, found.peerIds, signal)
     } finally {
+      // The clock may have been corrected, or an order may have expired.
+      this.#updateIn(record, 0)
       const { order } = record
       const isInformed = order.publisher === peerId || swarm!.host.isConnected(order.publisher)
       const pauseMs = Math.min(SEARCH_MAX_MS, SEARCH_MIN_MS * 2 ** progress.searches++)
@@ -246,13 +652,18 @@ export class Names {
     }
   }
 
-  async #resolve(name: PublicationName, options: AbortOptions & { timeoutMs?: number }) {
+  #askFirst(name: PublicationName, signal: AbortSignal) {
+    const isAlone = this.#components.swarm?.host.peers().length === 0
+    return this.#resolve(name, { signal, timeoutMs: isAlone ? ASK_ALONE_MS : ASK_FIRST_MS })
+  }
+
+  async #resolve(name: PublicationName, options: ResolveNameOptions) {
     const { book, swarm } = this.#components
     const record = book.name(name)
-    const holders = [...(book.versions(name)[0]?.holders.keys() ?? [])]
+    const holders = book.versions(name)[0]?.holders.keys() ?? []
     const others = [...holders, ...((record && this.#gossip?.peersOf(record)) ?? [])]
     const peers = [
-      ...(record?.follow?.peers ?? []),
+      ...(options.peers ?? record?.follow?.peers ?? []),
       ...others.map((peerId) => ({ peerId, addrs: [] })),
     ]
     return await swarm?.resolver.resolve(name, { ...options, peers, known: record?.order })
@@ -271,16 +682,13 @@ export class Names {
   }
 
   async #exchange(record: NameRecord, peerIds: string[], signal: AbortSignal): Promise<void> {
-    await Promise.all(peerIds.map((peerId) => this.#gossip!.exchange(peerId, record, signal)))
-  }
-
-  /** Exchanges orders with a peer that has just connected. */
-  async #greet(peerId: string, signal: AbortSignal): Promise<void> {
-    const foreign = this.#kept().filter(({ order }) => order.publisher !== this.#components.peerId)
-    const its = foreign.filter(({ order }) => order.publisher === peerId)
-    const others = foreign.filter(({ order }) => order.publisher !== peerId)
-    for (const record of [...its, ...others.slice(0, GREETED_NAMES_MAX)])
-      if (!(await this.#gossip!.exchange(peerId, record, signal))) return
+    const exchange = (peerId: string) => this.#gossip!.exchange(peerId, record, signal)
+    // A peer that misses an update finds it with its next search.
+    const again = async (peerId: string) => {
+      await delay(RETRY_MS.unreachable, { signal })
+      if (this.#gossip!.keeps(peerId, record)) await exchange(peerId)
+    }
+    await Promise.allSettled(peerIds.map((peerId) => exchange(peerId).catch(() => again(peerId))))
   }
 
   #onDisconnect(peerId: string): void {
@@ -316,11 +724,57 @@ export class Names {
     return this.#components.book.names().filter(({ isUnpinned }) => !isUnpinned)
   }
 
+  /** An ended name is still served, but matters to the owner of this node only if it is followed. */
+  #listed(): NameRecord[] {
+    return this.#kept().filter((record) => record.follow !== undefined || this.#wants(record))
+  }
+
   #progressOf(name: Pick<CopyOrder, 'publisher' | 'label'>): NameProgress {
     const progress = this.#progress.get(idOfName(name)) ?? new NameProgress()
     this.#progress.set(idOfName(name), progress)
     return progress
   }
+}
+
+function statusOf(order: CopyOrder): NameStatus {
+  const { publisher, label = '', version = 0, publishedAtMs = 0, copies } = order
+  const endsAtMs = order.isTtl ? order.expiresAtMs : 0
+  return {
+    publisher,
+    label,
+    cid: formatCid(order.cid),
+    version,
+    publishedAtMs,
+    copies,
+    endsAtMs,
+    isUnchanged: false,
+  }
+}
+
+/** Waits for a slot and runs `work`. An abort ends the wait at once, but not the work. */
+function inTurn(limit: Limit, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const onAbort = () => reject(signal.reason)
+    signal.addEventListener('abort', onAbort, { once: true })
+    const run = () => {
+      signal.removeEventListener('abort', onAbort)
+      signal.throwIfAborted()
+      return work()
+    }
+    limit.run(run).then(resolve, reject)
+  })
+}
+
+function moved(): DpsError {
+  return new DpsError('CANCELLED', 'the name has been changed or unpinned meanwhile')
+}
+
+function unknown(publisher: NameResolution['publisher']): DpsError {
+  const why = publisher === 'unreachable' ? 'is not responding' : 'does not know it'
+  return new DpsError(
+    'NOT_FOUND',
+    `found no version of this name: its publisher ${why}, and no other peer has one`,
+  )
 }
 
 function nameOf({ publisher, label = '' }: CopyOrder): PublicationName {

@@ -37,7 +37,9 @@ interface OrderRow {
 export interface NameRecord {
   order: CopyOrder
   /** Set if a person has asked this node to follow the name. */
-  follow?: { sizeBytesMax: number; peers: PeerAddress[]; sinceMs: number } | undefined
+  follow?: { sizeBytesMax: number; peers: PeerAddress[]; name: string } | undefined
+  /** For a name of this node, the holders of the last version that had any. */
+  friends?: string[] | undefined
   /** Whether the owner of this node has unpinned the name. Its order still prevents a rollback. */
   isUnpinned?: boolean | undefined
 }
@@ -74,8 +76,8 @@ export class OrderBook {
         const row = JSON.parse(Buffer.from(value).toString()) as OrderRow
         const order = decodeOrder(Buffer.from(row.order, 'base64'))
         if (key.startsWith(NAME_ROW)) {
-          const { follow, isUnpinned } = row as Omit<NameRecord, 'order'>
-          this.#names.set(idOfName(order), { order, follow, isUnpinned })
+          const { follow, friends, isUnpinned } = row as Omit<NameRecord, 'order'>
+          this.#names.set(idOfName(order), { order, follow, friends, isUnpinned })
           continue
         }
         // Version 0.4.0 leaves the label out of the key.
@@ -149,9 +151,13 @@ export class OrderBook {
     )
   }
 
-  /** Durably stores the order of a name without a version, unless a newer one is known. */
-  async putName(order: CopyOrder): Promise<NameRecord> {
-    if (await this.#moveName(order)) this.onName(this.name(order)!)
+  /**
+   * Durably stores the order of a name without a version, unless a newer one is known.
+   *
+   * @param init the state of the name if it is new
+   */
+  async putName(order: CopyOrder, init: Omit<NameRecord, 'order'> = {}): Promise<NameRecord> {
+    if (await this.#moveName(order, init)) this.onName(this.name(order)!)
     return this.name(order)!
   }
 
@@ -172,10 +178,10 @@ export class OrderBook {
     return this.#writes.run(() => this.#table.del(NAME_ROW + idOfName(order)))
   }
 
-  async #moveName(order: CopyOrder): Promise<boolean> {
+  async #moveName(order: CopyOrder, init = {}): Promise<boolean> {
     const known = this.name(order)
     if (known !== undefined && known.order.sequence >= order.sequence) return false
-    const record = Object.assign(known ?? {}, { order })
+    const record = Object.assign(known ?? { ...init }, { order })
     this.#names.set(idOfName(order), record)
     await this.saveName(record)
     return true

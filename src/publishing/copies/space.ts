@@ -21,8 +21,12 @@ const RESERVE_STEP_BYTES = 2 ** 20
 export interface CopySpaceComponents {
   store: Pick<ChunkStore, 'get' | 'info' | 'stats'>
   references: Pick<References, 'pinOf' | 'endedPins' | 'endedBytes' | 'dropEnded' | 'onUnpin'>
-  /** Returns the CIDs that a publisher wants this node to keep. They count only while they are pinned. */
-  orderedBy(publisher: string): CID[]
+  /**
+   * Returns the CIDs that a publisher wants this node to keep. They count only while they are pinned.
+   *
+   * @param without the label of a name whose versions are left out
+   */
+  orderedBy(publisher: string, without?: string): CID[]
   /** Maximum total size, in bytes, of the copies for one publisher. 0 means no limit. */
   quotaBytes: number
   log: Log
@@ -40,7 +44,10 @@ export interface SpaceReservation extends FetchGuard {
   release(): void
 }
 
-type Wanted = Pick<CopyOrder, 'cid' | 'publisher' | 'sizeBytes'>
+type Wanted = Pick<CopyOrder, 'cid' | 'publisher' | 'sizeBytes'> & {
+  /** The label of a name whose other versions this copy replaces, so that they don't count. */
+  replaces?: string | undefined
+}
 
 interface Arrival extends Wanted {
   reservedBytes: number
@@ -81,8 +88,15 @@ export class CopySpace {
    * @throws RESOURCE_EXHAUSTED if nothing at all is left. The guard throws it if the copy turns out not
    *   to fit
    */
-  async reserve({ cid, publisher, sizeBytes }: Wanted): Promise<SpaceReservation> {
-    const arrival: Arrival = { cid, publisher, sizeBytes, reservedBytes: 0, isStored: false }
+  async reserve({ cid, publisher, sizeBytes, replaces }: Wanted): Promise<SpaceReservation> {
+    const arrival: Arrival = {
+      cid,
+      publisher,
+      sizeBytes,
+      replaces,
+      reservedBytes: 0,
+      isStored: false,
+    }
     const leftBytes = await this.#queue.run(async () => {
       const leftBytes = await this.#leftBytes(arrival)
       if (leftBytes <= 0) throw tooLarge(arrival, leftBytes)
@@ -97,7 +111,7 @@ export class CopySpace {
       // Its manifests show whether it fits, before any chunk is transferred in vain.
       inspect: async (load, signal) => {
         if (sizeBytes <= leftBytes) return
-        await this.#queue.run(async () => live.count(await this.#liveCopies(publisher)))
+        await this.#queue.run(async () => live.count(await this.#liveCopies(publisher, replaces)))
         const isRepeated = eachOnce()
         const skip = (digest: Uint8Array) =>
           live.has({ digest, kind: 'manifest' }) || isRepeated(digest)
@@ -186,7 +200,7 @@ export class CopySpace {
     const { cid, publisher } = wanted
     if (quotaBytes === 0) return Infinity
     const isOther = (it: Arrival) => it !== wanted && it.publisher === publisher
-    const live = await this.#liveCopies(publisher)
+    const live = await this.#liveCopies(publisher, wanted.replaces)
     const arriving = [...this.#arrivals].filter(isOther).map(({ cid }) => cid)
     const copies = new Set([...live, ...arriving, cid].map(formatCid))
     if (copies.size * BYTES_PER_COPY > quotaBytes) return -1
@@ -199,10 +213,10 @@ export class CopySpace {
     return arriving.reduce((sum, { reservedBytes }) => sum + reservedBytes, 0)
   }
 
-  async #liveCopies(publisher: string): Promise<CID[]> {
+  async #liveCopies(publisher: string, without?: string): Promise<CID[]> {
     const stored = [...this.#arrivals].filter((it) => it.isStored && it.publisher === publisher)
     const live = new Map(stored.map(({ cid }) => [formatCid(cid), cid]))
-    for (const cid of this.#components.orderedBy(publisher))
+    for (const cid of this.#components.orderedBy(publisher, without))
       if (await this.#isPinned(cid)) live.set(formatCid(cid), cid)
     return [...live.values()]
   }
