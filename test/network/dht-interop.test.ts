@@ -133,7 +133,12 @@ test('dht interop: a peer with a legacy signed record joins, even when it become
 
 test('dht interop: all requests of a client that closes its side at once are handled', async () => {
   const { libp2p, addr: own } = await rustLike({ isServer: false })
-  const { addr } = await startHost()
+  const { host, addr } = await startHost()
+  // The handler starts late, as it does when the peer store is slow.
+  host.libp2p.use(KAD, async (stream, connection, next) => {
+    await eventually('it is closed', () => stream.remoteWriteStatus === 'closed')
+    next(stream, connection)
+  })
   const provider = encodeProvider(libp2p.peerId.toMultihash().bytes, [multiaddr(own).bytes])
   const keys = cidsOf(20).map(({ multihash }) => multihash.bytes)
   const stream = await libp2p.dialProtocol(multiaddr(addr), KAD)

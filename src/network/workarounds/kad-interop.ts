@@ -37,8 +37,8 @@ export function interoperable(components: KadDHTComponents, protocol: string): K
 }
 
 /**
- * kad-dht stops reading as soon as the peer has closed its side, and drops the requests that are
- * still in its buffer. This makes it continue until a read finds the end.
+ * If the peer closes its side before the handler starts, kad-dht handles only the first request.
+ * This makes it continue until a read finds the end.
  */
 function readingToTheEnd(handler: StreamHandler): StreamHandler {
   return async (stream, connection) => {
