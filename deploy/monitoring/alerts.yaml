@@ -598,6 +598,14 @@ groups:
           summary: "Too few other peers keep a publication, and no other has taken a copy."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsNameNotUpdated
+        expr: max by (job, code) (dps_problem{code="name-not-updated"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest version of a followed name is too large, private or unreachable."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsSyncAsking
         expr: max by (job, code) (dps_problem{code="sync-asking"}) > 0
         for: 30s

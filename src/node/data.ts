@@ -262,7 +262,7 @@ function swarmOf(
 function copyKeeperOf(
   { settings, identity, peerId, meta, clock, log }: Environment,
   { storage: { store, references, disks }, metadataParts: { members } }: DataPlaneInit,
-  swarm: CopyKeeperComponents['swarm'],
+  swarm: (CopyKeeperComponents['swarm'] & { network: SwarmNetwork }) | undefined,
   files: () => FilesService,
 ): CopyKeeper {
   const { allow, quotaBytes, repairAfterMs } = settings.exchange
@@ -281,7 +281,11 @@ function copyKeeperOf(
     complete: (cid, options) => files().complete(cid, options),
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
     unpin: (cid) => files().pinRemove(cid),
-    pinAdd: (cid, pin, signal) => files().pinAdd(cid, pin, { signal }),
+    pinAdd: (cid, pin, signal) => {
+      // The CID in an order is no more secret than the one in a ticket.
+      swarm?.network.noteTicket(cid)
+      return files().pinAdd(cid, pin, { signal })
+    },
   } satisfies Partial<CopyKeeperComponents>
   return new CopyKeeper(
     {

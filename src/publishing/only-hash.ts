@@ -36,7 +36,13 @@ export class OnlyHash {
       running: this.#running,
       network: offlineNetwork(''),
       store: { put: unused, has: unused, get: unused, barrier: unused },
-      references: { pin: unused, share: unused, openLease: unused, suspendedLeases: unused },
+      references: {
+        pin: unused,
+        share: unused,
+        endSharesOf: unused,
+        openLease: unused,
+        suspendedLeases: unused,
+      },
       known: { find: unused, add: () => {}, flush: async () => {} },
     })
   }

@@ -1,13 +1,15 @@
 /** Publishes content: stores, pins and announces it. */
 import { basename, resolve as resolvePath } from 'node:path'
+import type { CID } from 'multiformats/cid'
 import {
+  batches,
   checkNameLabel,
   DpsError,
   type RunningOperations,
   streamEvents,
   toDpsError,
 } from '../base/index.js'
-import { compareNames, readableName } from '../content/index.js'
+import { compareNames, eachOnce, readableName, treeBlocks } from '../content/index.js'
 import {
   checkSource,
   chunkingOf,
@@ -19,16 +21,18 @@ import {
 import type { NewDirectoryEntry } from '../read/index.js'
 import type { Lease, References } from '../store/index.js'
 import { PublishRun, type PublishRunComponents, type Push } from './publish-run.js'
+import { storedBlocks } from './stored-blocks.js'
 
 /**
  * How long, in milliseconds, the chunks of an interrupted publish are kept so that it can resume.
  * The time counts from the last chunk stored.
  */
 const LEASE_TTL_MS = 24 * 3600 * 1000
+const LOOKUP_BLOCKS = 512
 const PURPOSE = 'publish'
 
 export interface PublisherComponents extends PublishRunComponents {
-  references: Pick<References, 'pin' | 'share' | 'openLease' | 'suspendedLeases'>
+  references: Pick<References, 'pin' | 'share' | 'endSharesOf' | 'openLease' | 'suspendedLeases'>
   running: RunningOperations
 }
 
@@ -90,13 +94,26 @@ export class Publisher {
     options: PublishOptions,
     signal?: AbortSignal,
   ): AsyncGenerator<PublishEvent> {
-    return this.#publish(options, signal, async (run) => {
+    return this.#publish(options, signal, async (run, signal) => {
       const sorted = [...entries].sort((a, b) => compareNames(a.name, b.name))
       await run.refuseMissing(sorted)
       const builder = run.directoryBuilder()
       for (const entry of sorted) await builder.add(entry)
-      await run.root(await builder.finish(), options.name ?? '')
+      const folder = await builder.finish()
+      await run.root(folder, options.name ?? '')
+      if (options.label !== undefined) await this.#endSharesBelow(folder.cid, signal)
     })
+  }
+
+  /** The entries were published without pins, and must not stay public after their version. */
+  async #endSharesBelow(root: CID, signal: AbortSignal): Promise<void> {
+    const { store, references } = this.#components
+    const options = { signal, skip: eachOnce(), onUnreadable: () => {} }
+    for await (const blocks of batches(
+      treeBlocks(root, storedBlocks(store), options),
+      LOOKUP_BLOCKS,
+    ))
+      await references.endSharesOf(blocks)
   }
 
   #publish(

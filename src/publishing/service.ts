@@ -122,6 +122,7 @@ export interface FilesComponents {
     | 'endedPins'
     | 'pinOf'
     | 'share'
+    | 'endSharesOf'
     | 'arePublic'
     | 'isPublicRoot'
     | 'isPublicNow'

@@ -348,3 +348,28 @@ test('names: a replaced version is still served to a peer that was reading, but 
   await publisher.client.content.pinRemove({ label })
   expect(await reader.isServed(publisher, cid)).toBe(false)
 })
+
+test('names: a publisher can neither raise the default limit nor break the list of pins', async () => {
+  const publisher = await start()
+  const stranger = await startStranger(publisher)
+  await publish(publisher)
+  const first = await startFollower(publisher)
+  const order = (await stranger.resolve(publisher))!
+  await publisher.node.stop()
+  const max = Number.MAX_SAFE_INTEGER
+  const terms = { sequence: order.sequence + 1, sizeBytes: 2 ** 50, isTtl: true, expiresAtMs: max }
+  await stranger.resolve(first, await signedBy(publisher, { ...order, ...terms }))
+  const second = await startFollower(publisher, 0, first)
+  expect(await pinsOf(second)).toMatchObject([{ named: { sizeBytesMax: 2 ** 30 } }])
+})
+
+test('names: the entries of an uploaded folder end with its name', async () => {
+  const publisher = await start()
+  const stranger = await startStranger(publisher)
+  const { cid } = await publisher.client.publish(randomBytes(1_000), { noPin: true })
+  const entries = [{ name: 'a', kind: 'file' as const, cid, sizeBytes: 1_000 }]
+  await collect(publisher.client.content.publishDirectory({ entries, options: { label } }))
+  expect(await stranger.isServed(publisher, cid)).toBe(true)
+  await publisher.client.content.pinRemove({ label })
+  expect(await stranger.isServed(publisher, cid)).toBe(false)
+})

@@ -31,6 +31,8 @@ export const ORDER_MS = 30 * DAY_MS
 const CLOCK_AHEAD_MS = 25 * HOUR_MS
 /** How long after its expiry a publisher keeps a withdrawal for the holders that were offline. */
 const OWED_MS = 365 * DAY_MS
+/** A publisher may choose an expiry that is no valid date, which would break the list of pins. */
+const DATE_MS_MAX = Date.UTC(9999, 0)
 const PUBLIC_WAIT_MS = 5_000
 const TIE_ROUNDS_MAX = 6
 const TIE_PAUSE_MS = 2_000
@@ -371,7 +373,10 @@ export function claimOf(
   order: Pick<CopyOrder, 'publisher' | 'label' | 'isTtl' | 'expiresAtMs'>,
 ): PinClaim {
   const { publisher, label, isTtl, expiresAtMs } = order
-  return { by: label ? idOfName(order) : publisher, ...(isTtl && { expiresAt: expiresAtMs }) }
+  return {
+    by: label ? idOfName(order) : publisher,
+    ...(isTtl && { expiresAt: Math.min(expiresAtMs, DATE_MS_MAX) }),
+  }
 }
 
 function unneeded(): DpsError {

@@ -49,6 +49,6 @@ export function sequenceAfter(previous: CopyOrder | undefined, nowMs: number): n
 }
 
 /** Returns the limit for a follower that has chosen none: twice the size now, and at least 1 GiB. */
-export function defaultLimitBytes({ sizeBytes }: CopyOrder): number {
+export function defaultLimitBytes({ sizeBytes }: { sizeBytes: number }): number {
   return Math.max(2 ** 30, 2 * sizeBytes)
 }

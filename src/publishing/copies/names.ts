@@ -201,7 +201,7 @@ export class KeptNames {
     const its = foreign.filter(({ order }) => order.publisher === peerId)
     const others = foreign.filter(({ order }) => order.publisher !== peerId)
     for (const record of [...its, ...others.slice(0, GREETED_NAMES_MAX)])
-      if (!this.#gossip!.keeps(peerId, record)) await this.#gossip!.exchange(peerId, record, signal)
+      await this.#gossip!.exchange(peerId, record, signal)
   }
 
   /** Responds to `resolve-name`. */
@@ -267,13 +267,18 @@ export class KeptNames {
         const isNew = book.name(name) === undefined
         const record = await book.putName(found.order!, { isUnpinned: true })
         const { isUnpinned, follow: earlier } = record
-        const sizeBytesMax =
-          request.sizeBytesMax || (earlier?.sizeBytesMax ?? defaultLimitBytes(record.order))
+        const chosen = request.sizeBytesMax || earlier?.sizeBytesMax
+        const sizeBytesMax = chosen ?? defaultLimitBytes(record.order)
         const follow = { sizeBytesMax, peers, name: request.name }
         try {
           Object.assign(record, { follow, isUnpinned: undefined })
           await book.saveName(record)
-          await this.#takeNewest(record, signal, push)
+          await this.#takeNewest(record, signal, (event) => {
+            // The publisher must not be able to raise the limit by overstating the size.
+            if (event.type === 'summary') follow.sizeBytesMax = chosen ?? defaultLimitBytes(event)
+            push(event)
+          })
+          await book.saveName(record)
         } catch (error) {
           if (earlier === undefined) Object.assign(record, { follow: undefined, isUnpinned })
           if (record.isUnpinned) await this.#release(record)
@@ -671,9 +676,7 @@ export class KeptNames {
 
   /** Starts passing updates between this node and those of the peers that it doesn't do so with yet. */
   async #meet(record: NameRecord, peerIds: string[], signal: AbortSignal): Promise<void> {
-    const { host } = this.#components.swarm!
-    const isNew = (peerId: string) =>
-      host.isConnected(peerId) && !this.#gossip!.keeps(peerId, record)
+    const isNew = (peerId: string) => !this.#gossip!.keeps(peerId, record)
     await this.#exchange(
       record,
       [...new Set([record.order.publisher, ...peerIds])].filter(isNew),
@@ -682,7 +685,11 @@ export class KeptNames {
   }
 
   async #exchange(record: NameRecord, peerIds: string[], signal: AbortSignal): Promise<void> {
-    const exchange = (peerId: string) => this.#gossip!.exchange(peerId, record, signal)
+    const { host } = this.#components.swarm!
+    const exchange = async (peerId: string) => {
+      if (host.isConnected(peerId)) await this.#gossip!.exchange(peerId, record, signal)
+      else this.#gossip!.forget(peerId)
+    }
     // A peer that misses an update finds it with its next search.
     const again = async (peerId: string) => {
       await delay(RETRY_MS.unreachable, { signal })

@@ -436,7 +436,7 @@ export class References implements Part {
   }
 
   /** Stops sharing the fetched copies whose root block is one of these chunks. */
-  async endSharesOf(chunks: readonly ChunkInfo[]): Promise<void> {
+  async endSharesOf(chunks: readonly Pick<ChunkInfo, 'kind' | 'digest'>[]): Promise<void> {
     const cids = chunks.map(({ kind, digest }) => cidOf(kind, digest))
     const isShared = await this.#roots.areShared(cids)
     await this.#endShares(cids.filter((_, i) => isShared[i]))
