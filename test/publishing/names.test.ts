@@ -233,8 +233,10 @@ test('names: a follower keeps its version if the next is too large, private or u
 })
 
 test('names: the same friends keep each version within their quota, even without the publisher', async () => {
-  const publisher = await start()
-  const quota = { 'exchange.quota': 1_000_000 }
+  // A short grace period would let a slow friend be replaced.
+  const patient = { 'exchange.repair_after': 3_600_000 }
+  const publisher = await start(patient)
+  const quota = { ...patient, 'exchange.quota': 1_000_000 }
   const [one, two] = [await startFriend(publisher, quota), await startFriend(publisher, quota)]
   await publish(publisher, randomBytes(700_000), { replicate: 2 })
   const spare = await startFriend(publisher)
@@ -258,7 +260,7 @@ test('names: the same friends keep each version within their quota, even without
   await untilAt(back, cid)
 
   await back.client.content.pinRemove({ label })
-  const again = await start({}, publisher.dataDir)
+  const again = await start(patient, publisher.dataDir)
   await connect(again, one, back)
   const { copies } = await publish(again)
   expect(copies).toContainEqual(

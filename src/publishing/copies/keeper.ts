@@ -797,8 +797,10 @@ export class CopyKeeper implements Part {
   }
 
   #factsOf(record: OrderRecord, survey: CopySurvey, shortForMs: number): CopyFacts {
+    const friends = this.#book.name(record.order)?.friends ?? []
     const peers = survey.peers.map((peer) => {
-      return { ...peer, failures: this.#failures.peek(peer.peerId) ?? 0 }
+      const hadPrevious = friends.includes(peer.peerId)
+      return { ...peer, hadPrevious, failures: this.#failures.peek(peer.peerId) ?? 0 }
     })
     const state = { peers, shortForMs, firstCopies: this.#firstCopies(record) }
     return { ...record.order, ...state, self: this.#components.peerId, graceMs: this.#graceMs }

@@ -27,6 +27,8 @@ export interface PeerFinding {
   latencyMs: number
   /** How often this node has asked it for a copy in vain. */
   failures?: number
+  /** Whether it held the previous version of the name, so that it needs only the changes. */
+  hadPrevious?: boolean
 }
 
 export interface CopyFacts {
@@ -82,8 +84,16 @@ export function planCopies(facts: CopyFacts): CopyPlan {
   if (missing === 0) return { missing, targets: [] }
   const isCandidate = ({ state, freeBytes }: PeerFinding) =>
     state === 'accepts' ? freeBytes >= sizeBytes : state === 'legacy' && self === publisher
-  const rank = ({ state, failures = 0, freeBytes, reliability, latencyMs }: PeerFinding) => [
+  const rank = ({
+    state,
+    failures = 0,
+    freeBytes,
+    reliability,
+    latencyMs,
+    hadPrevious,
+  }: PeerFinding) => [
     failures,
+    Number(!hadPrevious),
     Number(state === 'legacy'),
     // Small differences in reliability are noise.
     -Math.round(reliability * 10),
