@@ -38,6 +38,7 @@ test.each<[string, Partial<CopyFacts> & Pick<CopyFacts, 'peers'>, string[]]>([
   ['nobody waits for an old version', { self: 'b', copies: 3, peers: [peer('a', 'holds', { repairs: false }), FREE] }, ['z']],
   ['too little space', { peers: [peer('a', 'accepts', { freeBytes: 999_999 })] }, []],
   ['only the publisher asks an old version', { self: 'a', peers: [peer('b', 'legacy')] }, []],
+  ['the holder of the previous version', { copies: 1, peers: [FREE, peer('far', 'accepts', { latencyMs: 200, hadPrevious: true })] }, ['far', 'z']],
   ['the order of preference', { peers: [
     peer('old', 'legacy', { latencyMs: 1 }),
     peer('flaky', 'accepts', { latencyMs: 1, reliability: 0.5 }),
