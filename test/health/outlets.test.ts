@@ -25,7 +25,7 @@ const ARGS = {
   ...{ sizeMs: 9e5, leftMs: 9e5, clockMs: 0, completeAtMs: 0, checkedAtMs: 0 },
   ...{ example: 'chunk', reason: 'copies', detail: 'why', finding: 'A finding', unit: 'disk' },
   ...{ clusterId: 'c', rejoinHint: 'rejoin', purpose: 'work', repair: 'done', deviceId: 'd' },
-  ...{ target: 'host', channel: 'mail', folder: '/f', newest: '9.0.0' },
+  ...{ target: 'host', channel: 'mail', folder: '/f', newest: '9.0.0', label: 'blog', version: 2 },
   ...{ cid: 'zaX', wanted: 3, confirmed: 1, done: 0.5, lastMs: 0, otherDisks: [] },
   ...{
     folders: ['/f'],

@@ -1,6 +1,7 @@
 /** The output of `pin ls` and `pin rm`. */
+
+import type { NamePin, PinListResponse, PinRemoveResponse } from '../../api-protocol/index.js'
 import { plural } from '../../base/index.js'
-import type { NamePin, PinListResponse, PinRemoveResponse } from '../../wire/api/plain.js'
 import { humanBytes, shown } from '../output/format.js'
 
 const NOT_SERVED = 'not served, and deleted when space is needed'

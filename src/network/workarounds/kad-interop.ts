@@ -43,7 +43,8 @@ export function interoperable(components: KadDHTComponents, protocol: string): K
 function readingToTheEnd(handler: StreamHandler): StreamHandler {
   return async (stream, connection) => {
     try {
-      await handler(withMembers(stream, { readStatus: 'readable' }), connection)
+      // The logger is a function with members, which the proxy would lose by binding it.
+      await handler(withMembers(stream, { readStatus: 'readable', log: stream.log }), connection)
     } catch (error) {
       if ((error as Error).name !== 'UnexpectedEOFError') throw error
       await stream.close()
