@@ -53,6 +53,7 @@ import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ProtectedDisks } from '../protected-disks/index.js'
 import {
+  type CopyKeeper,
   decodeOrderOf,
   endOfName,
   type NameResolver,
@@ -90,6 +91,7 @@ export interface ControlComponents {
   discovery: Discovery | undefined
   swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
   resolver: Pick<NameResolver, 'resolve'> | undefined
+  names: Pick<CopyKeeper['names'], 'orderOf'>
   privacy: Pick<PrivacyGuard, 'check'>
   store: Pick<ChunkStore, 'stats' | 'has'>
   disks: Pick<Disks, 'areReadable' | 'isHanging'>
@@ -364,12 +366,13 @@ export class Control implements NodeControl {
    */
   async resolveName(query: NameQuery, { signal }: CallOptions = {}): Promise<NewestVersion> {
     const { publisher, label, peers, knownOrder, timeoutMs } = query
-    // This fails on a node without a network.
-    this.#host()
+    const { peerId } = this.#host()
     const name = { publisher, label }
+    const known = this.#components.names.orderOf(name)
     const { order, ...found } = await this.#components.resolver!.resolve(name, {
       peers: peers.slice(0, NAME_PEERS_MAX),
-      known: knownOrder.length > 0 ? decodeOrderOf(name, knownOrder) : undefined,
+      known,
+      remembered: knownOrder.length > 0 ? decodeOrderOf(name, knownOrder) : undefined,
       ...(timeoutMs > 0 && { timeoutMs }),
       signal,
     })
@@ -379,7 +382,7 @@ export class Control implements NodeControl {
       order: order?.bytes ?? new Uint8Array(),
       cid: cid ? formatCid(cid) : '',
       publisherState: found.publisher,
-      peerIds: found.peerIds,
+      peerIds: cid && known?.cid.equals(cid) ? [peerId, ...found.peerIds] : found.peerIds,
     }
   }
 

@@ -58,6 +58,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       discovery,
       swarm: data.swarm,
       resolver: data.resolver,
+      names: data.orders.names,
       privacy: data.privacy,
       disks,
       protectedDisks,

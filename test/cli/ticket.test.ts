@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { base58btc } from 'multiformats/bases/base58'
 import { expect, test } from 'vitest'
-import { parseTarget } from '../../src/cli/api/target.js'
+import { canonicalCid, parseAnyTarget, parseTarget } from '../../src/cli/api/target.js'
 import { formatTicket, parseTicket, usefulAddrs } from '../../src/cli/api/ticket-codec.js'
 import { nameOfTarget, refuseOverwrite } from '../../src/cli/local/get-place.js'
 import { sha256 } from '../../src/content/index.js'
@@ -118,4 +118,18 @@ test('ticket: a plain name is used, and names may follow it', async () => {
   expect(nameOfTarget(await parseTarget(text))).toBe('Süß (1).jpg')
   expect(nameOfTarget(await parseTarget(`${text}/a/.profile`))).toBe(cid)
   expect(await parseTarget(`${text}/a/b`)).toMatchObject({ ref: `${cid}/a/b`, publisher })
+})
+
+test('ticket: a named ticket has no CID, and commands that need one refuse it', async () => {
+  const text = formatTicket({ ...ticket, label: 'blog' })
+  expect(parseTicket(text)).toEqual({ ...ticket, cid: '', label: 'blog' })
+  expect(await parseAnyTarget(`${text}/a`)).toMatchObject({ label: 'blog', names: ['a'] })
+  for (const parse of [parseTarget, canonicalCid])
+    await expect(parse(text)).rejects.toThrow('this ticket follows the name "blog"')
+})
+
+test("ticket: a name's versions are saved under its label if the ticket's name is unusable", () => {
+  const version = { cid, ref: cid, names: [], ticketName: '.git' }
+  expect(nameOfTarget({ ...version, versionOf: 'blog' })).toBe('blog')
+  expect(nameOfTarget({ ...version, versionOf: '../blog' })).toBe(cid)
 })

@@ -103,6 +103,7 @@ test('node: only stored content is announced', async () => {
       reputation: undefined,
       swarm: undefined,
       resolver: undefined,
+      names: { orderOf: () => undefined },
       privacy: { check: async () => {} },
       contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,

@@ -26,7 +26,7 @@ export interface NameVersion extends Pick<NameResolution, 'publisher'> {
   order: CopyOrder
   /** The version as a plain ticket's target. */
   target: Target
-  /** Whether any other peer has said that it knows this version. */
+  /** Whether the node or a peer has said that it knows this version. */
   isOffered: boolean
 }
 
@@ -89,7 +89,12 @@ export class NameReader {
     const { timeoutMs } = settings.get
     const peers = [this.#target.publisher, ...(this.#target.holders ?? [])]
     if (this.peer)
-      return await this.peer.resolveName(this.#name, { peers, known, timeoutMs, signal })
+      return await this.peer.resolveName(this.#name, {
+        peers,
+        remembered: known,
+        timeoutMs,
+        signal,
+      })
     const { client } = await this.#context.node()
     const request = { ...this.#name, peers, timeoutMs, ...(known && { knownOrder: known.bytes }) }
     const found = await client.node.resolveName(request, { signal, timeoutMs: timeoutMs + CALL_MS })
@@ -178,7 +183,7 @@ export function noteUnconfirmed(context: CommandContext, version: NameVersion): 
       : 'could not reach the publisher, so there may be a newer version'
   const source = isOffered
     ? ''
-    : `; no other peer offers version ${order.version}, which was seen earlier`
+    : `; no peer offers version ${order.version}, which was seen earlier`
   context.noteAsIs(`note: ${what}${source}`)
 }
 

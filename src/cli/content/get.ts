@@ -68,7 +68,7 @@ async function saveWithNode(
   context: CommandContext,
   target: Target | string,
   options: Options,
-  { source: partsSource, savedAt }: EarlierVersions,
+  { nameId, savedAt }: EarlierVersions,
 ): Promise<SavedDownload | undefined> {
   const force = options.force === true || savedAt !== undefined
   const output = options.output as string | undefined
@@ -105,7 +105,7 @@ async function saveWithNode(
   if (force && output !== '-' && typeof target !== 'string' && target.publisher !== undefined) {
     const isInside = savedAt === undefined && output !== undefined && statOf(wanted)?.isDirectory()
     if (statOf(isInside ? join(wanted, name) : wanted) !== undefined)
-      return await updateWithNode(context, node, target, placeOf)
+      return await updateWithNode(context, node, target, { placeOf, nameId })
   }
   const request = {
     cid: source.ref,
@@ -183,7 +183,7 @@ async function saveWithNode(
     if (kind === 'directory') {
       const folder = arrival.of(contentFolder(context, node, cid))
       const { maxEntries } = request
-      const init = { folder, sizeBytes, path, force, maxEntries, arrival, source: partsSource }
+      const init = { folder, sizeBytes, path, force, maxEntries, arrival, nameId }
       written = await writeFolder(context, from, init)
     } else
       await writeFile(context, from, {
@@ -192,7 +192,7 @@ async function saveWithNode(
         path,
         force,
         attributes,
-        source: partsSource,
+        nameId,
       })
     const { resumedBytes, peers } = await fetched
     return { written, summary: { cid, path, resumedBytes, peers, kind } }
@@ -211,7 +211,7 @@ async function updateWithNode(
   context: CommandContext,
   node: RetryingNode,
   target: Target,
-  placeOf: (kind: string) => Promise<string>,
+  { placeOf, nameId }: { placeOf(kind: string): Promise<string>; nameId: string | undefined },
 ): Promise<SavedDownload> {
   const { signal, settings } = context
   const { timeoutMs, maxEntries } = settings.get
@@ -223,7 +223,7 @@ async function updateWithNode(
   await refuseOverwrite(path, true, kind)
   context.progress.start('fetching')
   const from = byCid(context, node)
-  const init = { sizeBytes, path, force: true, reusesChunks: true }
+  const init = { sizeBytes, path, force: true, nameId, reusesChunks: true }
   let written: WrittenFolder = { sizeBytes, leftOut: [] }
   if (kind === 'directory') {
     const folder = contentFolder(context, node, cid)

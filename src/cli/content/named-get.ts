@@ -29,13 +29,12 @@ export async function getNamed(
   const reader = await NameReader.open(context, named)
   const { peer } = reader
   const save: SaveTarget = peer ? (...all) => saveWithPeer(peer, ...all) : saveWithNode
-  // A partial download is resumed even if it is of an earlier version.
-  const source = [named.publisher.peerId, named.label, ...named.names].join('/')
+  const nameId = [named.publisher.peerId, named.label, ...named.names].join('/')
   let version = await reader.newest()
   let savedAt: string | undefined
   for (let tried = 1; ; tried++) {
     noteUnconfirmed(context, version)
-    const outcome = await save(context, version.target, options, { source, savedAt }).then(
+    const outcome = await save(context, version.target, options, { nameId, savedAt }).then(
       (saved) => ({ saved }),
       (error: unknown) => ({ error }),
     )

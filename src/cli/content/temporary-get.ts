@@ -58,7 +58,7 @@ export async function saveWithPeer(
   context: CommandContext,
   target: Target,
   options: Options,
-  { source, savedAt }: EarlierVersions,
+  { nameId, savedAt }: EarlierVersions,
 ): Promise<SavedDownload | undefined> {
   const force = options.force === true || savedAt !== undefined
   const output = options.output as string | undefined
@@ -71,7 +71,7 @@ export async function saveWithPeer(
   await refuseOverwrite(path, force, kind)
   context.progress.start('fetching')
   const from = downloaderOf(reader)
-  const init = { sizeBytes, path, force, source, reusesChunks: true }
+  const init = { sizeBytes, path, force, nameId, reusesChunks: true }
   const { maxEntries } = context.settings.get
   if (kind === 'directory') await reader.checkFolder(found.cid, maxEntries)
   const written =

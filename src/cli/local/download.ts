@@ -21,11 +21,8 @@ export interface WriteFileInit {
   attributes?: FileAttributes
   /** Whether to take unchanged chunks from the file that is replaced, instead of downloading them. */
   reusesChunks?: boolean
-  /**
-   * Identifies what is downloaded. Only a partial download of the same source is resumed.
-   * @default the CID
-   */
-  source?: string | undefined
+  /** Identifies the name, if the file is one of its versions. A part of any version is then resumed. */
+  nameId?: string | undefined
 }
 
 const ANY_FILE_MODE = 0o666
@@ -48,12 +45,12 @@ function modeToKeep({ finalPath, hasAttributes }: DownloadInit): number | undefi
 export async function writeFile(
   context: CommandContext,
   client: Downloader,
-  { cid, sizeBytes, path, force, attributes, reusesChunks, source = cid }: WriteFileInit,
+  { cid, sizeBytes, path, force, attributes, reusesChunks, nameId }: WriteFileInit,
 ): Promise<void> {
   await requireSpace(path, sizeBytes)
   const hasAttributes = attributes !== undefined
   const reusable = force && reusesChunks ? await ReusableChunks.of(path, context.signal) : undefined
-  const { path: temporary, earlier } = await new DownloadParts().begin(path, source)
+  const { path: temporary, earlier } = await new DownloadParts().begin(path, nameId ?? cid)
   const init = { cid, sizeBytes, hasAttributes, earlier, onBytes: showBytes(context, sizeBytes) }
   try {
     await saveFile(path, { force, attributes, temporary }, (unfinished) =>

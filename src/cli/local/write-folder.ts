@@ -4,8 +4,7 @@
  *
  * A new folder is built under a temporary name and renamed into place at the end, so it never
  * appears half-written. With `--force`, an existing folder is merged instead: only files whose
- * content differs are written, each under a temporary name first, and nothing is deleted. A local file
- * whose name is now a folder's, or the reverse, is renamed, because it may be the user's own. A merge
+ * content differs are written, each under a temporary name first, and nothing is deleted. A merge
  * doesn't add or replace entries while the node is still fetching the folder, so that a failed
  * fetch doesn't leave a mix of two versions.
  *
@@ -45,6 +44,7 @@ import {
 import {
   type FetchedSymlink,
   type FileAttributes,
+  inTheWay,
   LocalWriter,
   localError,
   mayKeep,
@@ -157,10 +157,11 @@ export interface WriteFolderInit {
   /** Whether a merge takes unchanged chunks from the existing files, instead of downloading them. */
   reusesChunks?: boolean
   /**
-   * Identifies what is downloaded. Only a partial download of the same source is resumed.
-   * @default the folder's source
+   * Identifies the name, if the folder is one of its versions. A partial download of any version is
+   * then resumed. A local file whose name is now a folder's, or the reverse, is renamed to make way,
+   * and not deleted, because it may be the user's own.
    */
-  source?: string | undefined
+  nameId?: string | undefined
 }
 
 interface RunningFetch {
@@ -200,8 +201,8 @@ export interface SavedDownload {
 
 /** How the download of one version of a name builds on those of other versions. */
 export interface EarlierVersions {
-  /** Identifies the name. A partial download with the same source is resumed. */
-  source?: string
+  /** Identifies the name, and the path in it. See {@link WriteFolderInit.nameId}. */
+  nameId?: string
   /** Where this command has saved a part of another version, which is then updated. */
   savedAt?: string | undefined
 }
@@ -252,12 +253,12 @@ const UNKNOWN_TIMEOUT_MS = 5_000
 export async function writeFolder(
   context: CommandContext,
   client: Downloader,
-  { folder, path, force, reusesChunks, source = folder.source, ...init }: WriteFolderInit,
+  { folder, path, force, reusesChunks, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
   await requireSpace(path, init.sizeBytes)
   const merge = force && statOf(path) !== undefined
   const parts = new DownloadParts()
-  const { path: temporary, earlier } = await parts.begin(path, source)
+  const { path: temporary, earlier } = await parts.begin(path, init.nameId ?? folder.source)
   const root = merge ? path : temporary
   const reusable = merge && reusesChunks ? await ReusableChunks.of(path, context.signal) : undefined
   const local = { path, root, merge, parts, earlier, reusable }
@@ -329,7 +330,7 @@ function noteExtra(context: CommandContext, extra: readonly string[]): void {
 }
 
 interface FolderWriterInit
-  extends Pick<WriteFolderInit, 'path' | 'sizeBytes' | 'maxEntries' | 'arrival'> {
+  extends Pick<WriteFolderInit, 'path' | 'sizeBytes' | 'maxEntries' | 'arrival' | 'nameId'> {
   root: string
   merge: boolean
   parts: DownloadParts
@@ -355,6 +356,8 @@ class FolderWriter {
   readonly #local: LocalWriter
   readonly #sizeBytes: number
   readonly #merge: boolean
+  /** Whether a local entry of the wrong kind is renamed. Otherwise the new entry is skipped. */
+  readonly #makesWay: boolean
   readonly #links: FetchedSymlink[] = []
   readonly #running = new Set<Promise<void>>()
   readonly #downloads = new Limit(DOWNLOADS_AT_ONCE)
@@ -381,6 +384,7 @@ class FolderWriter {
     this.#local = new LocalWriter(init.root)
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
+    this.#makesWay = init.merge && init.nameId !== undefined
     if (init.merge) this.written.merged = { unchangedFiles: 0, extra: [] }
     this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
     this.#arrival = init.arrival
@@ -453,18 +457,20 @@ class FolderWriter {
       this.#merged.claim(path)
       const stats = statOf(path)
       if (!stats?.isDirectory()) await this.#arrival?.completed()
-      // A symlink that leads outside can't be from a download, so the user has put it there on purpose.
-      const link = stats?.isSymbolicLink() && {
-        path: names,
-        target: await readlink(localPath(path)),
-      }
-      if (stats?.isFile() || (link && (await staysInside(this.#finalPath, link))))
+      if (this.#makesWay && stats && (await this.#mayBeDownloaded(names, stats)))
         this.#moveAside(names, 'folder')
     }
     const isNew = await this.#local.makeFolder(names, { isPrivate: attributes !== undefined })
     // Inside a new folder, an existing entry can only be a name collision.
     if (!isNew && !this.#merge) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
     return isNew
+  }
+
+  /** Checks whether a local entry is a file or symlink that an earlier download may have created. */
+  async #mayBeDownloaded(names: readonly string[], stats: Stats): Promise<boolean> {
+    if (!stats.isSymbolicLink()) return stats.isFile()
+    const target = await readlink(localPath(this.#local.pathOf(names)))
+    return await staysInside(this.#finalPath, { path: names, target })
   }
 
   async #startFile(entry: FolderEntry, names: readonly string[]): Promise<void> {
@@ -492,6 +498,7 @@ class FolderWriter {
     const { cid, sizeBytes, attributes } = entry
     const onBytes = (bytes: number) => this.#noteBytes(bytes)
     const existing = this.#merge ? statOf(path) : undefined
+    if (existing?.isDirectory() && !this.#makesWay) throw inTheWay()
     const old = existing && mayKeep(existing, sizeBytes, attributes) ? existing : undefined
     const isSame = old !== undefined && (await this.#hasContent(path, entry))
     // Wait for the fetch, so that a later failure doesn't leave an existing folder with a mix of
@@ -537,7 +544,7 @@ class FolderWriter {
         attributes,
         beforeRename: () => {
           this.#merged.claim(path)
-          if (statOf(path)?.isDirectory()) this.#moveAside(names, 'file')
+          if (this.#makesWay && statOf(path)?.isDirectory()) this.#moveAside(names, 'file')
           else this.#reusable?.hold(path)
         },
       })
@@ -613,7 +620,8 @@ class FolderWriter {
     if (this.#merge) {
       const path = this.#local.pathOf(link.path)
       this.#merged.claim(path)
-      if (statOf(path)?.isDirectory() && (await staysInside(this.#finalPath, link)))
+      const isInTheWay = this.#makesWay && statOf(path)?.isDirectory()
+      if (isInTheWay && (await staysInside(this.#finalPath, link)))
         this.#moveAside(link.path, 'symlink')
     }
     const reason = await this.#local.makeLink(link, { replaces: this.#merge })

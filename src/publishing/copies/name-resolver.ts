@@ -36,8 +36,10 @@ export interface NameResolverComponents {
 export interface ResolveNameOptions extends AbortOptions {
   /** Peers to ask in any case, such as a ticket's publisher and holders. Addresses may be empty. */
   peers?: readonly PeerAddress[]
-  /** A verified order of this name that the caller already has. The result is never older. */
+  /** A verified order of this name that this peer keeps. The result is never older. */
   known?: CopyOrder | undefined
+  /** A verified order that the caller has seen elsewhere. The result is never older either. */
+  remembered?: CopyOrder | undefined
   /**
    * Time after which the search ends with what it has found, in milliseconds.
    * @default 15_000
@@ -102,7 +104,7 @@ export class NameResolver implements Part {
    */
   async resolve(name: PublicationName, options: ResolveNameOptions = {}): Promise<NameResolution> {
     const { host, seen, log } = this.#components
-    const earlier = newestOf([options.known, await seen?.newest(name)])
+    const earlier = newestOf([options.known, options.remembered, await seen?.newest(name)])
     const replies = await this.#collect(name, earlier, options)
     // A concurrent search may have seen a newer order in the meantime.
     const order = newestOf([earlier, await seen?.newest(name), ...replies.values()])

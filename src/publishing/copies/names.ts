@@ -204,6 +204,11 @@ export class KeptNames {
       await this.#gossip!.exchange(peerId, record, signal)
   }
 
+  /** Returns the newest order that this node has of a name that it keeps or has kept. */
+  orderOf(name: PublicationName): CopyOrder | undefined {
+    return this.#components.book.name(name)?.order
+  }
+
   /** Responds to `resolve-name`. */
   async answer(call: Call): Promise<{ payload: Uint8Array }> {
     return { payload: await this.#gossip!.answer(call) }
