@@ -5,16 +5,9 @@ import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { formatTicket, parseTicket } from '../../src/cli/api/ticket-codec.js'
-import {
-  exchangedBytes,
-  hashesBelow,
-  namedSite,
-  newReader,
-  writeFiles,
-} from '../support/named-site.js'
+import { hashesBelow, namedSite, newReader, sentBytes, writeFiles } from '../support/named-site.js'
 import { jsonLines, spawnNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
-import { spawnTemporary } from '../support/temporary-peers.js'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -57,12 +50,12 @@ test.for([
     await site.publish('--chunker', chunker)
 
     const node = through === 'a temporary peer' ? undefined : await spawnNode()
-    const sentBefore = await exchangedBytes(publisher, 'out')
+    const sentBefore = await sentBytes(publisher)
     expect(sentBefore).toBeGreaterThan(16 * MIB)
     const update = await newReader(node).run('get', ticket, '-o', reader.cwd, '--force', '--json')
     expect(update.code, update.stderr).toBe(0)
-    const sentBytes = (await exchangedBytes(publisher, 'out')) - sentBefore
-    expect(sentBytes).toBeLessThan(chunker === 'fixed' ? 400 * KIB : 3 * MIB)
+    const updateBytes = (await sentBytes(publisher)) - sentBefore
+    expect(updateBytes).toBeLessThan(chunker === 'fixed' ? 400 * KIB : 3 * MIB)
     expect(hashesBelow(reader.site)).toMatchObject(hashesBelow(site.path))
     const summary = jsonLines<{ renamed: { from: string; to: string }[] }>(update.stdout).at(-1)!
     expect(summary).toMatchObject({
@@ -92,6 +85,12 @@ test('named get: other commands read the newest version or refuse, until the nam
   }
   expect((await alone.run('get', `${ticket}/posts/one`, '-o', '-')).stdout).toBe('new')
   expect((await withNode.run('get', `${ticket}/posts`)).stdout).toContain('saved posts')
+  // `-o` updates the folder that it has created, but never spills into another one.
+  expect((await alone.run('get', ticket, '-o', 'copy')).code).toBe(0)
+  writeFiles(alone.cwd, { 'copy/posts/one': 'edited', 'other/mine': 'mine' })
+  expect((await alone.run('get', ticket, '-o', 'copy', '--force')).code).toBe(0)
+  expect(hashesBelow(join(alone.cwd, 'copy'))).toEqual(hashesBelow(site.path))
+  expect((await alone.run('get', ticket, '-o', 'other', '--force')).code).toBe(2)
   expect((await withNode.run('ls', ticket)).stdout).toContain('posts/')
   expect((await withNode.run('stat', ticket)).code).toBe(0)
   expect((await withNode.run('stat', '--chunks', `${ticket}/posts/one`)).code).toBe(0)
@@ -113,36 +112,49 @@ test('named get: other commands read the newest version or refuse, until the nam
   await eventually('the end of the TTL', () => expectEnd(alone, 'it expired at').then(() => true))
 })
 
-/** Publishes a folder on a node that is too slow to send it, and starts a download. */
-async function slowDownload(prepare?: (reader: ReturnType<typeof newReader>) => void) {
-  const publisher = await spawnNode({ env: { DPS_EXCHANGE_UPLOAD_LIMIT: '512KiB' } })
+/** Publishes a folder on a node that needs minutes to send it, and starts a download. */
+async function slowDownload(reader: ReturnType<typeof newReader>) {
+  const env = { DPS_EXCHANGE_UPLOAD_LIMIT: '256KiB', DPS_EXCHANGE_REPAIR_AFTER: '1s' }
+  const publisher = await spawnNode({ env })
   const site = namedSite(publisher)
-  site.write({ index: 'old', large: randomBytes(64 * MIB) })
+  site.write({ index: 'old', large: randomBytes(48 * MIB) })
   const ticket = await site.publish()
-  const reader = newReader()
-  prepare?.(reader)
-  const args = ['get', ticket, '--force', '--timeout', '5s']
-  const get = spawnTemporary(args, { cwd: reader.cwd, env: reader.env })
-  await eventually('the download', async () => (await exchangedBytes(publisher, 'out')) > MIB)
-  return { publisher, site, ticket, reader, get }
+  const get = reader.spawn('get', ticket, '--force', '--timeout', '5s')
+  await eventually('the download', async () => (await sentBytes(publisher)) > 256 * KIB)
+  return { publisher, site, ticket, get }
 }
 
-test('named get: it continues with the new version if the name moves during the download', async () => {
-  const { publisher, site, reader, get } = await slowDownload()
-  site.write({ index: 'new', large: 'small now' })
-  await site.publish()
-  await publisher.ok(['gc'])
-  expect(await get.exited, get.stderr).toBe(0)
-  expect(get.stderr).toContain('the name has moved; continuing with version 2')
-  expect(hashesBelow(reader.site)).toEqual(hashesBelow(site.path))
-  expect(readdirSync(reader.cwd)).toEqual(['site'])
-})
+test.for(['a temporary peer', 'a node'])(
+  'named get: %s continues with the new version if the name moves while it is suspended',
+  async (through) => {
+    const node = through === 'a node' ? await spawnNode() : undefined
+    const reader = newReader(node)
+    const { publisher, site, get } = await slowDownload(reader)
+    const pins = async () => jsonLines((await publisher.ok(['pin', 'ls', '--json'])).stdout)
+    const old = (await pins())[0]!.cid
+    const { pid } = node ?? get
+    process.kill(pid, 'SIGSTOP')
+    try {
+      site.write({ index: 'new', large: 'small now' })
+      await site.publish()
+      await eventually('its end', async () => (await pins()).every(({ cid }) => cid !== old))
+      await publisher.ok(['gc'])
+    } finally {
+      process.kill(pid, 'SIGCONT')
+    }
+    expect(await get.exited, get.stderr).toBe(0)
+    expect(get.stderr).toContain('the name has moved; continuing with version 2')
+    expect(hashesBelow(reader.site)).toEqual(hashesBelow(site.path))
+    expect(readdirSync(reader.cwd)).toEqual(['site'])
+  },
+)
 
 test('named get: running it again repairs an interrupted update', async () => {
-  const { site, ticket, reader, get } = await slowDownload(({ site }) =>
-    writeFiles(site, { index: 'older', large: 'older' }),
-  )
-  await get.interrupt()
+  const reader = newReader()
+  writeFiles(reader.site, { index: 'older', large: 'older' })
+  const { site, ticket, get } = await slowDownload(reader)
+  process.kill(get.pid, 'SIGKILL')
+  await get.exited
   expect(readFileSync(join(reader.site, 'large'), 'utf8')).toBe('older')
   site.write({ index: 'new', large: 'small now' })
   await site.publish()

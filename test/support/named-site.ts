@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { dirname, join } from 'node:path'
 import type { TestNode } from './processes.js'
 import { tempDir } from './temp.js'
-import { runTemporary } from './temporary-peers.js'
+import { runTemporary, spawnTemporary } from './temporary-peers.js'
 
 /** Creates the folder `site`, which `publish` publishes as `blog`. */
 export function namedSite(publisher: TestNode) {
@@ -34,10 +34,11 @@ export function newReader(node?: TestNode) {
   const [cwd, env] = [tempDir(), { XDG_STATE_HOME: tempDir() }]
   return {
     cwd,
-    env,
     site: join(cwd, 'site'),
     run: (...args: string[]) =>
       node ? node.run(args, { cwd, env }) : runTemporary(args, { cwd, env }),
+    spawn: (...args: string[]) =>
+      spawnTemporary(args, { cwd, env: { ...env, ...(node && { DPS_PATH: node.dataDir }) } }),
   }
 }
 
@@ -53,13 +54,19 @@ export function hashesBelow(folder: string): Record<string, string> {
   return Object.fromEntries(files.map((name) => [name, hashOf(name)]))
 }
 
-/** Returns the bytes of blocks that a node's current process has received or sent. */
-export async function exchangedBytes(node: TestNode, direction: 'in' | 'out'): Promise<number> {
+/** Returns the bytes of blocks that a node's current process has sent to other peers. */
+export function sentBytes(node: TestNode): Promise<number> {
+  return sumOf(node, 'dps_exchange_bytes_total{direction="out"')
+}
+
+/** Returns the bytes of blocks that a node's current process has received, even in vain. */
+export function receivedBytes(node: TestNode): Promise<number> {
+  return sumOf(node, 'dps_network_reply_bytes_total{')
+}
+
+async function sumOf(node: TestNode, prefix: string): Promise<number> {
   const headers = { authorization: `Bearer ${node.token}` }
   const metrics = await (await fetch(`${node.api}/metrics`, { headers })).text()
-  const line = new RegExp(
-    `^dps_exchange_bytes_total\\{.*direction="${direction}".*\\} (\\S+)$`,
-    'gm',
-  )
-  return [...metrics.matchAll(line)].reduce((sum, [, bytes]) => sum + Number(bytes), 0)
+  const lines = metrics.split('\n').filter((line) => line.startsWith(prefix))
+  return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)
 }

@@ -29,6 +29,7 @@ export function spawnTemporary(
     stdout: '',
     stderr: '',
     stdin: child.stdin!,
+    pid: child.pid!,
     exited,
     /** Presses Ctrl-C. @returns the exit code */
     interrupt() {

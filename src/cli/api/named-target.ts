@@ -38,6 +38,8 @@ export class NameReader {
   readonly #target: NamedTarget
   readonly #name: PublicationName
   readonly #seen: SeenNames
+  /** The last result, which applies even if it could not be saved. */
+  #last: CopyOrder | undefined
 
   /** Starts a temporary peer if there is no node to ask. It is stopped when the command finishes. */
   static async open(context: CommandContext, target: NamedTarget): Promise<NameReader> {
@@ -64,7 +66,9 @@ export class NameReader {
     const context = this.#context
     const { label, ...ticket } = this.#target
     context.progress.waiting(`looking for the newest version of ${shown(label)}`)
-    const { order, publisher, peerIds } = await this.#resolve(await this.#seen.newest(this.#name))
+    const known = this.#last ?? (await this.#seen.newest(this.#name))
+    const { order, publisher, peerIds } = await this.#resolve(known)
+    this.#last = order
     context.progress.clear()
     if (order === undefined) throw this.#unknown(publisher)
     await this.#seen.note(this.#name, order).catch((error) => {
@@ -136,7 +140,7 @@ export class NameReader {
 const CALL_MS = 30_000
 
 /** Returns the folder for what the command line remembers without a data directory. */
-function stateFolder({ io: { env } }: CommandContext): string {
+export function stateFolder({ io: { env } }: CommandContext): string {
   const base = [env.XDG_STATE_HOME, env.LOCALAPPDATA].find((path) => path && isAbsolute(path))
   return join(base ?? join(env.HOME || homedir(), '.local', 'state'), 'dps-node')
 }

@@ -1,13 +1,16 @@
 /** Implements `get` of a named ticket, whose name may move to a new version during the download. */
+import { join, resolve } from 'node:path'
 import type { CommandContext, Options } from '../api/context.js'
 import {
   describeVersion,
   NameReader,
   type NameVersion,
   noteUnconfirmed,
+  stateFolder,
   versionJson,
 } from '../api/named-target.js'
 import type { NamedTarget } from '../api/target.js'
+import { SavedFolders } from '../local/saved-folders.js'
 import { isMissing, reportSaved, type SaveTarget } from '../local/write-folder.js'
 import { keepServing, saveWithPeer } from './temporary-get.js'
 
@@ -31,7 +34,12 @@ export async function getNamed(
   const save: SaveTarget = peer ? (...all) => saveWithPeer(peer, ...all) : saveWithNode
   const nameId = [named.publisher.peerId, named.label, ...named.names].join('/')
   let version = await reader.newest()
-  let savedAt: string | undefined
+  const folders = new SavedFolders(join(stateFolder(context), 'saved-folders'), nameId)
+  const output =
+    typeof options.output === 'string' &&
+    options.output !== '-' &&
+    resolve(context.io.cwd, options.output)
+  let savedAt = output && options.force === true && (await folders.has(output)) ? output : undefined
   for (let tried = 1; ; tried++) {
     noteUnconfirmed(context, version)
     const outcome = await save(context, version.target, options, { nameId, savedAt }).then(
@@ -43,9 +51,20 @@ export async function getNamed(
         ? isMissing(outcome.error)
         : outcome.saved?.written.leftOut.some(({ hasFailed }) => hasFailed)
     const mayRetry = mayHaveMoved && tried < VERSIONS_MAX && options.output !== '-'
-    const next = mayRetry ? await successorOf(reader, version) : undefined
-    if ('error' in outcome && next === undefined) throw outcome.error
     const saved = 'saved' in outcome ? outcome.saved : undefined
+    if (output && saved?.summary.path === output) await folders.note(output)
+    const report = () => {
+      const summary = { ...saved!.summary, name: versionJson(version) }
+      const code = reportSaved(context, saved!.written, summary, version.target)
+      if (!context.json) context.line(describeVersion(version))
+      return code
+    }
+    const next = await (mayRetry ? successorOf(reader, version) : undefined)?.catch((error) => {
+      // The name has ended, but the user must still learn what was saved.
+      if (saved !== undefined) report()
+      throw error
+    })
+    if ('error' in outcome && next === undefined) throw outcome.error
     if (next !== undefined) {
       context.noteAsIs(`note: the name has moved; continuing with ${describeVersion(next)}`)
       savedAt ??= saved?.summary.path
@@ -56,9 +75,7 @@ export async function getNamed(
       context.noteAsIs(`note: this is ${describeVersion(version)}`)
       return 0
     }
-    const summary = { ...saved.summary, name: versionJson(version) }
-    const code = reportSaved(context, saved.written, summary, version.target)
-    if (!context.json) context.line(describeVersion(version))
+    const code = report()
     if (peer) await keepServing(context, peer)
     return code
   }

@@ -203,7 +203,7 @@ export interface SavedDownload {
 export interface EarlierVersions {
   /** Identifies the name, and the path in it. See {@link WriteFolderInit.nameId}. */
   nameId?: string
-  /** Where this command has saved a part of another version, which is then updated. */
+  /** Where another version has been saved, which is then updated. It overrides `-o`. */
   savedAt?: string | undefined
 }
 

@@ -24,7 +24,7 @@ import { type Log, type Metrics, newRequestId } from '../../observability/index.
 import type { BodySink } from '../frames/reader.js'
 import { type CallHeader, TIMEOUT_MS_MAX } from './codec.js'
 import { PeerLink } from './link.js'
-import { type CountCall, callMetrics } from './metrics.js'
+import { type CountCall, callMetrics, replyBytesMetric } from './metrics.js'
 import { type PendingCallInit, PendingPeerCall } from './pending-call.js'
 import {
   BETTER_ROUTE_EVENT,
@@ -119,6 +119,7 @@ export class CallClient implements Part {
   readonly #init: Required<CallClientInit>
   readonly #peers = new Map<string, PeerState>()
   readonly #count: CountCall
+  readonly #countBytes: (bytes: number) => void
   #sweep: NodeJS.Timeout | undefined
   #stopped = false
 
@@ -135,6 +136,7 @@ export class CallClient implements Part {
       ...init,
     }
     this.#count = callMetrics(components.metrics, 'client', init.protocol)
+    this.#countBytes = replyBytesMetric(components.metrics, init.protocol)
   }
 
   /** Enables calls. Streams are not opened until they are needed. */
@@ -341,6 +343,7 @@ export class CallClient implements Part {
     if (header.callId >= peer.nextCallId) {
       throw new DpsError('INVALID_ARGUMENT', 'received a response to an unknown call')
     }
+    this.#countBytes(bodyBytes)
     const call = peer.calls.get(header.callId)
     // The call was abandoned, and its response crossed with our cancellation.
     if (call === undefined) return 'drop'

@@ -40,3 +40,15 @@ export function callMetrics(
     count(elapsedMs)
   }
 }
+
+/** Registers the metric for received response bodies, and returns a function that adds to it. */
+export function replyBytesMetric(metrics: Metrics | undefined, protocol: string) {
+  const counter = metrics
+    ?.counter({
+      name: 'dps_network_reply_bytes_total',
+      help: 'Bytes in the bodies of responses from peers, such as fetched chunks, including discarded ones.',
+      labelNames: ['protocol'],
+    })
+    .labels(protocol)
+  return (bytes: number): void => counter?.inc(bytes)
+}
