@@ -103,6 +103,7 @@ export const diskProtect: CliCommand = async (context, given, { dryRun, force })
     return context.value({ event: 'protected', disks, layout, ...changeField(change) })
   if (!asks) context.line(change ? describeChange({ ...change, layout }) : `${layout}.`)
   printDisks(context, disks)
+  context.note('pins and publications use these disks too, but are stored without redundancy')
   context.note(
     'existing files are being protected in the background; check the progress with: dps-node status',
   )
