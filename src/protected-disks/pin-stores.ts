@@ -59,18 +59,20 @@ export interface PinDisk {
 /**
  * Returns what pins must leave to the drive on one of the disks: its headroom, and its share of the
  * repair if the fullest of the other disks fails.
+ *
+ * @param diskBytes the size of its file system. The member's capacity shrinks as the pins grow
  */
-export function spaceForDrive(disks: readonly PinDisk[], peerId: string): SharedSpace {
-  const {
-    totalBytes = 0,
-    usedBytes = 0,
-    limitBytes = 0,
-  } = disks.find((each) => each.peerId === peerId) ?? {}
+export function spaceForDrive(
+  disks: readonly PinDisk[],
+  peerId: string,
+  diskBytes: number,
+): SharedSpace {
+  const { usedBytes = 0, limitBytes = 0 } = disks.find((each) => each.peerId === peerId) ?? {}
   const others = disks.filter((each) => each.peerId !== peerId)
   // Each of only two disks already has a copy of every file.
   const repairBytes =
     others.length < 2 ? 0 : Math.max(...others.map((each) => each.usedBytes)) / others.length
-  const keptBytes = Math.ceil(headroomOf(totalBytes || limitBytes, totalBytes === 0) + repairBytes)
+  const keptBytes = Math.ceil(headroomOf(limitBytes || diskBytes) + repairBytes)
   return {
     keptBytes,
     capacityBytes: limitBytes && Math.max(1, limitBytes - usedBytes - keptBytes),
@@ -128,7 +130,8 @@ export class PinStores {
       follow,
     })
     components.disks.chunks.groupsForPins = () => this.#prepare()
-    components.disks.spaceBeside = (member) => spaceForDrive(components.protectedDisks(), member)
+    components.disks.spaceBeside = (member, diskBytes) =>
+      spaceForDrive(components.protectedDisks(), member, diskBytes)
   }
 
   /** Call it when the list of protected disks, or the process of one, has changed. */

@@ -664,7 +664,12 @@ export class FilesService {
 
   #session(cid: CID, options: FetchOptions): ContentSession {
     const { root, timeoutMs, membersOnly, skipsPeers } = options
-    const { network, noteCached, isCacheable: check = async () => true } = this.#components
+    const {
+      network,
+      noteCached,
+      isOfCluster,
+      isCacheable: check = async () => true,
+    } = this.#components
     const session = network.openSession(root ?? cid, {
       timeoutMs: timeoutMs || FETCH_TIMEOUT_MS,
       ...requestIdsOf(options),
@@ -674,7 +679,10 @@ export class FilesService {
     let answer: Promise<boolean> | undefined
     const isCacheable = () => (answer ??= check(root ?? cid))
     const note = () => void isCacheable().then((is) => is && noteCached?.(root ?? cid))
-    return { ...notingFetches(session, note), isCacheable }
+    let foreign: Promise<boolean> | undefined
+    const askCluster = async () => !membersOnly && !(await isOfCluster?.(root ?? cid))
+    const isForeign = () => (foreign ??= askCluster())
+    return { ...notingFetches(session, note), isCacheable, isForeign }
   }
 
   async #withSession<T>(

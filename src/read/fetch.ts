@@ -49,7 +49,7 @@ export const FETCH_TIMEOUT_MS = 30_000
 export interface FetcherComponents extends FetchRunComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   /**
-   * Takes pins, and the cache of whole files that the cluster doesn't have.
+   * Takes pins, and the cache of files that the cluster doesn't have.
    * @default `store`
    */
   pinStore?: FetcherComponents['store']
@@ -103,8 +103,8 @@ export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
    * if `ahead` is set.
    */
   cache?: CacheWrites | undefined
-  /** Takes the bytes instead of the default store, unless `cache` or `ahead` is set. */
-  into?: Pick<ChunkStore, 'put'> | undefined
+  /** Takes the bytes instead of the default store, unless `cache` is set. */
+  into?: FetcherComponents['store'] | undefined
   /** If true, the fetched block is not stored. */
   isTransient?: boolean
 }
@@ -325,11 +325,11 @@ export class Fetcher {
    */
   async loadBlock(
     cid: CID,
-    session: Pick<ContentSession, 'fetch' | 'isCacheable'>,
+    session: Pick<ContentSession, 'fetch' | 'isCacheable' | 'isForeign'>,
     lease?: Lease,
     options: BlockOptions = {},
   ): Promise<Uint8Array> {
-    const { store } = this.#components
+    const { store, pinStore = store } = this.#components
     const { signal, sizeBytes, offset } = options
     lease?.protect([digestOf(cid)])
     // A lease needs the block on disk, so it can't rely on a pending cache write, which the store
@@ -352,11 +352,12 @@ export class Fetcher {
     const isForCache = lease === undefined && (options.ahead || options.cache !== undefined)
     if (options.isTransient || (isForCache && (await session.isCacheable?.()) === false))
       return bytes
+    const isForeign = options.ahead && kindOf(cid) === 'chunk' && (await session.isForeign?.())
+    const target = isForeign ? pinStore : (options.into ?? store)
     const room = this.#arrivingBytes + bytes.length <= ARRIVING_BYTES_MAX
-    if (options.ahead && room) this.#keepLater(cid, bytes)
+    if (options.ahead && room) this.#keepLater(cid, bytes, target)
     else {
-      const into =
-        options.cache ?? (options.ahead ? new CacheWrites(store) : (options.into ?? store))
+      const into = options.cache ?? (options.ahead ? new CacheWrites(target) : target)
       await into.put([{ digest: digestOf(cid), kind: kindOf(cid), bytes }], {
         ...(signal && { signal }),
         ...(lease && { lease }),
@@ -365,8 +366,8 @@ export class Fetcher {
     return bytes
   }
 
-  #keepLater(cid: CID, bytes: Uint8Array): void {
-    const { store, running } = this.#components
+  #keepLater(cid: CID, bytes: Uint8Array, store: Pick<ChunkStore, 'put'>): void {
+    const { running } = this.#components
     const digest = digestOf(cid)
     const key = digestKey(digest)
     this.#arriving.set(key, bytes)

@@ -354,7 +354,7 @@ export class ContentHandle {
     return this.#components.fetcher.loadBlock(cid, this.#session, undefined, options)
   }
 
-  readonly #session: Pick<ContentSession, 'fetch' | 'isCacheable'> = {
+  readonly #session: Pick<ContentSession, 'fetch' | 'isCacheable' | 'isForeign'> = {
     fetch: (block, into) => {
       this.#checkOpen()
       const { openSession, running } = this.#components
@@ -362,6 +362,7 @@ export class ContentHandle {
       return this.#peers.session.fetch(block, into, { signal: this.#peers.closing.signal })
     },
     isCacheable: async () => (await this.#peers?.session.isCacheable?.()) ?? true,
+    isForeign: async () => (await this.#peers?.session.isForeign?.()) ?? false,
   }
 
   /**

@@ -58,6 +58,11 @@ export interface ContentSession {
    * @default true
    */
   isCacheable?(): Promise<boolean>
+  /**
+   * Checks whether the content comes from outside the cluster, and is therefore cached with the pins.
+   * @default false
+   */
+  isForeign?(): Promise<boolean>
   close(): void
 }
 

@@ -41,9 +41,12 @@ async function expectContent(node: TestNode, cid: string, original: string): Pro
   expect(sha256(readFileSync(out))).toBe(sha256(readFileSync(original)))
 }
 
-async function setUp(count: number, { systemBytes = 200 * MIB, friend }: SetUp = {}) {
+async function setUp(
+  count: number,
+  { systemBytes = 200 * MIB, diskBytes = 500 * MIB, friend }: SetUp = {},
+) {
   const system = new LoopDisk(systemBytes)
-  const disks = Array.from({ length: count }, () => new LoopDisk(500 * MIB))
+  const disks = Array.from({ length: count }, () => new LoopDisk(diskBytes))
   const server = await startMachine('server', {
     dataDir: system.folder,
     ...(friend && { bootstrap: [friend.addrs[0]!], env: { DPS_EXCHANGE_ALLOW: friend.peerId } }),
@@ -58,13 +61,14 @@ async function setUp(count: number, { systemBytes = 200 * MIB, friend }: SetUp =
 
 interface SetUp {
   systemBytes?: number
+  diskBytes?: number
   friend?: TestNode
 }
 
 describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }, () => {
-  test("a friend's copy is stored there, and is not confirmed after its disk has died", async () => {
-    const friend = await startMachine('friend', { env: { DPS_EXCHANGE_REPAIR_AFTER: '2s' } })
-    const { disks, server, protect, ownBytes } = await setUp(3, { friend })
+  test("a friend's copy and a download are stored there, and a lost part is reported and fetched again", async () => {
+    const friend = await startMachine('friend')
+    const { disks, server, protect, ownBytes } = await setUp(3, { friend, diskBytes: 800 * MIB })
     await protect()
     const film = await fileOf(160 * MIB, 1)
     const { cid } = await publish(friend, ['--replicate', '1', film])
@@ -80,14 +84,17 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     })
 
     const dead = fullestOf(disks)
+    // The server would otherwise fetch the lost chunks again at once.
+    await friend.stop()
     dead.fail()
-    await untilStatus(friend, /has 0 of 1 wanted copies/)
     await untilStatus(server, new RegExp(`the pin ${cid} is incomplete`))
     dead.replace()
     await server.ok(['disk', 'add', dead.folder], PATIENT)
+    await untilStatus(server, /the pin \w+ is incomplete/)
+    await friend.start()
+    await server.connectedTo(friend)
     await server.ok(['verify', '--repair'], PATIENT)
     await untilStatus(server, PROTECTED)
-    await untilStatus(friend, /Health +ok\n/)
     expect(ownBytes()).toBeLessThan(4 * MIB)
 
     const other = await fileOf(160 * MIB, 2)
@@ -157,7 +164,7 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     await server.ok(['put', cid, '/other'])
     expect(ownBytes()).toBeGreaterThan(16 * MIB)
     disks[0]!.fail()
-    await untilStatus(server, /read-only/)
+    await untilStatus(server, /read-only[\s\S]*dps-node .*recover/)
     await server.ok(['cluster', 'recover', '--force'], PATIENT)
     await expectContent(server, '/film', film)
     await expectContent(server, '/other', other)

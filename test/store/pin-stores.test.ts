@@ -102,11 +102,11 @@ test('pin stores: one that was emptied while open stops answering for its chunks
 
 test('pin stores: the drive keeps its headroom, and the space to repair the fullest other disk', () => {
   const disks = [100, 300, 600, 0].map((usedMib, i): PinDisk => {
-    const space = { usedBytes: usedMib * MIB, totalBytes: 5000 * MIB, limitBytes: 0 }
+    const space = { usedBytes: usedMib * MIB, totalBytes: 1000 * MIB, limitBytes: 0 }
     return { peerId: `${i}`, path: '', state: 'ok', ...space }
   })
-  expect(spaceForDrive(disks, '0')).toEqual({ keptBytes: 700 * MIB, capacityBytes: 0 })
-  expect(spaceForDrive(disks.slice(0, 2), '0').keptBytes).toBe(500 * MIB)
+  expect(spaceForDrive(disks, '0', 5000 * MIB)).toEqual({ keptBytes: 700 * MIB, capacityBytes: 0 })
+  expect(spaceForDrive(disks.slice(0, 2), '0', 5000 * MIB).keptBytes).toBe(500 * MIB)
   disks[0]!.limitBytes = 5000 * MIB
-  expect(spaceForDrive(disks, '0').capacityBytes).toBe(4200 * MIB)
+  expect(spaceForDrive(disks, '0', 5000 * MIB).capacityBytes).toBe(4200 * MIB)
 })

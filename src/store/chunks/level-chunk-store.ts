@@ -99,7 +99,7 @@ export interface LevelChunkStoreInit {
    */
   capacityBytes?: number
   /** Set if another store uses the same disk. It replaces `capacityBytes`. */
-  shared?: () => SharedSpace
+  shared?: (diskBytes: number) => SharedSpace
   /**
    * Maximum size, in bytes, of the ballast file, which is deleted when opening the store needs
    * space. 0 disables it.

@@ -137,7 +137,7 @@ export interface SharedSpace {
 export interface DiskSpaceInit {
   path: string
   /** Set if the disk is shared. It replaces `capacityBytes`. */
-  shared?: (() => SharedSpace) | undefined
+  shared?: ((diskBytes: number) => SharedSpace) | undefined
   /**
    * Free space, in bytes, that puts must leave unused. If undefined, it is derived from the size of
    * the disk.
@@ -259,7 +259,7 @@ export class DiskSpace {
 
   /** Maximum total size of the chunks, in bytes. 0 means that only the disk size limits it. */
   get capacityBytes(): number {
-    return (this.#init.shared?.() ?? this.#init).capacityBytes
+    return (this.#init.shared?.(this.#diskBytes) ?? this.#init).capacityBytes
   }
 
   /**
@@ -267,7 +267,7 @@ export class DiskSpace {
    */
   get reserveBytes(): number {
     const { reserveBytes = keptBack(this.#diskBytes).reserveBytes } = this.#init
-    const keptBytes = this.#init.shared?.().keptBytes ?? 0
+    const keptBytes = this.#init.shared?.(this.#diskBytes).keptBytes ?? 0
     return Math.max(reserveBytes, this.#heldBytes) + this.#owedBytes + keptBytes
   }
 

@@ -227,7 +227,10 @@ export class Disks implements Part {
   /** The combined chunk store of all open disks. */
   readonly chunks: JoinedChunkStore
   /** Returns what the pin store on a member's disk must leave to that member. */
-  spaceBeside: (member: string) => SharedSpace = () => ({ keptBytes: 0, capacityBytes: 0 })
+  spaceBeside: (member: string, diskBytes: number) => SharedSpace = () => ({
+    keptBytes: 0,
+    capacityBytes: 0,
+  })
   readonly #components: DisksComponents
   readonly #init: DisksInit
   readonly #list: DiskList
@@ -1039,7 +1042,10 @@ export class Disks implements Part {
           isOwn: isInDataDir(listed),
           sequence: this.#sequence,
           // The disk's member keeps the ballast.
-          ...(pinsOf && { ballastBytes: 0, shared: () => this.spaceBeside(pinsOf) }),
+          ...(pinsOf && {
+            ballastBytes: 0,
+            shared: (bytes: number) => this.spaceBeside(pinsOf, bytes),
+          }),
         },
       )
       await pool?.start()

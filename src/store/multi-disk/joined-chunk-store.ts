@@ -110,6 +110,8 @@ const RUN_BYTES = 64 * 1024 * 1024
  * forces a barrier.
  */
 const UNSYNCED_BYTES_MAX = 64 * 1024 * 1024
+/** The same limit for cached chunks in a pin store, for which no barrier may ever follow. */
+const UNSYNCED_CACHE_BYTES_MAX = 8 * 1024 * 1024
 const COPY_BYTES = 8 * 1024 * 1024
 /** Number of garbage candidates that are passed to each disk in one batch. */
 const COLLECT_BATCH = 65_536
@@ -314,7 +316,9 @@ export class JoinedChunkStore implements ChunkStore {
       tried.add(member)
       let unsynced: UnsyncedChunk[] = []
       try {
-        if (member.unsyncedBytes > UNSYNCED_BYTES_MAX) await this.#sync(member)
+        const isCache = options.isCache && member.ofPins
+        const bytesMax = isCache ? UNSYNCED_CACHE_BYTES_MAX : UNSYNCED_BYTES_MAX
+        if (member.unsyncedBytes > bytesMax) await this.#sync(member)
         unsynced = this.#remember(member, chunks, groups)
         const results = await member.store.put(chunks, options)
         if (!this.#members.includes(member))
