@@ -8,11 +8,12 @@ import { missingOf } from '../read/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 
 const KEY = 'scan'
+/** Interval at which the incomplete pins are checked again, if anything has changed. */
 const POLL_MS = 2_000
 
 export interface IncompletePinsComponents {
   store: Pick<ChunkStore, 'get' | 'has' | 'nextSequence'>
-  disks: Pick<Disks, 'version'>
+  disks: Pick<Disks, 'version' | 'onChange'>
   references: Pick<References, 'pins' | 'pinOf' | 'changes'>
   table: Pick<Table, 'get' | 'put'>
   log: Log
@@ -35,7 +36,14 @@ export class IncompletePins implements Part {
   constructor(components: IncompletePinsComponents, { isOffline }: { isOffline: boolean }) {
     this.#components = components
     const context = { ...systemTime, log: components.log }
-    const init = { name: this.serviceId, share: 0.1, slowsWhenIdle: true, isBestEffort: true }
+    const follow = (worker: PacedWorker) => [components.disks.onChange(() => worker.wake())]
+    const init = {
+      name: this.serviceId,
+      share: 0.1,
+      slowsWhenIdle: true,
+      isBestEffort: true,
+      follow,
+    }
     if (!isOffline)
       this.#worker = new PacedWorker(context, (signal) => this.#step({ signal }), init)
   }
@@ -59,19 +67,20 @@ export class IncompletePins implements Part {
 
   /** Reports the incomplete pins that the last check found. */
   facts(): Fact[] {
-    const { version, cids } = this.#scan
-    if (cids.length > 0 || version !== this.#components.disks.version) this.#worker?.noteChange()
+    const { cids } = this.#scan
     const [cid] = cids
     return cid === undefined ? [] : [{ code: 'pins-incomplete', count: cids.length, cid }]
   }
 
-  async #step(options: AbortOptions): Promise<number> {
+  async #step(options: AbortOptions): Promise<number | undefined> {
     const { store, disks, references, table } = this.#components
     const { version } = disks
     const before = this.#scan
     const contents = `${store.nextSequence} ${references.changes}`
     const isSame = version === before.version
-    if (isSame && (before.cids.length === 0 || contents === this.#contents)) return POLL_MS
+    if (isSame && before.cids.length === 0) return undefined
+    if (isSame && contents === this.#contents) return POLL_MS
+    this.#worker?.noteChange()
     const pins = isSame
       ? before.cids.map((cid) => ({ cid: CID.parse(cid) }))
       : references.pins(options)
@@ -87,6 +96,6 @@ export class IncompletePins implements Part {
     this.#contents = contents
     const text = JSON.stringify(this.#scan)
     if (hasPins && text !== JSON.stringify(before)) await table.put(KEY, Buffer.from(text))
-    return POLL_MS
+    return cids.length > 0 ? POLL_MS : undefined
   }
 }

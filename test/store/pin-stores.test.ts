@@ -3,7 +3,7 @@ import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { type PinDisk, spaceForDrive } from '../../src/protected-disks/pin-stores.js'
-import type { DiskGroup, Disks } from '../../src/store/index.js'
+import { DataDir, type DiskGroup, type Disks, relistDisks } from '../../src/store/index.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { MIB } from '../support/data.js'
 import { tempDir } from '../support/temp.js'
@@ -87,6 +87,19 @@ test("pin stores: a missing one is not the node's problem, and is taken back els
   await disks.openPinStore('member0', moved, { creates: false })
   expect(await disks.chunks.has(digests)).not.toContain(false)
   expect(disks.version).toBe(version)
+})
+
+test('pin stores: a restore never takes one for an ordinary disk', async () => {
+  const { root, disks: before, paths } = await host()
+  const digests = await pinSome(before)
+  await before.stop()
+  for (const name of ['disks.json', 'disks.json.copy']) await rm(join(root, name))
+  await relistDisks(DataDir.pathsOf(root), paths.slice(0, 1))
+  const disks = await openDisks(root)
+  expect(await disks.reattach(paths[1], { adopts: true })).toBeUndefined()
+  await disks.openPinStore('member1', paths[1], { creates: false })
+  expect(await disks.list()).toHaveLength(1)
+  expect(await disks.chunks.has(digests)).not.toContain(false)
 })
 
 test('pin stores: one that was emptied while open stops answering for its chunks', async () => {

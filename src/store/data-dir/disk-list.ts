@@ -53,6 +53,8 @@ export interface DiskMarker {
   /** Peer id of the node that uses the disk. Absent for the disk inside a data directory. */
   peerId?: string
   clusterId?: string
+  /** Set for a pin store, so that it is never listed as an ordinary disk. See `ListedDisk`. */
+  pinsOf?: string
 }
 
 /**
@@ -142,10 +144,10 @@ export async function relistDisks(paths: ListPaths, folders: readonly string[]):
   const added = list.disks.filter((disk) => !isInDataDir(disk))
   const found = new Map<string, ListedDisk>()
   for (const path of [...added.map((disk) => disk.path), ...folders]) {
-    const id = await diskIdOf(path)
+    const { id, pinsOf } = (await readMarker(path)) ?? {}
     const listed = added.find((disk) => disk.id === id)
     if (id !== undefined && (listed || folders.includes(path)))
-      found.set(id, { ...listed, id, path })
+      found.set(id, { ...listed, id, path, ...(pinsOf && { pinsOf }) })
   }
   list.disks = [...list.disks.filter(isInDataDir), ...found.values()]
   if (list.disks.length === 0) list.disks = [{ path: relative(paths.root, paths.disk) }]
@@ -175,9 +177,9 @@ export async function diskIdOf(folder: string): Promise<string | undefined> {
 export function markerFileOf(folder: string): MirroredFile<FormatStamp & DiskMarker> {
   return new MirroredFile(join(folder, MARKER), (bytes) => {
     const stamp = parseStamp(bytes.toString())
-    const { id, peerId, clusterId } = JSON.parse(bytes.toString())
+    const { id, peerId, clusterId, pinsOf } = JSON.parse(bytes.toString())
     if (stamp === undefined || (stamp.format === FORMAT && typeof id !== 'string')) return undefined
-    return { ...stamp, id, peerId, clusterId }
+    return { ...stamp, id, peerId, clusterId, ...(pinsOf && { pinsOf }) }
   })
 }
 

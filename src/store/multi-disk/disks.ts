@@ -245,6 +245,8 @@ export class Disks implements Part {
   readonly #sensors = new DriveSensors()
   /** Number of times that a disk was closed because it failed or disappeared. */
   #closings = 0
+  readonly #onChange = new Set<() => void>()
+  #reportedVersion = ''
   #onLost: () => Promise<void> = async () => {}
   /** Corrupt tables that were found before the list of disks was loaded. */
   readonly #earlyTables: string[] = []
@@ -349,24 +351,25 @@ export class Disks implements Part {
   openPinStore(member: string, path: string, { creates }: { creates: boolean }): Promise<void> {
     return this.#changing.run(async () => {
       const known = this.#disks.find(({ listed }) => listed.pinsOf === member)
-      const foundId = await diskIdOf(path)
+      const { id: foundId, pinsOf = member } = (await readMarker(path)) ?? {}
       // The disk may have been emptied or moved, and its store must not continue as if it had not.
       const isSame = known?.listed.path === path && known.listed.id === foundId
       if (known?.opened && !isSame) await this.#closeBroken(known, known.opened, { id: undefined })
       if (known?.opened || known?.closing || (!known && !creates && foundId === undefined)) return
-      if (this.#disks.some((each) => each !== known && foundId && each.listed.id === foundId))
-        return
+      // The disks have swapped places, and the list of protected disks doesn't show that yet.
+      if (pinsOf !== member) return
       if (!isSame) {
         // Not recursive, so that nothing is created in the mount point of a missing disk.
         await mkdir(path, { mode: 0o700 }).catch((error) => {
           if (error.code !== 'EEXIST') throw error
         })
-        const { id } = await markDisk(path, { peerId: this.#init.peerId! })
+        const { id } = await markDisk(path, { peerId: this.#init.peerId!, pinsOf })
         const disk = this.#diskOf({ id, path, pinsOf: member })
         this.#disks = [...this.#disks.filter((each) => each !== known), disk]
         await this.#save()
       }
       await this.#open(this.#disks.find(({ listed }) => listed.pinsOf === member)!)
+      this.#reportVersion()
     })
   }
 
@@ -397,6 +400,19 @@ export class Disks implements Part {
       return opened ? `${opened.id}:${opened.store.losses}${isFailing ? '!' : ''}` : []
     }
     return this.#disks.flatMap(of).sort().join()
+  }
+
+  /** Calls a listener soon after {@link version} changes. Returns a function that removes it. */
+  onChange(listener: () => void): () => void {
+    this.#onChange.add(listener)
+    return () => void this.#onChange.delete(listener)
+  }
+
+  #reportVersion(): void {
+    const { version } = this
+    if (version === this.#reportedVersion) return
+    this.#reportedVersion = version
+    for (const listener of this.#onChange) listener()
   }
 
   /** Stops the background checks and closes all disks. */
@@ -469,9 +485,9 @@ export class Disks implements Part {
   }
 
   async #adopt(path: string): Promise<Disk | undefined> {
-    const { id, peerId } = (await readMarker(path)) ?? {}
+    const { id, peerId, pinsOf } = (await readMarker(path)) ?? {}
     const isListed = this.#disks.some(({ listed }) => listed.id === id)
-    if (id === undefined || isListed || peerId !== this.#init.peerId) return undefined
+    if (id === undefined || isListed || pinsOf || peerId !== this.#init.peerId) return undefined
     const disk = this.#diskOf({ id, path })
     this.chunks.hasSeveral = true
     this.#disks.push(disk)
@@ -1127,6 +1143,7 @@ export class Disks implements Part {
       if (disk.opened === undefined && mayOpen) await this.#open(disk)
       await this.#compare(disk)
     }
+    this.#reportVersion()
   }
 
   /**
