@@ -121,7 +121,7 @@ export class PinStores {
     this.worker = new PacedWorker(context, () => this.#followDisks(), {
       name: 'pin-stores',
       retryMinMs: RETRY_MS,
-      follow,
+      follow: (worker) => [...follow(worker), components.disks.onChange(() => worker.wake())],
     })
     this.mover = new PacedWorker(context, (signal) => this.#move({ signal }), {
       name: 'pin-mover',
