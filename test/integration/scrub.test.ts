@@ -52,6 +52,8 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
     )
     return failuresTolerated === 2 && underReplicated === 0
   })
+  // Otherwise the first finding starts a scrub, which races with the one below.
+  await second.ok(['scrub', 'pause'])
   // A start writes the records from the log of LevelDB to its tables.
   await second.restart()
   damageFiles(
@@ -77,7 +79,11 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   expect(scrub.damaged).toBeGreaterThanOrEqual(DAMAGED - asked)
   expect(scrub.repaired).toBe(scrub.damaged)
   const found = () => new Set(second.log.match(/found a damaged chunk \{"digest":"\w+"/g)).size
-  await expect.poll(found).toBe(DAMAGED)
+  // Freeing the first damaged records may rebuild their volume, which drops the other ones.
+  const dropped = () =>
+    [...second.log.matchAll(/"lostChunks":(\d+)/g)].reduce((sum, [, n]) => sum + Number(n), 0)
+  await expect.poll(() => found() + dropped()).toBe(DAMAGED)
+  await second.ok(['scrub', 'resume'])
   await eventually('the cluster trusts the node again', async () => {
     return JSON.parse((await first.ok(['status', '--json'])).stdout).health.failuresTolerated === 2
   })
