@@ -83,8 +83,12 @@ test('IPFS gateway: serves the paths below a published folder, until its pin is 
     expect((await get(path)).status, path).toBe(status)
   }
 
-  // The empty file, which everybody may have, must not keep the names beside it public.
+  // Neither the empty file, which everybody may have, nor files that are also published on their own
+  // must keep the names beside them public.
+  const sources = [{ path: join(folder, 'page.html') }, { path: join(folder, 'sub') }]
+  for await (const _ of client.content.publishPaths({ sources, recursive: true }));
   await client.content.pinRemove({ cid })
   await eventually('the folder is gone', async () => (await get('?format=raw')).status === 404)
   expect((await get('/empty')).status).toBe(404)
+  expect((await fetch(`${node.api.url}/ipfs/${SUB_FOLDER}?format=raw`)).status).toBe(200)
 })

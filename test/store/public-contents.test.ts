@@ -1,5 +1,5 @@
 import type { CID } from 'multiformats/cid'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import {
   cidOf,
   DirectoryTreeBuilder,
@@ -19,8 +19,14 @@ async function world() {
   const store = new MemoryChunkStore()
   const meta = await openMeta(tempDir())
   cleanUp(() => meta.close())
+  const time = { nowMs: Date.now(), unconfirmedMs: 0 }
+  const clock = {
+    now: () => time.nowMs,
+    confirmedNow: () => time.nowMs - time.unconfirmedMs,
+    monotonicMs: () => performance.now(),
+  }
   const start = async (serves = true) => {
-    const references = new References({ meta, store }, { serves })
+    const references = new References({ meta, store, clock }, { serves })
     await references.start()
     cleanUp(() => references.stop())
     return references
@@ -42,7 +48,7 @@ async function world() {
     await builder.add({ name: 'f', kind: 'file', cid, sizeBytes })
     return (await builder.finish()).cid
   }
-  return { store, meta, start, file, folder }
+  return { store, meta, time, start, file, folder }
 }
 
 const arePublic = (references: References, cids: readonly CID[]) =>
@@ -100,4 +106,64 @@ test('a lookup waiting for the count aborts when it is cancelled or the node sto
   caller.abort(new Error('cancelled'))
   await expect(cancelled).rejects.toThrow('cancelled')
   await Promise.all([expect(stopped).rejects.toThrow('the node is stopping'), references.stop()])
+})
+
+const HOUR_MS = 3_600_000
+
+test('public: an expired pin is private at the next lookup, even after a sleep or a restart', async () => {
+  const { start, file, folder, time } = await world()
+  let references = await start()
+  const [shared, later] = [await file('shared'), await file('later')]
+  const brief = await folder(shared[0]!, 6)
+  await references.pin(brief, { ttlMs: HOUR_MS })
+  await references.share([brief])
+  await references.pin(shared[0]!)
+  await references.pin(later[0]!, { ttlMs: 2 * HOUR_MS })
+  const cids = [brief, shared[1]!, later[1]!]
+  expect(await arePublic(references, cids)).toEqual([true, true, true])
+  time.nowMs += HOUR_MS
+  expect(await arePublic(references, [brief])).toEqual([false])
+  expect(await arePublic(references, cids)).toEqual([false, true, true])
+
+  await references.stop()
+  time.nowMs += HOUR_MS
+  references = await start()
+  expect(await arePublic(references, [later[1]!])).toEqual([false])
+  time.nowMs -= 2 * HOUR_MS
+  expect(await arePublic(references, cids)).toEqual([false, true, false])
+})
+
+test('public: a pin is served for as long as it is listed while the clock is in doubt', async () => {
+  const { start, file, time } = await world()
+  const references = await start()
+  const [root] = (await file('brief')) as [CID]
+  await references.pin(root, { ttlMs: HOUR_MS })
+  time.nowMs += 2 * HOUR_MS
+  time.unconfirmedMs = 2 * HOUR_MS
+  expect(await references.pinOf(root)).toBeDefined()
+  expect(await arePublic(references, [root])).toEqual([true])
+  time.nowMs += HOUR_MS
+  expect(await references.pinOf(root)).toBeUndefined()
+  expect(await arePublic(references, [root])).toEqual([false])
+})
+
+test('public: an expired pin is private even if the disk refuses its removal', async () => {
+  const { start, file, folder, time, meta } = await world()
+  const references = await start()
+  const [shared, own] = [await file('shared'), await file('own')]
+  const brief = await folder(shared[0]!, 6)
+  for (const cid of [brief, own[0]!]) await references.pin(cid, { ttlMs: HOUR_MS })
+  await references.pin(shared[0]!)
+  await references.settle()
+  const refusing = vi.spyOn(meta, 'batch').mockImplementation(() => {
+    throw new Error('no space left on device')
+  })
+  time.nowMs += HOUR_MS
+  const cids = [brief, own[1]!, shared[1]!]
+  expect(await arePublic(references, cids)).toEqual([false, false, true])
+
+  refusing.mockRestore()
+  await references.pin(own[0]!)
+  time.nowMs += HOUR_MS
+  expect(await arePublic(references, cids)).toEqual([false, true, true])
 })

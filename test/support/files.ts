@@ -4,10 +4,10 @@ import os from 'node:os'
 import path from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { onTestFinished } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { type Clock, DpsError } from '../../src/base/index.js'
 import { type Digest, digestKey, digestOf, HashPool } from '../../src/content/index.js'
 import { KnownFiles, type PublishEvent } from '../../src/ingest/index.js'
-import { type FilesComponents, FilesService } from '../../src/publishing/index.js'
+import { type FilesComponents, FilesService, PrivacyGuard } from '../../src/publishing/index.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
 import { openMeta, References } from '../../src/store/index.js'
 import { MemoryChunkStore } from './memory-chunk-store.js'
@@ -32,12 +32,15 @@ export async function world(
     other?: MemoryChunkStore
     store?: MemoryChunkStore
     hashOf?: FilesComponents['hashOf']
+    /** Makes it a node that serves strangers, and checks its pins for private data. */
+    serving?: { clock: Clock }
   } = {},
 ): Promise<World> {
   const folder = await tempFolder()
   const meta = await openMeta(path.join(folder, 'meta'))
   const store = options.store ?? new MemoryChunkStore()
-  const references = new References({ meta, store })
+  const { hashOf, serving } = options
+  const references = new References({ meta, store, ...serving }, { serves: serving !== undefined })
   await references.start()
   const hashes = new HashPool()
   const known = new KnownFiles({ meta, store })
@@ -46,9 +49,16 @@ export async function world(
     options.other === undefined
       ? offlineNetwork('~/.dps')
       : networkOf(options.other, (digest) => asked.push(digestKey(digest)))
-  const { hashOf } = options
+  const privacy = new PrivacyGuard({
+    store,
+    references,
+    client: undefined,
+    metadata: { read: () => Promise.reject(new DpsError('UNAVAILABLE', 'there is no drive')) },
+    isMember: () => false,
+    connectedPeers: () => [],
+  })
   const shared = { store, references, known, hashes, network, ...(hashOf && { hashOf }) }
-  const files = new FilesService({ ...shared, peerId: 'me' })
+  const files = new FilesService({ ...shared, ...(serving && { privacy }), peerId: 'me' })
   onTestFinished(async () => {
     await files.stop()
     await references.stop()

@@ -9,6 +9,8 @@ import { type AbortOptions, DpsError, type Table } from '../../base/index.js'
 import {
   CODEC_DAG_PB,
   CODEC_RAW,
+  compareDigests,
+  DIGEST_BYTES,
   type Digest,
   digestHex,
   digestKey,
@@ -115,10 +117,13 @@ export class IpfsContents {
      * once.
      */
     const finished = new Map<string, UnixfsLink>()
-    const finish = (path: string) => {
+    const finish = (path: string, source: CID) => {
       const entries = open.get(path) ?? []
       open.delete(path)
-      return unixfsFolder(entries, save)
+      return unixfsFolder(entries, async (block) => {
+        await this.#addSource(digestOf(block.cid), digestOf(source), options)
+        await save(block)
+      })
     }
     for await (const { entry, folder } of walkFolder(cid, load, options)) {
       let link: UnixfsLink
@@ -126,14 +131,29 @@ export class IpfsContents {
       else if (entry.kind === 'file') link = await file(entry.cid)
       else {
         const key = digestKey(digestOf(entry.cid))
-        link = finished.get(key) ?? (await finish(`${folder}${entry.name}/`))
+        link = finished.get(key) ?? (await finish(`${folder}${entry.name}/`, entry.cid))
         finished.set(key, link)
       }
       const entries = open.get(folder) ?? []
       entries.push({ ...link, name: entry.name })
       open.set(folder, entries)
     }
-    return (await finish('')).cid
+    return (await finish('', cid)).cid
+  }
+
+  /** Returns the digests of the folders from which a UnixFS node was made, if it lists names. */
+  async #sourcesOf(node: Digest): Promise<Digest[]> {
+    const row = (await this.#components.table.get(sourcesKey(node))) ?? new Uint8Array()
+    return Array.from({ length: row.length / DIGEST_BYTES }, (_, i) =>
+      row.subarray(i * DIGEST_BYTES, (i + 1) * DIGEST_BYTES),
+    )
+  }
+
+  async #addSource(node: Digest, source: Digest, options: AbortOptions): Promise<void> {
+    const others = (await this.#sourcesOf(node)).filter((it) => compareDigests(it, source) !== 0)
+    const isPublic = await this.#lookUp(others, { ...options, waitMs: 0 })
+    const sources = [...others.filter((_, i) => isPublic[i]), source]
+    await this.#components.table.put(sourcesKey(node), Buffer.concat(sources))
   }
 
   /**
@@ -145,7 +165,14 @@ export class IpfsContents {
     const digest = digestOf(cid)
     if (cid.code === CODEC_DAG_PB) {
       const bytes = await table.get(digestHex(digest))
-      return bytes && (await this.#isPublicBelow(bytes, options)) ? bytes : undefined
+      if (bytes === undefined) return undefined
+      // A folder's names must not stay public just because another publication shares its files.
+      const sources = await this.#sourcesOf(digest)
+      const isPublic =
+        sources.length > 0
+          ? (await this.#lookUp(sources, options)).includes(true)
+          : await this.#isPublicBelow(bytes, options)
+      return isPublic ? bytes : undefined
     }
     if (cid.code !== CODEC_RAW || !(await this.#arePublic([digest], options))) return undefined
     return (await store.get(digest, options))?.bytes
@@ -153,7 +180,7 @@ export class IpfsContents {
 
   /**
    * Checks whether the data below a UnixFS node is still public. This is needed because the table
-   * also keeps the nodes of content that is no longer public, and those nodes contain file names.
+   * also keeps the nodes of content that is no longer public, and 0.4.0 recorded no sources.
    */
   async #isPublicBelow(bytes: Uint8Array, options: AbortOptions): Promise<boolean> {
     // Skip empty files, empty folders and symlinks. Their blocks are always public, so they don't
@@ -224,10 +251,20 @@ export class IpfsContents {
   }
 
   async #arePublic(digests: readonly Digest[], options: AbortOptions): Promise<boolean> {
-    const waiting = { ...options, waitMs: PUBLIC_WAIT_MS }
-    const arePublic = await this.#components.references.arePublic(digests, waiting)
-    return arePublic.every((isPublic) => isPublic)
+    return !(await this.#lookUp(digests, options)).includes(false)
   }
+
+  async #lookUp(
+    digests: readonly Digest[],
+    options: AbortOptions & { waitMs?: number },
+  ): Promise<boolean[]> {
+    const waiting = { waitMs: PUBLIC_WAIT_MS, ...options }
+    return digests.length === 0 ? [] : await this.#components.references.arePublic(digests, waiting)
+  }
+}
+
+function sourcesKey(node: Digest): string {
+  return `${digestHex(node)} sources`
 }
 
 async function isFolder(cid: CID, load: LoadManifest): Promise<boolean> {

@@ -13,7 +13,7 @@ import {
   systemTime,
   withDeadline,
 } from '../../base/index.js'
-import type { Digest } from '../../content/index.js'
+import { type Digest, digestKey } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import { sharedLookups } from '../lookups.js'
 import type { MetaDb } from './meta.js'
@@ -62,6 +62,8 @@ export class PublicContents {
   #settled = 0
   /** The last change that removed a pin. An earlier process may have left one uncounted. */
   #removal = 1
+  /** The roots that {@link hide} was given, and the blocks that only they keep public. */
+  #hidden = { id: '', blocks: new Set<string>() }
   #isStarted = false
   /** True if a change may be waiting for the worker's timer before its references are counted. */
   #isDeferred = false
@@ -131,6 +133,19 @@ export class PublicContents {
     }
   }
 
+  /**
+   * Treats these roots as private without writing anything, until the next call. It is for pins that
+   * have expired on a disk that refuses their removal.
+   */
+  async hide(roots: readonly Digest[]): Promise<void> {
+    const id = roots.length === 0 ? '' : `${this.#settled} ${roots.map(digestKey).join('')}`
+    if (id === this.#hidden.id) return
+    const blocks = new Set<string>()
+    const release = this.#counts.simulateReleases((digest) => blocks.add(digestKey(digest)))
+    for (const root of roots) await release(root)
+    this.#hidden = { id, blocks }
+  }
+
   #wake(): void {
     this.#isDeferred = false
     this.#worker.wake()
@@ -153,7 +168,10 @@ export class PublicContents {
         ? undefined
         : new Promise<void>((resolve) => this.#waiting.push(resolve))
       const mayBeStale = this.#isStarted && this.#settled < this.#removal
-      const found = await this.#lookUp(digests)
+      const { blocks: hidden } = this.#hidden
+      const found = (await this.#lookUp(digests)).map(
+        (is, i) => is && (hidden.size === 0 || !hidden.has(digestKey(digests[i]!))),
+      )
       const leftMs = deadline - performance.now()
       if (round === undefined || leftMs <= 0 || (!mayBeStale && found.every(Boolean))) return found
       if (this.#isDeferred) this.#wake()

@@ -342,8 +342,10 @@ export class ReferenceCounts {
    * Simulates releasing roots without modifying anything. The returned function releases one more
    * root on each call, and returns the additional bytes that this would free. Chunks that other
    * objects still refer to don't count.
+   *
+   * @param onFreed called for each block that would lose its last reference
    */
-  simulateReleases(): (root: Digest) => Promise<number> {
+  simulateReleases(onFreed?: (digest: Digest) => void): (root: Digest) => Promise<number> {
     /**
      * The simulated reference count entries. An entry is retained only if it has lost a reference
      * but is still needed.
@@ -365,6 +367,7 @@ export class ReferenceCounts {
           changed.delete(digestKey(digest))
           if (!wasNeeded) continue
           freed.push(digest)
+          onFreed?.(digest)
           const children = entry.expanded ? await this.#children(digest) : undefined
           if (children === undefined || children instanceof DpsError) continue
           todo.push({ digests: [...children].map((child) => child.digest), isRoot: false })

@@ -373,6 +373,8 @@ export class References implements Part {
     }
     if (!isRemoval) this.#nextExpiryMs = Math.min(this.#nextExpiryMs, row.expiresAt ?? Infinity)
     await this.#write([cid], set, { files, isRemoval })
+    // It may have been hidden as overdue.
+    if (!isRemoval) this.#expiryTried = undefined
     if (!isRemoval) return
     const [isPublic = false] = await this.#roots.arePublic([digestOf(cid)])
     for (const listener of this.#onUnpin) await listener(cid, isPublic)
@@ -915,7 +917,11 @@ export class References implements Part {
     const passedMs = tried && Math.max(nowMs - tried.nowMs, monotonicMs - tried.monotonicMs)
     if ((passedMs ?? Infinity) < EXPIRY_RETRY_MS) return undefined
     const expire = async () => {
-      await this.#expirePins()
+      try {
+        await this.#expirePins()
+      } finally {
+        await this.#public.hide(await this.#overdueRoots())
+      }
       await this.#changing.run(async () => {
         this.#nextExpiryMs = await this.#roots.nextExpiry()
       })
@@ -927,6 +933,16 @@ export class References implements Part {
         this.#expiring = undefined
       })
     return this.#expiring
+  }
+
+  /** Returns the expired pins that could not be removed, unless the cluster keeps them public. */
+  async #overdueRoots(): Promise<Digest[]> {
+    const roots: Digest[] = []
+    for await (const cid of this.#roots.duePins()) {
+      const [pin, [placement]] = await Promise.all([this.pinOf(cid), this.placements([cid])])
+      if (pin === undefined && !placement?.isPublic) roots.push(digestOf(cid))
+    }
+    return roots
   }
 
   async #expirePins(options: AbortOptions = {}): Promise<number> {
