@@ -416,7 +416,7 @@ const TABLE: Table = {
     },
     quotaBytes: {
       key: 'exchange.quota',
-      doc: 'Maximum total size of the publications that this node keeps for each peer in exchange.allow.',
+      doc: 'Maximum total size of the publications that this node keeps for each peer in exchange.allow. Shared chunks count once.',
       fallback: 0,
       shape: size({ word: 'none', minBytes: 1024 }),
     },

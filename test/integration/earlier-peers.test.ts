@@ -71,3 +71,23 @@ test.skipIf(!hasRelease('0.3.0'))(
     })
   },
 )
+
+test.skipIf(!hasRelease('0.4.0'))(
+  'a holder with 0.4.0 is reported as still serving a withdrawn copy, and ends it after its update',
+  OPTIONS,
+  async () => {
+    const bin = await buildRelease('0.4.0')
+    const publisher = await spawnNode()
+    const env = { DPS_EXCHANGE_ALLOW: publisher.peerId }
+    const holder = await spawnNode({ bin, bootstrap: publisher.addrs, env })
+    await publisher.connectedTo(holder)
+    const { cid } = await publish(publisher, ['--replicate', '1', fileOf(1_000).path])
+    const { stderr } = await publisher.ok(['pin', 'rm', cid])
+    expect(stderr).toContain(`${holder.peerId} still serves it`)
+    expect(stderr).not.toContain('no longer serves')
+    await holder.stop()
+    holder.bin = BIN
+    await holder.start()
+    expect((await holder.ok(['pin', 'ls'])).stdout).toContain('(withdrawn')
+  },
+)

@@ -35,7 +35,7 @@ async function setUp(quotaBytes = 0) {
   const here = await world({ other: source.store, serving: { clock } })
   const { store, references, files } = here
   const book = new OrderBook({ put: async () => {}, del: async () => {} } as never)
-  const integrity = { isIntact: async () => true, doubt: () => {} }
+  const integrity = { isIntact: async () => true, doubt: async () => {} }
   const parts = { book, store, references, integrity, clock, quotaBytes, log }
   const holder = new CopyHolder({ ...parts, isAllowed: () => true, peerId: SELF })
   let sequence = 0
@@ -232,7 +232,7 @@ test('end: a withdrawn copy makes way on a full disk', async () => {
   await it.withdraw(old).catch(() => {})
   await it.copy(next)
 
-  const collector = new Collector(it, { intervalMs: HOUR_MS })
+  const collector = new Collector({ store: it.store, references: it.references }, { intervalMs: HOUR_MS })
   onTestFinished(() => collector.stop())
   expect(await collector.freeSpaceNow()).toBeGreaterThanOrEqual(MB)
   expect([await it.ended(), await it.isServed(next)]).toEqual([[], true])
